@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-/// The exit codes of every command. If several apply, the first of 3, 8, 4 counts. They are a
-/// stable interface, documented in `docs/exit-codes.md`.
+/// The exit codes of every command. They are a stable interface, documented in
+/// `docs/exit-codes.md`. If several apply, 3 takes precedence over 8, and 8 over 4.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Exit {
     Ok,
@@ -83,7 +83,7 @@ pub enum FailureKind {
     Unauthorized,
     /// The API server cannot be reached or does not respond in time.
     Unreachable,
-    /// A required fact could not be read.
+    /// Information that the command requires could not be read.
     Unobserved,
     /// A safety check refused.
     Refused,

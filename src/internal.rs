@@ -36,7 +36,7 @@ pub mod model {
     pub use crate::model::log_event::{
         BINLOG_MAGIC, EVENT_HEADER_LENGTH, EventKind, LogEvent, encode_event, event_length,
     };
-    pub use crate::model::manager::{Manager, Operator};
+    pub use crate::model::manager::{ClusterManager, OperatorObjects};
     pub use crate::model::names::{Ordinal, Target};
     pub use crate::model::operator::{BackupKind, ClusterMode, OperatorApiGroup};
     pub use crate::model::server::Server;

@@ -29,7 +29,8 @@ pub struct Process {
     pub terminal: Terminal,
     /// Whether this program handles Ctrl-C and SIGTERM.
     pub signals: bool,
-    /// `user@host`, recorded in everything that this run leaves in the cluster.
+    /// The user and machine that run this program, as `user@host`. It is recorded in everything
+    /// that this run leaves in the cluster.
     pub who: String,
     pub pace: Pace,
 }
@@ -39,17 +40,19 @@ pub struct Process {
 pub struct Pace {
     /// The interval between two checks while the command waits.
     pub check: Duration,
-    /// The interval between the two samples that the first step of an operation requires (safety
-    /// G1).
+    /// The interval between the two cluster checks that must agree before an operation takes its
+    /// first step (safety G1).
     pub settle: Duration,
+    /// The interval between two heartbeats of a running operation.
     pub beat: Duration,
     /// How long a heartbeat must stay unchanged before another run may take over the operation
     /// (safety E1).
     pub silence: Duration,
     /// How long to wait for an API server that does not respond.
     pub patience: Duration,
-    /// How long members that can reach each other again may take to form one component: about two
-    /// seconds (experiment V24), and more if a container is in CrashLoopBackOff.
+    /// How long Galera members may take to merge into one component after a network partition has
+    /// healed. That takes about two seconds (experiment V24), or longer if a container is in
+    /// CrashLoopBackOff.
     pub reform: Duration,
 }
 
@@ -233,8 +236,8 @@ pub struct SignalListener {
 }
 
 impl SignalListener {
-    /// Starts to listen, so that no later signal is missed. Must be called inside [`run_async`].
-    /// `is_enabled`: whether this program handles signals.
+    /// Starts listening at once, so that no signal is missed from now on. If `is_enabled` is false,
+    /// no signal is ever reported. Must be called inside [`run_async`].
     #[must_use]
     #[cfg(unix)]
     pub fn new(is_enabled: bool) -> Self {
@@ -250,7 +253,7 @@ impl SignalListener {
         }
     }
 
-    /// Starts to listen. `is_enabled`: whether this program handles signals.
+    /// Starts listening. If `is_enabled` is false, no signal is ever reported.
     #[must_use]
     #[cfg(not(unix))]
     pub fn new(is_enabled: bool) -> Self {
@@ -281,9 +284,9 @@ impl SignalListener {
     }
 }
 
-/// Ends `work` with `Interrupted` at the first Ctrl-C or SIGTERM, if `handle_signals` is set. For
-/// work that requires a clean-up: run it inside [`run_async`] without signals, so that the clean-up
-/// still runs.
+/// Runs `work`, and cancels it with `Interrupted` at the first Ctrl-C or SIGTERM if
+/// `handle_signals` is set. Use this for work that needs a clean-up afterwards. The enclosing
+/// [`run_async`] must then ignore signals, or it would cancel the clean-up too.
 pub async fn until_interrupted<T>(
     handle_signals: bool,
     work: impl Future<Output = Result<T, Failure>>,

@@ -6,7 +6,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use kubectl_mariadb::internal::api::NamespaceScope;
 use kubectl_mariadb::internal::model::{
-    BackupKind, ClusterMode, Fact, Manager, Operator, OperatorApiGroup, Ordinal, Target, Why,
+    BackupKind, ClusterManager, ClusterMode, Fact, OperatorApiGroup, OperatorObjects, Ordinal,
+    Target, Why,
 };
 use kubectl_mariadb::internal::observe::{ObserveOptions, observe_cluster, observe_fleet};
 use kubectl_mariadb::process::Clock;
@@ -23,7 +24,7 @@ fn depth() -> ObserveOptions {
     }
 }
 
-async fn manager_seen(server: &FakeApiServer) -> Manager {
+async fn manager_seen(server: &FakeApiServer) -> ClusterManager {
     let target = Target {
         namespace: "shop".into(),
         name: "db".into(),
@@ -35,11 +36,11 @@ async fn manager_seen(server: &FakeApiServer) -> Manager {
         .manager
 }
 
-async fn manager(world: &SharedWorld) -> Manager {
+async fn manager(world: &SharedWorld) -> ClusterManager {
     manager_seen(&world.serve().await).await
 }
 
-fn operator(manager: &Manager) -> &Operator {
+fn operator(manager: &ClusterManager) -> &OperatorObjects {
     manager.operator().expect("an operator")
 }
 
@@ -89,7 +90,7 @@ async fn a_set_without_an_owner_costs_one_request() {
     let server = World::with_clusters([SimCluster::galera("shop", "db", 3)])
         .serve()
         .await;
-    assert_eq!(manager_seen(&server).await, Manager::StatefulSet);
+    assert_eq!(manager_seen(&server).await, ClusterManager::StatefulSet);
     let text = server.log().render();
     assert_eq!(text.matches("mariadb.com").count(), 1, "{text}");
     assert!(
@@ -118,7 +119,7 @@ async fn an_object_that_may_not_be_read_is_an_extra_only_if_something_hints_at_i
     );
     let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
     world.lock().denied_permissions.insert("get mariadbs");
-    assert_eq!(manager(&world).await, Manager::StatefulSet);
+    assert_eq!(manager(&world).await, ClusterManager::StatefulSet);
 }
 
 #[tokio::test]
@@ -226,7 +227,7 @@ async fn a_fleet_asks_for_all_objects_at_once() {
     .await
     .unwrap();
     assert_eq!(
-        (fleet.without_stateful_set, fleet.incomplete_reason),
+        (fleet.clusters_without_stateful_set, fleet.incomplete_reason),
         (Vec::new(), None)
     );
     let managers: Vec<Option<OperatorApiGroup>> = fleet
@@ -286,7 +287,7 @@ async fn an_object_without_a_set_is_found_in_every_group() {
         .await
         .unwrap();
         let names: Vec<String> = fleet
-            .without_stateful_set
+            .clusters_without_stateful_set
             .iter()
             .map(|unmade| unmade.target().to_string())
             .collect();
@@ -323,7 +324,7 @@ async fn an_object_without_a_set_is_found_in_every_group() {
             |_| {},
         )
         .await;
-        assert_eq!(selected.unwrap().without_stateful_set, []);
+        assert_eq!(selected.unwrap().clusters_without_stateful_set, []);
     }
 }
 

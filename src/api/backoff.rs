@@ -4,8 +4,8 @@
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
-/// Exponential backoff with jitter. The delay doubles from `initial_delay` to `max_delay`; each
-/// actual delay is between half of that and all of it.
+/// Exponential backoff with jitter. The nominal delay doubles with each attempt, from
+/// `initial_delay` up to `max_delay`. The actual delay is a random 50 to 100 % of the nominal one.
 #[derive(Clone, Copy, Debug)]
 pub struct Backoff {
     initial_delay: Duration,
@@ -36,8 +36,8 @@ impl Backoff {
     }
 }
 
-/// A random number from 0 to 1. The keys of the standard library's hash maps are random enough for
-/// jitter.
+/// Returns a random number from 0 to 1, for jitter. It is derived from the random seed of the
+/// standard library's hash maps, which is good enough for that purpose.
 pub fn random_fraction() -> f64 {
     f64::from(RandomState::new().build_hasher().finish() as u32) / f64::from(u32::MAX)
 }

@@ -95,7 +95,7 @@ impl ExecChannel {
         };
         let to_open_error = |api_error: ApiError| ExecOpenError {
             has_not_run: proves_command_did_not_run(&api_error),
-            why: why_from_api_error(api_error, pod),
+            why: classify_api_error(api_error, pod),
         };
 
         let params = AttachParams {
@@ -140,8 +140,8 @@ impl ExecChannel {
         })
     }
 
-    /// Sends all of `bytes` to stdin, without closing it. Only for input that is smaller than the
-    /// network buffers, because no output is read meanwhile.
+    /// Sends all of `bytes` to the command's stdin, and leaves stdin open. No output is read while
+    /// sending, so `bytes` must be smaller than the network buffers.
     pub(super) async fn send(&mut self, bytes: &[u8]) -> Result<(), SocketError> {
         for message in stdin_messages(bytes) {
             self.socket.feed(message).await?;
@@ -158,9 +158,10 @@ impl ExecChannel {
         }
     }
 
-    /// Sends `bytes` to stdin, and closes stdin if the protocol supports that. Meanwhile it passes
-    /// all output to `on_message`, until that returns `Some`.
-    pub(super) async fn exchange<T>(
+    /// Sends `bytes` to the command's stdin, and closes stdin if the protocol supports that. Every
+    /// message from the command is passed to `on_message`. The call ends when `on_message` returns
+    /// `Some`.
+    pub(super) async fn send_and_receive<T>(
         self,
         bytes: &[u8],
         mut on_message: impl FnMut(Result<ExecMessage, ConnectionEnd>) -> Option<T>,
@@ -286,8 +287,8 @@ fn parse_status(payload: &[u8]) -> ExecFinalStatus {
     match code {
         Some(code) => ExecFinalStatus::Exited(code),
         None => ExecFinalStatus::Error {
-            has_not_run: says_container_not_running(&frame.message)
-                || says_command_not_started(&frame.message),
+            has_not_run: is_container_not_running_error(&frame.message)
+                || is_command_not_started_error(&frame.message),
             message: frame.message,
         },
     }
@@ -295,7 +296,7 @@ fn parse_status(payload: &[u8]) -> ExecFinalStatus {
 
 /// Whether an error message of the kubelet or containerd says that the container does not exist or
 /// does not run.
-fn says_container_not_running(message: &str) -> bool {
+fn is_container_not_running_error(message: &str) -> bool {
     [
         "container not found",
         "is not running",
@@ -311,7 +312,7 @@ fn says_container_not_running(message: &str) -> bool {
 
 /// Whether an error message says that the command could not be started, for a reason other than a
 /// stopped container.
-fn says_command_not_started(message: &str) -> bool {
+fn is_command_not_started_error(message: &str) -> bool {
     [
         "error dialing backend",
         "failed to start exec",
@@ -323,8 +324,8 @@ fn says_command_not_started(message: &str) -> bool {
 }
 
 /// Classifies the error message with which an exec ended instead of an exit code.
-pub(super) fn why_from_exec_message(message: String) -> Why {
-    if says_container_not_running(&message) {
+pub(super) fn classify_exec_error(message: String) -> Why {
+    if is_container_not_running_error(&message) {
         return Why::NotRunning(message);
     }
     match kubelet_connection_error(&message) {
@@ -333,8 +334,8 @@ pub(super) fn why_from_exec_message(message: String) -> Why {
     }
 }
 
-/// Extracts the API server's message about a failed connection to the kubelet. The text before it
-/// is the URL, which contains the whole command.
+/// Extracts the part of an API server error that describes a failed connection to the kubelet. The
+/// start of the error is dropped, because it is a URL that contains the whole command.
 fn kubelet_connection_error(message: &str) -> Option<&str> {
     message
         .find("dial tcp ")
@@ -346,11 +347,11 @@ fn kubelet_connection_error(message: &str) -> Option<&str> {
         })
 }
 
-fn why_from_api_error(api_error: ApiError, pod: &PodRef) -> Why {
+fn classify_api_error(api_error: ApiError, pod: &PodRef) -> Why {
     let message = api_error.server_message.as_deref().unwrap_or_default();
     let no_such_container =
         api_error.code == Some(400) && message.contains(&format!("container {}", pod.container));
-    if api_error.code == Some(404) || no_such_container || says_container_not_running(message) {
+    if api_error.code == Some(404) || no_such_container || is_container_not_running_error(message) {
         return Why::NotRunning(message.to_owned());
     }
 
@@ -360,10 +361,10 @@ fn why_from_api_error(api_error: ApiError, pod: &PodRef) -> Why {
     }
 }
 
-/// Whether the error proves that the command was not started. A gateway that failed or timed out
-/// (502, 504) may have forwarded the request.
+/// Whether the error proves that the command was not started. A 502 or 504 is no proof, because the
+/// gateway may have forwarded the request before it failed.
 fn proves_command_did_not_run(api_error: &ApiError) -> bool {
-    api_error.is_unsent
+    api_error.was_never_sent
         || api_error
             .code
             .is_some_and(|code| !matches!(code, 502 | 504))

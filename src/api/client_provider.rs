@@ -24,8 +24,8 @@ struct ClientProviderState {
     config: Config,
     log: LogLayer,
     credential: Option<PluginCredential>,
-    /// A client certificate belongs to the connection, so another certificate requires another
-    /// client.
+    /// The HTTP client in use. It is replaced when the client certificate changes, because a
+    /// certificate is bound to the connection.
     current: Mutex<ActiveClient>,
 }
 
@@ -59,8 +59,9 @@ impl ClientProvider {
         })))
     }
 
-    /// Returns the client to use, after renewing a credential that is about to expire. If the
-    /// renewal fails, the old one is used, and the response of the API server shows why.
+    /// Returns the HTTP client for the next request, and first renews a credential that is about to
+    /// expire. If the renewal fails, the old credential is used, and the API server's response
+    /// shows the problem.
     pub async fn active_client(&self) -> ActiveClient {
         let ClientProviderState {
             config,

@@ -22,7 +22,8 @@ use tokio::sync::Mutex;
 use tower::BoxError;
 use tower::filter::AsyncPredicate;
 
-/// The time limit for a plugin that cannot ask the user. It may send requests to a login service.
+/// The time limit for a credential plugin that may not prompt the user. It leaves time for requests
+/// to a login service.
 const UNATTENDED_PLUGIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit for a plugin that may open a browser and wait for the user.
 const INTERACTIVE_PLUGIN_TIMEOUT: Duration = Duration::from_secs(300);
@@ -38,8 +39,8 @@ pub(super) struct CredentialPlugin {
     is_unattended: bool,
 }
 
-/// The current credential from a plugin. It adds itself to every request, and is renewed when it is
-/// about to expire.
+/// The current credential from a kubeconfig credential plugin. The credential is added to every
+/// request, and is renewed shortly before it expires.
 #[derive(Clone)]
 pub(super) struct PluginCredential {
     plugin: CredentialPlugin,
@@ -123,7 +124,8 @@ impl PluginCredential {
         })
     }
 
-    /// A client certificate and its key in PEM, if the plugin returned one.
+    /// Returns the client certificate and its private key, both in PEM, if the credential plugin
+    /// provided them.
     pub(super) async fn client_certificate(&self) -> Option<(String, String)> {
         let CredentialStatus {
             client_certificate_data,
@@ -142,12 +144,12 @@ impl PluginCredential {
     pub(super) async fn renew_if_expiring(&self) -> CredentialGeneration {
         let mut current = self.current.lock().await;
         // If this fails, the request that follows fails, too, and reports the reason.
-        let _ = self.refresh_locked(&mut current).await;
+        let _ = self.refresh_under_lock(&mut current).await;
         current.generation
     }
 
-    /// Runs the plugin again, unless another request has already replaced the `rejected`
-    /// credential.
+    /// Runs the credential plugin to replace the `rejected` credential. Does nothing if another
+    /// request has replaced it already.
     pub(super) async fn replace_rejected(
         &self,
         rejected: CredentialGeneration,
@@ -171,7 +173,7 @@ impl PluginCredential {
         })
     }
 
-    async fn refresh_locked(&self, current: &mut IssuedCredential) -> Result<(), PluginError> {
+    async fn refresh_under_lock(&self, current: &mut IssuedCredential) -> Result<(), PluginError> {
         if current
             .status
             .expiration_timestamp
@@ -186,7 +188,7 @@ impl PluginCredential {
         let mut current = self.current.lock().await;
         // A certificate belongs to the connection, and cannot be exchanged while it is open.
         if current.status.client_certificate_data.is_none() {
-            self.refresh_locked(&mut current).await?;
+            self.refresh_under_lock(&mut current).await?;
         }
 
         let Some(token) = &current.status.token else {

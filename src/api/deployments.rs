@@ -77,9 +77,9 @@ pub async fn list_mariadb_deployments(
         .collect()
 }
 
-/// Improves a "no StatefulSet found" failure if a Deployment runs the server instead. `name` is the
-/// name that the user gave.
-pub async fn explain_if_deployment(
+/// Replaces a "no StatefulSet found" failure with a more helpful one if MariaDB runs in a
+/// Deployment. `name` is the cluster name that the user gave.
+pub async fn explain_unsupported_deployment(
     api: &Api,
     scope: NamespaceScope<'_>,
     name: Option<&str>,

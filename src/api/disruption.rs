@@ -17,7 +17,7 @@ use super::raw::NamedObject;
 use super::{Api, ApiRequest};
 
 #[derive(Deserialize)]
-struct RawBudget {
+struct RawDisruptionBudget {
     metadata: BasicMetadata,
     #[serde(default)]
     spec: BudgetSpec,
@@ -93,12 +93,15 @@ impl LabelSelector {
 }
 
 /// Every PodDisruptionBudget, with the pods of StatefulSets that it covers.
-pub async fn list_budgets(api: &Api, scope: NamespaceScope<'_>) -> Fact<Vec<DisruptionBudget>> {
+pub async fn list_disruption_budgets(
+    api: &Api,
+    scope: NamespaceScope<'_>,
+) -> Fact<Vec<DisruptionBudget>> {
     let budgets = list_request("/apis/policy/v1", "poddisruptionbudgets", scope);
     let pods = list_request("/api/v1", "pods", scope);
     let pod_params = ListParams::default().labels(&PodFilter::AnyStatefulSet.label_selector());
     let (budgets, pods) = join(
-        list_objects::<RawBudget>(api, &budgets, ListParams::default()),
+        list_objects::<RawDisruptionBudget>(api, &budgets, ListParams::default()),
         list_objects::<LabelledObject>(api, &pods, pod_params),
     )
     .await;
@@ -115,8 +118,8 @@ pub async fn list_budgets(api: &Api, scope: NamespaceScope<'_>) -> Fact<Vec<Disr
     )
 }
 
-fn budget_into_model(budget: RawBudget, pods: &[LabelledObject]) -> DisruptionBudget {
-    let RawBudget {
+fn budget_into_model(budget: RawDisruptionBudget, pods: &[LabelledObject]) -> DisruptionBudget {
+    let RawDisruptionBudget {
         metadata,
         spec,
         status,
@@ -211,7 +214,8 @@ impl RawPinnedVolume {
     }
 }
 
-/// Reads these PersistentVolumes, and returns those that are on the disk of a node.
+/// Reads the named PersistentVolumes, and returns those that are stored on the local disk of a
+/// node.
 pub async fn get_local_volumes(
     api: &Api,
     names: impl IntoIterator<Item = &str>,

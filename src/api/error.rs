@@ -11,8 +11,8 @@ use crate::model::fact::Why;
 use super::ApiRequest;
 use super::credential::PluginError;
 
-/// A failed request. Becomes a [`Failure`] if its result was required, a [`Why`] if it was
-/// optional.
+/// A failed request to the API server. Callers convert it to a [`Failure`] if the command cannot
+/// continue without the result, and otherwise to a [`Why`], the reason for an unknown value.
 #[derive(Clone, Debug)]
 pub(super) struct ApiError {
     pub kind: FailureKind,
@@ -27,7 +27,7 @@ pub(super) struct ApiError {
     pub permission: String,
     pub exceeded_timeout: Option<Duration>,
     /// Whether it is certain that the request did not reach the server.
-    pub is_unsent: bool,
+    pub was_never_sent: bool,
 }
 
 impl ApiError {
@@ -46,7 +46,7 @@ impl ApiError {
             hint,
             permission: api_request.required_permission(),
             exceeded_timeout: None,
-            is_unsent: false,
+            was_never_sent: false,
         }
     }
 
@@ -67,7 +67,7 @@ impl ApiError {
         let message = format!("{name:?} cannot be the name of an object in Kubernetes");
         let hint = "names have lower-case letters, digits, '-' and '.'";
         Self {
-            is_unsent: true,
+            was_never_sent: true,
             ..Self::new(api_request, FailureKind::Usage, message, Some(hint))
         }
     }
@@ -118,7 +118,7 @@ impl ApiError {
         plugin_error: &PluginError,
     ) -> Self {
         Self {
-            is_unsent: true,
+            was_never_sent: true,
             ..Self::new(
                 api_request,
                 FailureKind::Unauthorized,
@@ -201,7 +201,7 @@ impl ApiError {
         cause: &(dyn std::error::Error + Send + Sync + 'static),
     ) -> Self {
         let text = root_cause(cause);
-        let is_unsent = error_chain(cause).any(|error| {
+        let was_never_sent = error_chain(cause).any(|error| {
             error
                 .downcast_ref::<legacy::Error>()
                 .is_some_and(legacy::Error::is_connect)
@@ -221,7 +221,7 @@ impl ApiError {
                 format!("the connection to the API server {server} timed out"),
                 "check that it can be reached from here (network, VPN)",
             )
-        } else if is_unsent {
+        } else if was_never_sent {
             (
                 format!("no connection to the API server {server}: {text}"),
                 "check that it runs, and check its address and your proxy",
@@ -234,7 +234,7 @@ impl ApiError {
         };
 
         Self {
-            is_unsent,
+            was_never_sent,
             ..Self::new(api_request, FailureKind::Unreachable, message, Some(hint))
         }
     }
@@ -246,7 +246,8 @@ fn error_chain<'a>(error: DynError<'a>) -> impl Iterator<Item = DynError<'a>> {
     std::iter::successors(Some(error), |error: &DynError<'a>| error.source())
 }
 
-/// The message of the last error in the chain. Those before it only show where it happened.
+/// Returns the message of the innermost error in a chain of errors. The outer errors only say where
+/// it happened.
 fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     error_chain(error)
         .last()

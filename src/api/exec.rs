@@ -7,12 +7,12 @@ use tokio::time::timeout;
 use crate::model::fact::Why;
 
 use super::channel::{
-    ConnectionEnd, ExecChannel, ExecFinalStatus, ExecMessage, why_from_exec_message,
+    ConnectionEnd, ExecChannel, ExecFinalStatus, ExecMessage, classify_exec_error,
 };
 use super::{Api, PodRef};
 
-/// How long output may still arrive after the exit code: the API server copies each stream
-/// independently.
+/// How long to wait for more output after the exit code has arrived. Output can be late because the
+/// API server forwards each stream independently.
 const LATE_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How a command ended.
@@ -49,7 +49,7 @@ pub async fn exec_command(
 }
 
 /// Like [`exec_command`], but returns [`ExecOutcome::OutputComplete`] as soon as the output ends
-/// with `last_line`. The exit code would arrive tens of milliseconds later.
+/// with `last_line`. Not waiting for the exit code saves tens of milliseconds.
 pub async fn exec_until_line(
     api: &Api,
     pod: &PodRef,
@@ -110,7 +110,7 @@ async fn exec_and_collect(
     let mut stderr = Vec::new();
     let mut final_status = None;
     let status_received = tokio::sync::Notify::new();
-    let collecting = channel.exchange(stdin, |exec_message| {
+    let collecting = channel.send_and_receive(stdin, |exec_message| {
         match exec_message {
             Ok(ExecMessage::Stdout(bytes)) => stdout.extend_from_slice(&bytes),
             Ok(ExecMessage::Stderr(bytes)) => stderr.extend_from_slice(&bytes),
@@ -153,9 +153,9 @@ async fn exec_and_collect(
                 message,
                 has_not_run: true,
             }),
-        ) => ExecOutcome::NotRun(why_from_exec_message(message)),
+        ) => ExecOutcome::NotRun(classify_exec_error(message)),
         (_, Some(ExecFinalStatus::Error { message, .. })) => {
-            ExecOutcome::MayHaveRun(why_from_exec_message(message))
+            ExecOutcome::MayHaveRun(classify_exec_error(message))
         }
         (OutputEnd::ConnectionEnded(reason), None) => {
             ExecOutcome::MayHaveRun(Why::Failed(format!("no exit code arrived: {reason}")))

@@ -9,7 +9,7 @@ use super::transfer::{
 };
 use super::{Api, PodRef};
 
-/// How much of the end of stdout and of stderr is kept.
+/// How many bytes are kept from the end of a script's stdout, and from the end of its stderr.
 const OUTPUT_TAIL_BYTES: usize = 16 << 10;
 
 /// Why a script did not process all of its input.
@@ -105,7 +105,8 @@ impl OutputTail {
         String::from_utf8_lossy(&self.0[..end]).into_owned()
     }
 
-    /// The last error of the client, or else the last message of the script.
+    /// Returns why a script failed: the last `ERROR` line of the `mariadb` client, or else the last
+    /// line that the script printed.
     fn failure_reason(&self, code: i32) -> TransferError {
         let text = self.complete_lines();
         let mut messages = text.lines().rev().filter(|line| {

@@ -128,8 +128,8 @@ struct VolumeMount {
     sub_path_expr: Option<serde::de::IgnoredAny>,
 }
 
-/// A volume of a pod template: its name, and one other field that is named after the kind of
-/// volume.
+/// A volume of a pod template. Besides `name`, its JSON has one field whose key is the kind of
+/// volume, such as `emptyDir`.
 #[derive(Deserialize)]
 struct LayoutVolume {
     name: String,
@@ -172,9 +172,9 @@ struct NodeExpression {
 }
 
 impl TemplateSpec {
-    /// The first statement in a script of the template that makes a server writable or ends its
-    /// replication.
-    fn promoting_statement(&self) -> Option<String> {
+    /// Searches the scripts of the pod template for an SQL statement that makes a server writable
+    /// or resets its replication.
+    fn find_promotion_statement(&self) -> Option<String> {
         const STATEMENTS: [&str; 4] = [
             "SET GLOBAL read_only=0",
             "SET GLOBAL read_only=OFF",
@@ -233,8 +233,8 @@ impl NodeExpression {
     }
 }
 
-/// Derives the layout of a pod template; `None` if none of its containers runs MariaDB. `labels`
-/// are those of the StatefulSet.
+/// Detects how MariaDB is set up in a pod template, such as its container and its mounts. Returns
+/// `None` if no container runs MariaDB. `labels` are the labels of the StatefulSet.
 pub(super) fn detect_layout(
     template: &PodTemplate,
     claim_templates: &[String],
@@ -278,7 +278,7 @@ pub(super) fn detect_layout(
         other_images: other_containers
             .map(|other| (other.name.clone(), other.image.clone()))
             .collect(),
-        promoting_statement: spec.promoting_statement(),
+        promoting_statement: spec.find_promotion_statement(),
         has_pre_stop_hook: container.lifecycle.pre_stop.is_some(),
         has_subpath_per_pod: container
             .volume_mounts
@@ -288,9 +288,9 @@ pub(super) fn detect_layout(
         server_container: container.name.clone(),
         image: container.image.clone(),
         mounts,
-        bootstrap_switches: find_bootstrap_switches(container),
+        bootstrap_switches: find_bootstrap_settings(container),
         chart: detect_chart(container, labels),
-        galera_indicators: find_galera_signs(container),
+        galera_indicators: find_galera_evidence(container),
         startup_probe: container.startup_probe.as_ref().map(ProbeSpec::to_model),
         liveness_probe: container.liveness_probe.as_ref().map(ProbeSpec::to_model),
         // A native sidecar is an init container.
@@ -301,8 +301,8 @@ pub(super) fn detect_layout(
     })
 }
 
-/// Recognises a Bitnami chart by its paths and variables, because other charts may have the same
-/// label.
+/// Detects whether a container comes from a Bitnami chart. Its paths and environment variables
+/// decide, because other charts may use the same label.
 fn detect_chart(container: &LayoutContainer, labels: &BTreeMap<String, String>) -> Option<Chart> {
     let has_bitnami_path = container.volume_mounts.iter().any(|mount| {
         mount.mount_path.starts_with("/bitnami/mariadb")
@@ -343,8 +343,8 @@ fn detect_chart(container: &LayoutContainer, labels: &BTreeMap<String, String>) 
 /// The port of the group communication of Galera.
 const GALERA_GROUP_PORT: u16 = 4567;
 
-/// Lists the signs that the container runs Galera, each with its source, such as `port: 4567`.
-fn find_galera_signs(container: &LayoutContainer) -> Vec<String> {
+/// Lists the evidence that a container runs Galera, such as `port: 4567`.
+fn find_galera_evidence(container: &LayoutContainer) -> Vec<String> {
     let port = container
         .ports
         .iter()
@@ -387,7 +387,7 @@ fn is_datadir(path: &str) -> bool {
     )
 }
 
-/// The kind of the volume `name`, and the PVC that it refers to.
+/// Returns the kind of the volume `name`, and the name of its PVC if the pod template names one.
 fn volume_source(
     name: &str,
     volumes: &[LayoutVolume],
@@ -418,16 +418,16 @@ fn volume_source(
     }
 }
 
-/// Lists the settings by which this container would bootstrap a new cluster at every start, each
-/// with its source, such as `args: --wsrep-new-cluster`.
-fn find_bootstrap_switches(container: &LayoutContainer) -> Vec<String> {
+/// Lists the settings that make this container bootstrap a new Galera cluster at every start. Each
+/// entry says where the setting is, such as `args: --wsrep-new-cluster`.
+fn find_bootstrap_settings(container: &LayoutContainer) -> Vec<String> {
     let words = container
         .command
         .iter()
         .map(|word| ("command", word))
         .chain(container.args.iter().map(|word| ("args", word)));
     let in_arguments = words.filter_map(|(origin, word)| {
-        bootstrap_switch_in(word).map(|switch| format!("{origin}: {switch}"))
+        find_bootstrap_option(word).map(|switch| format!("{origin}: {switch}"))
     });
 
     let in_env = container.env.iter().filter_map(|variable| {
@@ -437,7 +437,7 @@ fn find_bootstrap_switches(container: &LayoutContainer) -> Vec<String> {
         let switch = if bootstraps {
             Some(value)
         } else {
-            bootstrap_switch_in(value)
+            find_bootstrap_option(value)
         };
         Some(format!("env: {}={}", variable.name, switch?))
     });
@@ -447,9 +447,9 @@ fn find_bootstrap_switches(container: &LayoutContainer) -> Vec<String> {
 
 const BOOTSTRAP_VARIABLES: [&str; 2] = ["MARIADB_GALERA_CLUSTER_BOOTSTRAP", "WSREP_NEW_CLUSTER"];
 
-/// Finds a bootstrap switch in an argument or a script. A script that uses the switch conditionally
-/// does not count.
-fn bootstrap_switch_in(text: &str) -> Option<&'static str> {
+/// Finds an option that bootstraps a Galera cluster, such as `--wsrep-new-cluster`, in an argument
+/// or a script. Scripts that use the option only under a condition are ignored.
+fn find_bootstrap_option(text: &str) -> Option<&'static str> {
     // `forceBootstrap` of Bitnami's chart. Its condition only asks for the ordinal.
     const FORCED_BY_CHART: &str = "export MARIADB_GALERA_CLUSTER_BOOTSTRAP=yes";
     if text.contains(FORCED_BY_CHART) && text.contains("\"$NODE_ID\" -eq") {

@@ -15,11 +15,11 @@ use kube::client::Body;
 use serde_json::Value;
 use tower::{Layer, Service};
 
-const LEVEL_REQUESTS: u8 = 6;
-const LEVEL_HEADERS: u8 = 7;
-const LEVEL_BODIES: u8 = 8;
-const LEVEL_FULL_BODIES: u8 = 9;
-/// The length at which bodies are truncated at level 8, as in kubectl.
+const VERBOSITY_REQUESTS: u8 = 6;
+const VERBOSITY_HEADERS: u8 = 7;
+const VERBOSITY_BODIES: u8 = 8;
+const VERBOSITY_FULL_BODIES: u8 = 9;
+/// The length at which logged bodies are truncated with `-v 8`, as in kubectl.
 const MAX_BODY_BYTES: usize = 1024;
 const REDACTED: &str = "(not shown)";
 
@@ -62,7 +62,7 @@ impl RequestLog {
         }
     }
 
-    pub(super) fn notify(&self, line: &str) {
+    pub(super) fn log_notice(&self, line: &str) {
         self.write_line(0, || line.to_owned());
     }
 
@@ -72,7 +72,7 @@ impl RequestLog {
         }
     }
 
-    fn headers(&self, level: u8, direction: &str, headers: &HeaderMap) {
+    fn log_headers(&self, level: u8, direction: &str, headers: &HeaderMap) {
         for (name, value) in headers {
             let is_secret = value.is_sensitive()
                 || [header::AUTHORIZATION, header::COOKIE, header::SET_COOKIE].contains(name);
@@ -85,11 +85,11 @@ impl RequestLog {
         }
     }
 
-    /// Logs the body of a response, redacted, and truncated below level 9.
+    /// Logs the body of a response with secrets redacted. Below `-v 9`, a long body is truncated.
     pub(super) fn log_body(&self, text: &str) {
-        self.write_line(LEVEL_BODIES, || {
+        self.write_line(VERBOSITY_BODIES, || {
             let redacted = redacted_body(text);
-            let max_len = if self.level >= LEVEL_FULL_BODIES {
+            let max_len = if self.level >= VERBOSITY_FULL_BODIES {
                 redacted.len()
             } else {
                 redacted.len().min(MAX_BODY_BYTES)
@@ -209,7 +209,7 @@ where
             server.trim_end_matches('/'),
             request.uri()
         );
-        log.headers(LEVEL_HEADERS, "request", request.headers());
+        log.log_headers(VERBOSITY_HEADERS, "request", request.headers());
 
         let started_at = Instant::now();
         let response = self.inner.call(request);
@@ -218,12 +218,12 @@ where
             let elapsed_ms = started_at.elapsed().as_millis();
             match &response {
                 Ok(response) => {
-                    log.write_line(LEVEL_REQUESTS, || {
+                    log.write_line(VERBOSITY_REQUESTS, || {
                         format!("{request_line} {} in {elapsed_ms} ms", response.status())
                     });
-                    log.headers(LEVEL_BODIES, "answer", response.headers());
+                    log.log_headers(VERBOSITY_BODIES, "answer", response.headers());
                 }
-                Err(why) => log.write_line(LEVEL_REQUESTS, || {
+                Err(why) => log.write_line(VERBOSITY_REQUESTS, || {
                     format!("{request_line} failed after {elapsed_ms} ms: {why}")
                 }),
             }

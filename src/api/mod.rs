@@ -204,9 +204,9 @@ impl Api {
         &self.server
     }
 
-    /// Prints a notice about upcoming requests, at every verbosity.
-    pub fn notify(&self, line: &str) {
-        self.log.notify(line);
+    /// Prints a notice about upcoming requests to the request log, whatever the verbosity is.
+    pub fn log_notice(&self, line: &str) {
+        self.log.log_notice(line);
     }
 
     /// Returns this connection with the logging of mutating requests turned on or off.
@@ -218,15 +218,15 @@ impl Api {
         }
     }
 
-    /// Renews a credential that is about to expire. Call it before a deadline starts, because a
-    /// login may take longer than a request. If the renewal fails, the next request tries once more
-    /// and reports the error.
+    /// Renews a credential that is about to expire. Call this before starting a timer, because a
+    /// login may take longer than a request. If the renewal fails, the next request retries it and
+    /// reports the error.
     async fn refresh_credential(&self) {
         self.clients.active_client().await;
     }
 
-    /// Replaces the credential after a 401, and returns whether the request can be sent again. That
-    /// is safe, because the API server has changed nothing.
+    /// Replaces the credential if the API server has responded with 401, and returns whether to
+    /// resend the request. Resending is safe, because a request that got a 401 has changed nothing.
     async fn renew_rejected_credential(
         &self,
         api_request: &ApiRequest<'_>,
@@ -274,8 +274,8 @@ impl Api {
             .map_err(|problem| ApiError::invalid_response(api_request, &self.server, &problem))
     }
 
-    /// Sends the request and returns the body of the response. The body is not logged here, because
-    /// the log of a server may contain secrets.
+    /// Sends a request and returns the body of the response. The body is kept out of the request
+    /// log, because it may be a container log that contains secrets.
     async fn send_for_text(
         &self,
         api_request: &ApiRequest<'_>,
@@ -310,9 +310,8 @@ impl Api {
         response
     }
 
-    /// Sends the request, and retries a read as long as the API server asks for that and the
-    /// request timeout allows it. A write is sent once: its caller must check the result before it
-    /// sends another one.
+    /// Sends a request. A read is retried while the API server asks for a retry, up to the request
+    /// timeout. A write is never retried: the caller must first check whether it took effect.
     async fn send_with_retries(
         &self,
         api_request: &ApiRequest<'_>,

@@ -16,7 +16,8 @@ use super::objects::NamespaceScope;
 use super::raw::NamedObject;
 use super::{Api, ApiRequest, kubeconfig};
 
-/// Maximum number of names to offer. That is more than a user reads, and fits in one request.
+/// The maximum number of names that shell completion offers. This is more than a user would read,
+/// and still fits in one request.
 const MAX_NAMES: u32 = 500;
 /// The `Accept` header that requests only the metadata of objects.
 const ACCEPT_METADATA_ONLY: HeaderValue = HeaderValue::from_static(

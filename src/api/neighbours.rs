@@ -29,11 +29,14 @@ const CONCURRENT_READS: usize = 16;
 type ConfigMaps = BTreeMap<String, BTreeMap<String, String>>;
 
 /// Lists the workloads, pods and Services in the namespace of the StatefulSet `target`. Objects
-/// that may not be read are left out.
+/// that the user has no permission to read are omitted.
 ///
 /// # Errors
 /// The StatefulSet itself cannot be read.
-pub async fn list_neighbours(api: &Api, target: &Target) -> Result<NamespaceObjects, Failure> {
+pub async fn list_namespace_objects(
+    api: &Api,
+    target: &Target,
+) -> Result<NamespaceObjects, Failure> {
     let namespace = target.namespace.as_str();
     let scope = NamespaceScope::Namespace(namespace);
     let deployments = list_request("/apis/apps/v1", "deployments", scope);
@@ -45,7 +48,7 @@ pub async fn list_neighbours(api: &Api, target: &Target) -> Result<NamespaceObje
         list_claims(api, scope),
     );
 
-    let has_all_sets = sets.is_ok();
+    let has_all_stateful_sets = sets.is_ok();
     let sets = match sets {
         Ok(sets) => sets,
         Err(_) => vec![get_stateful_set_json(api, namespace, &target.name).await?],
@@ -70,8 +73,8 @@ pub async fn list_neighbours(api: &Api, target: &Target) -> Result<NamespaceObje
     };
     Ok(NamespaceObjects {
         workloads,
-        has_all_sets,
-        pods: pods.iter().map(parse_neighbour_pod).collect(),
+        has_all_stateful_sets,
+        pods: pods.iter().map(parse_namespace_pod).collect(),
         services,
         claim_names: claims.map(|claims| {
             let claims = claims.into_values().flatten();
@@ -111,7 +114,8 @@ async fn read_config_maps(api: &Api, namespace: &str, sets: &[Value]) -> ConfigM
     maps.into_iter().flatten().collect()
 }
 
-/// Parses a StatefulSet, Deployment or pod; `None` if it runs neither servers nor an arbitrator.
+/// Parses a StatefulSet, Deployment or pod. Returns `None` unless it runs a MariaDB server or a
+/// Galera arbitrator.
 fn parse_workload(
     object: &Value,
     runs_mariadb: bool,
@@ -126,7 +130,7 @@ fn parse_workload(
     for container in all_containers(pod_spec) {
         let words = array_items(&container["command"]).chain(array_items(&container["args"]));
         texts.extend(words.map(string_or_empty));
-        texts.extend(mounted_files(container, pod_spec, config_maps));
+        texts.extend(mounted_config_map_files(container, pod_spec, config_maps));
         environment.extend(container_environment(container, namespace, config_maps));
     }
 
@@ -155,9 +159,14 @@ fn parse_workload(
     })
 }
 
-/// The contents of the ConfigMap keys that a container mounts. One ConfigMap may hold the files
-/// of several clusters, of which `items` and `subPath` select some.
-fn mounted_files(container: &Value, pod_spec: &Value, config_maps: &ConfigMaps) -> Vec<String> {
+/// Returns the contents of the files that a container mounts from ConfigMaps. Only the keys that
+/// `items` and `subPath` select are included, because one ConfigMap may hold the files of several
+/// clusters.
+fn mounted_config_map_files(
+    container: &Value,
+    pod_spec: &Value,
+    config_maps: &ConfigMaps,
+) -> Vec<String> {
     let mut files = Vec::new();
     for mount in array_items(&container["volumeMounts"]) {
         let volumes =
@@ -184,7 +193,8 @@ fn mounted_files(container: &Value, pod_spec: &Value, config_maps: &ConfigMaps) 
     files
 }
 
-/// The variables of a container whose values are known without a pod.
+/// Returns the environment variables of a container whose values can be resolved without a running
+/// pod.
 fn container_environment(
     container: &Value,
     namespace: &str,
@@ -214,7 +224,7 @@ fn container_environment(
     environment
 }
 
-fn parse_neighbour_pod(pod: &Value) -> NamespacePod {
+fn parse_namespace_pod(pod: &Value) -> NamespacePod {
     NamespacePod {
         name: string_or_empty(&pod["metadata"]["name"]),
         ip: pod["status"]["podIP"].as_str().map(str::to_owned),
@@ -222,7 +232,8 @@ fn parse_neighbour_pod(pod: &Value) -> NamespacePod {
     }
 }
 
-/// The `configMap` of a volume, or those of a projected volume.
+/// Returns the ConfigMap references of a volume: its `configMap` field, or the `configMap` sources
+/// of a projected volume.
 fn config_map_sources(volume: &Value) -> impl Iterator<Item = &Value> {
     std::iter::once(volume)
         .chain(array_items(&volume["projected"]["sources"]))

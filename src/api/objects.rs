@@ -16,7 +16,7 @@ use crate::model::journal_summary::JOURNAL_LABEL;
 use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Pod, Service, StatefulSet};
 use crate::model::names::Ordinal;
 use crate::model::operator::{
-    BackupKind, BackupRun, OperatorApiGroup, OperatorBackup, OperatorView,
+    BackupKind, BackupRun, MariaDbObject, OperatorApiGroup, OperatorBackup,
 };
 
 use super::error::ApiError;
@@ -24,7 +24,8 @@ use super::{Api, ApiRequest, raw};
 
 /// Number of objects per list request; kubectl uses the same.
 pub(super) const PAGE_SIZE: u32 = 500;
-/// The label every pod of a StatefulSet carries; label selectors of the set also find pods of jobs.
+/// The label that every pod of a StatefulSet has. Pods are listed by this label, because the
+/// selector of a StatefulSet may also match the pods of Jobs.
 const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 
 /// One namespace, or all.
@@ -89,7 +90,8 @@ impl OwnedPod {
 pub enum BackupOwner {
     /// The uid of the backup object.
     Uid(String),
-    /// The name of a CronJob, which equals the name of its `Backup`.
+    /// The name of the CronJob that owns the Job. mariadb-operator names the CronJob after its
+    /// `Backup` object.
     CronJob(String),
 }
 
@@ -107,8 +109,8 @@ impl BackupOwner {
 /// Which pods to list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PodFilter<'a> {
-    /// The pods `SET-N` with these ordinals. They can be requested before the StatefulSet has been
-    /// read.
+    /// The pods named `<set>-<ordinal>`. This filter can be used without reading the StatefulSet
+    /// first.
     Ordinals {
         set: &'a str,
         ordinals: std::ops::Range<u32>,
@@ -163,7 +165,8 @@ pub async fn get_stateful_set(
     })
 }
 
-/// Reads the complete JSON of a StatefulSet, as the basis for other objects.
+/// Reads the complete JSON of a StatefulSet, from which other objects such as helper pods are
+/// built.
 pub async fn get_stateful_set_json(
     api: &Api,
     namespace: &str,
@@ -238,7 +241,7 @@ pub async fn list_pods(
 /// Lists PVCs, grouped by namespace.
 pub async fn list_claims(api: &Api, scope: NamespaceScope<'_>) -> Fact<ByNamespace<Claim>> {
     let api_request = list_request("/api/v1", "persistentvolumeclaims", scope);
-    into_fact_by_namespace(
+    convert_and_group_by_namespace(
         list_objects(api, &api_request, ListParams::default()).await,
         raw::RawMemberClaim::into_model,
     )
@@ -247,7 +250,7 @@ pub async fn list_claims(api: &Api, scope: NamespaceScope<'_>) -> Fact<ByNamespa
 /// Lists Services, grouped by namespace.
 pub async fn list_services(api: &Api, scope: NamespaceScope<'_>) -> Fact<ByNamespace<Service>> {
     let api_request = list_request("/api/v1", "services", scope);
-    into_fact_by_namespace(
+    convert_and_group_by_namespace(
         list_objects(api, &api_request, ListParams::default()).await,
         raw::RawService::into_model,
     )
@@ -259,15 +262,15 @@ pub async fn list_endpoint_slices(
     scope: NamespaceScope<'_>,
 ) -> Fact<ByNamespace<EndpointSlice>> {
     let api_request = list_request("/apis/discovery.k8s.io/v1", "endpointslices", scope);
-    into_fact_by_namespace(
+    convert_and_group_by_namespace(
         list_objects(api, &api_request, ListParams::default()).await,
         raw::RawEndpointSlice::into_model,
     )
 }
 
-/// Reasons of events that occur in normal operation. Events are filtered by reason and not by type,
-/// because the kubelet's `Killing` is of type Normal but shows which probe ended a container, and a
-/// field selector has no "or".
+/// The reasons of Kubernetes events that occur in normal operation, and are therefore filtered out.
+/// Filtering by type would lose the kubelet's `Killing` event, which is of type Normal but shows
+/// which probe ended a container. A field selector has no "or" to add that event back.
 const ROUTINE_EVENT_REASONS: [&str; 16] = [
     "Completed",
     "Created",
@@ -304,7 +307,7 @@ pub async fn list_events(api: &Api, scope: NamespaceScope<'_>) -> Fact<ByNamespa
         ListParams::default().fields(&problem_events_selector()),
     )
     .await;
-    into_fact_by_namespace(found, raw::RawEvent::into_model).map(|mut events| {
+    convert_and_group_by_namespace(found, raw::RawEvent::into_model).map(|mut events| {
         events
             .values_mut()
             .for_each(|events| events.sort_by_key(|event| event.last_seen_at));
@@ -312,7 +315,7 @@ pub async fn list_events(api: &Api, scope: NamespaceScope<'_>) -> Fact<ByNamespa
     })
 }
 
-/// Whether an event is about the set, one of its pods or one of its PVCs.
+/// Whether an event is about the StatefulSet, one of its pods or one of its PVCs.
 #[must_use]
 pub fn is_event_about_set(event: &Event, set: &StatefulSet) -> bool {
     let name = event.object.rsplit('/').next().unwrap_or_default();
@@ -367,7 +370,7 @@ pub async fn get_operator_view(
     group: OperatorApiGroup,
     namespace: &str,
     name: &str,
-) -> Fact<Option<OperatorView>> {
+) -> Fact<Option<MariaDbObject>> {
     let api_request = ApiRequest {
         verb: "get",
         group: operator_group_path(group),
@@ -388,21 +391,22 @@ pub async fn list_operator_views(
     api: &Api,
     group: OperatorApiGroup,
     scope: NamespaceScope<'_>,
-) -> Fact<ByNamespace<OperatorView>> {
+) -> Fact<ByNamespace<MariaDbObject>> {
     let found = list_objects(
         api,
         &list_request(operator_group_path(group), "mariadbs", scope),
         ListParams::default(),
     )
     .await;
-    into_fact_by_namespace(empty_if_not_served(found), |object: raw::RawMariaDb| {
+    convert_and_group_by_namespace(empty_if_not_served(found), |object: raw::RawMariaDb| {
         let view = object.into_model(group);
         Some((view.namespace.clone(), view))
     })
 }
 
-/// Lists the operator's backups of one kind, each with the name of its cluster, by namespace. Empty
-/// if the kind is not served.
+/// Lists mariadb-operator's backup objects of one kind, grouped by namespace. Each entry is a
+/// cluster name and a backup of that cluster. The list is empty if the API server does not know the
+/// kind.
 pub async fn list_backups(
     api: &Api,
     group: OperatorApiGroup,
@@ -415,13 +419,14 @@ pub async fn list_backups(
         ListParams::default(),
     )
     .await;
-    into_fact_by_namespace(
+    convert_and_group_by_namespace(
         empty_if_not_served(found),
         |object: raw::RawOperatorBackup| object.into_model(kind),
     )
 }
 
-/// Parses the JSON of a Backup or PhysicalBackup. The result has no runs.
+/// Parses the JSON of a `Backup` or `PhysicalBackup` object. The Jobs that ran the backup are not
+/// filled in.
 #[must_use]
 pub fn parse_operator_backup(
     object: &serde_json::Value,
@@ -437,14 +442,14 @@ pub async fn list_backup_runs(
     scope: NamespaceScope<'_>,
 ) -> Fact<ByNamespace<(BackupOwner, BackupRun)>> {
     let api_request = list_request("/apis/batch/v1", "jobs", scope);
-    into_fact_by_namespace(
+    convert_and_group_by_namespace(
         list_objects(api, &api_request, ListParams::default()).await,
         raw::RawBackupJob::into_model,
     )
 }
 
-/// The URL path of an API group of mariadb-operator. No group has ever served a version other than
-/// `v1alpha1`.
+/// Returns the URL path of an API group of mariadb-operator. The version is always `v1alpha1`, the
+/// only one that these groups have ever had.
 pub(super) const fn operator_group_path(group: OperatorApiGroup) -> &'static str {
     match group {
         OperatorApiGroup::MariaDb => "/apis/k8s.mariadb.com/v1alpha1",
@@ -462,8 +467,9 @@ fn empty_if_not_served<T>(found: Result<Vec<T>, ApiError>) -> Result<Vec<T>, Api
     }
 }
 
-/// Lists and converts all objects that match a label selector. An error makes the result unknown.
-pub(super) async fn list_labelled_as_fact<R: DeserializeOwned, T>(
+/// Lists all objects that match a label selector, and converts each with `convert`. If the request
+/// fails, the result is [`Fact::Unknown`].
+pub(super) async fn list_and_convert_by_label<R: DeserializeOwned, T>(
     api: &Api,
     api_request: &ApiRequest<'_>,
     label: &str,
@@ -485,7 +491,7 @@ pub(super) fn group_by_namespace<T>(found: impl Iterator<Item = (String, T)>) ->
     result
 }
 
-fn into_fact_by_namespace<R, T>(
+fn convert_and_group_by_namespace<R, T>(
     found: Result<Vec<R>, ApiError>,
     convert: impl Fn(R) -> Option<(String, T)>,
 ) -> Fact<ByNamespace<T>> {
@@ -513,7 +519,8 @@ pub(super) struct PageMetadata {
     pub resource_version: String,
 }
 
-/// Reads all pages of a list. If the continue token expires on the way (410), starts over once.
+/// Reads all pages of a list. If the continue token expires between two pages (410), the list is
+/// restarted once.
 pub(super) async fn list_objects<T: DeserializeOwned>(
     api: &Api,
     api_request: &ApiRequest<'_>,
@@ -575,8 +582,8 @@ pub async fn list_config_maps(
     Ok(list_objects(api, &api_request, ListParams::default().labels(selector)).await?)
 }
 
-/// Lists the JSON of the `ConfigMaps` that hold operation journals. An error makes the result
-/// unknown.
+/// Lists the JSON of the `ConfigMaps` that hold operation journals. If the request fails, the
+/// result is [`Fact::Unknown`].
 pub async fn list_journals(api: &Api, scope: NamespaceScope<'_>) -> Fact<Vec<serde_json::Value>> {
     let (key, value) = JOURNAL_LABEL;
     let params = ListParams::default().labels(&format!("{key}={value}"));

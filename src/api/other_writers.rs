@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::failure::FailureKind;
 use crate::model::fact::Fact;
-use crate::model::gitops::GitOps;
+use crate::model::gitops::GitOpsOwner;
 use crate::model::operator::OperatorApiGroup;
 use crate::model::other_controllers::{Autoscaler, OtherControllers};
 
@@ -52,19 +52,19 @@ struct UpdatePolicy {
     update_mode: Option<String>,
 }
 
-/// Finds the other clients that write a StatefulSet, from its labels and annotations and from the
-/// autoscalers of its namespace.
-pub async fn read_other_writers(api: &Api, namespace: &str, set: &Value) -> OtherControllers {
+/// Finds other controllers that may change a StatefulSet, such as GitOps tools and autoscalers.
+/// They are detected from its labels and annotations, and from the autoscalers in its namespace.
+pub async fn find_other_controllers(api: &Api, namespace: &str, set: &Value) -> OtherControllers {
     let metadata = &set["metadata"];
     let text = |value: &Value| value.as_str().map(str::to_owned);
     let helm_release = text(&metadata["annotations"]["meta.helm.sh/release-name"]);
     let name = metadata["name"].as_str().unwrap_or_default();
 
     let horizontal = list_autoscalers(api, namespace, HPA_RESOURCE, |scaler| {
-        scaler.into_horizontal(name)
+        scaler.into_horizontal_autoscaler(name)
     });
     let vertical = list_autoscalers(api, namespace, VPA_RESOURCE, |scaler| {
-        scaler.into_vertical(name)
+        scaler.into_vertical_autoscaler(name)
     });
     let (horizontal_autoscalers, vertical_autoscalers, owner) = futures::future::join3(
         horizontal,
@@ -83,8 +83,8 @@ pub async fn read_other_writers(api: &Api, namespace: &str, set: &Value) -> Othe
     }
 }
 
-/// Reads the MariaDB object of mariadb-operator that owns the StatefulSet. A client that writes
-/// that object also changes the StatefulSet.
+/// Reads the `MariaDB` object that owns the StatefulSet. It matters because a tool that changes the
+/// `MariaDB` object also changes the StatefulSet, through mariadb-operator.
 async fn read_owning_mariadb(api: &Api, namespace: &str, metadata: &Value) -> Option<Value> {
     let owners = metadata["ownerReferences"].as_array()?;
     let owner = owners
@@ -101,8 +101,8 @@ async fn read_owning_mariadb(api: &Api, namespace: &str, metadata: &Value) -> Op
     .ok()
 }
 
-fn detect_gitops(metadata: &Value) -> Option<GitOps> {
-    GitOps::from_metadata(
+fn detect_gitops(metadata: &Value) -> Option<GitOpsOwner> {
+    GitOpsOwner::from_metadata(
         |name| metadata["labels"][name].as_str(),
         metadata["annotations"]["argocd.argoproj.io/tracking-id"].as_str(),
     )
@@ -136,7 +136,7 @@ impl AutoscalerObjectRef {
 }
 
 impl RawAutoscaler {
-    fn into_horizontal(self, set: &str) -> Option<Autoscaler> {
+    fn into_horizontal_autoscaler(self, set: &str) -> Option<Autoscaler> {
         self.spec
             .scale_target_ref
             .filter(|target| target.refers_to(set))?;
@@ -152,9 +152,10 @@ impl RawAutoscaler {
         )
     }
 
-    /// Converts a VerticalPodAutoscaler that may evict the pods of `set`. One that only recommends,
-    /// or sets resources only at creation, yields `None`.
-    fn into_vertical(self, set: &str) -> Option<Autoscaler> {
+    /// Converts a VerticalPodAutoscaler that may evict the pods of the StatefulSet `set`. Returns
+    /// `None` for an autoscaler that only makes recommendations, or only sets the resources of new
+    /// pods.
+    fn into_vertical_autoscaler(self, set: &str) -> Option<Autoscaler> {
         self.spec
             .target_ref
             .filter(|target| target.refers_to(set))?;

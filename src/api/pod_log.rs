@@ -14,11 +14,11 @@ use crate::model::fact::{Fact, Why};
 use super::error::ApiError;
 use super::{Api, ApiRequest, PodRef};
 
-/// Maximum size of a log. The API server cuts off the end, not the beginning, so the number of
-/// lines is the limit that matters.
+/// The maximum size of a container log that is read. The API server enforces it by dropping the
+/// newest lines, so requests rely on a line limit to stay below it.
 const MAX_LOG_BYTES: u64 = 4 << 20;
-/// How the kubelet's response starts if the log file does not exist. That response has status 200,
-/// like a log.
+/// The start of the kubelet's response if a container's log file does not exist. Only this text
+/// identifies the error, because the response has status 200.
 const MISSING_LOG_PREFIX: &str = "unable to retrieve container logs for ";
 
 /// Which part of a container's logs.
@@ -26,7 +26,8 @@ const MISSING_LOG_PREFIX: &str = "unable to retrieve container logs for ";
 pub enum LogPart {
     /// The log of the container's current run, or of its last run if it is stopped.
     Latest,
-    /// The log of the run before the current one, or of the last run if the container is stopped.
+    /// The log of the container's previous run. For a stopped container, this is the run that ended
+    /// last.
     Previous,
     /// The log of the current run, from this time on.
     Since(Timestamp),
@@ -76,8 +77,8 @@ pub async fn read_log_tail(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -
     }
 }
 
-/// Reads a log without showing it in `-v`: the log of a server may contain secrets, and bytes that
-/// are not UTF-8.
+/// Reads a container log as raw bytes. It is never shown with `-v`, because it may contain secrets
+/// and invalid UTF-8.
 async fn read_log_bytes(
     api: &Api,
     api_request: &ApiRequest<'_>,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::model::gitops::GitOps;
+use crate::model::gitops::GitOpsOwner;
 use crate::model::kubernetes as model;
 
 use super::layout::{self, PodTemplate};
@@ -33,7 +33,7 @@ pub(super) struct ObjectMetadata {
 #[serde(default)]
 struct KnownAnnotations {
     #[serde(rename = "kubectl-mariadb/copy-succeeded")]
-    copy_succeeded: Option<String>,
+    backup_copy_succeeded_at: Option<String>,
     #[serde(rename = "volume.kubernetes.io/selected-node")]
     selected_node: Option<String>,
     #[serde(rename = "volume.kubernetes.io/storage-provisioner")]
@@ -418,7 +418,8 @@ impl RawService {
             .into_iter()
             .flat_map(|ingress| [ingress.ip, ingress.hostname]);
         let label = |name: &str| metadata.labels.get(name).map(String::as_str);
-        let gitops = GitOps::from_metadata(label, metadata.annotations.argo_tracking_id.as_deref());
+        let gitops =
+            GitOpsOwner::from_metadata(label, metadata.annotations.argo_tracking_id.as_deref());
 
         let service = model::Service {
             name: metadata.name,

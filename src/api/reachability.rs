@@ -10,7 +10,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::failure::FailureKind;
-use crate::model::fact::LostUpdates;
+use crate::model::fact::WatchInterruption;
 use crate::process::Clock;
 
 use super::backoff::Backoff;
@@ -27,9 +27,9 @@ const RESPONSE_VALIDITY: Duration = Duration::from_millis(500);
 pub struct ApiReachability {
     api: Api,
     clock: Clock,
-    outage: watch::Sender<Option<LostUpdates>>,
-    /// When the API server last responded. Locked during a check, so that several failed requests
-    /// cause only one check.
+    outage: watch::Sender<Option<WatchInterruption>>,
+    /// When the API server last responded. The mutex is held during a reachability check, so that
+    /// several failed requests cause only one check.
     last_response_at: Arc<Mutex<Option<Instant>>>,
 }
 
@@ -46,13 +46,13 @@ impl ApiReachability {
 
     /// The current outage of the API server; `None` if no problem is known.
     #[must_use]
-    pub fn current_outage(&self) -> Option<LostUpdates> {
+    pub fn current_outage(&self) -> Option<WatchInterruption> {
         self.outage.borrow().clone()
     }
 
     /// Subscribes to changes of [`Self::current_outage`].
     #[must_use]
-    pub fn subscribe(&self) -> watch::Receiver<Option<LostUpdates>> {
+    pub fn subscribe(&self) -> watch::Receiver<Option<WatchInterruption>> {
         self.outage.subscribe()
     }
 
@@ -70,7 +70,7 @@ impl ApiReachability {
         while let Err(api_error) = self.ping().await {
             has_waited = true;
             self.outage.send_if_modified(|outage| {
-                let updated = LostUpdates {
+                let updated = WatchInterruption {
                     since: outage.as_ref().map_or(since, |outage| outage.since),
                     reason: api_error.message,
                 };
@@ -87,8 +87,8 @@ impl ApiReachability {
         has_waited
     }
 
-    /// Requests `/version`. Any response of the API server counts as success, even an error; the
-    /// response of a proxy does not.
+    /// Checks that the API server is reachable by requesting `/version`. Any response from the API
+    /// server counts as success, even an error. An error response from a proxy counts as failure.
     async fn ping(&self) -> Result<(), ApiError> {
         let api_request = ApiRequest {
             verb: "get",
@@ -120,7 +120,9 @@ impl ApiReachability {
         match response
             .map_err(|problem| ApiError::from_kube(&api_request, &self.api.server, problem))
         {
-            Err(api_error) if api_error.kind == FailureKind::Unreachable || api_error.is_unsent => {
+            Err(api_error)
+                if api_error.kind == FailureKind::Unreachable || api_error.was_never_sent =>
+            {
                 Err(api_error)
             }
             Ok(_) | Err(_) => Ok(()),

@@ -1,16 +1,19 @@
 //! Shell scripts for containers: how they are sent, and the functions that all scripts with SQL
 //! share.
 
-/// The command that reads a script from stdin up to the line `--go`, and runs it. So neither the
-/// script nor SQL is in argv, audit logs or process lists, and stdin need not end, which the older
-/// exec protocol (v4) cannot signal. The rest of stdin is the input of the script.
+/// The command that reads a script from stdin, up to the line `--go`, and runs it. The rest of
+/// stdin is the script's input.
+///
+/// This keeps scripts and SQL out of argv, audit logs and process lists. It also works with the
+/// older exec protocol (v4), which cannot signal the end of stdin.
 pub const SCRIPT_LOADER_ARGV: [&str; 3] = [
     "sh",
     "-c",
     "s=; while IFS= read -r l && [ \"$l\" != --go ]; do s=\"$s$l\n\"; done; eval \"$s\"",
 ];
 
-/// Shell functions that find the server of a container, its client and an account.
+/// Shell functions that find the MariaDB server in a container, the client program, and an account
+/// to log in with.
 pub const CLIENT_SHELL_FUNCTIONS: &str = include_str!("sql/client.sh");
 
 /// Formats shell variables as `name='value'` lines. A value may contain any character except NUL.
@@ -22,8 +25,8 @@ pub fn shell_assignments(settings: &[(&str, &str)]) -> String {
         .collect()
 }
 
-/// Appends `functions` to a script without comments and indentation, because the loader reads byte
-/// by byte.
+/// Appends `functions` to `script`, with comments and indentation removed. Scripts are kept short
+/// because the shell in the pod reads them byte by byte.
 pub fn append_minified(script: &mut String, functions: &str) {
     for line in functions
         .lines()

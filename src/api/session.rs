@@ -7,11 +7,11 @@ use tokio::time::timeout;
 
 use crate::model::fact::Why;
 
-use super::channel::{ExecChannel, ExecFinalStatus, ExecMessage, why_from_exec_message};
+use super::channel::{ExecChannel, ExecFinalStatus, ExecMessage, classify_exec_error};
 use super::{Api, PodRef};
 
-/// Maximum output for one sample. Real samples are much smaller, so a command that writes more has
-/// failed.
+/// The maximum output of one sample of a pod's state. Real samples are much smaller, so more output
+/// is treated as a failure.
 const MAX_SAMPLE_BYTES: usize = 8 << 20;
 
 /// An open exec. Dropping it closes the connection, and so the stdin of the command.
@@ -21,8 +21,8 @@ pub struct ExecSession {
     sentinel: String,
     stdout: Vec<u8>,
     stderr: Vec<u8>,
-    /// Whether an earlier sample was not read to its end, so that the next output would still
-    /// belong to it.
+    /// Whether a sample was abandoned before its end. The next output would then belong to that
+    /// sample instead of a new one.
     is_out_of_sync: bool,
 }
 
@@ -73,7 +73,7 @@ impl ExecSession {
         })
     }
 
-    /// Requests one sample: the output of the command up to its last line.
+    /// Requests one sample, and returns the command's output up to the line that ends the sample.
     ///
     /// # Errors
     /// There is no sample within `limit`, or the command or the connection has ended. After any
@@ -115,7 +115,7 @@ impl ExecSession {
                         .failure_with_stderr(&format!("the command ended with exit code {code}")));
                 }
                 Ok(ExecMessage::Ended(ExecFinalStatus::Error { message, .. })) => {
-                    return Err(why_from_exec_message(message));
+                    return Err(classify_exec_error(message));
                 }
                 Err(reason) => return Err(self.failure_with_stderr(&reason.to_string())),
             }
@@ -127,8 +127,8 @@ impl ExecSession {
         }
     }
 
-    /// Takes the next sample from the buffer if its sentinel line has arrived. `search` records
-    /// where to continue otherwise.
+    /// Removes the next sample from the buffer and returns it, if it is complete. Otherwise
+    /// `search` is updated to where the search for its last line continues.
     fn take_sample(&mut self, search: &mut SentinelSearch) -> Option<Vec<u8>> {
         while let Some(length) = self.stdout[search.searched_to..]
             .iter()

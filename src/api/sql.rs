@@ -11,10 +11,10 @@ pub mod xml;
 /// A row of a result set by column name; `None` is NULL.
 pub type NamedRow = BTreeMap<String, Option<String>>;
 
-/// Parses the output of one `--batch` run into result sets, by the names that the script gave them.
+/// Parses the output of `mariadb --batch` into named result sets.
 ///
-/// The script puts `SELECT 'name' AS <mark>` before each statement. The client escapes newlines in
-/// values, so a line that only consists of the mark can only be such a header.
+/// The script names each result set by running `SELECT 'name' AS <mark>` before the statement. A
+/// value cannot be mistaken for such a header, because the client escapes newlines in values.
 #[must_use]
 pub fn parse_result_sets(mark: &str, output: &str) -> BTreeMap<String, Vec<NamedRow>> {
     let mut sets = BTreeMap::new();
@@ -51,8 +51,8 @@ fn parse_rows(block: &[&str]) -> Vec<NamedRow> {
     values.iter().map(row).collect()
 }
 
-/// Parses a field; `None` is NULL. The text `NULL` looks the same in this output, but no column
-/// that is read here can contain it.
+/// Parses one field of the client's batch output; `None` is NULL. The string `NULL` would be parsed
+/// as NULL too, but none of the queried columns can contain that string.
 fn parse_field(field: &str) -> Option<String> {
     (field != "NULL").then(|| unescape_field(field))
 }
@@ -75,7 +75,7 @@ fn unescape_field(field: &str) -> String {
 
 /// The reason why SQL is unavailable in a container that has no client.
 #[must_use]
-pub fn why_no_client() -> Why {
+pub fn missing_client_reason() -> Why {
     let message = "the container has neither the mariadb nor the mysql client".into();
     Why::NoSql {
         obstacle: SqlObstacle::NoClient,
@@ -83,11 +83,12 @@ pub fn why_no_client() -> Why {
     }
 }
 
-/// Why a run of the client returned no results, by its exit code (`None`: unknown) and its stderr.
+/// Explains why the `mariadb` client returned no results, from its exit code (if known) and its
+/// stderr.
 #[must_use]
-pub fn why_client_failed(exit_code: Option<i32>, stderr: &str) -> Why {
+pub fn client_failure_reason(exit_code: Option<i32>, stderr: &str) -> Why {
     let Some((code, line)) = stderr.lines().find_map(parse_error_line) else {
-        return why_from_exit_code(exit_code, stderr);
+        return exit_code_reason(exit_code, stderr);
     };
 
     let (obstacle, cause) = match code {
@@ -100,7 +101,7 @@ pub fn why_client_failed(exit_code: Option<i32>, stderr: &str) -> Why {
             "the server rejects the password from the environment or files of the container",
         ),
         1203 | 1226 => (
-            SqlObstacle::AccountLimit,
+            SqlObstacle::AccountConnectionLimit,
             "the account of the container has reached its limit of connections",
         ),
         1040 => (
@@ -116,7 +117,7 @@ pub fn why_client_failed(exit_code: Option<i32>, stderr: &str) -> Why {
             "the server accepts the connection, but does not respond",
         ),
         2026 | 3159 => (
-            SqlObstacle::Tls,
+            SqlObstacle::TlsMismatch,
             "the client in the container and the server do not agree on TLS",
         ),
         1044 | 1142 | 1227 => {
@@ -145,7 +146,7 @@ fn parse_error_line(line: &str) -> Option<(u32, &str)> {
     Some((digits.parse().ok()?, line))
 }
 
-fn why_from_exit_code(exit_code: Option<i32>, stderr: &str) -> Why {
+fn exit_code_reason(exit_code: Option<i32>, stderr: &str) -> Why {
     let message = stderr
         .lines()
         .map(str::trim)

@@ -23,7 +23,7 @@ mod error;
 
 pub use error::{FileTransferError, TransferError};
 
-/// The beginning of every line that a script prints for this program.
+/// The prefix of the lines in which a script reports values to this program.
 const REPORT_PREFIX: &str = "kubectl-mariadb: ";
 /// How long a transfer may go without any output. The scripts print a dot every 15 s to show that
 /// they are alive.
@@ -135,8 +135,8 @@ pub async fn send_file(
     }
 }
 
-/// Makes a script print its exit code if it fails. The exec itself does not report the end of a
-/// script that has left input unread.
+/// A shell trap that makes a failing script print its exit code. It is needed because the exec does
+/// not report the end of a script that leaves input unread.
 pub(super) const REPORT_FAILURE_TRAP: &str =
     r#"trap 'code=$?; [ $code = 0 ] || echo "kubectl-mariadb: exit $code" >&2' EXIT"#;
 
@@ -166,7 +166,8 @@ pub(super) async fn with_idle_timeout<T>(
     }
 }
 
-/// Waits until all queued input has been sent (`None`) or output arrives, within the idle timeout.
+/// Sends the queued input, within the idle timeout. Returns `None` when all of it is sent, or a
+/// message from the script if one arrives first.
 pub(super) async fn flush_or_receive(
     exec: &mut DuplexChannel,
 ) -> Result<Option<ExecMessage>, TransferError> {
@@ -184,7 +185,8 @@ impl ScriptStderr {
         }
     }
 
-    /// The value in a complete line `kubectl-mariadb: NAME VALUE`.
+    /// Returns `VALUE` from the line `kubectl-mariadb: NAME VALUE`, if that line has arrived
+    /// completely.
     fn reported_value(&self, name: &str) -> Option<&str> {
         find_reported_value(self.0.get(..=self.0.rfind('\n')?)?, name)
     }

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use crate::model::fact::Fact;
 use crate::model::operator_version::OperatorDeployment;
 
-use super::objects::{NamespaceScope, list_labelled_as_fact, list_request};
+use super::objects::{NamespaceScope, list_and_convert_by_label, list_request};
 use super::raw::ObjectMetadata;
 use super::{Api, ApiRequest};
 
@@ -70,15 +70,15 @@ struct OperatorContainer {
     image: String,
 }
 
-/// Lists every mariadb-operator in this Kubernetes cluster, but not the Enterprise Operator, which
-/// has another label.
+/// Lists the Deployments of mariadb-operator in all namespaces. The MariaDB Enterprise Operator is
+/// not found, because it uses a different label.
 pub async fn list_operator_deployments(api: &Api) -> Fact<Vec<OperatorDeployment>> {
     let api_request = list_request(
         "/apis/apps/v1",
         "deployments",
         NamespaceScope::AllNamespaces,
     );
-    list_labelled_as_fact(
+    list_and_convert_by_label(
         api,
         &api_request,
         OPERATOR_SELECTOR,

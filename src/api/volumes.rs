@@ -143,7 +143,8 @@ pub async fn list_volumes(api: &Api, namespace: &str) -> Fact<Vec<PvcDetails>> {
         .map(|mut found| found.remove(namespace).unwrap_or_default())
 }
 
-/// The names of all pods that mount each PVC, by namespace. A pod that has ended mounts nothing.
+/// Lists, by namespace and PVC, the names of the pods that mount each PVC. Pods that have ended are
+/// ignored.
 pub async fn list_mounts_by_namespace(
     api: &Api,
     scope: NamespaceScope<'_>,

@@ -150,8 +150,8 @@ impl MayBeForbidden for ChangeFailure {
     }
 }
 
-/// Creates an object, and returns it as the API server has completed it. With `dry_run`, the API
-/// server checks it with admission, and stores nothing.
+/// Creates an object, and returns the API server's version of it, with defaults filled in. With
+/// `dry_run`, the API server runs its admission checks but stores nothing.
 pub async fn create_object(
     api: &Api,
     resource_kind: ResourceKind,
@@ -230,11 +230,11 @@ pub async fn read_pod(api: &Api, namespace: &str, name: &str) -> Result<Pod, Cha
     })
 }
 
-/// Deletes the object with this uid, with its own grace period, and afterwards what it owns. With
-/// `dry_run`, the API server only checks the request.
+/// Deletes the object with this uid, using the object's own grace period. The objects that it owns
+/// are deleted afterwards. With `dry_run`, the API server only checks the request.
 ///
 /// # Errors
-/// [`ChangeFailure::NotFound`] if it does not exist any more, or was replaced.
+/// [`ChangeFailure::NotFound`] if the object does not exist any more, or was replaced.
 pub async fn delete_object(
     api: &Api,
     resource_kind: ResourceKind,
@@ -333,8 +333,8 @@ pub async fn evict_pod(
         .map_err(ChangeFailure::from)
 }
 
-/// Applies a JSON merge patch. If it contains `metadata.resourceVersion` and another client has
-/// changed the object since, it fails with [`ChangeFailure::Conflict`].
+/// Applies a JSON merge patch. If the patch contains a `metadata.resourceVersion` that is out of
+/// date, this fails with [`ChangeFailure::Conflict`].
 pub async fn apply_merge_patch(
     api: &Api,
     resource_kind: ResourceKind,
@@ -353,8 +353,7 @@ pub async fn apply_merge_patch(
     .map_err(ChangeFailure::from)
 }
 
-/// Identifies the spec of an object as it was read. Each change of the spec increases the
-/// generation.
+/// Identifies one version of an object's spec, by the object's uid and generation.
 #[derive(Clone, Copy, Debug)]
 pub struct ObservedSpec<'a> {
     pub namespace: &'a str,
@@ -363,9 +362,11 @@ pub struct ObservedSpec<'a> {
     pub generation: i64,
 }
 
-/// Applies `change` to the spec of an object, and fails with [`ChangeFailure::Conflict`] if the
-/// spec has changed since it was observed (safety E4). The object is read first, because a JSON
-/// patch cannot add a field below an optional object that does not exist.
+/// Applies `change` to the spec of an object. Fails with [`ChangeFailure::Conflict`] if the spec is
+/// no longer the version in `observed` (safety E4).
+///
+/// The object is read first to compute the patch, because a JSON patch cannot add a field whose
+/// parent is missing.
 pub async fn edit_spec<E: std::error::Error>(
     api: &Api,
     resource_kind: ResourceKind,
@@ -387,8 +388,8 @@ pub async fn edit_spec<E: std::error::Error>(
     .await
 }
 
-/// Builds the JSON patch that applies `change` to the spec of `object`, after tests of the observed
-/// uid and generation.
+/// Builds the JSON patch that applies `change` to the spec of `object`. The patch begins with
+/// `test` operations for the uid and generation in `observed`.
 fn build_spec_patch<E>(
     object: &Value,
     observed: ObservedSpec<'_>,

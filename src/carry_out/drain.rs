@@ -9,8 +9,8 @@ use crate::api::{Api, PodRef};
 
 use super::server::SqlConnection;
 
-/// The table and condition that select client connections: not the threads of the server, replicas,
-/// or programs in its pod.
+/// The SQL table and condition that select the connections of clients. They exclude the server's
+/// own threads, replicas, and programs in the server's pod.
 const CLIENT_CONNECTIONS_SQL: &str = "information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND HOST NOT IN ('', 'localhost') AND USER NOT IN \
                        ('system user', 'event_scheduler', 'unauthenticated user') AND COMMAND NOT LIKE 'Binlog Dump%'";
 /// The additional condition for a connection that is between two statements and has no open

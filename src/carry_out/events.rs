@@ -13,16 +13,16 @@ use crate::model::sql::quote_string;
 use super::executor::StepExecutor;
 use super::server::SqlConnection;
 
-/// Turns off the binary log for the session, because each server keeps its own status of the
-/// events.
+/// Turns off the binary log for the session. Changes to the status of scheduled events must not
+/// replicate, because each server has its own.
 const DISABLE_BINLOG_SQL: &str = "SET SESSION sql_log_bin = 0";
-/// Selects the disabled events that used to run on this server; a replicated event has the id of
-/// another server as its originator.
+/// The SQL condition for scheduled events that used to run on this server and are disabled now. The
+/// originator distinguishes them from events that were replicated from another server.
 const FORMERLY_ENABLED_CONDITION: &str =
     "STATUS = 'SLAVESIDE_DISABLED' AND ORIGINATOR = @@server_id";
 
-/// Disables the enabled events of a server that is no longer the primary. Errors are ignored, so
-/// that they do not leave clients without a primary: the last step of the switchover does it again.
+/// Disables the scheduled events on a former primary. Errors are ignored, because stopping here
+/// would leave clients without a primary. The last step of a switchover makes another attempt.
 pub(super) async fn disable_events(connection: &mut SqlConnection) {
     if connection.execute(DISABLE_BINLOG_SQL).await.is_ok() {
         connection
@@ -36,8 +36,9 @@ pub(super) async fn disable_events(connection: &mut SqlConnection) {
 }
 
 impl StepExecutor<'_> {
-    /// Makes the events that ran on `from` run on `to`, and only there. If `from` does not respond,
-    /// it is unknown which ones ran.
+    /// Moves scheduled events from the server `from` to the server `to`: disables them on the
+    /// first, and enables them on the second. If `from` does not respond, only the events that
+    /// originated on `to` are enabled.
     pub(super) async fn move_events(
         &self,
         snapshot: &Snapshot,
@@ -101,7 +102,8 @@ impl StepExecutor<'_> {
     }
 }
 
-/// Enables the events that a physical restore has marked with originator 0.
+/// Enables the scheduled events that a physical restore has disabled. The restore marks them by
+/// setting their originator to 0.
 pub(super) async fn enable_restored_events(
     connection: &mut SqlConnection,
 ) -> Result<(), ChangeFailure> {
@@ -118,8 +120,8 @@ pub(super) async fn enable_restored_events(
     Ok(())
 }
 
-/// Whether the server supports events. With `event_scheduler=DISABLED`, none runs, and no statement
-/// about them is accepted.
+/// Whether the server supports scheduled events. A server started with `event_scheduler=DISABLED`
+/// runs no events, and rejects all statements about them.
 async fn has_event_scheduler(connection: &mut SqlConnection) -> Result<bool, ChangeFailure> {
     let rows = connection
         .execute("SELECT @@GLOBAL.event_scheduler")
@@ -127,8 +129,9 @@ async fn has_event_scheduler(connection: &mut SqlConnection) -> Result<bool, Cha
     Ok(rows.first().and_then(|row| row.first()?.as_deref()) != Some("DISABLED"))
 }
 
-/// Builds the statement that sets the status of all events that match `condition`. It repeats the
-/// definer and character sets of each event, which those of this session would otherwise replace.
+/// Builds the statement that sets the status of all scheduled events that match `condition`. It
+/// preserves each event's definer and character sets, which `ALTER EVENT` would otherwise take from
+/// the session.
 fn alter_events_statement(condition: &str, new_status: &str) -> String {
     let quoted = |name: &str| format!("'`', REPLACE({name}, '`', '``'), '`'");
     let [user, host, schema, name] = [

@@ -38,11 +38,12 @@ pub struct StepExecutor<'a> {
     pub check_interval: Duration,
     /// The StatefulSet as the API server returned it: pods are created from its template.
     pub set_json: &'a Value,
-    /// How the spec of the StatefulSet was written before the first step.
+    /// How the StatefulSet's spec was written when the operation began, such as which optional
+    /// fields it omitted.
     pub original_spec: OriginalSpecForm,
     /// Whether the next step may begin while a finished helper pod is still being removed.
     pub can_overlap_helpers: bool,
-    /// The task of the operation; `None` before it has begun.
+    /// The details of the running operation; `None` if the operation has not begun yet.
     pub task: Option<Task>,
 }
 
@@ -79,9 +80,12 @@ impl StepExecutor<'_> {
                     ..ActionResults::default()
                 });
             }
-            Action::ReadOutsideVolumes { sets } => {
+            Action::ReadOtherStatefulSetVolumes { stateful_sets } => {
                 return Ok(ActionResults {
-                    outside_volumes: Box::pin(self.read_outside_volumes(snapshot, sets)).await,
+                    other_stateful_set_volumes: Box::pin(
+                        self.read_volumes_of_other_stateful_sets(snapshot, stateful_sets),
+                    )
+                    .await,
                     ..ActionResults::default()
                 });
             }
@@ -146,11 +150,17 @@ impl StepExecutor<'_> {
             }
             Action::CreatePvcs {
                 ordinal,
-                sized_like,
+                size_source_ordinal,
                 operation_marker,
             } => {
                 let created_pvcs = self
-                    .create_claims(set, *ordinal, *sized_like, operation_marker, dry_run)
+                    .create_claims(
+                        set,
+                        *ordinal,
+                        *size_source_ordinal,
+                        operation_marker,
+                        dry_run,
+                    )
                     .await?;
                 return Ok(ActionResults {
                     created_pvcs,
@@ -170,7 +180,7 @@ impl StepExecutor<'_> {
                 datadir,
                 operation_marker,
             } => {
-                Box::pin(self.stage_copy(
+                Box::pin(self.copy_data_to_staging(
                     snapshot,
                     *ordinal,
                     *donor,
@@ -198,13 +208,14 @@ impl StepExecutor<'_> {
                     .await?;
             }
             Action::PhysicalRestoreStep { volumes, action } => {
-                Box::pin(self.run_file_action(snapshot, volumes, action, dry_run)).await?;
+                Box::pin(self.run_physical_restore_action(snapshot, volumes, action, dry_run))
+                    .await?;
             }
             Action::StopAndHoldPod { ordinal } => {
-                Box::pin(self.park_pod(snapshot, *ordinal, dry_run)).await?;
+                Box::pin(self.stop_and_hold_pod(snapshot, *ordinal, dry_run)).await?;
             }
             Action::ReleaseHeldPod { ordinal } => {
-                self.unpark_pod(snapshot, *ordinal, dry_run).await?;
+                self.release_held_pod(snapshot, *ordinal, dry_run).await?;
             }
             Action::SetOperatorSettings { to, .. } => {
                 self.set_operator_controls(snapshot, to, dry_run).await?;
@@ -213,12 +224,12 @@ impl StepExecutor<'_> {
                 clear_safe_to_bootstrap(self.api, &PodRef::for_member(set, *ordinal), datadir)
                     .await?;
             }
-            Action::TrialStart {
+            Action::TestPodStartup {
                 ordinal,
                 datadir,
                 ordinals_to_read,
             } => {
-                let trial_result = Box::pin(self.run_trial_start(
+                let startup_test_result = Box::pin(self.test_bootstrap_option(
                     snapshot,
                     *ordinal,
                     datadir,
@@ -227,7 +238,7 @@ impl StepExecutor<'_> {
                 ))
                 .await?;
                 return Ok(ActionResults {
-                    trial_result,
+                    startup_test_result,
                     ..ActionResults::default()
                 });
             }
@@ -236,7 +247,7 @@ impl StepExecutor<'_> {
                 provider_path,
             } => {
                 let image_test = self
-                    .try_image(set, image, provider_path.as_deref(), dry_run)
+                    .probe_image_version(set, image, provider_path.as_deref(), dry_run)
                     .await?;
                 return Ok(ActionResults {
                     image_test,
@@ -376,11 +387,11 @@ impl StepExecutor<'_> {
             Action::CreateBootstrapPod {
                 ordinal,
                 holds_traffic,
-                borrowed_host,
+                host_name_ordinal,
             } => {
                 let request = BootstrapPodRequest {
                     ordinal: *ordinal,
-                    host: borrowed_host.unwrap_or(*ordinal),
+                    host: host_name_ordinal.unwrap_or(*ordinal),
                     holds_traffic: *holds_traffic,
                 };
                 self.create_bootstrap_pod(set, request, dry_run).await?;
@@ -447,15 +458,15 @@ impl StepExecutor<'_> {
         run_mariadb_upgrade(self.api, &PodRef::for_member(set, ordinal), datadir).await
     }
 
-    pub(super) fn helper_template<'a>(&'a self, set: &'a StatefulSet) -> HelperBuilder<'a> {
+    pub(super) fn helper_builder<'a>(&'a self, set: &'a StatefulSet) -> HelperBuilder<'a> {
         HelperBuilder {
             set,
             pod_template: &self.set_json["spec"]["template"],
         }
     }
 
-    /// Returns a runner for these helpers, once no Job of an earlier command is in their way. A dry
-    /// run only validates them, and returns `None`.
+    /// Waits until no Job of an earlier command blocks these helper pods, and returns a runner for
+    /// them. A dry run only validates the helpers, and returns `None`.
     pub(super) async fn prepare_helpers<'a>(
         &'a self,
         set: &'a StatefulSet,
@@ -463,10 +474,10 @@ impl StepExecutor<'_> {
         dry_run: bool,
     ) -> Result<Option<HelperRunner<'a>>, ChangeFailure> {
         let runner = HelperRunner::new(self.api, &set.namespace, self.clock, self.check_interval)
-            .with_overlap(self.can_overlap_helpers);
+            .with_removal_wait_skipped(self.can_overlap_helpers);
         if dry_run {
             return runner
-                .find_rejected(helpers)
+                .find_rejected_helpers(helpers)
                 .await
                 .into_values()
                 .next()
@@ -478,7 +489,8 @@ impl StepExecutor<'_> {
     }
 }
 
-/// The pod of a member, if it is scheduled. Its volume may be mountable only on that node.
+/// Returns a member's pod if it is scheduled on a node. Helper pods use that node, because the
+/// member's volume may not be mountable elsewhere.
 pub(super) fn scheduled_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
     snapshot
         .members

@@ -6,20 +6,20 @@ use std::time::Duration;
 
 use crate::api::Api;
 use crate::api::objects::get_stateful_set_json;
-use crate::decide::election::outside::assess_outside_for_elected;
-use crate::decide::election::{
+use crate::decide::bootstrap_election::outside::compare_external_members_with_elected_node;
+use crate::decide::bootstrap_election::{
     ElectionOutcome, NoElectionReason, elect_bootstrap_node, election_exit_code,
 };
 use crate::decide::grastate_report::{
-    GrastateReport, HelperState, HelpersNotCreated, PlannedHelper,
+    GrastateReport, HelperSkipReason, HelperState, PlannedHelper,
 };
 use crate::decide::helper::{
-    Helper, HelperBuilder, HelperPlan, plan_inspections, plan_recoveries, unread_ordinals,
+    Helper, HelperBuilder, HelperPlan, ordinals_needing_helper, plan_inspections, plan_recoveries,
 };
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::{Ordinal, Target};
-use crate::model::outside::OutsideVolume;
+use crate::model::outside::ExternalMemberVolume;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::model::topology::Topology;
@@ -28,27 +28,27 @@ use crate::observe::{self, ObserveOptions};
 use super::helper::HelperRunner;
 use super::{Consent, RunMode};
 
-/// How long to wait for the next start of a crash-looping container, before a helper pod is
-/// planned.
+/// How long to wait for a crash-looping container to start, so that its files can be read. After
+/// that, a helper pod is planned to read them.
 pub const CRASH_LOOP_WAIT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug)]
 pub struct GrastateOptions<'a> {
     /// The name that the user gave, if any.
     pub name: Option<&'a TargetName>,
-    pub depth: ObserveOptions,
+    pub observe_options: ObserveOptions,
     /// Whether to recover positions that the state files do not contain.
-    pub should_recover: bool,
+    pub should_recover_positions: bool,
     pub mode: RunMode,
 }
 
-/// Reads every member and elects one to bootstrap. The caller owns `helpers`, and must remove the
-/// remaining ones in any case.
+/// Reads the Galera state of every member, and elects the member to bootstrap from. The caller must
+/// remove any pods left in `helpers`, even after an error.
 ///
 /// # Errors
-/// The StatefulSet or its pods could not be read; it is no Galera cluster, or not of the kind in
-/// the given name.
-pub async fn read_and_elect(
+/// The StatefulSet or its pods could not be read, the cluster is not a Galera cluster, or it does
+/// not match the `kind/` prefix of the given name.
+pub async fn read_grastate_and_elect(
     api: &Api,
     target: &Target,
     options: GrastateOptions<'_>,
@@ -63,17 +63,21 @@ pub async fn read_and_elect(
         return Ok(report);
     }
 
-    *report.snapshot.outside_members =
-        Box::pin(observe::observe_outside_members(api, target, options.depth)).await?;
-    let conflicts = assess_outside_for_elected(&report.snapshot, &report.election).conflicts;
+    *report.snapshot.members_outside_stateful_set = Box::pin(
+        observe::observe_members_outside_stateful_set(api, target, options.observe_options),
+    )
+    .await?;
+    let conflicts =
+        compare_external_members_with_elected_node(&report.snapshot, &report.election).conflicts;
     if !conflicts.is_empty() {
-        let reason = NoElectionReason::OutsideMembers(conflicts);
+        let reason = NoElectionReason::MembersOutsideStatefulSet(conflicts);
         report.election.outcome = ElectionOutcome::Refused(vec![reason]);
     }
     Ok(report)
 }
 
-/// Like [`read_and_elect`], but ignores members outside the StatefulSet.
+/// Reads the Galera state of the StatefulSet's members, and elects the member to bootstrap from.
+/// Cluster members that run elsewhere, such as in another StatefulSet, are ignored.
 pub(super) async fn elect_within_stateful_set(
     api: &Api,
     target: &Target,
@@ -81,7 +85,12 @@ pub(super) async fn elect_within_stateful_set(
     helpers: &HelperRunner<'_>,
     mut confirm: impl AsyncFnMut(&[Helper]) -> Consent,
 ) -> Result<GrastateReport, Failure> {
-    let mut snapshot = Box::pin(observe::observe_datadirs(api, target, options.depth)).await?;
+    let mut snapshot = Box::pin(observe::observe_datadirs(
+        api,
+        target,
+        options.observe_options,
+    ))
+    .await?;
     if let Some(name) = options.name {
         observe::ensure_kind_matches(name, &snapshot)?;
     }
@@ -90,10 +99,10 @@ pub(super) async fn elect_within_stateful_set(
     let mut report = GrastateReport {
         election: elect_bootstrap_node(&snapshot, &BTreeMap::new()),
         snapshot: snapshot.clone(),
-        recovered: BTreeMap::new(),
+        recovered_positions: BTreeMap::new(),
         read_by_helper: BTreeSet::new(),
         helpers: Vec::new(),
-        stop_reason: None,
+        helper_skip_reason: None,
         recovery_skip_reason: None,
     };
     if matches!(report.election.outcome, ElectionOutcome::NotNeeded { .. }) {
@@ -103,13 +112,13 @@ pub(super) async fn elect_within_stateful_set(
     Box::pin(observe::sample_crash_looping_members(
         api,
         &mut snapshot,
-        options.depth,
+        options.observe_options,
         CRASH_LOOP_WAIT,
     ))
     .await;
     report.snapshot = snapshot;
     report.update_election();
-    report.recovered = Box::pin(observe::recovered_positions_in_logs(
+    report.recovered_positions = Box::pin(observe::recovered_positions_in_logs(
         api,
         &report.snapshot,
         report.election.members_needing_recovery(),
@@ -125,12 +134,12 @@ pub(super) async fn elect_within_stateful_set(
 
     let set = get_stateful_set_json(api, &target.namespace, &target.name).await?;
     let pod_template = &set["spec"]["template"];
-    if unread_ordinals(&report.snapshot).next().is_some() {
-        let limit = options.depth.pod_timeout;
+    if ordinals_needing_helper(&report.snapshot).next().is_some() {
+        let limit = options.observe_options.pod_timeout;
         let volume_homes = Box::pin(observe::find_volume_nodes(
             api,
             &report.snapshot,
-            unread_ordinals(&report.snapshot),
+            ordinals_needing_helper(&report.snapshot),
             limit,
         ))
         .await;
@@ -142,19 +151,22 @@ pub(super) async fn elect_within_stateful_set(
             },
             &volume_homes,
         );
-        report.mark_unreadable(&plan);
+        report.mark_files_unreadable(&plan);
         if report
             .approve_helpers(helpers, plan.helpers.clone(), options.mode, &mut confirm)
             .await
         {
             let found = Box::pin(helpers.inspect_volumes(&plan.helpers)).await;
-            report.record_helper_files(found);
+            report.store_files_read_by_helpers(found);
         }
         report.update_election();
     }
 
     let to_recover = report.election.members_needing_recovery();
-    if options.should_recover && report.stop_reason.is_none() && !to_recover.is_empty() {
+    if options.should_recover_positions
+        && report.helper_skip_reason.is_none()
+        && !to_recover.is_empty()
+    {
         if election_exit_code(&report.election.outcome) == Exit::Refused {
             report.recovery_skip_reason =
                 Some("no member can be elected, whatever the positions are".to_owned());
@@ -175,14 +187,14 @@ pub(super) async fn elect_within_stateful_set(
             },
             &to_recover,
         );
-        report.mark_unrecoverable(&plan);
+        report.mark_positions_unrecoverable(&plan);
         if report
             .approve_helpers(helpers, plan.helpers.clone(), options.mode, &mut confirm)
             .await
         {
             let recovered =
                 Box::pin(helpers.recover_positions(&plan.helpers, &report.snapshot)).await;
-            report.recovered.extend(recovered);
+            report.recovered_positions.extend(recovered);
         }
         report.update_election();
     }
@@ -206,19 +218,21 @@ fn ensure_galera(snapshot: &Snapshot) -> Result<(), Failure> {
 }
 
 impl GrastateReport {
-    pub(super) fn outside_volume(&self, ordinal: Ordinal) -> OutsideVolume {
+    pub(super) fn volume_state_of_member(&self, ordinal: Ordinal) -> ExternalMemberVolume {
         let member = self.snapshot.members.get(&ordinal);
         match member.zip(self.election.candidates.get(&ordinal)) {
-            Some((member, candidate)) => candidate.as_outside_volume(member.files.known().ok()),
-            None => OutsideVolume::PositionUnknown("its PVC was deleted".to_owned()),
+            Some((member, candidate)) => {
+                candidate.to_external_member_volume(member.files.known().ok())
+            }
+            None => ExternalMemberVolume::PositionUnknown("its PVC was deleted".to_owned()),
         }
     }
 
     fn update_election(&mut self) {
-        self.election = elect_bootstrap_node(&self.snapshot, &self.recovered);
+        self.election = elect_bootstrap_node(&self.snapshot, &self.recovered_positions);
     }
 
-    fn mark_unreadable(&mut self, plan: &HelperPlan) {
+    fn mark_files_unreadable(&mut self, plan: &HelperPlan) {
         for (ordinal, why) in &plan.obstacles {
             if let Some(member) = self.snapshot.members.get_mut(ordinal) {
                 member.files = Fact::Unknown(Why::NotRunning(why.clone()));
@@ -226,7 +240,7 @@ impl GrastateReport {
         }
     }
 
-    fn mark_unrecoverable(&mut self, plan: &HelperPlan) {
+    fn mark_positions_unrecoverable(&mut self, plan: &HelperPlan) {
         let reasons: Vec<String> = plan
             .obstacles
             .iter()
@@ -235,7 +249,10 @@ impl GrastateReport {
         self.recovery_skip_reason = Some(reasons.join("; ")).filter(|_| !reasons.is_empty());
     }
 
-    fn record_helper_files(&mut self, found: BTreeMap<Ordinal, Fact<crate::model::disk::Disk>>) {
+    fn store_files_read_by_helpers(
+        &mut self,
+        found: BTreeMap<Ordinal, Fact<crate::model::disk::DataDirState>>,
+    ) {
         for (ordinal, files) in found {
             if files.known().is_ok() {
                 self.read_by_helper.insert(ordinal);
@@ -246,8 +263,8 @@ impl GrastateReport {
         }
     }
 
-    /// Records the planned helpers, and returns whether they may be created now. All are checked by
-    /// a dry run before the first is created (safety C3).
+    /// Adds the planned helper pods to the report, and returns whether they may be created. That
+    /// requires a successful dry run of all of them (safety C3), and the user's confirmation.
     async fn approve_helpers(
         &mut self,
         helpers: &HelperRunner<'_>,
@@ -262,20 +279,20 @@ impl GrastateReport {
         let denied = if mode == RunMode::ClientDryRun {
             BTreeMap::new()
         } else {
-            Box::pin(helpers.find_rejected(&planned)).await
+            Box::pin(helpers.find_rejected_helpers(&planned)).await
         };
-        self.stop_reason = match mode {
-            _ if !denied.is_empty() => Some(HelpersNotCreated::Denied),
-            RunMode::ClientDryRun | RunMode::ServerDryRun => Some(HelpersNotCreated::DryRun),
+        self.helper_skip_reason = match mode {
+            _ if !denied.is_empty() => Some(HelperSkipReason::Denied),
+            RunMode::ClientDryRun | RunMode::ServerDryRun => Some(HelperSkipReason::DryRun),
             RunMode::Execute => match confirm(&planned).await {
                 Consent::Given => None,
-                Consent::Declined => Some(HelpersNotCreated::Declined),
-                Consent::NoTerminal => Some(HelpersNotCreated::NoTerminal),
+                Consent::Declined => Some(HelperSkipReason::Declined),
+                Consent::NoTerminal => Some(HelperSkipReason::NoTerminal),
             },
         };
 
         for helper in planned {
-            let state = match (denied.get(&helper.ordinal), self.stop_reason, mode) {
+            let state = match (denied.get(&helper.ordinal), self.helper_skip_reason, mode) {
                 (Some(denied), ..) => HelperState::Denied(denied.clone().into()),
                 (None, None, _) => HelperState::Used,
                 (None, _, RunMode::ClientDryRun) => HelperState::Planned,
@@ -290,6 +307,6 @@ impl GrastateReport {
             self.helpers.push(PlannedHelper { helper, state });
         }
 
-        self.stop_reason.is_none()
+        self.helper_skip_reason.is_none()
     }
 }

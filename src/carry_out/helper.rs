@@ -25,11 +25,11 @@ use crate::api::{Api, PodRef};
 use crate::decide::helper::{
     GrastateChange, HELPER_CONTAINER, HELPER_LABEL, Helper, HelperKind, STATEFUL_SET_LABEL,
     check_admitted_pod, confirm_grastate_written, confirm_gvwstate_written, helper_selector,
-    missing_provider, parse_server_version,
+    missing_galera_library, parse_server_version,
 };
 use crate::decide::operation::plan::action_results::ImageTestResult;
 use crate::failure::{Failure, FailureKind};
-use crate::model::disk::Disk;
+use crate::model::disk::DataDirState;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
@@ -44,8 +44,8 @@ use progress::{HelperPodState, has_job_ended, helper_pod_state, is_volume_node_m
 /// The time limit for the start of a helper pod. It starts within seconds, but attaching a volume
 /// may take longer.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// The start timeout if the node of the pod's volume is missing: that node will not return within a
-/// minute.
+/// The time limit for the start of a helper pod whose volume is on a node that no longer exists. A
+/// long wait is pointless, because that node will not return within a minute.
 const MISSING_NODE_START_TIMEOUT: Duration = Duration::from_secs(15);
 /// The start timeout if a volume has to be provisioned, and an image pulled.
 const PROVISIONING_START_TIMEOUT: Duration = Duration::from_secs(300);
@@ -53,7 +53,7 @@ const PROVISIONING_START_TIMEOUT: Duration = Duration::from_secs(300);
 const READ_FILES_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time limit for the deletion of a Job and its pod.
 const DELETION_TIMEOUT: Duration = Duration::from_secs(30);
-/// How many lines of a helper's log are read. Position recovery prints some tens.
+/// How many lines of a helper pod's log are read. Recovering a Galera position prints a few dozen.
 const LOG_LINES: i64 = 2000;
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
 
@@ -64,17 +64,17 @@ pub struct HelperRunner<'a> {
     clock: Clock,
     /// The pause between two checks of a pod that starts or ends.
     check_interval: Duration,
-    /// Every Job that was requested and not yet deleted, by name: its uid, or `None` if there was
-    /// no response.
+    /// The Jobs that were requested and not deleted yet, as a map from name to uid. The uid is
+    /// `None` if the API server did not respond to the request.
     pending_jobs: RefCell<BTreeMap<String, Option<String>>>,
-    /// The Jobs whose pod an init container has kept from starting.
-    blocked_by_init: RefCell<BTreeSet<String>>,
+    /// The names of the Jobs whose pod could not start because of an init container.
+    jobs_blocked_by_init_container: RefCell<BTreeSet<String>>,
     has_created_job: Cell<bool>,
     /// Whether any helper pod has run, or may have run.
-    may_have_run: Cell<bool>,
-    /// Whether the next step may begin while a pod that no longer writes is being removed, because
-    /// that step does not need the volume exclusively.
-    can_overlap: bool,
+    may_have_run_pod: Cell<bool>,
+    /// Whether the next step may begin while a finished helper pod is still being removed. This is
+    /// allowed if that step needs no exclusive access to the volume.
+    can_skip_removal_wait: bool,
 }
 
 /// The name and uid of a Job that was created.
@@ -92,41 +92,44 @@ impl<'a> HelperRunner<'a> {
             clock,
             check_interval,
             pending_jobs: RefCell::default(),
-            blocked_by_init: RefCell::default(),
+            jobs_blocked_by_init_container: RefCell::default(),
             has_created_job: Cell::new(false),
-            may_have_run: Cell::new(false),
-            can_overlap: false,
+            may_have_run_pod: Cell::new(false),
+            can_skip_removal_wait: false,
         }
     }
 
     #[must_use]
-    pub fn with_overlap(self, can_overlap: bool) -> Self {
+    pub fn with_removal_wait_skipped(self, can_skip_removal_wait: bool) -> Self {
         Self {
-            can_overlap,
+            can_skip_removal_wait,
             ..self
         }
     }
 
     /// Whether any Job was created, or may have been.
     #[must_use]
-    pub const fn has_created_any(&self) -> bool {
+    pub const fn has_created_any_job(&self) -> bool {
         self.has_created_job.get()
     }
 
-    /// The failure of a change by a single helper. If the helper never ran, it is certain that
-    /// nothing was changed.
+    /// Builds the error for a change that a helper pod failed to make. It is
+    /// [`ChangeFailure::NotRun`] if the pod never ran, because then nothing was changed.
     #[must_use]
-    pub fn change_failure(&self, message: String) -> ChangeFailure {
-        if self.may_have_run.get() {
+    pub fn build_change_failure(&self, message: String) -> ChangeFailure {
+        if self.may_have_run_pod.get() {
             ChangeFailure::Rejected(message)
         } else {
             ChangeFailure::NotRun(message)
         }
     }
 
-    /// Checks each helper by a dry run before the first is created (safety C3), and returns those
-    /// that the API server would reject.
-    pub async fn find_rejected(&self, helpers: &[Helper]) -> BTreeMap<Ordinal, ChangeFailure> {
+    /// Validates each helper pod by a server-side dry run, and returns the errors of those that the
+    /// API server would reject. Call this before creating any of them (safety C3).
+    pub async fn find_rejected_helpers(
+        &self,
+        helpers: &[Helper],
+    ) -> BTreeMap<Ordinal, ChangeFailure> {
         let dry_runs = helpers.iter().map(|helper| async {
             let dry_run = async {
                 let pod = create_object(
@@ -159,8 +162,8 @@ impl<'a> HelperRunner<'a> {
         join_all(dry_runs).await.into_iter().flatten().collect()
     }
 
-    /// Waits until no Job of an earlier command with one of these names is running. Nothing watches
-    /// such a Job any more, and it ends at its own deadline.
+    /// Waits for Jobs that an earlier command left running under the same names as these helpers.
+    /// Such a Job ends by itself at its deadline.
     ///
     /// # Errors
     /// The Job does not end, or cannot be read.
@@ -195,7 +198,10 @@ impl<'a> HelperRunner<'a> {
     }
 
     /// Runs the helpers, and returns the state files that each has read.
-    pub async fn inspect_volumes(&self, helpers: &[Helper]) -> BTreeMap<Ordinal, Fact<Disk>> {
+    pub async fn inspect_volumes(
+        &self,
+        helpers: &[Helper],
+    ) -> BTreeMap<Ordinal, Fact<DataDirState>> {
         let checks = helpers.iter().map(|helper| async move {
             let found = self
                 .with_pod(helper, |pod| self.read_state_files(helper, pod))
@@ -254,11 +260,14 @@ impl<'a> HelperRunner<'a> {
         }
     }
 
-    /// Starts an image once, and asks its server for its version. Fails only if the result is
-    /// unknown.
-    pub async fn try_image(&self, helper: &Helper) -> Result<ImageTestResult, ChangeFailure> {
+    /// Starts an image in a helper pod, and reads the version of its MariaDB server. An unusable
+    /// image is a normal result; this fails only if the test gave no result.
+    pub async fn probe_image_version(
+        &self,
+        helper: &Helper,
+    ) -> Result<ImageTestResult, ChangeFailure> {
         match self.with_pod(helper, |pod| self.read_log(pod)).await {
-            Ok(Fact::Known(log)) => Ok(match missing_provider(&log) {
+            Ok(Fact::Known(log)) => Ok(match missing_galera_library(&log) {
                 Some(path) => ImageTestResult::MissingGaleraLibrary(path.to_owned()),
                 None => parse_server_version(&log).map_or_else(
                     |error| ImageTestResult::Unusable(error.to_string()),
@@ -326,9 +335,9 @@ impl<'a> HelperRunner<'a> {
         })
     }
 
-    /// Deletes the remaining Jobs, and returns the names of those whose deletion is not confirmed:
-    /// they end at their own deadline.
-    pub async fn remove_all(&self) -> Vec<String> {
+    /// Deletes all remaining helper Jobs. Returns the names of the Jobs whose deletion could not be
+    /// confirmed; these end by themselves at their deadline.
+    pub async fn remove_all_jobs(&self) -> Vec<String> {
         let pending_jobs = self.pending_jobs.borrow().clone();
         let removed = join_all(pending_jobs.iter().map(|(job, uid)| async move {
             match uid {
@@ -339,7 +348,7 @@ impl<'a> HelperRunner<'a> {
                     })
                     .await
                 }
-                None => self.confirm_not_created(job).await,
+                None => self.confirm_job_not_created(job).await,
             }
         }));
 
@@ -352,9 +361,9 @@ impl<'a> HelperRunner<'a> {
             .collect()
     }
 
-    /// Waits until a StatefulSet has no helper pods any more. The pod of a step may outlast the
-    /// step by seconds.
-    pub async fn wait_until_all_gone(&self, set: &str) {
+    /// Waits until all helper pods of the StatefulSet `set` are gone. A helper pod may exist for
+    /// some seconds after its step has finished.
+    pub async fn wait_until_helper_pods_gone(&self, set: &str) {
         let selector = helper_selector(set);
         let work = async {
             while list_pods(
@@ -372,9 +381,9 @@ impl<'a> HelperRunner<'a> {
         let _ = timeout(DELETION_TIMEOUT, work).await;
     }
 
-    /// Whether an interrupted request has created no Job. An existing one is not deleted: it may
-    /// belong to another command.
-    async fn confirm_not_created(&self, job: &str) -> bool {
+    /// Checks that a Job does not exist, after the request to create it was interrupted. If it does
+    /// exist, it is left alone, because it may belong to another command.
+    async fn confirm_job_not_created(&self, job: &str) -> bool {
         sleep(self.check_interval).await;
         matches!(
             read_object(self.api, ResourceKind::Jobs, self.namespace, job).await,
@@ -395,18 +404,19 @@ impl<'a> HelperRunner<'a> {
         };
 
         // A pod that has ended, or that only reads, does no harm while its node removes it.
-        let is_gone = if self.can_overlap && result.is_ok() {
+        let is_gone = if self.can_skip_removal_wait && result.is_ok() {
             self.remove_without_waiting(&created_job).await
         } else {
             self.remove_and_wait(&created_job).await
         };
         // If it is not gone, it stays on the list, and is deleted at the end of the command.
-        self.may_have_run.set(self.may_have_run.get() || !is_gone);
+        self.may_have_run_pod
+            .set(self.may_have_run_pod.get() || !is_gone);
         result
     }
 
-    /// Deletes a Job whose pod writes no more, without waiting for the pod. It stays on the list of
-    /// those to check at the end.
+    /// Deletes a Job whose pod has finished writing, without waiting for the pod to disappear. The
+    /// Job stays in `pending_jobs`, so that its removal is checked when the command ends.
     async fn remove_without_waiting(&self, created_job: &CreatedJob) -> bool {
         let deleted = delete_object(
             self.api,
@@ -437,7 +447,7 @@ impl<'a> HelperRunner<'a> {
         };
         let job = created.map_err(|denied| match denied {
             ChangeFailure::OutcomeUnknown(message) => {
-                self.may_have_run.set(true);
+                self.may_have_run_pod.set(true);
                 may_have_been_created(&message)
             }
             other => other.into(),
@@ -456,8 +466,8 @@ impl<'a> HelperRunner<'a> {
         })
     }
 
-    /// Creates the Job. It is added to the list before the request is sent, so that it is not
-    /// forgotten after an interrupt.
+    /// Sends the request that creates a helper's Job. The Job is added to `pending_jobs` first, so
+    /// that it is cleaned up even if the request is interrupted.
     async fn request_job(&self, helper: &Helper) -> Result<Value, ChangeFailure> {
         self.pending_jobs
             .borrow_mut()
@@ -525,8 +535,9 @@ impl<'a> HelperRunner<'a> {
         }
     }
 
-    /// Waits until the pod can be used: one that reads files must run, one that recovers a position
-    /// must have ended, one that takes a copy may do either.
+    /// Waits until a helper pod has reached the state that its kind requires. For example, a pod
+    /// that reads files must be running, and a pod that recovers a position must have ended. A pod
+    /// that receives a copy may be in either state.
     async fn wait_until_usable(
         &self,
         helper: &Helper,
@@ -537,7 +548,7 @@ impl<'a> HelperRunner<'a> {
             HelperKind::Inspect | HelperKind::BackupStorage | HelperKind::TemporaryServer => {
                 (true, false)
             }
-            HelperKind::Seed => (true, true),
+            HelperKind::ReceiveCopy => (true, true),
             HelperKind::RecoverPosition
             | HelperKind::WriteStateFile
             | HelperKind::ResetPosition
@@ -560,8 +571,8 @@ impl<'a> HelperRunner<'a> {
                 HelperPodState::Pending("its pod was not created yet".to_owned()),
                 helper_pod_state,
             );
-            self.may_have_run.set(
-                self.may_have_run.get()
+            self.may_have_run_pod.set(
+                self.may_have_run_pod.get()
                     || matches!(state, HelperPodState::Running | HelperPodState::Ended),
             );
             let wait_reason = match (state, &pod) {
@@ -571,7 +582,7 @@ impl<'a> HelperRunner<'a> {
                     return Err(HelperPodError::EndedEarly);
                 }
                 (HelperPodState::CannotStart(reason), _) => {
-                    let init_log = self.note_blocked_start(helper, pod.as_ref()).await;
+                    let init_log = self.record_blocked_start(helper, pod.as_ref()).await;
                     return Err(HelperPodError::CannotStart { reason, init_log });
                 }
                 (HelperPodState::Pending(why), _) => why,
@@ -582,9 +593,9 @@ impl<'a> HelperRunner<'a> {
             let limit = match helper.kind {
                 HelperKind::CheckImage => limit,
                 // A new volume has to be created first.
-                HelperKind::Seed | HelperKind::BackupStorage | HelperKind::TemporaryServer => {
-                    PROVISIONING_START_TIMEOUT
-                }
+                HelperKind::ReceiveCopy
+                | HelperKind::BackupStorage
+                | HelperKind::TemporaryServer => PROVISIONING_START_TIMEOUT,
                 _ if has_started => limit,
                 HelperKind::Inspect if is_volume_node_missing(&wait_reason) => {
                     MISSING_NODE_START_TIMEOUT
@@ -598,7 +609,7 @@ impl<'a> HelperRunner<'a> {
                 return Err(HelperPodError::StartTimedOut {
                     limit,
                     reason: wait_reason,
-                    init_log: self.note_blocked_start(helper, pod.as_ref()).await,
+                    init_log: self.record_blocked_start(helper, pod.as_ref()).await,
                 });
             }
             sleep(self.check_interval).await;
@@ -621,7 +632,7 @@ impl<'a> HelperRunner<'a> {
         Ok(job_pod.map(|pod| pod.pod))
     }
 
-    async fn read_state_files(&self, helper: &Helper, pod: Pod) -> Fact<Disk> {
+    async fn read_state_files(&self, helper: &Helper, pod: Pod) -> Fact<DataDirState> {
         let mounts: Vec<&str> = helper.mount_paths.iter().map(String::as_str).collect();
         let script = probe::helper_probe_script(&mounts);
         let requested_at: Timestamp = self.clock.now();

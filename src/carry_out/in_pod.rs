@@ -15,13 +15,13 @@ use crate::model::fact::Why;
 /// Shell functions that all scripts in containers share.
 const COMMON_SHELL_FUNCTIONS: &str = include_str!("common.sh");
 
-/// The line with which every script confirms its completion. Scripts have it as `$done`.
+/// The line that every script prints when it has completed. Scripts get it in the variable `$done`.
 pub(super) const DONE_LINE: &str = "kubectl-mariadb: done";
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
 /// How many lines of the error output of a failed script are shown.
 const STDERR_LINES_IN_ERROR: usize = 3;
 
-/// Why the completion of a script is not confirmed.
+/// Why a script in a pod did not confirm that it completed.
 #[derive(Debug, thiserror::Error)]
 pub enum PodScriptError {
     #[error("{pod}: {stderr_tail} (exit code {code})")]

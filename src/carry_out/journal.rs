@@ -12,7 +12,8 @@ use crate::api::writes::{
 };
 use crate::decide::operation::lifecycle::events::JournalWriteError;
 use crate::decide::operation::lifecycle::journal::{
-    FinishedOperation, GIVEN_UP_KEY, Journal, LockHolder, Operation, Outcome, journal_name,
+    FinishedOperation, GIVEN_UP_OPERATION_KEY, Journal, LockHolder, Operation, Outcome,
+    journal_name,
 };
 use crate::decide::operation::lifecycle::stored_form;
 use crate::decide::stop_record::ClusterStopRecord;
@@ -22,15 +23,17 @@ use crate::model::journal_summary::JOURNAL_LABEL as LABEL;
 use crate::model::names::Target;
 use crate::process::Clock;
 
-const PART_KEYS: [&str; 3] = ["current", "stopped", "history"];
-/// The format that this version writes, and the newest that it reads. Journals without the key
-/// `format` are of format 1 or 2: the second only has more kinds of operations. Fields with a
-/// default do not change the format; a change that an older version would misread does.
+const JOURNAL_DATA_KEYS: [&str; 3] = ["current", "stopped", "history"];
+/// The journal format that this release writes, and the newest that it can read. Increase it only
+/// for a change that an older release would misread; a new field with a default is no such change.
+///
+/// A journal without the key `format` has format 1 or 2, which differ only in the kinds of
+/// operations.
 const FORMAT_VERSION: u32 = 2;
 const WRITE_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The journal of a cluster as it was last read, with everything that a compare-and-swap write
-/// requires.
+/// A local copy of a cluster's journal, with the `resourceVersion` and other state needed to update
+/// it by compare-and-swap.
 pub struct JournalHandle<'a> {
     api: &'a Api,
     target: &'a Target,
@@ -40,7 +43,8 @@ pub struct JournalHandle<'a> {
     /// The `resourceVersion` of the ConfigMap; `None` if it does not exist yet.
     resource_version: Option<String>,
     pub journal: Journal,
-    /// The operation before the last write, which may have ended it.
+    /// The current operation as it was just before the most recent write. It stays available here
+    /// if that write ended the operation.
     previous_operation: Option<Operation>,
     last_written_at: (Instant, jiff::Timestamp),
 }
@@ -93,7 +97,7 @@ impl<'a> JournalHandle<'a> {
         })
     }
 
-    /// Reads the journal again.
+    /// Reloads the journal from the API server.
     pub async fn refresh(&mut self) -> Result<(), Failure> {
         (self.resource_version, self.journal) = load_journal(self.api, self.target)
             .await
@@ -111,8 +115,9 @@ impl<'a> JournalHandle<'a> {
         self.clock.now()
     }
 
-    /// The time since this program last wrote the journal: the longer of the monotonic time, which
-    /// stops while the machine sleeps, and the wall-clock time.
+    /// Returns the time since this program last wrote the journal. It is the larger of the
+    /// monotonic and the wall-clock time, because the monotonic clock stops while the machine
+    /// sleeps.
     #[must_use]
     pub fn time_since_write(&self) -> Duration {
         let wall_clock_age = self.clock.now().duration_since(self.last_written_at.1);
@@ -122,8 +127,9 @@ impl<'a> JournalHandle<'a> {
             .max(Duration::try_from(wall_clock_age).unwrap_or_default())
     }
 
-    /// Applies `change` and writes the journal, if no other client has written it since. The only
-    /// change that others may make, a request to stop, is kept.
+    /// Applies `change` to the journal, and writes it to the API server. Fails if another client
+    /// has taken over the operation. A stop request from another client is not a conflict, and is
+    /// preserved.
     pub async fn write(&mut self, change: impl Fn(&mut Journal)) -> Result<(), JournalWriteError> {
         let started_at = Instant::now();
         let now = self.clock.now();
@@ -136,12 +142,12 @@ impl<'a> JournalHandle<'a> {
             change(&mut next);
             if let Some(operation) = &mut next.current {
                 operation.heartbeat += 1;
-                operation.renewed_at = now;
+                operation.lock_renewed_at = now;
             }
 
             let cause = match self.store(&next).await {
                 Ok(stored) => {
-                    self.record_write(&stored, next);
+                    self.update_after_write(&stored, next);
                     return Ok(());
                 }
                 Err(cause) => cause,
@@ -163,7 +169,7 @@ impl<'a> JournalHandle<'a> {
                     self.last_written_at = (Instant::now(), self.clock.now());
                     return Ok(());
                 }
-                Ok((resource_version, found)) if self.is_ours(&found) => {
+                Ok((resource_version, found)) if self.can_overwrite(&found) => {
                     (self.resource_version, self.journal) = (resource_version, found);
                 }
                 Ok((_, found)) => {
@@ -204,9 +210,10 @@ impl<'a> JournalHandle<'a> {
             .await
     }
 
-    /// Ends the current operation if it is of a kind that yields to others, so that nothing is left
-    /// to resume. If this write fails, the next operation takes its place.
-    pub async fn abort_if_yielding(&mut self) {
+    /// Aborts the current operation if it is of a kind that other operations may replace, so that
+    /// nothing is left to resume. A failed write is ignored, because the next operation replaces
+    /// this one anyway.
+    pub async fn abort_if_preemptible(&mut self) {
         if self
             .journal
             .current
@@ -257,9 +264,9 @@ impl<'a> JournalHandle<'a> {
         }
     }
 
-    /// Whether this program may still write the journal that was found: no other client has begun,
-    /// taken over or continued an operation.
-    fn is_ours(&self, found: &Journal) -> bool {
+    /// Whether this program may overwrite the stored journal `found`. It may unless another client
+    /// has begun, taken over or continued an operation.
+    fn can_overwrite(&self, found: &Journal) -> bool {
         match (&self.journal.current, &found.current) {
             (None, None) => self.journal.history == found.history,
             (Some(own), Some(found)) => {
@@ -271,7 +278,7 @@ impl<'a> JournalHandle<'a> {
         }
     }
 
-    fn record_write(&mut self, stored: &Value, journal: Journal) {
+    fn update_after_write(&mut self, stored: &Value, journal: Journal) {
         self.resource_version = stored["metadata"]["resourceVersion"]
             .as_str()
             .map(str::to_owned);
@@ -330,8 +337,8 @@ impl<'a> JournalHandle<'a> {
     }
 }
 
-/// Records the last backup of a cluster, for `status`. This does not depend on the rest of the
-/// journal.
+/// Stores the last backup of a cluster in its journal ConfigMap, where `status` reads it. The other
+/// keys of the journal are not needed or changed.
 pub async fn record_backup(
     api: &Api,
     target: &Target,
@@ -397,7 +404,7 @@ impl StoredJournal {
         }
     }
 
-    /// Whether there is an operation that keeps others from beginning.
+    /// Whether the journal has an unfinished operation that prevents new operations from starting.
     #[must_use]
     pub fn is_locked(&self) -> bool {
         self.journal
@@ -405,8 +412,8 @@ impl StoredJournal {
             .map_or(true, |journal| journal.current.is_some())
     }
 
-    /// The holder of the operation: `None` if there is none, `Some(None)` if the journal has an
-    /// operation but cannot be parsed.
+    /// Returns the client that holds the lock, or `None` if there is no holder. `Some(None)` means
+    /// that the holder is unknown, because the journal has an operation that cannot be parsed.
     #[must_use]
     pub fn holder(&self) -> Option<Option<&LockHolder>> {
         match &self.journal {
@@ -417,17 +424,18 @@ impl StoredJournal {
         }
     }
 
-    /// Whether the stored operation is the same as in an earlier read.
+    /// Whether this journal stores exactly the same current operation as `earlier`.
     #[must_use]
     pub fn has_same_operation_as(&self, earlier: &Self) -> bool {
         self.config_map["data"]["current"] == earlier.config_map["data"]["current"]
     }
 
-    /// Removes the lock. The text of the operation is kept in the same ConfigMap, unchanged.
+    /// Abandons the current operation, which releases the lock. The operation's JSON is kept under
+    /// another key of the ConfigMap.
     ///
     /// # Errors
-    /// Another client has written it since, or it cannot be written.
-    pub async fn give_up(
+    /// Another client has changed the journal after it was read, or the journal cannot be written.
+    pub async fn abandon_operation(
         &self,
         api: &Api,
         target: &Target,
@@ -435,7 +443,8 @@ impl StoredJournal {
         at: jiff::Timestamp,
     ) -> Result<(), Failure> {
         let name = journal_name(&target.name);
-        let mut data = json!({"current": null, GIVEN_UP_KEY: self.config_map["data"]["current"]});
+        let mut data =
+            json!({"current": null, GIVEN_UP_OPERATION_KEY: self.config_map["data"]["current"]});
         if let Ok(journal) = &self.journal {
             let mut journal = journal.clone();
             journal.give_up(by, at);
@@ -447,12 +456,15 @@ impl StoredJournal {
             // A newer format, and other parts that cannot be parsed, would also prevent every
             // command.
             data["format"] = json!(FORMAT_VERSION.to_string());
-            let history = parse_part::<Vec<FinishedOperation>>(&self.config_map["data"], "history");
-            let stopped = parse_part::<ClusterStopRecord>(&self.config_map["data"], "stopped");
+            let history =
+                parse_journal_key::<Vec<FinishedOperation>>(&self.config_map["data"], "history");
+            let stopped =
+                parse_journal_key::<ClusterStopRecord>(&self.config_map["data"], "stopped");
             for (key, is_broken) in [("history", history.is_err()), ("stopped", stopped.is_err())] {
                 if is_broken {
                     data[key] = Value::Null;
-                    data[format!("{GIVEN_UP_KEY}.{key}")] = self.config_map["data"][key].clone();
+                    data[format!("{GIVEN_UP_OPERATION_KEY}.{key}")] =
+                        self.config_map["data"][key].clone();
                 }
             }
         }
@@ -507,20 +519,20 @@ pub fn parse_journal(config_map: &Value) -> Result<Journal, JournalParseError> {
         });
     }
 
-    let [current, stopped, history] = PART_KEYS;
+    let [current, stopped, history] = JOURNAL_DATA_KEYS;
     Ok(Journal {
         set_uid: data["setUid"].as_str().unwrap_or_default().to_owned(),
-        current: parse_part(data, current)?
+        current: parse_journal_key(data, current)?
             .map(parse_operation)
             .transpose()?,
-        stop_record: parse_part(data, stopped)?,
-        history: parse_part(data, history)?.unwrap_or_default(),
+        stop_record: parse_journal_key(data, stopped)?,
+        history: parse_journal_key(data, history)?.unwrap_or_default(),
         // Only one piece of evidence among others: if it is damaged, no command has to fail.
-        last_promoted: parse_part(data, "primary").unwrap_or_default(),
+        last_promoted: parse_journal_key(data, "primary").unwrap_or_default(),
     })
 }
 
-fn parse_part<T: DeserializeOwned>(
+fn parse_journal_key<T: DeserializeOwned>(
     data: &Value,
     key: &'static str,
 ) -> Result<Option<T>, JournalParseError> {
@@ -535,7 +547,7 @@ fn parse_part<T: DeserializeOwned>(
 fn parse_operation(stored: Value) -> Result<Operation, JournalParseError> {
     serde_json::from_value(stored_form::from_stored_form(stored)).map_err(|source| {
         JournalParseError::InvalidPart {
-            key: PART_KEYS[0],
+            key: JOURNAL_DATA_KEYS[0],
             source,
         }
     })
@@ -563,8 +575,8 @@ fn journal_failure(cause: ChangeFailure, target: &Target) -> Failure {
     }
 }
 
-/// Lists the journals of a namespace that record any operation, with their clusters. Journals that
-/// only record the last backup are left out. Fails if one cannot be parsed.
+/// Lists the journals in a namespace that contain a current or past operation, each with its
+/// cluster. Fails if a journal cannot be parsed.
 pub async fn list_operation_journals(
     api: &Api,
     namespace: &str,

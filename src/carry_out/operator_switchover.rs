@@ -13,7 +13,7 @@ use crate::decide::operation::checks::operator_primary::{
     LOWERED_SEMI_SYNC_TIMEOUT_MS, semi_sync_timeout_to_lower,
 };
 use crate::model::names::Ordinal;
-use crate::model::operator::{ClusterMode, OperatorView};
+use crate::model::operator::{ClusterMode, MariaDbObject};
 use crate::model::snapshot::Snapshot;
 
 use super::executor::StepExecutor;
@@ -25,17 +25,18 @@ use super::spec;
 const PRIMARY_MOVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval between two reads of the operator's status.
 const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(30);
-/// Flushes the InnoDB log, without an entry in the binary log. The operator runs `RESET MASTER` on
-/// the servers while no client can write, and that statement waits for this flush, which MariaDB
-/// 10.11 does by itself only once a second.
+/// Flushes the InnoDB log, without writing to the binary log. This shortens the write outage of a
+/// switchover by mariadb-operator. The operator's `RESET MASTER` waits for such a flush, and
+/// MariaDB 10.11 only flushes by itself once a second.
 const FLUSH_ENGINE_LOGS_SQL: &str = "FLUSH LOCAL ENGINE LOGS";
 const FLUSH_INTERVAL: Duration = Duration::from_millis(15);
 
 impl StepExecutor<'_> {
-    /// Tells the operator which server becomes the primary. As soon as the operator has moved the
-    /// primary, this points the Service for writers there: the operator does so up to 2.4 s later
-    /// (seen with 25.10.4), and every write fails meanwhile. Repointing earlier would be unsafe: a
-    /// replica that the operator has not connected yet would lack what is written then.
+    /// Asks mariadb-operator to make `to` the primary, and then points the primary Service to it.
+    ///
+    /// The operator would update the Service itself, but up to 2.4 s later (seen with 25.10.4), and
+    /// all writes fail until then. The Service is only changed after the operator reports the new
+    /// primary, because a replica that is not connected yet would miss writes.
     pub(super) async fn move_primary_by_operator(
         &self,
         snapshot: &Snapshot,
@@ -109,7 +110,7 @@ impl StepExecutor<'_> {
     }
 
     /// Waits until the operator reports `to` as the primary. Returns `false` after a timeout.
-    async fn wait_for_new_primary(&self, view: &OperatorView, to: Ordinal) -> bool {
+    async fn wait_for_new_primary(&self, view: &MariaDbObject, to: Ordinal) -> bool {
         let started_at = Instant::now();
         while started_at.elapsed() < PRIMARY_MOVE_TIMEOUT {
             let object = read_object(

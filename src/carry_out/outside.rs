@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::model::names::Target;
-use crate::model::outside::OutsideVolume;
+use crate::model::outside::ExternalMemberVolume;
 use crate::model::snapshot::Snapshot;
 use crate::observe::ObserveOptions;
 
@@ -13,29 +13,31 @@ use super::grastate::{GrastateOptions, elect_within_stateful_set};
 use super::helper::HelperRunner;
 use super::{Consent, RunMode};
 
-/// The time limit for optional objects. These StatefulSets have no pods to query.
+/// The time limit for reading optional Kubernetes objects of other StatefulSets. Only objects are
+/// read, because these StatefulSets have no pods to query.
 const OBJECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl StepExecutor<'_> {
-    /// Returns a result for each member of `targets`, also for those that could not be read.
-    pub(super) async fn read_outside_volumes(
+    /// Reads the Galera state from the volumes of `targets`, which are other StatefulSets of the
+    /// same Galera cluster. Every member gets an entry, even if its volume could not be read.
+    pub(super) async fn read_volumes_of_other_stateful_sets(
         &self,
         snapshot: &Snapshot,
         targets: &[Target],
-    ) -> BTreeMap<String, OutsideVolume> {
+    ) -> BTreeMap<String, ExternalMemberVolume> {
         let options = GrastateOptions {
             name: None,
-            depth: ObserveOptions {
+            observe_options: ObserveOptions {
                 should_exec: true,
                 pod_timeout: OBJECT_TIMEOUT,
                 clock: self.clock,
             },
-            should_recover: true,
+            should_recover_positions: true,
             mode: RunMode::Execute,
         };
 
         let mut volumes = BTreeMap::new();
-        for set in &snapshot.outside_members.other_sets {
+        for set in &snapshot.members_outside_stateful_set.other_stateful_sets {
             let target = &set.snapshot.target;
             if !targets.contains(target) {
                 continue;
@@ -49,12 +51,12 @@ impl StepExecutor<'_> {
                     Consent::Given
                 });
             let report = Box::pin(reading).await;
-            helpers.remove_all().await;
+            helpers.remove_all_jobs().await;
 
             for ordinal in set.snapshot.members.keys() {
                 let volume = match &report {
-                    Ok(report) => report.outside_volume(*ordinal),
-                    Err(failure) => OutsideVolume::PositionUnknown(failure.message.clone()),
+                    Ok(report) => report.volume_state_of_member(*ordinal),
+                    Err(failure) => ExternalMemberVolume::PositionUnknown(failure.message.clone()),
                 };
                 volumes.insert(set.member_name(*ordinal, &snapshot.target), volume);
             }

@@ -23,8 +23,8 @@ const FENCE_TIMEOUT: Duration = Duration::from_secs(10);
 const DEFAULT_GRACE_SECONDS: u32 = 30;
 
 impl StepExecutor<'_> {
-    /// Deletes the pods of these members, if they are still the ones in the snapshot. Those that
-    /// are gone already are skipped.
+    /// Deletes the pods of these members. A pod is only deleted if it is the same pod as in
+    /// `snapshot`; pods that are already gone are skipped.
     pub(super) async fn delete_pods(
         &self,
         snapshot: &Snapshot,
@@ -85,9 +85,9 @@ impl StepExecutor<'_> {
         .unwrap_or_else(unconfirmed)
     }
 
-    /// Stops the server of a pod and keeps the Pod object, so that the StatefulSet creates no other
-    /// pod.
-    pub(super) async fn park_pod(
+    /// Stops a member's server, and keeps it stopped. The pod is deleted but held by a finalizer,
+    /// so that the StatefulSet cannot create a replacement.
+    pub(super) async fn stop_and_hold_pod(
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
@@ -120,9 +120,9 @@ impl StepExecutor<'_> {
         self.delete_and_wait(snapshot, pod, None, dry_run).await
     }
 
-    /// Fails with [`ChangeFailure::Conflict`] unless the node reports now that the server of a
-    /// parked pod has ended.
-    pub(super) async fn ensure_parked(
+    /// Checks that the server has ended in a deleted pod that is held by a finalizer. Fails with
+    /// [`ChangeFailure::Conflict`] if the pod's node does not report that.
+    pub(super) async fn ensure_held_pod_stopped(
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
@@ -140,8 +140,8 @@ impl StepExecutor<'_> {
         }
     }
 
-    /// Removes the finalizer of a parked pod, so that its deletion completes.
-    pub(super) async fn unpark_pod(
+    /// Removes the finalizer that holds a stopped pod, so that the pod's deletion completes.
+    pub(super) async fn release_held_pod(
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,

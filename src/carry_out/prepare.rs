@@ -3,9 +3,9 @@
 
 use serde_json::Value;
 
-use crate::api::disruption::list_budgets;
+use crate::api::disruption::list_disruption_budgets;
 use crate::api::objects::{NamespaceScope, get_stateful_set_json, list_nodes};
-use crate::api::other_writers::read_other_writers;
+use crate::api::other_writers::find_other_controllers;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::decide::goal::GoalEffect;
@@ -21,16 +21,16 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::procedure::PreflightQuery;
 use crate::decide::operation::rolling::restart::refuse_overlapping_budgets;
-use crate::decide::operation::switchover::failover::may_run_on_any_node_refusal;
+use crate::decide::operation::switchover::failover::refuse_if_any_node_unresponsive;
 use crate::decide::operation::switchover::scorecard;
 use crate::decide::refusal::Refusal;
 use crate::failure::{Failure, FailureKind};
-use crate::model::activity::Activity;
+use crate::model::activity::PrimaryClientActivity;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::Snapshot;
 use crate::observe::activity::read_activity;
-use crate::observe::{ObserveOptions, add_binlog_starts, fact_within};
+use crate::observe::{ObserveOptions, add_binlog_starts, unknown_on_timeout};
 use crate::process::Pace;
 
 use super::executor::StepExecutor;
@@ -43,12 +43,13 @@ pub struct OperationPreparer<'a> {
     pub api: &'a Api,
     pub target: &'a Target,
     pub intent: &'a Intent,
-    pub depth: ObserveOptions,
+    pub observe_options: ObserveOptions,
     pub pace: Pace,
     /// Whether the user has confirmed that GitOps is paused (`--gitops-paused`).
     pub is_gitops_paused: bool,
-    /// Whether the time limit of [`OperationPreview::Wait`] is over.
-    pub has_waited: bool,
+    /// Whether the command has already waited the full time that [`OperationPreview::Wait`] allows
+    /// for the cluster to become ready.
+    pub has_wait_timed_out: bool,
 }
 
 /// Reads the complete JSON of the cluster's StatefulSet. Fails if it does not exist or does not run
@@ -60,8 +61,8 @@ pub async fn read_stateful_set_json(api: &Api, target: &Target) -> Result<Value,
 }
 
 impl OperationPreparer<'_> {
-    /// Checks the cluster twice (safety G1), and returns the plan or a refusal. Fails if a required
-    /// fact is unknown.
+    /// Checks the cluster twice (safety G1), and returns the operation's plan or a refusal. Fails
+    /// if information that the plan needs cannot be read.
     pub async fn prepare(
         &self,
         set: &Value,
@@ -77,7 +78,7 @@ impl OperationPreparer<'_> {
             )));
         }
 
-        let mut custody = read_other_writers(self.api, &self.target.namespace, set).await;
+        let mut custody = find_other_controllers(self.api, &self.target.namespace, set).await;
         custody.is_gitops_paused = self.is_gitops_paused;
         let stopped = journal
             .stop_record
@@ -88,8 +89,8 @@ impl OperationPreparer<'_> {
             let beginning = self
                 .intent
                 .decide_begin(snapshot, &custody, stopped)
-                .map_err(unknown_fact_failure);
-            if self.has_waited {
+                .map_err(missing_information_failure);
+            if self.has_wait_timed_out {
                 beginning.map(BeginDecision::after_waiting)
             } else {
                 beginning
@@ -97,24 +98,30 @@ impl OperationPreparer<'_> {
         };
 
         let mut snapshot =
-            check_cluster_for_goal(goal, self.api, self.target, self.depth, None).await?;
+            check_cluster_for_goal(goal, self.api, self.target, self.observe_options, None).await?;
         let mut beginning = begin(&snapshot)?;
         if matches!(beginning, BeginDecision::Begin(..)) {
-            if goal.needs_spaced_checks(&snapshot) {
+            if goal.needs_two_checks_with_delay(&snapshot) {
                 tokio::time::sleep(self.pace.settle).await;
             }
             if !goal.is_urgent() {
                 snapshot =
-                    check_cluster_for_goal(goal, self.api, self.target, self.depth, None).await?;
+                    check_cluster_for_goal(goal, self.api, self.target, self.observe_options, None)
+                        .await?;
             }
             if goal.effect() == GoalEffect::MovesPrimary {
-                Box::pin(add_binlog_starts(self.api, &mut snapshot, self.depth)).await;
+                Box::pin(add_binlog_starts(
+                    self.api,
+                    &mut snapshot,
+                    self.observe_options,
+                ))
+                .await;
             }
             beginning = begin(&snapshot)?;
         }
 
         let mut prospect = OperationPreview::new(goal, beginning, snapshot, journal, &custody)
-            .map_err(unknown_fact_failure)?;
+            .map_err(missing_information_failure)?;
         if let OperationPreview::Ready(ready) = &mut prospect {
             for query in ready.task.preflight_queries(&ready.snapshot) {
                 if let Some(refusal) =
@@ -136,7 +143,7 @@ impl OperationPreparer<'_> {
         snapshot: &Snapshot,
         plan: &mut Plan,
     ) -> Result<Option<Refusal>, Failure> {
-        let limit = self.depth.pod_timeout;
+        let limit = self.observe_options.pod_timeout;
         Ok(match query {
             PreflightQuery::DonorLogins(member) => {
                 Box::pin(sst_account::sst_account_refusal(
@@ -145,13 +152,13 @@ impl OperationPreparer<'_> {
                 .await
             }
             PreflightQuery::UnresponsiveNodes(server) => {
-                let nodes = Box::pin(fact_within(limit, list_nodes(self.api))).await;
-                may_run_on_any_node_refusal(
+                let nodes = Box::pin(unknown_on_timeout(limit, list_nodes(self.api))).await;
+                refuse_if_any_node_unresponsive(
                     snapshot,
                     server,
                     nodes
                         .known()
-                        .map_err(|why| unknown_fact_failure(why.clone()))?,
+                        .map_err(|why| missing_information_failure(why.clone()))?,
                 )
             }
             PreflightQuery::BlockingStatements(server) => self
@@ -167,9 +174,11 @@ impl OperationPreparer<'_> {
             }
             PreflightQuery::ReplicaLogins => Box::pin(self.login_refusal(snapshot, plan)).await,
             PreflightQuery::DisruptionBudgets => {
-                let budgets =
-                    list_budgets(self.api, NamespaceScope::Namespace(&self.target.namespace));
-                let budgets = Box::pin(fact_within(limit, budgets)).await;
+                let budgets = list_disruption_budgets(
+                    self.api,
+                    NamespaceScope::Namespace(&self.target.namespace),
+                );
+                let budgets = Box::pin(unknown_on_timeout(limit, budgets)).await;
                 plan.notes
                     .extend(concurrent_eviction_note(&budgets, snapshot));
                 budgets
@@ -180,8 +189,8 @@ impl OperationPreparer<'_> {
         })
     }
 
-    /// Refuses a switchover if a future replica cannot log in to the new primary. `None` if the
-    /// plan has no switchover, or every login succeeds.
+    /// Returns a refusal if the plan contains a switchover and a server cannot log in to the new
+    /// primary as a replica.
     async fn login_refusal(&self, snapshot: &Snapshot, plan: &Plan) -> Option<Refusal> {
         let primary_move = plan.steps.iter().find_map(|step| match &step.action {
             Action::BeginPrimaryMove { primary_move } => Some(primary_move),
@@ -193,23 +202,31 @@ impl OperationPreparer<'_> {
         )
     }
 
-    /// Reads the current activity of a server; `None` if the plan makes no server read-only.
+    /// Reads what clients are doing on a server, such as long transactions. Returns `None` without
+    /// a query unless the plan makes a server read-only.
     async fn read_activity_if_needed(
         &self,
         snapshot: &Snapshot,
         plan: &Plan,
         server: Ordinal,
-    ) -> Option<Fact<Activity>> {
+    ) -> Option<Fact<PrimaryClientActivity>> {
         plan.steps
             .iter()
             .find(|step| step.action.makes_read_only())?;
         let pod = PodRef::for_member(&snapshot.objects.stateful_set, server);
-        Some(Box::pin(read_activity(self.api, &pod, self.depth.pod_timeout)).await)
+        Some(
+            Box::pin(read_activity(
+                self.api,
+                &pod,
+                self.observe_options.pod_timeout,
+            ))
+            .await,
+        )
     }
 
-    /// Checks every step that supports it by a server-side dry run, and, for a stop, also the pod
-    /// that a later start requires (safety C3). Returns one result per step; `None` for a step that
-    /// cannot be tested.
+    /// Validates the steps of a plan by server-side dry runs (safety C3). For `stop`, it also
+    /// validates the pod that `start` will need. Returns one result per step, which is `None` if
+    /// the step has no dry run.
     pub async fn dry_run_steps(
         &self,
         set_json: &Value,
@@ -217,7 +234,7 @@ impl OperationPreparer<'_> {
     ) -> Vec<Option<Result<(), ChangeFailure>>> {
         let executor = StepExecutor {
             api: self.api,
-            clock: self.depth.clock,
+            clock: self.observe_options.clock,
             check_interval: self.pace.check,
             set_json,
             original_spec: ready.memo.original_spec_form.clone(),
@@ -239,7 +256,7 @@ impl OperationPreparer<'_> {
             });
         }
 
-        if let Some(later_action) = ready.later_bootstrap_action() {
+        if let Some(later_action) = ready.future_bootstrap_pod_action() {
             results.push(Some(
                 Box::pin(executor.execute(&later_action, &ready.snapshot, true))
                     .await
@@ -256,33 +273,33 @@ impl OperationPreparer<'_> {
 /// # Errors
 /// Another client began an operation at the same moment, or the journal cannot be written.
 pub async fn acquire_lock(
-    held: &mut JournalHandle<'_>,
+    handle: &mut JournalHandle<'_>,
     set: &Value,
     operation: &Operation,
 ) -> Result<(), JournalWriteError> {
     let uid = set["metadata"]["uid"].as_str().unwrap_or_default();
-    let earlier = held.journal.clone();
+    let earlier = handle.journal.clone();
 
     loop {
-        let written = held
+        let written = handle
             .write(|journal| journal.begin_operation(uid, operation.clone()))
             .await;
         if !matches!(written, Err(JournalWriteError::TakenOver(_)))
-            || held.refresh().await.is_err()
-            || !held.journal.has_only_preemptible_since(&earlier)
+            || handle.refresh().await.is_err()
+            || !handle.journal.has_only_pvc_operations_since(&earlier)
         {
             return written;
         }
     }
 }
 
-/// Watches the heartbeat of the current operation. Returns `true` if it has no holder, or stays
-/// unchanged long enough for a takeover (safety E1).
+/// Watches the heartbeat of the current operation, and returns whether the operation may be taken
+/// over (safety E1). That is the case if no client holds it, or if its heartbeat has stopped.
 pub async fn wait_for_stale_heartbeat(
-    held: &mut JournalHandle<'_>,
+    handle: &mut JournalHandle<'_>,
     pace: Pace,
 ) -> Result<bool, Failure> {
-    let Some(heartbeat) = held
+    let Some(heartbeat) = handle
         .journal
         .current
         .as_ref()
@@ -297,8 +314,8 @@ pub async fn wait_for_stale_heartbeat(
     let started_at = std::time::Instant::now();
     while started_at.elapsed() < pace.silence {
         tokio::time::sleep(pace.silence / 20).await;
-        held.refresh().await?;
-        match &held.journal.current {
+        handle.refresh().await?;
+        match &handle.journal.current {
             None => return Ok(true),
             Some(operation) if operation.holder.is_none() => return Ok(true),
             Some(operation) if (operation.holder.clone(), operation.heartbeat) != heartbeat => {
@@ -312,7 +329,7 @@ pub async fn wait_for_stale_heartbeat(
 }
 
 #[must_use]
-pub fn unknown_fact_failure(why: Why) -> Failure {
+pub fn missing_information_failure(why: Why) -> Failure {
     let kind = if matches!(why, Why::Forbidden(_)) {
         FailureKind::Forbidden
     } else {

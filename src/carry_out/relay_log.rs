@@ -10,7 +10,8 @@ use super::executor::StepExecutor;
 use super::replication_source::select_channel_statements;
 use super::server::{SqlConnection, with_statements_timeout};
 
-/// How long one call waits for the replica to catch up. Then the cluster is checked again.
+/// How long to wait for a replica to apply its relay log before the operation loop makes its next
+/// cluster check.
 const APPLY_WAIT_SECONDS: u32 = 3;
 
 impl StepExecutor<'_> {
@@ -56,9 +57,11 @@ pub(super) async fn read_channel_status(
         .map_err(|error| ChangeFailure::OutcomeUnknown(error.to_string()))
 }
 
-/// Waits briefly for the SQL thread, and returns whether it has applied everything that it can. The
-/// IO thread keeps running: with both threads stopped the server would delete its relay log, and an
-/// old primary that returns meanwhile can still send the rest.
+/// Waits briefly for a replica's SQL thread, and returns whether it has applied all that it can of
+/// the relay log.
+///
+/// The IO thread is left running, because the server would delete its relay log if both threads
+/// were stopped. This also lets an old primary that comes back send its remaining transactions.
 pub(super) async fn apply_relay_log(connection: &mut SqlConnection) -> Result<bool, ChangeFailure> {
     let before = read_channel_status(connection).await?;
     if before.is_stopped() {

@@ -8,7 +8,7 @@ use futures::future::{join_all, try_join_all};
 use crate::api::sql::connection::RESET_SQL_MODE;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::decide::operation::plan::action::{PrimaryMove, SemiSyncWait};
+use crate::decide::operation::plan::action::{PrimaryMove, SemiSyncWaitSettings};
 use crate::decide::operation::primary_move::logins::FailedReplicaLogin;
 use crate::decide::operation::primary_move::{inherited_semi_sync, source_host_name};
 use crate::decide::primary_services::single_pod_services;
@@ -25,21 +25,23 @@ use super::executor::StepExecutor;
 use super::in_pod::{self, DONE_LINE, run_script};
 use super::relay_log;
 use super::server::{SqlConnection, execute_idempotent, with_statements_timeout};
-use super::source_host::{PlannedLogin, SourceHost};
+use super::source_host::{PlannedReplicaLogin, SourceHost};
 
-/// Shell functions that print (`follows`) and save (`keep`) the replication source of a server.
+/// Shell functions for a server's `master.info`: `follows` prints the file, and `keep` saves a copy
+/// of it.
 pub(super) const MASTER_INFO_SCRIPT: &str = include_str!("follow.sh");
 /// The time limit for reading or writing `master.info`.
 pub(super) const MASTER_INFO_TIMEOUT: Duration = Duration::from_secs(20);
-/// Sets the position from which a former primary replicates to the last transaction that it has
-/// written or applied.
+/// Sets `gtid_slave_pos` on a former primary, so that it starts replicating after the last
+/// transaction that it has written or applied.
 const SET_SLAVE_POS_SQL: &str = "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos";
 /// Makes a former primary a semi-sync replica. It would otherwise wait for a replica of its own
 /// after each transaction that it applies.
 const SEMI_SYNC_REPLICA_SQL: &str =
     "SET GLOBAL rpl_semi_sync_master_enabled = OFF, GLOBAL rpl_semi_sync_slave_enabled = ON";
 
-/// The TLS options of the client, with their lines in `master.info`.
+/// The `mariadb` client's TLS options, each with the index of the line in `master.info` that holds
+/// its value.
 const TLS_CLIENT_OPTIONS: [(&str, usize); 3] = [("cert", 11), ("cipher", 12), ("key", 13)];
 const TLS_CA_OPTIONS: [(&str, usize); 2] = [("ca", 9), ("capath", 10)];
 /// How long a node may take to route a Service to its new endpoint.
@@ -68,8 +70,9 @@ impl MasterInfo {
         self.line(8) == Some("1") && self.line(14) == Some("1")
     }
 
-    /// The options and the password with which the client logs in to `host` as the replica would.
-    /// Without `verify`, it accepts any certificate.
+    /// Returns the command-line options and the password for the `mariadb` client to log in to
+    /// `host` with the replication account. If `verify` is false, any server certificate is
+    /// accepted.
     pub(super) fn client_options(&self, host: &str, verify: bool) -> Option<(Vec<String>, &str)> {
         let (_, port) = self.host_and_port()?;
         let mut options: Vec<String> = [
@@ -149,8 +152,8 @@ impl MasterInfo {
     }
 }
 
-/// Reads `master.info` by running `script`, which must end with the shell function `follows`, in
-/// the container of a server.
+/// Reads a server's `master.info` by running `script` in its container. The script must end by
+/// calling the shell function `follows`, which prints that file.
 pub(super) async fn read_master_info(
     api: &Api,
     pod: &PodRef,
@@ -178,17 +181,20 @@ pub(super) struct ChangeSourceStatements {
     statements: Vec<String>,
     /// Whether one of the statements contains the password of the replication account.
     has_password: bool,
-    /// The server id of the source, if the host is a Service that does not lead to it yet.
+    /// The server id of the new source. It is only set if the replica connects through a Service
+    /// that still points to another server.
     awaited_server_id: Option<u32>,
 }
 
 /// Whether the login of a replica to its new source must succeed before the source is changed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum LoginCheck {
-    /// Clients can still write, so a login that fails ends the switchover.
+    /// The login must succeed, or the switchover is cancelled. This is used while the old primary
+    /// still accepts writes.
     Required,
-    /// There is no primary to return to: if no name works, the usual one is set, and `status`
-    /// shows the error. Only a certificate can make one name work and another fail.
+    /// The source is changed even if the login fails, because there is no old primary to return to.
+    /// If no host name works, the usual one is set, and `status` shows the error. Host names only
+    /// make a difference when a certificate is verified.
     BestEffort,
 }
 
@@ -205,7 +211,7 @@ impl ChangeSourceStatements {
         }
 
         match self.awaited_server_id {
-            Some(server_id) => self.reconnect_until(connection, server_id).await,
+            Some(server_id) => self.reconnect_until_source_is(connection, server_id).await,
             None => Ok(()),
         }
     }
@@ -215,8 +221,9 @@ impl ChangeSourceStatements {
         self.awaited_server_id.is_some()
     }
 
-    /// Restarts the IO thread until the Service leads it to the server with this id.
-    async fn reconnect_until(
+    /// Restarts the replica's IO thread until it is connected to the server with `server_id`. This
+    /// is needed while a Service is still being routed to that server.
+    async fn reconnect_until_source_is(
         &self,
         connection: &mut SqlConnection,
         server_id: u32,
@@ -301,8 +308,8 @@ impl StepExecutor<'_> {
         .await
     }
 
-    /// Builds the statements that make the server of `ordinal` replicate from `source`. `services`
-    /// select the source, or will do so before the statements run.
+    /// Builds the statements that make the server `ordinal` replicate from the server `source`.
+    /// `services` names the Services that will point to `source` when the statements run.
     pub(super) async fn change_source_statements(
         &self,
         snapshot: &Snapshot,
@@ -311,12 +318,12 @@ impl StepExecutor<'_> {
         check: LoginCheck,
     ) -> Result<ChangeSourceStatements, ChangeFailure> {
         let pod = snapshot.pod_name(ordinal);
-        let owner = account_owner(snapshot, ordinal, source);
-        let account = read_account(self.api, snapshot, owner).await;
+        let owner = server_with_replication_account(snapshot, ordinal, source);
+        let account = read_replication_account(self.api, snapshot, owner).await;
 
         let found = match &account {
             Ok(account) if check == LoginCheck::Required || account.verifies_certificate() => {
-                let login = PlannedLogin {
+                let login = PlannedReplicaLogin {
                     api: self.api,
                     snapshot,
                     replica: ordinal,
@@ -382,7 +389,7 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
-        semi_sync: Option<SemiSyncWait>,
+        semi_sync: Option<SemiSyncWaitSettings>,
     ) -> Result<(), ChangeFailure> {
         execute_idempotent(
             self.api,
@@ -396,7 +403,8 @@ impl StepExecutor<'_> {
         .await
     }
 
-    /// Makes a server that is about to be promoted keep its replication source in a file.
+    /// Saves a copy of a server's `master.info`, so that its replication account is still known
+    /// after it is promoted.
     pub(super) async fn save_master_info(
         &self,
         snapshot: &Snapshot,
@@ -415,14 +423,14 @@ impl StepExecutor<'_> {
             .map_err(|error| error.into_change_failure(&format!("master.info of {}", pod.name)))
     }
 
-    /// Fails if the replication account of `ordinal` cannot be read. This is checked before any
-    /// client has to wait.
+    /// Fails if the replication account for the server `ordinal` cannot be read. Call this before
+    /// writes are blocked, so that a failure does not affect clients.
     pub(super) async fn ensure_account_readable(
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
     ) -> Result<(), ChangeFailure> {
-        let master_info = read_account(self.api, snapshot, ordinal).await?;
+        let master_info = read_replication_account(self.api, snapshot, ordinal).await?;
         master_info
             .change_master_statement("", 0)
             .map(drop)
@@ -438,13 +446,18 @@ pub(super) async fn find_failed_logins(
 ) -> Vec<FailedReplicaLogin> {
     let source = primary_move.to;
     let try_login = async |replica: Ordinal| {
-        let account = read_account(api, snapshot, account_owner(snapshot, replica, source)).await;
+        let account = read_replication_account(
+            api,
+            snapshot,
+            server_with_replication_account(snapshot, replica, source),
+        )
+        .await;
         let account = &account.map_err(|failure| FailedReplicaLogin {
             replica,
             host: snapshot.pod_name(source),
             error: LoginError::Unknown(failure.to_string()),
         })?;
-        let login = PlannedLogin {
+        let login = PlannedReplicaLogin {
             api,
             snapshot,
             replica,
@@ -464,9 +477,14 @@ pub(super) async fn find_failed_logins(
     logins.into_iter().filter_map(Result::err).collect()
 }
 
-/// The server whose replication account `replica` will use: its own, else that of the source, else
-/// that of another replica. A source that was promoted may have kept it in a file.
-fn account_owner(snapshot: &Snapshot, replica: Ordinal, source: Ordinal) -> Ordinal {
+/// Chooses the server from which to read the replication account for `replica`. It is the first of
+/// these that is replicating: `replica` itself, `source`, any other member. If none is, it is
+/// `source`, which may have saved the account when it was promoted.
+fn server_with_replication_account(
+    snapshot: &Snapshot,
+    replica: Ordinal,
+    source: Ordinal,
+) -> Ordinal {
     let others = snapshot.expected_members().map(|(other, _)| other);
     [replica, source]
         .into_iter()
@@ -475,7 +493,7 @@ fn account_owner(snapshot: &Snapshot, replica: Ordinal, source: Ordinal) -> Ordi
         .unwrap_or(source)
 }
 
-async fn read_account(
+async fn read_replication_account(
     api: &Api,
     snapshot: &Snapshot,
     ordinal: Ordinal,
@@ -523,8 +541,8 @@ fn unreadable_master_info(pod: &str) -> ChangeFailure {
     ChangeFailure::Rejected(format!("master.info of {pod} cannot be read"))
 }
 
-/// The statements that select the replication channel by which `replica` follows this cluster, for
-/// the rest of the session.
+/// Builds the statements that make the session's later replication statements apply to the right
+/// channel: the one through which `replica` replicates from this cluster.
 pub(super) fn select_channel_statements(snapshot: &Snapshot, replica: Ordinal) -> Vec<String> {
     let mut statements = vec![RESET_SQL_MODE.to_owned()];
     if let Some(channel) =
@@ -538,10 +556,10 @@ pub(super) fn select_channel_statements(snapshot: &Snapshot, replica: Ordinal) -
     statements
 }
 
-/// The statements that end the replication of a server that has every transaction, and make it
-/// writable. They must follow [`select_channel_statements`].
-pub(super) fn promotion_statements(semi_sync: Option<SemiSyncWait>) -> Vec<String> {
-    let semi_sync = semi_sync.map(|SemiSyncWait { timeout_ms, waits_after_sync }| {
+/// Builds the statements that promote a fully caught-up replica: they end its replication and make
+/// it writable. Run [`select_channel_statements`] first.
+pub(super) fn promotion_statements(semi_sync: Option<SemiSyncWaitSettings>) -> Vec<String> {
+    let semi_sync = semi_sync.map(|SemiSyncWaitSettings { timeout_ms, waits_after_sync }| {
         let point = if waits_after_sync { "AFTER_SYNC" } else { "AFTER_COMMIT" };
         format!(
             "SET GLOBAL rpl_semi_sync_master_wait_point = {point}, GLOBAL rpl_semi_sync_master_timeout = {timeout_ms}, \
@@ -554,8 +572,8 @@ pub(super) fn promotion_statements(semi_sync: Option<SemiSyncWait>) -> Vec<Strin
     statements
 }
 
-/// The name of the `master.info` file of a server. The name of the channel is encoded like a table
-/// name.
+/// Returns the name of a server's `master.info` file. For a named replication channel, the file
+/// name contains the channel's name, encoded as MariaDB encodes table names.
 pub(super) fn master_info_file_name(snapshot: &Snapshot, ordinal: Ordinal) -> String {
     let channel = upstream_channel(snapshot, ordinal).map_or("", |channel| &channel.name);
     let encoded = |letter: char| {

@@ -18,8 +18,8 @@ use super::executor::StepExecutor;
 use super::server::SqlConnection;
 
 impl StepExecutor<'_> {
-    /// Makes each of `services` select the pod of `to`, if it selects that of `from` now (safety
-    /// E4, F2), and moves `label`.
+    /// Points `services` from the pod `from` to the pod `to`, and moves the role `label` between
+    /// these pods. A Service is only changed if it currently selects `from` (safety E4, F2).
     pub(super) async fn repoint_services(
         &self,
         snapshot: &Snapshot,
@@ -76,7 +76,7 @@ impl StepExecutor<'_> {
         Ok(())
     }
 
-    /// Adds labels to the pod of `ordinal`, if it is still the one in the snapshot.
+    /// Adds labels to the pod of a member, unless the pod was replaced after `snapshot` was taken.
     pub(super) async fn add_labels(
         &self,
         snapshot: &Snapshot,
@@ -169,7 +169,8 @@ impl StepExecutor<'_> {
     }
 }
 
-/// The JSON pointer of the label `key` in the map at `labels`.
+/// Builds the JSON pointer to the label `key`. `labels` is the JSON pointer to the map that
+/// contains the label.
 fn label_pointer(labels: &str, key: &str) -> String {
     format!("{labels}/{}", key.replace('/', "~1"))
 }

@@ -6,7 +6,7 @@ use crate::api::writes::{ChangeFailure, ResourceKind, create_object, read_object
 use crate::api::{Api, PodRef};
 use crate::decide::helper::{HELPER_CONTAINER, Helper, ReseedTask, confirm_seed_finished};
 use crate::decide::operation::scale::{CREATED_BY_ANNOTATION, build_claim_manifest};
-use crate::decide::route::MemberTraffic;
+use crate::decide::route::MemberTrafficEncryption;
 use crate::model::kubernetes::{Pod, StatefulSet};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -41,8 +41,8 @@ enum SeedError {
 }
 
 impl StepExecutor<'_> {
-    /// Creates the PVCs of `ordinal`, each as large as that of `like`. Those of an earlier attempt
-    /// are used as they are.
+    /// Creates the PVCs for the new member `ordinal`, with the same sizes as the PVCs of the member
+    /// `like`. PVCs that an earlier attempt has created are reused.
     pub(super) async fn create_claims(
         &self,
         set: &StatefulSet,
@@ -116,7 +116,7 @@ impl StepExecutor<'_> {
     ) -> Result<(), ChangeFailure> {
         let set = &snapshot.objects.stateful_set;
         let helper = self
-            .helper_template(set)
+            .helper_builder(set)
             .seed_helper(ordinal, datadir)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
@@ -124,7 +124,7 @@ impl StepExecutor<'_> {
             api: self.api,
             pod: PodRef::for_member(set, donor),
             ip: donor_ip(snapshot, donor)?,
-            member_traffic: MemberTraffic::from_snapshot(snapshot),
+            member_traffic: MemberTrafficEncryption::from_snapshot(snapshot),
             datadir,
             is_replica: true,
             master_info_file: master_info_file_name(snapshot, donor),
@@ -133,9 +133,10 @@ impl StepExecutor<'_> {
             .await
     }
 
-    /// Copies the data of `donor` into a directory next to the data of a replica. A primary has no
-    /// replication account to pass on, so the replica then keeps its own.
-    pub(super) async fn stage_copy(
+    /// Copies the data of `donor` into a staging directory on the volume of the replica `ordinal`.
+    /// If the donor is the primary, the replica keeps its own replication account, because a
+    /// primary has none to copy.
+    pub(super) async fn copy_data_to_staging(
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
@@ -161,7 +162,7 @@ impl StepExecutor<'_> {
             is_donor_primary: !is_replica,
         };
         let helper = self
-            .helper_template(set)
+            .helper_builder(set)
             .reseed_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir, task)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
@@ -169,7 +170,7 @@ impl StepExecutor<'_> {
             api: self.api,
             pod: PodRef::for_member(set, donor),
             ip: donor_ip(snapshot, donor)?,
-            member_traffic: MemberTraffic::from_snapshot(snapshot),
+            member_traffic: MemberTrafficEncryption::from_snapshot(snapshot),
             datadir,
             is_replica,
             master_info_file: master_info_file_name(snapshot, donor),
@@ -210,7 +211,8 @@ impl StepExecutor<'_> {
         )
     }
 
-    /// Replaces the data of a replica by the staged copy, or deletes that copy if `mark` is `None`.
+    /// Replaces the data of a replica with the copy in its staging directory. If `mark` is `None`,
+    /// the copy is deleted instead.
     pub(super) async fn install_or_discard_copy(
         &self,
         snapshot: &Snapshot,
@@ -224,12 +226,12 @@ impl StepExecutor<'_> {
             operation_id,
         });
         let helper = self
-            .helper_template(set)
+            .helper_builder(set)
             .reseed_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir, task)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
         if mark.is_some() && !dry_run {
-            self.ensure_parked(snapshot, ordinal).await?;
+            self.ensure_held_pod_stopped(snapshot, ordinal).await?;
         }
 
         let Some(runner) = self
@@ -271,9 +273,10 @@ struct SeedDonor<'a> {
     api: &'a Api,
     pod: PodRef,
     ip: &'a str,
-    member_traffic: MemberTraffic,
+    member_traffic: MemberTrafficEncryption,
     datadir: &'a str,
-    /// Whether the donor has a replication source, which the copy then gets as well.
+    /// Whether the donor is a replica. If so, its replication settings are copied along with its
+    /// data.
     is_replica: bool,
     master_info_file: String,
 }
@@ -304,8 +307,8 @@ impl SeedDonor<'_> {
         .await
     }
 
-    /// Sends first the replication source, then the data. The log of the receiving helper shows
-    /// whether everything has arrived.
+    /// Sends the donor's `master.info`, if given, and then its data to a helper pod. The caller
+    /// must check the helper's log to know whether everything has arrived.
     async fn send_data(
         &self,
         receiver_pod: Pod,

@@ -11,12 +11,12 @@ use super::in_pod::{build_sql_script, run_script};
 
 /// The time limit for `mariadb-upgrade`, which checks every table.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(1800);
-/// Limits how long `SET GLOBAL read_only` waits for clients that hold tables by `LOCK TABLES`,
-/// because all other writes wait behind it. It gives up (error 1205) before this program stops
-/// waiting, so that it cannot take effect later.
+/// Sets a short lock wait timeout for `SET GLOBAL read_only`. While that statement waits for a
+/// client's `LOCK TABLES`, it blocks all other writes. The timeout (error 1205) is shorter than
+/// this program's own, so the statement cannot take effect after the program has given up.
 pub(super) const SHORT_LOCK_WAIT_SQL: &str = "SET SESSION lock_wait_timeout = 3";
 /// How long `SET GLOBAL read_only` may still take effect after its response was lost.
-pub(super) const READ_ONLY_DELAY: Duration = Duration::from_secs(3);
+pub(super) const MAX_READ_ONLY_DELAY: Duration = Duration::from_secs(3);
 /// The time limit for a connection and a few statements.
 const STATEMENTS_TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -23,12 +23,13 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(8);
 /// The value for `MASTER_HOST`.
 pub(super) struct SourceHost {
     pub(super) name: String,
-    /// Whether `name` is that of a Service that does not lead to the source yet.
+    /// Whether `name` is the name of a Service that must first be pointed to the new replication
+    /// source.
     pub(super) needs_repointed_service: bool,
 }
 
-/// A connection that a replica will make.
-pub(super) struct PlannedLogin<'a> {
+/// A replica's future login to its new replication source, which can be tested in advance.
+pub(super) struct PlannedReplicaLogin<'a> {
     pub(super) api: &'a Api,
     pub(super) snapshot: &'a Snapshot,
     pub(super) replica: Ordinal,
@@ -36,10 +37,11 @@ pub(super) struct PlannedLogin<'a> {
     pub(super) account: &'a MasterInfo,
 }
 
-impl PlannedLogin<'_> {
-    /// Finds a host name by which the replica can log in to its source. A name of the pod is
-    /// preferred. Otherwise it is the Service that the account uses now, if that is among
-    /// `services`, which will select the source: a certificate may have no other name.
+impl PlannedReplicaLogin<'_> {
+    /// Finds a host name with which the replica can log in to its new source. The DNS names of the
+    /// source's pod are tried first. The fallback is the Service that the replica uses now, because
+    /// the certificate may only be valid for that name. That Service must be in `services`, the
+    /// ones that will point to the source.
     pub(super) async fn find_host(
         &self,
         services: &[String],

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::operation::plan::memo::OriginalSpecForm;
-use crate::model::operator::{OperatorControls, OperatorSpec};
+use crate::model::operator::{MariaDbSpec, OperatorControls};
 use crate::model::ordinal_range::OrdinalRange;
 
 /// Why a spec cannot be edited.
@@ -41,8 +41,8 @@ fn remove_field(spec: &mut Value, parent: &str, field: &str) {
     }
 }
 
-/// Sets `replicas` and `ordinals.start` to the range `to`. If the original spec had no `ordinals`,
-/// the field is removed again when they start at 0.
+/// Sets `replicas` and `ordinals.start` in a StatefulSet's spec to the values in `to`. If the start
+/// returns to 0 and the original spec had no `ordinals` field, the field is removed.
 pub fn set_ordinal_range(
     spec: &mut Value,
     original_spec: &OriginalSpecForm,
@@ -62,9 +62,9 @@ pub fn set_ordinal_range(
 
 /// Sets the fields of a `MariaDB` object that suspend mariadb-operator and control its Galera
 /// recovery.
-pub fn set_steering(
+pub fn set_operator_controls(
     spec: &mut Value,
-    current: &OperatorSpec,
+    current: &MariaDbSpec,
     to: &OperatorControls,
 ) -> SpecEditResult {
     if current.is_suspended != to.is_suspended {
@@ -88,8 +88,8 @@ pub fn set_steering(
     Ok(())
 }
 
-/// Sets image and partition in the object of mariadb-operator. Other fields of its update strategy
-/// stay.
+/// Sets the image and the update partition in the spec of a `MariaDB` object. The other fields of
+/// its update strategy are not changed.
 pub fn set_operator_rollout(
     spec: &mut Value,
     from: &RolloutSettings,
@@ -111,9 +111,9 @@ pub fn set_operator_rollout(
     Ok(())
 }
 
-/// Sets image and partition. Other containers that had the image of the server get the new one,
-/// too. If the spec had no `rollingUpdate` before, the field is removed again when the partition is
-/// 0.
+/// Sets the image and the update partition in a StatefulSet's spec. Containers that used the same
+/// image as the server get the new image, too. If the partition returns to 0 and the original spec
+/// had no `rollingUpdate` field, the field is removed.
 pub fn set_stateful_set_rollout(
     spec: &mut Value,
     server: &str,

@@ -14,8 +14,8 @@ use crate::model::snapshot::Snapshot;
 
 use super::in_pod::{DONE_LINE, run_script, script_variables};
 
-/// Returns a refusal if a possible donor for `member` rejects the login of the SST account. A donor
-/// that does not respond is no reason to refuse.
+/// Returns a refusal if a server that could be the SST donor for `member` rejects the SST account's
+/// login. Servers that do not respond are skipped.
 pub(super) async fn sst_account_refusal(
     api: &Api,
     snapshot: &Snapshot,

@@ -27,8 +27,8 @@ impl Suggestion {
     }
 }
 
-/// A kind of name to complete, which is looked up in the kubeconfig, the API server or the
-/// catalogue of findings.
+/// A kind of name that shell completion can offer. The names come from the kubeconfig, the API
+/// server or the catalogue of findings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameKind {
     Contexts,
@@ -40,14 +40,14 @@ pub enum NameKind {
     /// Pods, as `POD` or `pod/POD`.
     Pods,
     Nodes,
-    /// Codes of findings and exit codes.
-    Codes,
+    /// The codes that `explain` accepts: those of findings, and exit codes.
+    ExplainCodes,
 }
 
-/// What the word under the cursor may be.
+/// The kind of word that shell completion expects at the cursor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExpectedWord {
-    Words(Vec<Suggestion>),
+    OneOf(Vec<Suggestion>),
     Names(NameKind),
     Files,
     FreeText,
@@ -59,16 +59,16 @@ pub struct CursorContext {
     pub expected: ExpectedWord,
     /// The part of the current word that is already typed. After `--flag=`, only the value.
     pub prefix: String,
-    /// The connection flags before the cursor. `None` if they are invalid, so that no API server is
-    /// queried.
+    /// The connection flags that were typed before the cursor. `None` if they are invalid;
+    /// completion then queries no API server.
     pub connection: Option<ConnectionArgs>,
 }
 
 /// The program name under which kubectl runs the plugin to complete `kubectl mariadb …`.
 pub const COMPLETION_PROGRAM_NAME: &str = "kubectl_complete-mariadb";
 
-/// The words to complete, if the program was started for completion: by kubectl, or by a shell
-/// script as `__complete`.
+/// The words of the command line that is to be completed. `None` unless kubectl, or a shell script
+/// with `__complete`, started the program for completion.
 #[must_use]
 pub fn words_to_complete(args: &[OsString]) -> Option<Vec<String>> {
     let (program, words) = args.split_first()?;
@@ -102,10 +102,10 @@ const NAME_KINDS_BY_ARG: &[(&str, NameKind)] = &[
     ("to", NameKind::Pods),
     ("expected_primary", NameKind::Pods),
     ("node", NameKind::Nodes),
-    ("code", NameKind::Codes),
+    ("code", NameKind::ExplainCodes),
 ];
 
-/// Arguments whose values cannot be listed.
+/// The clap ids of the arguments that take free text, for which completion suggests nothing.
 #[cfg(test)]
 const FREE_TEXT_ARGS: &[&str] = &[
     "accept_data_loss",
@@ -191,12 +191,12 @@ pub fn parse_to_cursor(words: &[String]) -> CursorContext {
 /// The state of parsing a partial command line, word by word.
 struct PartialLineParser<'a> {
     command: &'a Command,
-    /// A flag whose value is the next word.
+    /// The flag that was just parsed, if it still needs the next word as its value.
     pending_flag: Option<&'a Arg>,
-    /// Flags so far, with their values.
+    /// The flags that were parsed so far, each with its value if it has one.
     flags: Vec<(&'a Arg, Option<String>)>,
     positional_count: usize,
-    /// After `--`, every word is a positional argument.
+    /// Whether `--` was parsed, after which every word is a positional argument.
     is_after_double_dash: bool,
 }
 
@@ -289,13 +289,13 @@ impl<'a> PartialLineParser<'a> {
                         .map_or(ExpectedWord::FreeText, expected_value),
                     prefix,
                 ),
-                None => (ExpectedWord::Words(self.remaining_flags()), word),
+                None => (ExpectedWord::OneOf(self.remaining_flags()), word),
             };
         }
 
         if self.positional_count == 0 && self.command.has_subcommands() {
             return (
-                ExpectedWord::Words(subcommand_suggestions(self.command)),
+                ExpectedWord::OneOf(subcommand_suggestions(self.command)),
                 word,
             );
         }
@@ -312,7 +312,7 @@ impl<'a> PartialLineParser<'a> {
         )
     }
 
-    /// Flags that may still be given.
+    /// Suggestions for the flags that can still be added to the command line.
     fn remaining_flags(&self) -> Vec<Suggestion> {
         let is_single_use =
             |arg: &Arg| !matches!(arg.get_action(), ArgAction::Append | ArgAction::Count);
@@ -386,7 +386,7 @@ fn expected_value(arg: &Arg) -> ExpectedWord {
         .map(|value| Suggestion::new(value.get_name(), first_help_line(value.get_help())))
         .collect();
     if !possible.is_empty() {
-        return ExpectedWord::Words(possible);
+        return ExpectedWord::OneOf(possible);
     }
 
     if !matches!(arg.get_value_hint(), ValueHint::Unknown | ValueHint::Other) {

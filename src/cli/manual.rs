@@ -6,14 +6,14 @@ use clap::{Command, CommandFactory as _};
 use super::CommandLine;
 use crate::failure::Exit::{self, Declined, Forbidden, Refused, TimedOut, Unhealthy, Unobserved};
 
-/// The command that lists the options of all commands.
+/// The name of the subcommand whose help lists the global options.
 pub const OPTIONS_COMMAND: &str = "options";
 
 /// The examples and exit codes of one command.
 pub struct ManualPage {
-    /// The words after `kubectl mariadb`.
+    /// The command that this page describes, as the words after `kubectl mariadb`.
     pub command: &'static str,
-    /// For each example: its description, and the words after `kubectl mariadb`.
+    /// The examples, as `(description, words after "kubectl mariadb")` pairs.
     pub examples: &'static [(&'static str, &'static str)],
     /// The possible exit codes of the command, in addition to [`COMMON_EXITS`].
     pub exit_codes: &'static [Exit],

@@ -161,8 +161,8 @@ impl EarlyExit {
         }
     }
 
-    /// The most similar read-only command. A typo must never lead to a command that changes
-    /// something.
+    /// The command to suggest for a mistyped one. Only read-only commands are suggested, so that a
+    /// typo never leads to a change.
     fn suggested_command(&self) -> Option<&str> {
         match self.0.get(ContextKind::SuggestedSubcommand) {
             // The last one is the most similar.
@@ -176,7 +176,7 @@ impl EarlyExit {
     }
 }
 
-/// Commands that change nothing by themselves.
+/// The top-level commands that are safe to suggest after a typo: typed alone, they change nothing.
 const READ_ONLY_COMMANDS: [&str; 14] = [
     "backup",
     "verify-data",

@@ -32,7 +32,7 @@ impl FromStr for PodName {
 
         // Pod names are validated like the names of all other objects.
         match name.parse()? {
-            TargetName::Any(name) => Ok(Self(name)),
+            TargetName::AnyKind(name) => Ok(Self(name)),
             TargetName::StatefulSet(_) | TargetName::MariaDb(_) => Err(InvalidPodName::SecondKind),
         }
     }

@@ -8,14 +8,14 @@ use futures::future::{join, join_all};
 use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::disruption::{
-    ensure_node_exists, get_local_volumes, list_budgets, list_nodes_of_zone,
+    ensure_node_exists, get_local_volumes, list_disruption_budgets, list_nodes_of_zone,
 };
 use crate::api::objects::NamespaceScope;
 use crate::api::secret::with_password_from_secret;
 use crate::cli::{self, CommandLine};
 use crate::decide::can_stop::{
-    LeaveMode, PodContext, StopAnswer, StopDecision, StopScope, ToleratedLoad, can_stop_confirmed,
-    decide_stop,
+    LeaveMode, OptionalPodInfo, StopAnswer, StopDecision, StopScope, ToleratedLoad,
+    can_stop_confirmed, decide_stop,
 };
 use crate::decide::missing_facts;
 use crate::decide::stability::MIN_CHECK_INTERVAL;
@@ -32,14 +32,15 @@ use crate::output::progress::with_spinner;
 use crate::output::status::ClusterStatusReport;
 use crate::process::{Process, run_async};
 
-/// What would stop, and the clusters that it affects.
-struct StopQuery {
+/// The subject of `can-stop`, which is a pod, node or zone, and the clusters that stopping it would
+/// affect.
+struct CanStopQuery {
     subject: String,
     notes: Vec<String>,
     clusters: Vec<(Snapshot, StopScope)>,
 }
 
-/// Runs `can-stop`: checks once, and a second time to confirm a yes.
+/// Runs `can-stop`. If the first check finds that stopping is safe, a second check must confirm it.
 pub fn run_can_stop(
     request: &CommandLine,
     args: &cli::CanStopArgs,
@@ -47,7 +48,7 @@ pub fn run_can_stop(
     printer: &mut Printer,
 ) -> Exit {
     let flags = InheritedFlags::new(&request.connection, request.password_from.as_ref(), true);
-    let depth = ObserveOptions {
+    let observe_options = ObserveOptions {
         should_exec: true,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
@@ -65,10 +66,11 @@ pub fn run_can_stop(
         let mut first = with_spinner(
             process.terminal,
             "reading the clusters",
-            build_query(&api, request, args, depth),
+            build_query(&api, request, args, observe_options),
         )
         .await?;
-        let pod_context = read_pod_context(&api, &first.clusters, depth).await;
+        let pod_context =
+            read_budgets_and_local_volumes(&api, &first.clusters, observe_options).await;
         let decisions: Vec<StopDecision> = first
             .clusters
             .iter()
@@ -88,12 +90,9 @@ pub fn run_can_stop(
             MIN_CHECK_INTERVAL.as_secs()
         ));
         tokio::time::sleep(MIN_CHECK_INTERVAL + Duration::from_millis(100)).await;
-        let second_check = join_all(
-            first
-                .clusters
-                .iter()
-                .map(|(snapshot, _)| observe::observe_cluster(&api, &snapshot.target, depth)),
-        )
+        let second_check = join_all(first.clusters.iter().map(|(snapshot, _)| {
+            observe::observe_cluster(&api, &snapshot.target, observe_options)
+        }))
         .await;
 
         let mut clusters = Vec::new();
@@ -159,10 +158,10 @@ async fn build_query(
     api: &Api,
     request: &CommandLine,
     args: &cli::CanStopArgs,
-    depth: ObserveOptions,
-) -> Result<StopQuery, Failure> {
+    observe_options: ObserveOptions,
+) -> Result<CanStopQuery, Failure> {
     if let Some(pod) = &args.pod {
-        return build_pod_query(api, &pod.0, depth).await;
+        return build_pod_query(api, &pod.0, observe_options).await;
     }
     let (subject, nodes) = match (&args.node, &args.zone) {
         (Some(node), _) => {
@@ -180,7 +179,7 @@ async fn build_query(
 
     let only_namespace = request.connection.namespace.as_deref();
     let scope = only_namespace.map_or(NamespaceScope::AllNamespaces, NamespaceScope::Namespace);
-    let snapshot = observe::observe_clusters(api, scope, depth, |snapshot| {
+    let snapshot = observe::observe_clusters(api, scope, observe_options, |snapshot| {
         !members_on_nodes(snapshot, &nodes).is_empty()
     })
     .await;
@@ -206,7 +205,7 @@ async fn build_query(
         (snapshot, stop_scope)
     });
 
-    Ok(StopQuery {
+    Ok(CanStopQuery {
         subject,
         notes: notes.into_iter().collect(),
         clusters: clusters.collect(),
@@ -231,8 +230,8 @@ fn members_on_nodes(snapshot: &Snapshot, nodes: &BTreeSet<String>) -> BTreeSet<O
 async fn build_pod_query(
     api: &Api,
     pod: &str,
-    depth: ObserveOptions,
-) -> Result<StopQuery, Failure> {
+    observe_options: ObserveOptions,
+) -> Result<CanStopQuery, Failure> {
     let namespace = api.namespace();
     let not_found = || {
         Failure::new(
@@ -252,7 +251,7 @@ async fn build_pod_query(
         name: set.to_owned(),
     };
 
-    let snapshot = observe::observe_cluster(api, &target, depth).await;
+    let snapshot = observe::observe_cluster(api, &target, observe_options).await;
     let snapshot = snapshot.map_err(|failure| {
         if failure.kind == FailureKind::NotFound {
             not_found()
@@ -271,20 +270,20 @@ async fn build_pod_query(
         leave_mode: LeaveMode::PossiblyAbrupt,
     };
 
-    Ok(StopQuery {
+    Ok(CanStopQuery {
         subject: format!("pod {namespace}/{pod}"),
         notes: Vec::new(),
         clusters: vec![(snapshot, stop_scope)],
     })
 }
 
-/// Reads PodDisruptionBudgets and local volumes in parallel. Like all optional facts, they have the
-/// time limit of a pod.
-async fn read_pod_context(
+/// Reads the PodDisruptionBudgets and local volumes of the affected pods, in parallel. Both are
+/// optional, and become unknown after the pod timeout.
+async fn read_budgets_and_local_volumes(
     api: &Api,
     clusters: &[(Snapshot, StopScope)],
-    depth: ObserveOptions,
-) -> PodContext {
+    observe_options: ObserveOptions,
+) -> OptionalPodInfo {
     let namespaces: BTreeSet<&str> = clusters
         .iter()
         .map(|(snapshot, _)| snapshot.target.namespace.as_str())
@@ -311,21 +310,23 @@ async fn read_pod_context(
     let budgets = join_all(
         namespaces
             .into_iter()
-            .map(|namespace| list_budgets(api, NamespaceScope::Namespace(namespace))),
+            .map(|namespace| list_disruption_budgets(api, NamespaceScope::Namespace(namespace))),
     );
     let (budgets, local_volumes) = join(
-        observe::fact_within(depth.pod_timeout, async { concat_facts(budgets.await) }),
-        observe::fact_within(depth.pod_timeout, get_local_volumes(api, volumes)),
+        observe::unknown_on_timeout(observe_options.pod_timeout, async {
+            concat_if_all_known(budgets.await)
+        }),
+        observe::unknown_on_timeout(observe_options.pod_timeout, get_local_volumes(api, volumes)),
     )
     .await;
-    PodContext {
+    OptionalPodInfo {
         budgets,
         local_volumes,
     }
 }
 
 /// Concatenates lists; the result is unknown if any of them is.
-fn concat_facts<T>(facts: Vec<Fact<Vec<T>>>) -> Fact<Vec<T>> {
+fn concat_if_all_known<T>(facts: Vec<Fact<Vec<T>>>) -> Fact<Vec<T>> {
     let mut all = Vec::new();
     for fact in facts {
         match fact {

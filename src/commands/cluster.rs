@@ -1,13 +1,13 @@
 //! Selects the cluster that a command works on.
 
 use crate::api::Api;
-use crate::api::deployments::explain_if_deployment;
+use crate::api::deployments::explain_unsupported_deployment;
 use crate::api::objects::{NamespaceScope, list_stateful_sets};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::names::{Ordinal, Target};
 use crate::model::target_name::TargetName;
 use crate::output::Printer;
-use crate::output::prompt::{can_choose, prompt_choice};
+use crate::output::prompt::{can_prompt_choice, prompt_choice};
 use crate::process::Terminal;
 
 /// Selects the named StatefulSet, or the only one of the namespace. If there are several, the user
@@ -36,10 +36,10 @@ pub async fn select_target(
             let text = format!("no StatefulSet in namespace {namespace} runs MariaDB");
             let failure =
                 Failure::new(FailureKind::NotFound, text).hint("name another namespace with -n");
-            return Err(explain_if_deployment(api, scope, None, failure).await);
+            return Err(explain_unsupported_deployment(api, scope, None, failure).await);
         }
         1 => 0,
-        _ if can_choose(terminal) => {
+        _ if can_prompt_choice(terminal) => {
             let chosen =
                 prompt_choice(&format!("Which cluster of namespace {namespace}?"), &names).await;
             chosen.ok_or_else(|| {
@@ -94,7 +94,7 @@ pub fn parse_pod_name(pod: &str) -> Option<(&str, Ordinal)> {
         .and_then(|(set, _)| Some((set, Ordinal::from_pod_name(set, pod)?)))
 }
 
-pub fn fail_invalid_pod_name(pod: &str, printer: &mut Printer) -> Exit {
+pub fn report_invalid_pod_name(pod: &str, printer: &mut Printer) -> Exit {
     let text = format!("{pod} is no pod of a StatefulSet: their names end in a number");
     printer.print_failure(&Failure::new(FailureKind::Usage, text))
 }

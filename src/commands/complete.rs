@@ -21,8 +21,8 @@ use crate::process::{Process, run_async};
 /// The time limit of a completion, from the start of the program to its last line. Users do not
 /// wait longer.
 const COMPLETION_TIMEOUT: Duration = Duration::from_millis(150);
-/// The environment variable that sets a longer time limit for a distant API server: TCP, TLS and
-/// the request are three round trips.
+/// The environment variable that extends the time limit for shell completion. A distant API server
+/// may need that, because TCP, TLS and the request take three round trips.
 const TIMEOUT_VARIABLE: &str = "KUBECTL_MARIADB_COMPLETION_TIMEOUT";
 /// The part of the time limit that is reserved for the start of the program and its output.
 const STARTUP_MARGIN: Duration = Duration::from_millis(15);
@@ -36,7 +36,7 @@ pub fn complete_words(words: &[String], process: &Process) -> Completions {
         connection,
     } = parse_to_cursor(words);
     let (candidates, otherwise) = match expected {
-        ExpectedWord::Words(words) => (words, CompletionFallback::Nothing),
+        ExpectedWord::OneOf(words) => (words, CompletionFallback::Nothing),
         ExpectedWord::Files => (Vec::new(), CompletionFallback::Files),
         ExpectedWord::FreeText => (Vec::new(), CompletionFallback::Nothing),
         ExpectedWord::Names(names) => {
@@ -75,7 +75,7 @@ fn suggest_names(
     };
 
     match names {
-        NameKind::Codes => Ok(suggest_codes()),
+        NameKind::ExplainCodes => Ok(suggest_finding_and_exit_codes()),
         NameKind::Contexts => kubeconfig(|names| names.contexts),
         NameKind::KubeconfigClusters => kubeconfig(|names| names.clusters),
         NameKind::KubeconfigUsers => kubeconfig(|names| names.users),
@@ -96,8 +96,8 @@ fn suggest_names(
     }
 }
 
-/// The connection flags for a completion: a credential plugin must not ask for a password while a
-/// line is being typed.
+/// Returns the connection flags for shell completion. They forbid a credential plugin to prompt,
+/// because the user is in the middle of typing a command.
 fn unattended_flags(connection: &ConnectionArgs) -> ConnectionFlags {
     ConnectionFlags {
         is_unattended: true,
@@ -105,7 +105,7 @@ fn unattended_flags(connection: &ConnectionArgs) -> ConnectionFlags {
     }
 }
 
-fn suggest_codes() -> Vec<Suggestion> {
+fn suggest_finding_and_exit_codes() -> Vec<Suggestion> {
     let findings = rules::all_rules()
         .iter()
         .map(|rule| Suggestion::new(rule.code, rule.title));

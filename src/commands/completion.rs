@@ -10,10 +10,11 @@ use crate::failure::{Failure, FailureKind};
 
 const PROGRAM_NAME: &str = "kubectl-mariadb";
 
-/// Creates the completion link in the folder where kubectl finds the plugin, and returns its path.
+/// Creates the link through which kubectl calls the plugin's shell completion, and returns the
+/// link's path. The link goes next to the plugin, which is searched in `path`, the value of `PATH`.
 ///
 /// # Errors
-/// The plugin is not on `path`, another file has the name, or the folder cannot be written.
+/// The plugin is not on `path`, another file has the link's name, or the folder cannot be written.
 pub fn install_completion_link(path: &str) -> Result<PathBuf, Failure> {
     let program = format!("{PROGRAM_NAME}{EXE_SUFFIX}");
     let folder = split_paths(path)
@@ -41,7 +42,7 @@ pub fn install_completion_link(path: &str) -> Result<PathBuf, Failure> {
     };
 
     if link.symlink_metadata().is_ok() {
-        if !is_our_link(&folder.join(&program), &link) {
+        if !is_own_completion_link(&folder.join(&program), &link) {
             let hint = format!(
                 "if you do not need it, remove it and try again: rm {}",
                 link.display()
@@ -59,9 +60,9 @@ pub fn install_completion_link(path: &str) -> Result<PathBuf, Failure> {
     Ok(link)
 }
 
-/// Whether `link` was made by an earlier installation: it leads to the program, or nowhere, or is
-/// its copy.
-fn is_our_link(program: &Path, link: &Path) -> bool {
+/// Whether `link` comes from an earlier installation of this plugin. That is assumed for a link to
+/// the program, for a dangling link, and for a copy on Windows.
+fn is_own_completion_link(program: &Path, link: &Path) -> bool {
     let is_link = link
         .symlink_metadata()
         .is_ok_and(|found| found.is_symlink());

@@ -44,7 +44,7 @@ pub fn explain_code(code: &str) -> Result<Explanation, Failure> {
     .hint(hint))
 }
 
-/// At most five codes that differ in few characters, nearest first.
+/// Returns up to five known codes that are spelled like `code`, the most similar first.
 fn similar_codes(code: &str) -> Vec<&'static str> {
     let code = code.to_ascii_uppercase();
     let mut found: Vec<_> = rules::all_rules()

@@ -46,7 +46,7 @@ pub fn run_grastate(
             consent
         };
 
-        let depth = ObserveOptions {
+        let observe_options = ObserveOptions {
             should_exec: true,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
@@ -54,15 +54,15 @@ pub fn run_grastate(
         let name = args.target.as_ref();
         let options = GrastateOptions {
             name,
-            depth,
-            should_recover: args.recover_positions,
+            observe_options,
+            should_recover_positions: args.recover_positions,
             mode: run_mode(args.write.dry_run),
         };
 
         let run = with_time_limit(
             args.write.timeout,
-            STATE_AFTER_TIMEOUT,
-            Box::pin(grastate::read_and_elect(
+            TIMEOUT_STATE_MESSAGE,
+            Box::pin(grastate::read_grastate_and_elect(
                 &api,
                 &target,
                 options,
@@ -75,10 +75,10 @@ pub fn run_grastate(
         // In any case, the helper pods are removed. After a second Ctrl-C, they end at their own
         // deadline.
         let remaining_helpers = until_interrupted(process.signals, async {
-            Ok(Box::pin(helpers.remove_all()).await)
+            Ok(Box::pin(helpers.remove_all_jobs()).await)
         })
         .await;
-        with_cleanup_result(report, remaining_helpers, helpers.has_created_any())
+        with_cleanup_result(report, remaining_helpers, helpers.has_created_any_job())
     };
 
     let observed = run_async(false, waiting.show_during(Box::pin(work)));
@@ -90,11 +90,11 @@ pub fn run_grastate(
     }
 }
 
-const STATE_AFTER_TIMEOUT: &str =
+const TIMEOUT_STATE_MESSAGE: &str =
     "data directories were changed only by the recovery that you confirmed";
 
-/// Combines the report with the helper pods that could not be removed. A failure names them in its
-/// message.
+/// Returns the report together with the names of the helper pods that could not be removed. If
+/// `report` is an error, these names are appended to its message.
 fn with_cleanup_result(
     report: Result<GrastateReport, Failure>,
     remaining_helpers: Result<Vec<String>, Failure>,

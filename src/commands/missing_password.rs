@@ -9,8 +9,8 @@ use crate::model::snapshot::Snapshot;
 use crate::output::prompt;
 use crate::process::Process;
 
-/// Whether the user can be asked for a password: not if `--password-from` is given, and not if a
-/// program reads the output.
+/// Whether the user can be prompted for a password. This is false if `--password-from` is given, or
+/// if a program reads the output.
 #[must_use]
 pub fn can_prompt_for_password(request: &CommandLine, process: &Process) -> bool {
     let is_human_output = matches!(
@@ -23,8 +23,9 @@ pub fn can_prompt_for_password(request: &CommandLine, process: &Process) -> bool
         && process.terminal.stderr_is
 }
 
-/// Prompts for a password if a server of this cluster requires one and its container has none.
-/// After an empty answer, the server stays unknown. Fails if the terminal cannot be read.
+/// Prompts for a password if a server of this cluster requires one that its container does not
+/// provide. Returns `None` if the answer is empty; the server's state then stays unknown. Fails if
+/// the terminal cannot be read.
 pub fn prompt_if_password_missing(
     snapshot: &Snapshot,
     request: &CommandLine,

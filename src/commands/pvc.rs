@@ -27,7 +27,7 @@ pub fn run_pvc_list(
 ) -> Exit {
     let mut prompter = Prompter::new(process);
     let waiting = WaitIndicator::new(process.terminal, "reading volumes");
-    let depth = ObserveOptions {
+    let observe_options = ObserveOptions {
         should_exec: true,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
@@ -65,7 +65,7 @@ pub fn run_pvc_list(
             scope,
             cluster_filter: args.target.as_ref(),
             should_inspect: args.inspect,
-            depth,
+            observe_options,
             mode: run_mode(args.write.dry_run),
             helpers: &helpers,
         };
@@ -78,7 +78,7 @@ pub fn run_pvc_list(
         let found = until_interrupted(process.signals, run).await;
 
         let remaining_helpers = until_interrupted(process.signals, async {
-            Ok(Box::pin(helpers.remove_all()).await)
+            Ok(Box::pin(helpers.remove_all_jobs()).await)
         })
         .await;
         with_cleanup_result(found, remaining_helpers)
@@ -93,8 +93,8 @@ pub fn run_pvc_list(
     }
 }
 
-/// Combines the result with the helper pods that could not be removed. A failure names them in its
-/// message.
+/// Returns the result together with the names of the helper pods that could not be removed. If
+/// `found` is an error, these names are appended to its message.
 fn with_cleanup_result<T>(
     found: Result<T, Failure>,
     remaining_helpers: Result<Vec<String>, Failure>,

@@ -7,7 +7,7 @@ use crate::api::connect::connect;
 use crate::api::objects::NamespaceScope;
 use crate::api::secret::with_password_from_secret;
 use crate::cli::{self, CommandLine};
-use crate::decide::stability::{MIN_CHECK_INTERVAL, compare_checks};
+use crate::decide::stability::{MIN_CHECK_INTERVAL, compare_snapshots};
 use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure};
 use crate::model::snapshot::Snapshot;
@@ -21,7 +21,8 @@ use crate::process::{Process, run_async};
 use super::missing_password;
 use super::status::{no_cluster_failure, show_statuses};
 
-/// Runs `status --settled`: checks twice, and shows the second check and whether both agree.
+/// Runs `status --settled`: checks the cluster twice, and shows the second result and whether it
+/// agrees with the first.
 pub fn run_settled_status(
     request: &CommandLine,
     args: &cli::StatusArgs,
@@ -41,7 +42,7 @@ pub fn run_settled_status(
             &flags,
         )
     };
-    let depth = ObserveOptions {
+    let observe_options = ObserveOptions {
         should_exec: !args.no_exec,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
@@ -58,7 +59,7 @@ pub fn run_settled_status(
             with_password_from_secret(api, request.password_from.as_ref(), args.all_namespaces)
                 .await?;
 
-        let mut first = observe_selection(&api, args, depth).await?;
+        let mut first = observe_selected_clusters(&api, args, observe_options).await?;
         let entered_password = match &first.clusters[..] {
             [only] if !args.all_namespaces => {
                 missing_password::prompt_if_password_missing(only, request, process)?
@@ -67,7 +68,7 @@ pub fn run_settled_status(
         };
         let api = if let Some(password) = entered_password {
             let api = api.with_password(password);
-            first = observe_selection(&api, args, depth).await?;
+            first = observe_selected_clusters(&api, args, observe_options).await?;
             api
         } else {
             api
@@ -84,7 +85,10 @@ pub fn run_settled_status(
             MIN_CHECK_INTERVAL.as_secs()
         ));
         tokio::time::sleep(MIN_CHECK_INTERVAL + Duration::from_millis(100)).await;
-        Ok((first, observe_selection(&api, args, depth).await?))
+        Ok((
+            first,
+            observe_selected_clusters(&api, args, observe_options).await?,
+        ))
     };
 
     let (first, second) = match run_async(process.signals, work) {
@@ -99,9 +103,9 @@ pub fn run_settled_status(
             .iter()
             .find(|before| before.target == snapshot.target)
         {
-            Some(before) => status.with_stability(before, compare_checks(before, snapshot)),
+            Some(before) => status.with_stability(before, compare_snapshots(before, snapshot)),
             // It did not exist at the first check.
-            None => status.with_stability(snapshot, compare_checks(snapshot, snapshot)),
+            None => status.with_stability(snapshot, compare_snapshots(snapshot, snapshot)),
         }
     };
     // Whether an object has a StatefulSet does not change back and forth: one check is enough.
@@ -113,7 +117,12 @@ pub fn run_settled_status(
         .clusters
         .iter()
         .map(settled_status)
-        .chain(second.without_stateful_set.iter().map(unmade_status))
+        .chain(
+            second
+                .clusters_without_stateful_set
+                .iter()
+                .map(unmade_status),
+        )
         .collect();
     show_statuses(
         items,
@@ -123,14 +132,14 @@ pub fn run_settled_status(
     )
 }
 
-async fn observe_selection(
+async fn observe_selected_clusters(
     api: &Api,
     args: &cli::StatusArgs,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) -> Result<Fleet, Failure> {
     if let Some(target) = &args.target {
         return Ok(Fleet::from(
-            observe::observe_named_target(api, target, depth).await?,
+            observe::observe_named_target(api, target, observe_options).await?,
         ));
     }
 
@@ -139,7 +148,14 @@ async fn observe_selection(
     } else {
         NamespaceScope::Namespace(api.namespace())
     };
-    let fleet = observe::observe_fleet(api, scope, args.selector.as_deref(), depth, |_| ()).await?;
+    let fleet = observe::observe_fleet(
+        api,
+        scope,
+        args.selector.as_deref(),
+        observe_options,
+        |_| (),
+    )
+    .await?;
     if fleet.is_empty() {
         Err(no_cluster_failure(
             scope,

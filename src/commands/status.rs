@@ -2,7 +2,7 @@
 
 use crate::api::Password;
 use crate::api::connect::connect;
-use crate::api::deployments::explain_if_deployment;
+use crate::api::deployments::explain_unsupported_deployment;
 use crate::api::objects::NamespaceScope;
 use crate::api::secret::with_password_from_secret;
 use crate::cli::{self, CommandLine};
@@ -59,7 +59,7 @@ pub fn run_status(
         } else {
             api
         };
-        let depth = ObserveOptions {
+        let observe_options = ObserveOptions {
             should_exec: !args.no_exec,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
@@ -67,7 +67,7 @@ pub fn run_status(
 
         if let Some(target) = &args.target {
             return Ok(Fleet::from(
-                observe::observe_named_target(&api, target, depth).await?,
+                observe::observe_named_target(&api, target, observe_options).await?,
             ));
         }
 
@@ -76,22 +76,27 @@ pub fn run_status(
         } else {
             NamespaceScope::Namespace(api.namespace())
         };
-        let mut fleet =
-            observe::observe_fleet(&api, scope, args.selector.as_deref(), depth, |snapshot| {
+        let mut fleet = observe::observe_fleet(
+            &api,
+            scope,
+            args.selector.as_deref(),
+            observe_options,
+            |snapshot| {
                 printer.print_if_jsonl(&cluster_status(snapshot));
-            })
-            .await?;
+            },
+        )
+        .await?;
         // The table of several clusters prints no commands.
         if let [only] = fleet.clusters.as_mut_slice() {
-            observe::add_claim_nodes_if_unschedulable(&api, only, depth).await;
+            observe::add_claim_nodes_if_unschedulable(&api, only, observe_options).await;
             only.objects.scheduled_backup = observe::cron_jobs::read_last_scheduled_backup(
                 &api,
                 &only.target,
-                depth.pod_timeout,
+                observe_options.pod_timeout,
             )
             .await;
         }
-        for unmade in &fleet.without_stateful_set {
+        for unmade in &fleet.clusters_without_stateful_set {
             printer.print_if_jsonl(&unmade_status(unmade));
         }
 
@@ -103,7 +108,7 @@ pub fn run_status(
             args.selector.as_deref(),
             fleet.incomplete_reason.as_ref(),
         );
-        Err(explain_if_deployment(&api, scope, None, failure).await)
+        Err(explain_unsupported_deployment(&api, scope, None, failure).await)
     };
 
     let mut check = |entered_password| {
@@ -120,10 +125,10 @@ pub fn run_status(
     let mut observed = check(None);
     if let Ok(Fleet {
         clusters,
-        without_stateful_set,
+        clusters_without_stateful_set,
         ..
     }) = &observed
-        && let ([only], []) = (&clusters[..], &without_stateful_set[..])
+        && let ([only], []) = (&clusters[..], &clusters_without_stateful_set[..])
         && !args.all_namespaces
     {
         match missing_password::prompt_if_password_missing(only, request, process) {
@@ -136,13 +141,13 @@ pub fn run_status(
     match observed {
         Ok(Fleet {
             clusters,
-            without_stateful_set,
+            clusters_without_stateful_set,
             incomplete_reason,
         }) => {
             let items = clusters
                 .iter()
                 .map(cluster_status)
-                .chain(without_stateful_set.iter().map(unmade_status))
+                .chain(clusters_without_stateful_set.iter().map(unmade_status))
                 .collect();
             show_statuses(
                 items,

@@ -41,12 +41,12 @@ pub fn run_verify_data(
         let target =
             select_target_to_change(&api, args.target.as_ref(), false, process.terminal).await?;
 
-        let depth = ObserveOptions {
+        let observe_options = ObserveOptions {
             should_exec: true,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
         };
-        let snapshot = observe::observe_cluster(&api, &target, depth).await?;
+        let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
         let comparison = Box::pin(compare_servers(&api, &snapshot, args, printer));
         with_time_limit(args.timeout, "not all tables were compared", comparison).await
     };

@@ -24,8 +24,8 @@ use crate::process::{Process, run_async};
 
 const CLIENT_VERSION: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 
-/// The versions of Kubernetes, the operators and the clusters. Each may be unknown, because only
-/// the version of the client is required.
+/// The versions of Kubernetes, of the operators, and of the clusters, in this order. Each may be
+/// unknown, because `version` only has to print the plugin's own version.
 type ObservedVersions = (
     Fact<String>,
     Fact<Vec<OperatorDeployment>>,
@@ -44,7 +44,7 @@ pub fn run_version(
         });
     }
 
-    let depth = ObserveOptions {
+    let observe_options = ObserveOptions {
         should_exec: true,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
@@ -59,7 +59,7 @@ pub fn run_version(
         let api =
             with_password_from_secret(api, request.password_from.as_ref(), args.all_namespaces)
                 .await?;
-        let clusters = read_cluster_versions(&api, args.all_namespaces, depth);
+        let clusters = read_cluster_versions(&api, args.all_namespaces, observe_options);
         Ok(join3(
             versions::get_kubernetes_version(&api),
             versions::list_operator_deployments(&api),
@@ -77,7 +77,7 @@ pub fn run_version(
         Err(failure) if failure.exit_code() == Exit::Interrupted => {
             return printer.print_failure(&failure);
         }
-        Err(failure) => all_unknown(&failure),
+        Err(failure) => unknown_versions(&failure),
     };
     printer.print_result(&VersionReport::new(
         CLIENT_VERSION,
@@ -87,7 +87,7 @@ pub fn run_version(
     ))
 }
 
-fn all_unknown(failure: &Failure) -> ObservedVersions {
+fn unknown_versions(failure: &Failure) -> ObservedVersions {
     let why = || Why::Failed(failure.message.clone());
     (
         Fact::Unknown(why()),
@@ -99,14 +99,14 @@ fn all_unknown(failure: &Failure) -> ObservedVersions {
 async fn read_cluster_versions(
     api: &Api,
     all_namespaces: bool,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) -> Fact<Vec<ClusterVersions>> {
     let scope = if all_namespaces {
         NamespaceScope::AllNamespaces
     } else {
         NamespaceScope::Namespace(api.namespace())
     };
-    match observe::observe_clusters(api, scope, depth, |_| true).await {
+    match observe::observe_clusters(api, scope, observe_options, |_| true).await {
         Ok(snapshots) => Fact::Known(snapshots.iter().map(cluster_versions).collect()),
         Err(failure) => Fact::Unknown(Why::Failed(failure.message)),
     }

@@ -29,7 +29,8 @@ use super::watch::watch_forbidden_failure;
 /// The interval between two samples of a server, so that a change is known within half a second.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
 
-/// Runs `wait`: waits until two checks meet all conditions, and shows the last one.
+/// Runs `wait`: waits until two checks of the cluster meet all conditions, and shows the result of
+/// the second.
 pub fn run_wait(
     request: &CommandLine,
     args: &cli::WaitArgs,
@@ -50,7 +51,7 @@ pub fn run_wait(
         .await?;
         let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
         let set = find_stateful_set(&api, args).await?;
-        let depth = ObserveOptions {
+        let observe_options = ObserveOptions {
             should_exec: true,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
@@ -59,10 +60,10 @@ pub fn run_wait(
         let mut watching = ClusterWatch::start(
             &api,
             &WatchSelection::from_stateful_set(&set),
-            depth,
+            observe_options,
             SAMPLE_INTERVAL,
         );
-        let met = wait_until_met(
+        let met = wait_until_conditions_met(
             &mut watching,
             args,
             printer,
@@ -101,9 +102,9 @@ pub fn run_wait(
     ))
 }
 
-/// Checks each new view until the conditions are met. `unmet_conditions` holds what the newest view
-/// lacks.
-async fn wait_until_met(
+/// Watches the cluster until it meets all conditions. `unmet_conditions` is kept up to date with
+/// the conditions that are not met yet.
+async fn wait_until_conditions_met(
     watching: &mut ClusterWatch,
     args: &cli::WaitArgs,
     printer: &mut Printer,

@@ -25,8 +25,8 @@ use super::status::no_cluster_failure;
 /// The interval between two samples of a server.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs `status --watch`: shows every change until the user quits. `q` returns the exit code of the
-/// last verdict, Ctrl-C that of an interruption.
+/// Runs `status --watch`: shows every change until the user quits. After `q`, the exit code
+/// reflects the last status shown. After Ctrl-C, it is the exit code for an interruption.
 pub fn run_status_watch(
     request: &CommandLine,
     args: &cli::StatusArgs,
@@ -81,15 +81,15 @@ pub fn run_status_watch(
         } else {
             api
         };
-        let depth = ObserveOptions {
+        let observe_options = ObserveOptions {
             should_exec: !args.no_exec,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
         };
 
-        let watched = select_watched(&api, args).await?;
+        let watched = select_clusters_to_watch(&api, args).await?;
         let mut signals = ScreenSignalListener::new(terminal);
-        let mut watching = ClusterWatch::start(&api, &watched, depth, SAMPLE_INTERVAL);
+        let mut watching = ClusterWatch::start(&api, &watched, observe_options, SAMPLE_INTERVAL);
         loop {
             let is_output_open = tokio::select! {
                 view = watching.next_view() => {
@@ -131,8 +131,9 @@ pub fn run_status_watch(
     }
 }
 
-/// Prompts once for the password of a single cluster whose containers have none, after a check that
-/// is not shown.
+/// Prompts for a database password before the watch starts, if one is needed. To find out, it
+/// checks the cluster once without printing the result. There is no prompt when several clusters
+/// are watched.
 fn prompt_for_password_once(
     request: &CommandLine,
     args: &cli::StatusArgs,
@@ -145,7 +146,7 @@ fn prompt_for_password_once(
         return Ok(None);
     }
 
-    let depth = ObserveOptions {
+    let observe_options = ObserveOptions {
         should_exec: true,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
@@ -157,11 +158,11 @@ fn prompt_for_password_once(
             process.home.as_deref(),
         )
         .await?;
-        let target = match select_watched(&api, args).await? {
+        let target = match select_clusters_to_watch(&api, args).await? {
             WatchSelection::One { target, .. } => target,
             WatchSelection::Many { .. } => return Ok(None),
         };
-        observe::observe_cluster(&api, &target, depth)
+        observe::observe_cluster(&api, &target, observe_options)
             .await
             .map(Some)
     };
@@ -172,8 +173,8 @@ fn prompt_for_password_once(
     }
 }
 
-/// The failure for an output format that is a single document, because several of them in one
-/// output cannot be parsed.
+/// Returns an error if `--watch` cannot use this output format. Formats such as JSON and YAML print
+/// one document, and a series of them could not be parsed.
 fn unsupported_format_failure(format: OutputFormat) -> Option<Failure> {
     let format_name = match format {
         OutputFormat::Table | OutputFormat::Wide | OutputFormat::Jsonl => return None,
@@ -198,7 +199,7 @@ pub(super) fn watch_forbidden_failure(permission: &str) -> Failure {
 }
 
 /// Selects one cluster if one is named or there is only one, else all of them.
-async fn select_watched(
+async fn select_clusters_to_watch(
     api: &crate::api::Api,
     args: &cli::StatusArgs,
 ) -> Result<WatchSelection, Failure> {

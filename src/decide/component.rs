@@ -10,45 +10,46 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::{ClusterStatus, LocalState};
 
-/// Checks that exactly `members` form the only primary component, with this state UUID, and that
-/// all are Synced. The members themselves are compared, not their number, because a second cluster
-/// is Primary and Synced too (safety A7).
+/// Checks that exactly `members` form the only primary component, that it has `state_uuid`, and
+/// that all are Synced. Counting members would not be enough, because a member that formed a second
+/// cluster also reports Primary and Synced (safety A7).
 ///
 /// # Errors
-/// What is missing, worded to follow "waiting: ".
+/// The unmet condition, as text for a "waiting: …" progress message.
 pub fn verify_component(
     snapshot: &Snapshot,
     members: &BTreeSet<Ordinal>,
     state_uuid: Uuid,
 ) -> Result<(), WaitReason> {
-    verify_component_allowing(snapshot, members, state_uuid, |_| false)
+    verify_component_with_allowed_kinds(snapshot, members, state_uuid, |_| false)
 }
 
-/// Like [`verify_component`], but the group may also contain an arbitrator, which votes and has no
-/// data.
+/// Checks that `members` are Synced and form the only primary component, which may also contain an
+/// arbitrator (garbd).
 ///
 /// # Errors
-/// What is missing, worded to follow "waiting: ".
+/// The unmet condition, as text for a "waiting: …" progress message.
 pub fn verify_component_allowing_arbitrator(
     snapshot: &Snapshot,
     members: &BTreeSet<Ordinal>,
     state_uuid: Uuid,
 ) -> Result<(), WaitReason> {
-    verify_component_allowing(snapshot, members, state_uuid, |kind| {
+    verify_component_with_allowed_kinds(snapshot, members, state_uuid, |kind| {
         kind == OtherMemberKind::Arbitrator
     })
 }
 
-/// Like [`verify_component`], but the group may also contain members outside of the StatefulSet.
+/// Checks that `members` are Synced and form the only primary component, which may also contain
+/// arbitrators and servers outside of the StatefulSet.
 ///
 /// # Errors
-/// What is missing, worded to follow "waiting: ".
-pub fn verify_component_allowing_outsiders(
+/// The unmet condition, as text for a "waiting: …" progress message.
+pub fn verify_component_allowing_external_members(
     snapshot: &Snapshot,
     members: &BTreeSet<Ordinal>,
     state_uuid: Uuid,
 ) -> Result<(), WaitReason> {
-    verify_component_allowing(snapshot, members, state_uuid, |kind| {
+    verify_component_with_allowed_kinds(snapshot, members, state_uuid, |kind| {
         matches!(
             kind,
             OtherMemberKind::Arbitrator | OtherMemberKind::External
@@ -56,7 +57,7 @@ pub fn verify_component_allowing_outsiders(
     })
 }
 
-fn verify_component_allowing(
+fn verify_component_with_allowed_kinds(
     snapshot: &Snapshot,
     members: &BTreeSet<Ordinal>,
     state_uuid: Uuid,
@@ -115,11 +116,11 @@ fn verify_component_allowing(
     }
 }
 
-/// Checks that one member is Synced in a primary component with this state UUID, and is neither
-/// desynced nor in a membership change.
+/// Checks that one member is Synced in a primary component with `state_uuid`. It must not be
+/// desynced, or negotiating the membership.
 ///
 /// # Errors
-/// What is missing, worded to follow "waiting: ".
+/// The unmet condition, as text for a "waiting: …" progress message.
 pub fn verify_member_synced(
     snapshot: &Snapshot,
     ordinal: Ordinal,

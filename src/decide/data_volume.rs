@@ -4,13 +4,13 @@ use crate::model::folders::is_within_folder;
 use crate::model::kubernetes::{Claim, StatefulSet, VolumeSource};
 use crate::model::snapshot::Snapshot;
 
-/// The node on which the data of a PVC depends.
+/// Returns the name of the node that holds the data of a PVC.
 ///
-/// A PVC records the node of its first pod, even if its volume is on the network and outlives the
-/// node. Such a volume must not count as lost, so a node that is down is returned only if the
-/// volume is proven to be local.
+/// A PVC records the node of its first pod, even if its volume is network storage that survives
+/// that node. To avoid reporting such a volume as lost, a node that is down is returned only for a
+/// volume that is known to be local.
 #[must_use]
-pub fn data_node<'a>(snapshot: &Snapshot, claim: &'a Claim) -> Option<&'a String> {
+pub fn node_holding_data<'a>(snapshot: &Snapshot, claim: &'a Claim) -> Option<&'a String> {
     claim
         .selected_node
         .as_ref()
@@ -26,7 +26,7 @@ pub fn data_claim_template(snapshot: &Snapshot) -> Option<&str> {
 
 /// The PVC that the pod template names for the data directory.
 #[must_use]
-pub fn named_data_claim(snapshot: &Snapshot) -> Option<&str> {
+pub fn data_claim_in_pod_template(snapshot: &Snapshot) -> Option<&str> {
     snapshot
         .objects
         .stateful_set
@@ -36,10 +36,10 @@ pub fn named_data_claim(snapshot: &Snapshot) -> Option<&str> {
         .map(String::as_str)
 }
 
-/// How many servers have their data on the volumes of a StatefulSet, even if it is scaled to 0.
-/// `None` if unknown.
+/// The number of members, inferred from the PVCs of the StatefulSet. This works even while it is
+/// scaled to 0. `None` if the PVCs do not show it.
 #[must_use]
-pub fn member_count_on_volumes(snapshot: &Snapshot) -> Option<u32> {
+pub fn member_count_from_claims(snapshot: &Snapshot) -> Option<u32> {
     let set = &snapshot.objects.stateful_set;
     let claims = snapshot.objects.claims.known().ok()?;
     let last = claims
@@ -48,14 +48,16 @@ pub fn member_count_on_volumes(snapshot: &Snapshot) -> Option<u32> {
         .max();
 
     // Two servers cannot have their data in one folder.
-    let single_server =
-        || (named_data_claim(snapshot).is_some() && !set.layout.has_subpath_per_pod).then_some(1);
+    let single_server = || {
+        (data_claim_in_pod_template(snapshot).is_some() && !set.layout.has_subpath_per_pod)
+            .then_some(1)
+    };
     last.map(|last| (last.0 + 1).saturating_sub(set.start_ordinal))
         .or_else(single_server)
 }
 
-/// The name of the PVC-backed volume that holds the data directory. It is found by the path that a
-/// server reports, or else is the most likely one in the pod template.
+/// The name of the PVC-backed volume that holds the data directory. If no member has reported the
+/// path of that directory, the first such volume that the database container mounts is assumed.
 pub fn data_volume_name(snapshot: &Snapshot) -> Option<&str> {
     let set = &snapshot.objects.stateful_set;
     let datadir = snapshot

@@ -4,29 +4,30 @@ use crate::decide::refusal::Refusal;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, PrimaryEvidence, Topology, replication_ring};
+use crate::model::topology::{PrimaryEvidence, ReplicationPrimary, Topology, replication_ring};
 use crate::model::writer_service::{selected_pod, writer_services};
 
 use super::finding::{Finding, NextCommand};
 use super::manager;
 use super::rules;
 
-/// The servers that may each be the primary. `None` if the evidence agrees, or shows a replication
-/// ring.
+/// Returns the candidates if several servers could be the replication primary. `None` if there is
+/// no such conflict, or if the servers replicate in a ring.
 #[must_use]
-pub fn disputed_candidates(snapshot: &Snapshot) -> Option<Vec<Ordinal>> {
+pub fn ambiguous_primary_candidates(snapshot: &Snapshot) -> Option<Vec<Ordinal>> {
     match Topology::from_snapshot(snapshot) {
         Topology::Replication {
-            primary: Primary::Ambiguous(candidates),
+            primary: ReplicationPrimary::Ambiguous(candidates),
         } if replication_ring(snapshot).is_empty() => Some(candidates.into_iter().collect()),
         _ => None,
     }
 }
 
-/// The finding for a disputed primary, with all evidence and the commands that resolve the dispute.
+/// Returns the finding that several servers could be the primary, with the evidence for each and
+/// the commands that choose one.
 #[must_use]
-pub fn dispute_finding(snapshot: &Snapshot) -> Option<Finding> {
-    let candidates = disputed_candidates(snapshot)?;
+pub fn ambiguous_primary_finding(snapshot: &Snapshot) -> Option<Finding> {
+    let candidates = ambiguous_primary_candidates(snapshot)?;
     let pods: Vec<String> = candidates
         .iter()
         .map(|pod| snapshot.pod_name(*pod))
@@ -46,16 +47,17 @@ pub fn dispute_finding(snapshot: &Snapshot) -> Option<Finding> {
     for (source, value) in evidence_lines(snapshot, &candidates) {
         finding = finding.with_evidence(source, value);
     }
-    finding.next_commands = resolving_commands(snapshot, candidates);
+    finding.next_commands = switchover_commands(snapshot, candidates);
     Some(finding)
 }
 
-/// The refusal of a command that has to know the primary.
+/// Returns a refusal if several servers could be the primary. For commands that must know which one
+/// it is.
 #[must_use]
-pub fn dispute_refusal(snapshot: &Snapshot) -> Option<Refusal> {
+pub fn ambiguous_primary_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     Some(Refusal {
         rule: &rules::primary::PRIMARY_UNDECIDED,
-        ..Refusal::from_finding(&dispute_finding(snapshot)?)
+        ..Refusal::from_finding(&ambiguous_primary_finding(snapshot)?)
     })
 }
 
@@ -109,10 +111,11 @@ fn evidence_lines(snapshot: &Snapshot, candidates: &[Ordinal]) -> Vec<(String, S
     lines
 }
 
-/// One `switchover` command for each candidate. A candidate that lacks no transaction comes first.
-fn resolving_commands(snapshot: &Snapshot, mut candidates: Vec<Ordinal>) -> Vec<NextCommand> {
+/// Returns one `switchover` command for each server that could be the primary. Servers that have
+/// all transactions come first.
+fn switchover_commands(snapshot: &Snapshot, mut candidates: Vec<Ordinal>) -> Vec<NextCommand> {
     // mariadb-operator chooses the primary itself.
-    if manager::manager_sets_roles(snapshot) {
+    if manager::operator_manages_roles(snapshot) {
         return Vec::new();
     }
 

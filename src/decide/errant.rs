@@ -6,19 +6,19 @@ use crate::model::gtid::ErrantRange;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, PrimaryEvidence, Topology};
+use crate::model::topology::{PrimaryEvidence, ReplicationPrimary, Topology};
 
-/// The primary that a server is compared with. `None` if that server is the primary, or the primary
-/// is uncertain.
+/// Returns the primary against which to look for errant transactions of the server `ordinal`.
+/// `None` if that server is the primary itself, or if the primary is uncertain.
 #[must_use]
 pub fn primary_to_compare_with(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Ordinal> {
-    primary_of_set(snapshot).filter(|primary| *primary != ordinal)
+    find_replication_primary(snapshot).filter(|primary| *primary != ordinal)
 }
 
-/// The primary of the StatefulSet, even if no responding server has a replication source: the only
-/// replica may be the server that is to be rebuilt.
+/// Returns the replication primary of the StatefulSet. It is found even if no responding server
+/// replicates from it, as when the only replica is down and needs a rebuild.
 #[must_use]
-pub fn primary_of_set(snapshot: &Snapshot) -> Option<Ordinal> {
+pub fn find_replication_primary(snapshot: &Snapshot) -> Option<Ordinal> {
     let primary = match Topology::from_snapshot(snapshot) {
         Topology::Replication { primary } => primary,
         Topology::Independent | Topology::Unknown { .. } => {
@@ -27,19 +27,20 @@ pub fn primary_of_set(snapshot: &Snapshot) -> Option<Ordinal> {
         Topology::Galera | Topology::Single => return None,
     };
     match primary {
-        Primary::Pod(primary) => Some(primary),
-        Primary::Outside { .. } | Primary::Ambiguous(_) | Primary::Unclear => None,
+        ReplicationPrimary::Pod(primary) => Some(primary),
+        ReplicationPrimary::OutsideStatefulSet { .. }
+        | ReplicationPrimary::Ambiguous(_)
+        | ReplicationPrimary::Unidentified => None,
     }
 }
 
-/// The transactions that `status` reports as existing only on this server. `None` if the server or
-/// the primary does not respond.
+/// Returns the errant transactions of the server `ordinal`, as `status` reports them. `None` if
+/// this server or the primary does not respond.
 ///
-/// The servers are not queried at the same moment, so a replica may already have what the primary
-/// wrote or received after its own response. A server with a second source has the transactions
-/// of that source. Neither counts.
+/// Two false alarms are excluded. One is transactions that reached the replica just after the
+/// primary was queried. The other is transactions from a second replication source.
 #[must_use]
-pub fn missing_on_primary(
+pub fn transactions_missing_on_primary(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     primary: Ordinal,
@@ -102,6 +103,6 @@ pub fn binlog_contains_all(
     Some(
         errant
             .iter()
-            .all(|gtids| start.purged.last_sequence(gtids.domain, gtids.server) < gtids.from),
+            .all(|gtids| start.purged_gtids.last_sequence(gtids.domain, gtids.server) < gtids.from),
     )
 }

@@ -9,34 +9,37 @@ use crate::model::snapshot::{Member, Snapshot};
 
 use super::finding::{Finding, Severity};
 
-/// The facts that a check of the cluster could not read.
+/// The information about a cluster that could not be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MissingFacts {
-    /// Facts without which there is no full verdict: exit code 4, or 8 if a permission is missing.
+    /// Missing information that prevents a complete verdict. It leads to exit code 4, or to 8 if a
+    /// permission is missing.
     pub required: Vec<MissingFact>,
-    /// Facts whose absence does not change the exit code.
+    /// Missing information that does not change the exit code.
     pub optional: Vec<MissingFact>,
 }
 
-/// One fact that is not known.
+/// One piece of information about a cluster that could not be read, and why.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MissingFact {
-    /// Which fact is missing: `server`, `files`, `log`, or a kind of objects such as `nodes`.
-    pub fact: &'static str,
-    /// The pod that the fact is about, or `None` for the whole cluster.
+    /// What could not be read: `server`, `files`, `log`, or a kind of Kubernetes object such as
+    /// `nodes`.
+    pub subject: &'static str,
+    /// The pod that could not be read, or `None` if the information concerns the whole cluster.
     pub pod: Option<String>,
     pub why: Why,
 }
 
-/// What one check could not read.
+/// Lists what could not be read for this snapshot, split into required and optional information.
 ///
-/// A server or its files are *required* facts if the database container runs but could not be
-/// queried: no response in time, no permission, a rejected password, no client, an unknown error. A
-/// member that is known to be down counts as read: a missing pod, a container that is waiting,
-/// crashing or ended, a server that hangs, and a container that responds while its server opens no
-/// SQL socket, as long as the files show what it does instead. Those are findings of the families
-/// 1xx to 3xx. What was intentionally not queried (`--no-exec`) is not required either; it only
-/// prevents the verdict Healthy.
+/// A server and its files are required if the database container runs. They are missing after a
+/// timeout, a missing permission, a rejected password, a missing client or an unknown error.
+///
+/// A member that is known to be down is not missing information, and gets a finding (MDB1xx to
+/// MDB3xx) instead. That covers a missing pod, a container that is waiting, crashing or ended, a
+/// hung server, and a server without an SQL socket whose files show its state.
+///
+/// What `--no-exec` skips is not required either. It only prevents the verdict Healthy.
 #[must_use]
 pub fn missing_facts(snapshot: &Snapshot) -> MissingFacts {
     let mut missing = MissingFacts::default();
@@ -45,9 +48,9 @@ pub fn missing_facts(snapshot: &Snapshot) -> MissingFacts {
             continue;
         }
 
-        let mut add_required = |fact, why: &Why| {
+        let mut add_required = |subject, why: &Why| {
             missing.required.push(MissingFact {
-                fact,
+                subject,
                 pod: Some(snapshot.pod_name(*ordinal)),
                 why: why.clone(),
             });
@@ -67,7 +70,7 @@ pub fn missing_facts(snapshot: &Snapshot) -> MissingFacts {
     for start in &snapshot.failed_starts {
         if let Err(why) = start.failure.known() {
             missing.optional.push(MissingFact {
-                fact: "log",
+                subject: "log",
                 pod: Some(start.pod.clone()),
                 why: why.clone(),
             });
@@ -75,10 +78,10 @@ pub fn missing_facts(snapshot: &Snapshot) -> MissingFacts {
     }
 
     let objects = &snapshot.objects;
-    let mut add_optional = |fact, why: Option<&Why>| {
+    let mut add_optional = |subject, why: Option<&Why>| {
         if let Some(why) = why.filter(|why| **why != Why::NotAsked) {
             missing.optional.push(MissingFact {
-                fact,
+                subject,
                 pod: None,
                 why: why.clone(),
             });
@@ -105,9 +108,12 @@ pub fn missing_facts(snapshot: &Snapshot) -> MissingFacts {
     missing
 }
 
-/// The exit code of a verdict, worst first: 3 (a finding at or above `fail_on`), 8 (a required
-/// permission is missing), 4 (a required fact is missing), 0. Findings `MDB9xx` only report what is
-/// missing, and never lead to 3. `None`: no finding leads to 3.
+/// Returns the exit code for a verdict. The first that applies is used: 3 for a finding at or above
+/// `fail_on`, 8 for a missing required permission, 4 for other missing required information,
+/// otherwise 0.
+///
+/// The code is never 3 if `fail_on` is `None`. `MDB9xx` findings never cause it either, because
+/// they only report what could not be read.
 #[must_use]
 pub fn verdict_exit_code(
     findings: &[Finding],
@@ -144,7 +150,7 @@ pub(super) enum ServerAvailability<'a> {
     NotAcceptingSql,
     /// The server accepts a connection but does not respond, or its process is stopped.
     Hung,
-    /// Kubernetes runs no server for this member. A Kubernetes finding has the reason.
+    /// The member's pod or database container is not running. A separate finding reports why.
     Down,
     /// The container runs, but its server could not be queried.
     Unknown(&'a Why),

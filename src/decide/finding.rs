@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 
-/// How bad a finding is. A rule has one severity: if it depends on the case, there are two rules.
+/// How serious a finding is. Each rule has a fixed severity, so a problem that can be more or less
+/// serious needs two rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -24,11 +25,12 @@ impl Severity {
     }
 }
 
-/// The constant part of a finding or refusal: the text of `explain CODE` and of `docs/findings.md`.
+/// The definition of one kind of finding or refusal: its code, severity and explanation. `explain
+/// CODE` and `docs/findings.md` show this text.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// `MDB1xx` Kubernetes, `2xx` Galera, `3xx` replication, `4xx` storage, `5xx` managers, `6xx`
-    /// backup, `9xx` could not be read.
+    /// The code, such as `MDB207`. Its first digit is the area: 1 Kubernetes, 2 Galera, 3
+    /// replication, 4 storage, 5 managers, 6 backup, 9 unreadable information.
     pub code: &'static str,
     pub severity: Severity,
     pub title: &'static str,
@@ -54,7 +56,8 @@ pub struct Finding {
     /// The affected pods; empty if the finding is about the whole cluster.
     pub pods: Vec<String>,
     pub evidence: Vec<Evidence>,
-    /// The commands to run next, without connection flags: the output adds the user's own.
+    /// The commands to run next, without connection flags. The flags that the user gave are added
+    /// when the commands are printed.
     pub next_commands: Vec<NextCommand>,
     /// Why a container does not start, from its log.
     pub start_error: Option<LoggedStartError>,
@@ -114,7 +117,8 @@ impl Finding {
     }
 }
 
-/// Where a fact comes from, and the fact: `wsrep_cluster_status on db-1: non-Primary`.
+/// One observation that supports a finding: its source and its value, as in `wsrep_cluster_status
+/// on db-1: non-Primary`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Evidence {
     pub source: String,

@@ -149,8 +149,8 @@ impl Goal {
         )
     }
 
-    /// Whether the operation leaves nothing incomplete after any step. It may then end at any time,
-    /// and any other operation may replace it: a slow expansion must not delay a failover.
+    /// Whether another operation may replace this one at any time, because none of its steps leaves
+    /// the cluster half-changed. For example, a slow volume expansion must not delay a failover.
     #[must_use]
     pub const fn is_preemptible(self) -> bool {
         matches!(self.effect(), GoalEffect::ChangesPvcs)
@@ -178,39 +178,40 @@ impl Goal {
         matches!(self, Self::Recover | Self::Bootstrap)
     }
 
-    /// Whether the steps are known only after the volumes were read, and are confirmed then.
+    /// Whether the operation must read the volumes before it can plan its steps and ask the user to
+    /// confirm them.
     #[must_use]
     pub const fn plans_after_reading_volumes(self) -> bool {
         self.elects_bootstrap_node() || matches!(self, Self::PrunePvcs)
     }
 
-    /// Whether the first step needs two checks several seconds apart, because it relies on what
-    /// servers report about each other. For 6.3 s after a network partition begins, both sides
-    /// report Primary (safety G1).
+    /// Whether the cluster must be checked twice, several seconds apart, before the first step.
+    /// This applies if the step relies on what Galera members or replicas report about each other.
+    /// For 6.3 s after a network partition begins, both sides still report Primary (safety G1).
     #[must_use]
-    pub fn needs_spaced_checks(self, snapshot: &Snapshot) -> bool {
+    pub fn needs_two_checks_with_delay(self, snapshot: &Snapshot) -> bool {
         match self.effect() {
             GoalEffect::StopsCluster | GoalEffect::StopsOrStartsPods => true,
             GoalEffect::MovesPrimary | GoalEffect::ReplacesDatabases => {
-                !self.is_proven_by_positions(snapshot)
+                !self.can_skip_delay_between_checks(snapshot)
             }
             GoalEffect::ChangesOperatorSettings => self == Self::Unsuspend,
             GoalEffect::BootstrapsCluster | GoalEffect::ChangesPvcs => false,
         }
     }
 
-    /// Whether clients cannot write until the operation is done. Each step then follows a single
-    /// check: that check decides again whether the primary responds, and a hanging server costs the
-    /// pod timeout in every check.
+    /// Whether clients cannot write until the operation is done, as in a failover. To save time,
+    /// the cluster is then checked only once before each step, because a hung server delays every
+    /// check by the pod timeout. That one check still tests whether the primary responds.
     #[must_use]
     pub fn is_urgent(self) -> bool {
         self == Self::Failover
     }
 
-    /// Whether two consecutive checks are enough for every step and for the end, because
-    /// replication positions prove what each server has.
+    /// Whether the two checks before each step, and at the end, may follow each other without a
+    /// delay. That is safe if replication positions prove which transactions each server has.
     #[must_use]
-    pub fn is_proven_by_positions(self, snapshot: &Snapshot) -> bool {
+    pub fn can_skip_delay_between_checks(self, snapshot: &Snapshot) -> bool {
         let by_positions = matches!(
             self.effect(),
             GoalEffect::MovesPrimary | GoalEffect::ReplacesDatabases

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::election::Election;
+use crate::decide::bootstrap_election::Election;
 use crate::decide::helper::Helper;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
@@ -14,13 +14,13 @@ use crate::model::snapshot::Snapshot;
 pub struct GrastateReport {
     pub snapshot: Snapshot,
     pub election: Election,
-    pub recovered: BTreeMap<Ordinal, RecoveredPosition>,
+    pub recovered_positions: BTreeMap<Ordinal, RecoveredPosition>,
     /// Ordinals whose files a helper pod read.
     pub read_by_helper: BTreeSet<Ordinal>,
     /// Helper pods that were planned, in order.
     pub helpers: Vec<PlannedHelper>,
     /// Why some of the planned helper pods were not created.
-    pub stop_reason: Option<HelpersNotCreated>,
+    pub helper_skip_reason: Option<HelperSkipReason>,
     /// Why positions were not recovered, although that was requested.
     pub recovery_skip_reason: Option<String>,
 }
@@ -44,7 +44,7 @@ pub enum HelperState {
 
 /// Why planned helper pods were not created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HelpersNotCreated {
+pub enum HelperSkipReason {
     DryRun,
     Denied,
     Declined,

@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The value of `--accept-data-loss` that identifies one specific loss and matches no other.
+/// A value for `--accept-data-loss`. It names exactly which data may be lost, so it cannot approve
+/// any other loss.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct LossToken(pub String);
@@ -25,8 +26,8 @@ impl LossToken {
         self.0.split('+')
     }
 
-    /// Whether both values name the same losses, in any order. A value that names more than is lost
-    /// does not match: it was meant for another state.
+    /// Whether both tokens name exactly the same losses, in any order. A token that names
+    /// additional losses does not match, because it was issued for another state of the cluster.
     #[must_use]
     pub fn is_same_loss(&self, loss: &Self) -> bool {
         let is_subset = |one: &Self, other: &Self| {

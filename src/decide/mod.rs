@@ -2,11 +2,11 @@
 
 pub mod age;
 pub mod backup;
+pub mod bootstrap_election;
 pub mod can_stop;
 pub mod component;
 pub mod data_volume;
 pub mod disputed_primary;
-pub mod election;
 pub mod errant;
 mod exit;
 pub mod finding;

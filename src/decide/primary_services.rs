@@ -8,12 +8,12 @@ use crate::model::kubernetes::{LabelledRole, POD_INDEX_LABEL, POD_NAME_LABEL, Ro
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-/// The Services that select a single pod of the StatefulSet, by ordinal. Services for readers, and
-/// those that each pod has for access from outside the cluster, are excluded: they stay with their
-/// pod.
+/// Returns the names of the Services that select a single pod, by the ordinal of that pod. Services
+/// for readers and per-pod Services for external access are excluded, because they do not follow
+/// the primary.
 ///
 /// # Errors
-/// The Services could not be read.
+/// If the Services could not be read.
 pub fn single_pod_services(snapshot: &Snapshot) -> Result<BTreeMap<Ordinal, Vec<String>>, Why> {
     let mut selected: Vec<(Ordinal, &str)> = Vec::new();
     for service in snapshot.objects.services.known().map_err(Clone::clone)? {
@@ -57,8 +57,8 @@ pub fn single_pod_services(snapshot: &Snapshot) -> Result<BTreeMap<Ordinal, Vec<
     Ok(by_ordinal)
 }
 
-/// The Services that select `primary`, and those that select a role label that no pod has: a
-/// replaced pod loses the labels that were added to it.
+/// Returns the names of the Services that are meant for the primary. These include Services whose
+/// role label is on no pod, because a recreated pod loses that label.
 pub fn primary_services(snapshot: &Snapshot, primary: Ordinal) -> Result<Vec<String>, Why> {
     let is_vacant = |service: &&Service| {
         pinned_ordinal(snapshot, service).is_none()
@@ -95,8 +95,8 @@ pub fn pinned_ordinal(snapshot: &Snapshot, service: &Service) -> Option<Ordinal>
     }
 }
 
-/// The primary's role label, if the Service selects by it and it can be moved. A label in the
-/// StatefulSet's selector cannot.
+/// Returns the primary role label that the Service selects by, if the plugin may move that label to
+/// another pod. A label that is part of the StatefulSet's selector cannot be moved.
 fn selected_primary_label(snapshot: &Snapshot, service: &Service) -> Option<RoleLabel> {
     let label = service
         .selector
@@ -106,8 +106,8 @@ fn selected_primary_label(snapshot: &Snapshot, service: &Service) -> Option<Role
         .then_some(label)
 }
 
-/// Whether a Service is known to be for this StatefulSet: another cluster in the namespace has the
-/// same ordinals and roles.
+/// Whether a Service is known to belong to this StatefulSet. A pod index or role label in its
+/// selector is not enough, because other clusters in the namespace use the same ones.
 fn is_service_of_cluster(snapshot: &Snapshot, service: &Service) -> bool {
     let set = &snapshot.objects.stateful_set;
     let has_endpoint = snapshot
@@ -122,8 +122,8 @@ fn is_service_of_cluster(snapshot: &Snapshot, service: &Service) -> bool {
     has_endpoint || other_selectors.all(|(key, value)| set.selector.get(key) == Some(value))
 }
 
-/// Whether this is a primary label that the plugin may move. mariadb-operator sets its labels
-/// itself.
+/// Whether `label` marks the primary and the plugin may move it to another pod. It may not if
+/// mariadb-operator manages the labels.
 fn is_movable_label(snapshot: &Snapshot, label: &RoleLabel) -> bool {
     label.role == LabelledRole::Primary
         && !snapshot
@@ -131,7 +131,7 @@ fn is_movable_label(snapshot: &Snapshot, label: &RoleLabel) -> bool {
             .stateful_set
             .selector
             .contains_key(&label.key)
-        && !manager::manager_sets_labels(snapshot)
+        && !manager::operator_manages_role_labels(snapshot)
 }
 
 pub fn role_label_of(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&RoleLabel> {
@@ -152,7 +152,8 @@ fn pods_with_label(snapshot: &Snapshot, label: &RoleLabel) -> impl Iterator<Item
         .filter(move |ordinal| role_label_of(snapshot, *ordinal) == Some(label))
 }
 
-/// The label that marks the primary: a Service selects it, or the old primary has it.
+/// Returns the pod label that marks the primary. It is taken from a Service selector, or else from
+/// the pod of the old primary `from`.
 #[must_use]
 pub fn primary_label(snapshot: &Snapshot, from: Ordinal) -> Option<RoleLabel> {
     let selected =

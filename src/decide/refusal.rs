@@ -16,9 +16,9 @@ pub struct Refusal {
     pub evidence: Vec<String>,
     /// The commands to run instead, or first.
     pub suggested_commands: Vec<NextCommand>,
-    /// The reason may be gone after a few seconds, so the command waits that long before it
-    /// refuses. For example, a container that has just started does not respond for a moment, and a
-    /// healthy replica may be two seconds behind in one check.
+    /// Whether the cause may disappear within seconds, in which case the command waits briefly
+    /// before it refuses. Examples are a container that has just started, or a healthy replica that
+    /// lags for a moment.
     pub may_be_transient: bool,
 }
 

@@ -13,15 +13,15 @@ const SST_PORT: u16 = 4444;
 /// Whether the members of a cluster encrypt what they send to each other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum MemberTraffic {
+pub enum MemberTrafficEncryption {
     Unencrypted,
     Encrypted,
-    /// The servers whose settings would show whether traffic is encrypted do not respond.
+    /// Whether traffic is encrypted is unknown, because the servers do not respond.
     #[default]
     Unknown,
 }
 
-impl MemberTraffic {
+impl MemberTrafficEncryption {
     #[must_use]
     pub fn from_snapshot(snapshot: &Snapshot) -> Self {
         let servers: Vec<&Server> = snapshot
@@ -56,7 +56,7 @@ fn uses_tls(server: &Server) -> bool {
 
 /// The result of a test connection from the sending pod to the receiving pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PortProbe {
+pub enum PortProbeResult {
     Connected,
     NoSocat,
     Blocked,
@@ -66,23 +66,23 @@ pub enum PortProbe {
 pub enum CopyRoute {
     /// An unencrypted TCP connection between the pods.
     Direct,
-    /// The copy travels through the API server and this program.
-    Exec(ExecReason),
+    /// The data is streamed by `exec`, through the API server and this plugin.
+    ThroughApiServer(IndirectCopyReason),
 }
 
-/// Why a copy goes through exec instead of directly from pod to pod.
+/// Why data is copied between two pods through the API server instead of a direct connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ExecReason {
-    Tls,
+pub enum IndirectCopyReason {
+    ClusterUsesTls,
     TlsUnknown,
     NoSocat,
     PortBlocked,
 }
 
-impl fmt::Display for ExecReason {
+impl fmt::Display for IndirectCopyReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Tls => f.write_str("the cluster uses TLS"),
+            Self::ClusterUsesTls => f.write_str("the cluster uses TLS"),
             Self::TlsUnknown => f.write_str("no running server shows whether the cluster uses TLS"),
             Self::NoSocat => f.write_str("the image has no socat"),
             Self::PortBlocked => write!(f, "port {SST_PORT} is blocked between the pods"),
@@ -90,20 +90,29 @@ impl fmt::Display for ExecReason {
     }
 }
 
-/// Chooses the route of a copy. Returns `None` if that depends on a port probe that has not been
-/// made yet.
+/// Chooses how to copy data between two pods. Returns `None` if the caller must first test the
+/// connection between them, and pass the result as `probe`.
 #[must_use]
-pub const fn choose_route(traffic: MemberTraffic, probe: Option<PortProbe>) -> Option<CopyRoute> {
+pub const fn choose_copy_route(
+    traffic: MemberTrafficEncryption,
+    probe: Option<PortProbeResult>,
+) -> Option<CopyRoute> {
     Some(match (traffic, probe) {
-        (MemberTraffic::Encrypted, _) => CopyRoute::Exec(ExecReason::Tls),
-        (MemberTraffic::Unknown, _) => CopyRoute::Exec(ExecReason::TlsUnknown),
-        (MemberTraffic::Unencrypted, None) => return None,
-        (MemberTraffic::Unencrypted, Some(PortProbe::Connected)) => CopyRoute::Direct,
-        (MemberTraffic::Unencrypted, Some(PortProbe::NoSocat)) => {
-            CopyRoute::Exec(ExecReason::NoSocat)
+        (MemberTrafficEncryption::Encrypted, _) => {
+            CopyRoute::ThroughApiServer(IndirectCopyReason::ClusterUsesTls)
         }
-        (MemberTraffic::Unencrypted, Some(PortProbe::Blocked)) => {
-            CopyRoute::Exec(ExecReason::PortBlocked)
+        (MemberTrafficEncryption::Unknown, _) => {
+            CopyRoute::ThroughApiServer(IndirectCopyReason::TlsUnknown)
+        }
+        (MemberTrafficEncryption::Unencrypted, None) => return None,
+        (MemberTrafficEncryption::Unencrypted, Some(PortProbeResult::Connected)) => {
+            CopyRoute::Direct
+        }
+        (MemberTrafficEncryption::Unencrypted, Some(PortProbeResult::NoSocat)) => {
+            CopyRoute::ThroughApiServer(IndirectCopyReason::NoSocat)
+        }
+        (MemberTrafficEncryption::Unencrypted, Some(PortProbeResult::Blocked)) => {
+            CopyRoute::ThroughApiServer(IndirectCopyReason::PortBlocked)
         }
     })
 }

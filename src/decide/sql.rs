@@ -13,7 +13,7 @@ use crate::model::snapshot::Snapshot;
 use crate::model::sql::{
     Quoting, SplitStatement, ensure_read_only, is_server_local, split_statements,
 };
-use crate::model::topology::{Primary, Topology, replication_ring};
+use crate::model::topology::{ReplicationPrimary, Topology, replication_ring};
 
 /// Where the user wants a statement to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,11 +30,11 @@ pub enum ServerSelector {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServerChoice {
     pub ordinal: Ordinal,
-    pub role: ChosenRole,
+    pub role: ChosenServerRole,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ChosenRole {
+pub enum ChosenServerRole {
     Primary,
     Replica,
     /// A Synced member of the primary component of a Galera cluster.
@@ -42,17 +42,17 @@ pub enum ChosenRole {
     /// The only server.
     Single,
     /// The user named the pod.
-    Named,
+    NamedByUser,
 }
 
-impl fmt::Display for ChosenRole {
+impl fmt::Display for ChosenServerRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Primary => "the primary",
             Self::Replica => "a replica",
             Self::Synced => "a Synced member of the primary component",
             Self::Single => "the only server",
-            Self::Named => "the pod you named",
+            Self::NamedByUser => "the pod you named",
         })
     }
 }
@@ -70,8 +70,8 @@ pub enum SqlEffect {
 
 /// Checks that `--write` can be used with this `--on`, before any server is queried (safety G4).
 ///
-/// The hint of a refusal never names another server to run the same statements on: they may be
-/// meant for this one only.
+/// A refusal does not suggest another server, because the statements may be meant only for the
+/// selected one.
 pub fn ensure_write_allowed(on: &ServerSelector) -> Result<(), Failure> {
     let refuse = |message: &str| {
         Err(Failure::new(FailureKind::Refused, message)
@@ -107,7 +107,7 @@ const LOCAL_STATEMENTS_HINT: &str = "SET GLOBAL, STOP SLAVE, CHANGE MASTER and o
 ///
 /// # Errors
 /// If a statement requires `--write`, a text cannot be sent, or there is no statement.
-pub fn split_and_check(
+pub fn split_and_check_statements(
     texts: &[String],
     quoting: Quoting,
     allow_write: bool,
@@ -208,7 +208,7 @@ pub fn choose_server(
 /// Fails if the cluster has no member to query.
 pub fn ensure_has_members(snapshot: &Snapshot) -> Result<(), Failure> {
     if snapshot.members.is_empty() {
-        Err(too_few_respond_failure(snapshot))
+        Err(too_few_servers_failure(snapshot))
     } else {
         Ok(())
     }
@@ -250,12 +250,12 @@ fn choose_named_pod(
 
     Ok(ServerChoice {
         ordinal,
-        role: ChosenRole::Named,
+        role: ChosenServerRole::NamedByUser,
     })
 }
 
-/// Fails unless writes on this pod reach the others: it must be the primary, or a Synced member of
-/// the only primary component.
+/// Fails unless writes on this pod would replicate to the other members. The pod must be the
+/// primary, or a Synced member of the only primary component.
 fn ensure_writes_replicate(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), Failure> {
     let pod = snapshot.pod_name(ordinal);
     // In a ring, each server replicates its writes to the next one.
@@ -265,8 +265,8 @@ fn ensure_writes_replicate(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), 
 
     let writer = choose_primary(snapshot)?;
     match writer.role {
-        ChosenRole::Synced if synced_members(snapshot).contains(&ordinal) => Ok(()),
-        ChosenRole::Synced => Err(Failure::new(
+        ChosenServerRole::Synced if synced_members(snapshot).contains(&ordinal) => Ok(()),
+        ChosenServerRole::Synced => Err(Failure::new(
             FailureKind::Refused,
             format!("{pod} is no Synced member of the primary component: it accepts no writes"),
         )
@@ -286,17 +286,17 @@ fn ensure_writes_replicate(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), 
 }
 
 fn choose_primary(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
-    let choice = |ordinal: Ordinal, role: ChosenRole| ServerChoice { ordinal, role };
+    let choice = |ordinal: Ordinal, role: ChosenServerRole| ServerChoice { ordinal, role };
     match Topology::from_snapshot(snapshot) {
         Topology::Galera => {
-            choose_galera_member(snapshot).map(|ordinal| choice(ordinal, ChosenRole::Synced))
+            choose_galera_member(snapshot).map(|ordinal| choice(ordinal, ChosenServerRole::Synced))
         }
         Topology::Single => match responding_servers(snapshot).next() {
-            Some((ordinal, _)) => Ok(choice(ordinal, ChosenRole::Single)),
-            None => Err(too_few_respond_failure(snapshot)),
+            Some((ordinal, _)) => Ok(choice(ordinal, ChosenServerRole::Single)),
+            None => Err(too_few_servers_failure(snapshot)),
         },
         Topology::Replication {
-            primary: Primary::Pod(ordinal),
+            primary: ReplicationPrimary::Pod(ordinal),
         } => {
             let other_writers: Vec<Ordinal> = independent_writers(snapshot)
                 .filter(|writer| *writer != ordinal)
@@ -306,7 +306,7 @@ fn choose_primary(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
                     snapshot,
                     other_writers.into_iter().chain([ordinal]),
                 )),
-                Ok(_) => Ok(choice(ordinal, ChosenRole::Primary)),
+                Ok(_) => Ok(choice(ordinal, ChosenServerRole::Primary)),
                 Err(why) => Err(unreachable_server_failure(
                     format!(
                         "the primary {} cannot be queried: {why}",
@@ -317,7 +317,7 @@ fn choose_primary(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
             }
         }
         Topology::Replication {
-            primary: Primary::Outside { host, .. },
+            primary: ReplicationPrimary::OutsideStatefulSet { host, .. },
         } => Err(Failure::new(
             FailureKind::Other,
             format!(
@@ -327,16 +327,16 @@ fn choose_primary(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
         )
         .hint(CHOOSE_SERVER_HINT)),
         Topology::Replication {
-            primary: Primary::Ambiguous(pods),
+            primary: ReplicationPrimary::Ambiguous(pods),
         } => Err(ambiguous_primary_failure(snapshot, pods)),
         Topology::Independent => Err(ambiguous_primary_failure(
             snapshot,
             responding_servers(snapshot).map(|(ordinal, _)| ordinal),
         )),
         Topology::Replication {
-            primary: Primary::Unclear,
+            primary: ReplicationPrimary::Unidentified,
         }
-        | Topology::Unknown { .. } => Err(too_few_respond_failure(snapshot)),
+        | Topology::Unknown { .. } => Err(too_few_servers_failure(snapshot)),
     }
 }
 
@@ -350,7 +350,7 @@ fn responding_servers(snapshot: &Snapshot) -> impl Iterator<Item = (Ordinal, &Se
         .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)))
 }
 
-/// Writable servers that replicate from no pod of the StatefulSet.
+/// The writable servers that do not replicate from any pod of the StatefulSet.
 fn independent_writers(snapshot: &Snapshot) -> impl Iterator<Item = Ordinal> {
     let is_from_member = |ordinal, channel: &ReplicationChannel| {
         matches!(
@@ -410,7 +410,7 @@ fn choose_galera_member(snapshot: &Snapshot) -> Result<Ordinal, Failure> {
     };
     match members.iter().find(is_writable).or(members.first()) {
         Some(first) => Ok(*first),
-        None if responding_servers(snapshot).count() < snapshot.members.len() => Err(too_few_respond_failure(snapshot)),
+        None if responding_servers(snapshot).count() < snapshot.members.len() => Err(too_few_servers_failure(snapshot)),
         None => Err(Failure::new(FailureKind::Other, "no member is Synced in a primary component: the cluster serves no data now")
             .hint("see why with `kubectl mariadb status`; to query a member that responds, name it with --on POD")),
     }
@@ -450,10 +450,10 @@ fn choose_replica(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
     match healthy.min_by_key(|(ordinal, server)| (lag(server), *ordinal)) {
         Some((ordinal, _)) => Ok(ServerChoice {
             ordinal,
-            role: ChosenRole::Replica,
+            role: ChosenServerRole::Replica,
         }),
         None if responding_servers(snapshot).count() < snapshot.members.len() => {
-            Err(too_few_respond_failure(snapshot))
+            Err(too_few_servers_failure(snapshot))
         }
         None => Err(Failure::new(
             FailureKind::Other,
@@ -476,8 +476,8 @@ fn ambiguous_primary_failure(
     Failure::new(FailureKind::Refused, message).hint(CHOOSE_SERVER_HINT)
 }
 
-/// The failure if too few servers respond to choose one.
-fn too_few_respond_failure(snapshot: &Snapshot) -> Failure {
+/// Builds the error for the case that no server can be chosen, because too few of them respond.
+fn too_few_servers_failure(snapshot: &Snapshot) -> Failure {
     let unresponsive = snapshot
         .members
         .iter()

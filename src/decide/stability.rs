@@ -17,38 +17,43 @@ use crate::model::wsrep::ClusterStatus;
 
 use super::exit::missing_facts;
 
-/// Minimum interval between the two samples of each server.
+/// The minimum time between two queries of the same server, for their agreement to show that the
+/// cluster is stable.
 pub const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(8);
 
-/// The result of comparing two checks of one cluster.
+/// The result of comparing two snapshots of one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct CheckComparison {
+pub struct SnapshotComparison {
     /// What changed between the checks or is still changing, one sentence each.
     pub changes: Vec<String>,
     /// What could not be read in the second check, one sentence each.
-    pub unread_facts: Vec<String>,
-    /// A message if the samples are too close in time to prove anything.
-    pub short_interval: Option<String>,
+    pub read_failures: Vec<String>,
+    /// A message if the two snapshots were taken too close together to show that the cluster is
+    /// stable.
+    pub short_interval_message: Option<String>,
 }
 
-impl CheckComparison {
-    /// Whether both checks read everything that is required, with the same result.
+impl SnapshotComparison {
+    /// Whether the cluster is stable: the two snapshots agree, were taken far enough apart, and
+    /// lack no required information.
     #[must_use]
-    pub fn is_settled(&self) -> bool {
-        self.changes.is_empty() && self.unread_facts.is_empty() && self.short_interval.is_none()
+    pub fn is_stable(&self) -> bool {
+        self.changes.is_empty()
+            && self.read_failures.is_empty()
+            && self.short_interval_message.is_none()
     }
 }
 
-/// Compares two checks of one cluster. Settled means: members, roles and states are the same in
-/// both, the membership is not being negotiated, and positions have only advanced; a server that is
-/// down may stay down.
+/// Compares two snapshots of one cluster, to find out whether it is stable. That requires the same
+/// members, roles and states in both, and no membership change in progress. Positions may advance,
+/// and a server that is down may stay down.
 #[must_use]
-pub fn compare_checks(first: &Snapshot, second: &Snapshot) -> CheckComparison {
+pub fn compare_snapshots(first: &Snapshot, second: &Snapshot) -> SnapshotComparison {
     let mut changes = Vec::new();
     if first.objects.stateful_set.uid != second.objects.stateful_set.uid {
-        return CheckComparison {
+        return SnapshotComparison {
             changes: vec!["the StatefulSet was replaced by another one".to_owned()],
-            ..CheckComparison::default()
+            ..SnapshotComparison::default()
         };
     }
 
@@ -79,18 +84,19 @@ pub fn compare_checks(first: &Snapshot, second: &Snapshot) -> CheckComparison {
         let pod_suffix = gap.pod.map(|pod| format!(" of {pod}")).unwrap_or_default();
         format!(
             "the {}{pod_suffix} could not be read: {}",
-            gap.fact, gap.why
+            gap.subject, gap.why
         )
     });
 
-    CheckComparison {
+    SnapshotComparison {
         changes,
-        unread_facts: unread_facts.collect(),
-        short_interval: describe_short_interval(first, second),
+        read_failures: unread_facts.collect(),
+        short_interval_message: describe_short_interval(first, second),
     }
 }
 
-/// A message about the first server whose two samples are not far enough apart.
+/// Returns a message if the two snapshots queried any server at too short an interval. It names the
+/// first such server.
 fn describe_short_interval(first: &Snapshot, second: &Snapshot) -> Option<String> {
     first.members.iter().find_map(|(ordinal, before)| {
         let before = before.server.known().ok()?;

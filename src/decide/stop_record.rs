@@ -13,7 +13,7 @@ use crate::model::names::Ordinal;
 use crate::model::operator::OperatorControls;
 use crate::model::ordinal_range::OrdinalRange;
 
-/// The record of how a cluster was stopped, on which `start` relies.
+/// What `stop` saves about a cluster, so that `start` can bring it back.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStopRecord {
@@ -21,14 +21,15 @@ pub struct ClusterStopRecord {
     pub stopped_at: Timestamp,
     #[serde(rename = "by")]
     pub stopped_by: String,
-    /// The range to restore.
+    /// The ordinals that the StatefulSet had before the stop, which `start` restores.
     #[serde(rename = "range")]
-    pub original_range: OrdinalRange,
-    /// `whenScaled` was `Delete` before the stop, and is to be restored.
+    pub original_ordinals: OrdinalRange,
+    /// Whether `persistentVolumeClaimRetentionPolicy.whenScaled` was `Delete` before the stop. If
+    /// so, `start` sets it back.
     #[serde(rename = "deletedClaims")]
-    pub was_when_scaled_delete: bool,
+    pub had_delete_on_scale_policy: bool,
     #[serde(rename = "last")]
-    pub last_stopped: Ordinal,
+    pub last_stopped_member: Ordinal,
     pub state_uuid: Uuid,
     /// The state file of each member after it stopped.
     #[serde(rename = "positions")]
@@ -46,7 +47,8 @@ pub struct ClusterStopRecord {
     pub original_operator_settings: Option<OperatorControls>,
 }
 
-/// The bootstrap node, and the state UUID, which must not change.
+/// The member that bootstraps a Galera cluster, and the state UUID that the cluster must have
+/// afterwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BootstrapNode {
@@ -72,7 +74,8 @@ pub struct StoppedGrastate {
     #[serde(with = "as_text")]
     pub seqno: Option<u64>,
     pub safe_to_bootstrap: bool,
-    /// There is also a `gvwstate.dat`: the server did not shut down gracefully.
+    /// Whether a `gvwstate.dat` exists too, which means that the server did not shut down
+    /// gracefully.
     #[serde(rename = "unclean")]
     pub has_gvwstate: bool,
     /// The data directory that contains the file.

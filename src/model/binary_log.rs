@@ -15,16 +15,17 @@ use super::gtid::{Gtid, GtidList, GtidState};
 /// Where a binary log begins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BinlogStart {
-    /// For each domain, the last sequence number that the log does not contain.
+    /// For each GTID domain, the last sequence number before the binary log begins.
     #[serde(rename = "before")]
-    last_missing_sequences: BTreeMap<u32, u64>,
-    /// The last transactions in files that were purged. Empty if the log still has its first
-    /// transaction.
-    pub purged: GtidState,
+    sequences_before_start: BTreeMap<u32, u64>,
+    /// The last GTIDs of the binary log files that were purged. Empty if the log still has its
+    /// first transaction.
+    #[serde(rename = "purged")]
+    pub purged_gtids: GtidState,
 }
 
 impl BinlogStart {
-    /// A log that begins after these transactions.
+    /// The start of a binary log that begins right after `gtids`.
     pub fn after_gtids(gtids: impl IntoIterator<Item = Gtid>) -> Self {
         let mut last_missing = BTreeMap::new();
         for gtid in gtids.into_iter().filter(|gtid| gtid.sequence > 0) {
@@ -33,20 +34,20 @@ impl BinlogStart {
         }
 
         Self {
-            last_missing_sequences: last_missing,
-            purged: GtidState::default(),
+            sequences_before_start: last_missing,
+            purged_gtids: GtidState::default(),
         }
     }
 
-    /// Derives the start of a log from the `Event_type` and `Info` columns of a row of `SHOW BINLOG
-    /// EVENTS`. Returns `None` if this event does not show it.
+    /// Determines where a binary log begins from one row of `SHOW BINLOG EVENTS`: `kind` is its
+    /// `Event_type`, and `info` its `Info`. Returns `None` if this event does not show the start.
     #[must_use]
     pub fn from_event(kind: &str, info: &str) -> Option<Self> {
         match kind {
             "Gtid_list" => {
                 let earlier: GtidState = info.trim_matches(['[', ']']).parse().ok()?;
                 (!earlier.is_empty()).then(|| Self {
-                    purged: earlier.clone(),
+                    purged_gtids: earlier.clone(),
                     ..Self::after_gtids(earlier.0)
                 })
             }
@@ -69,7 +70,7 @@ impl BinlogStart {
     /// Whether the log begins after this transaction.
     #[must_use]
     pub fn begins_after(&self, domain: u32, sequence: u64) -> bool {
-        self.last_missing_sequences
+        self.sequences_before_start
             .get(&domain)
             .is_some_and(|last| *last >= sequence)
     }
@@ -77,7 +78,7 @@ impl BinlogStart {
     /// Whether the log has every transaction after `position`.
     #[must_use]
     pub fn has_all_after(&self, position: &GtidList) -> bool {
-        self.last_missing_sequences.iter().all(|(domain, last)| {
+        self.sequences_before_start.iter().all(|(domain, last)| {
             position
                 .0
                 .get(domain)
@@ -88,12 +89,12 @@ impl BinlogStart {
 
 impl fmt::Display for BinlogStart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.last_missing_sequences.is_empty() {
+        if self.sequences_before_start.is_empty() {
             return f.write_str("begins at the first transaction");
         }
 
         let domains: Vec<String> = self
-            .last_missing_sequences
+            .sequences_before_start
             .iter()
             .map(|(domain, last)| format!("{last} of domain {domain}"))
             .collect();
@@ -101,9 +102,9 @@ impl fmt::Display for BinlogStart {
     }
 }
 
-/// The result of copying the new binary logs once.
+/// The result of one run that copies a server's new binary logs to backup storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CopiedLogs {
+pub struct CopiedBinlogs {
     pub pod: String,
     /// The names of the stored files that were written.
     pub files: Vec<String>,

@@ -12,7 +12,8 @@ use super::gtid::{ErrantRange, Gtid};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExtractedTransactions {
     pub count: u64,
-    /// The range from the first to the last copied transaction, for each domain and server.
+    /// The GTID ranges that were copied: one for each domain and server, from its first to its last
+    /// copied transaction.
     pub ranges: Vec<ErrantRange>,
 }
 

@@ -10,7 +10,8 @@ const GCOMM_SCHEME: &str = "gcomm://";
 pub struct ClusterAddress {
     /// DNS names and IP addresses, without ports.
     pub hosts: BTreeSet<String>,
-    /// `false` if no address was found, or if a start script computes a part of it.
+    /// Whether `hosts` is the whole list. `false` if no address was found, or if a start script
+    /// computes a part of it.
     pub is_complete: bool,
 }
 

@@ -18,7 +18,8 @@ pub enum TableMatch {
     Unknown(String),
 }
 
-/// A row that differs from the reference server, although nothing changed it during the comparison.
+/// A row that differs between a member and the reference server, and that was not being changed
+/// during the comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowDifference {
     /// The primary key of the row, such as `id=17`. `None` if the table has no usable primary key.

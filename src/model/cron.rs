@@ -4,7 +4,8 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-/// Shorthands and their expansions, because mariadb-operator accepts only the five-field form.
+/// Cron shorthands such as `@daily`, each with its five-field form. They are expanded because
+/// mariadb-operator accepts only five fields.
 const CRON_SHORTHANDS: [(&str, &str); 5] = [
     ("@hourly", "0 * * * *"),
     ("@daily", "0 0 * * *"),

@@ -10,28 +10,32 @@ use super::gtid::GtidState;
 use super::gvwstate::Gvwstate;
 use super::state_file_error::StateFileError;
 
-/// One check of a data directory, and of the server process in the same container.
+/// The state of a member's data directory, and of the server process in its container, at one point
+/// in time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Disk {
+pub struct DataDirState {
     #[serde(rename = "asked")]
     pub checked_at: Timestamp,
     pub datadir: String,
-    /// The directory holds a `mysql` schema. A directory without one has never been a complete
-    /// server.
+    /// Whether the data directory has a `mysql` schema. Without one, it has never held a complete
+    /// database.
     #[serde(rename = "initialised")]
     pub is_initialised: bool,
-    /// The volume contains no file at all. Only set if no server runs. A directory without a
-    /// `mysql` schema may still hold data.
+    /// Whether the volume contains no file at all; checked only while no server runs. This is
+    /// stricter than `is_initialised` being false, because a directory without a `mysql` schema may
+    /// still hold data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "empty")]
     pub is_empty: bool,
     pub grastate: StateFile<Grastate>,
     pub gvwstate: StateFile<Gvwstate>,
-    /// Files that mark a running or interrupted state transfer to this member: `sst_in_progress`,
-    /// `.sst`. `wsrep_sst.pid` does not count, because the script of a donor writes it too. A
-    /// joiner that was killed has one of the other markers, or a `grastate.dat` that is empty or
-    /// has the zero UUID (10.11 and 11.8, every SST method).
+    /// The files found that mark a running or interrupted state transfer to this member:
+    /// `sst_in_progress` and `.sst`.
+    ///
+    /// `wsrep_sst.pid` is ignored, because a donor's script writes it too. A killed joiner is still
+    /// recognized: it has one of the two markers, or its `grastate.dat` is empty or has the zero
+    /// UUID (10.11 and 11.8, every SST method).
     pub transfer_markers: Vec<String>,
     /// The state transfer script that runs beside the server, if any.
     #[serde(rename = "copying")]
@@ -45,9 +49,11 @@ pub struct Disk {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "logged")]
     pub binlog_states: BTreeMap<String, GtidState>,
-    /// The binary log is stored in InnoDB (`*.ibb`, 12.3 and later). No file of a stopped server
-    /// shows where such a log ended, and `binlog_states` is empty, because a `*.state` file beside
-    /// it belongs to an older log. Only set if no server runs.
+    /// Whether the binary log is stored in InnoDB (`*.ibb`, 12.3 and later); checked only while no
+    /// server runs.
+    ///
+    /// No file shows where such a log ended. `binlog_states` is then empty, because any `*.state`
+    /// file belongs to an older log.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "logsInInnodb")]
     pub has_innodb_binlog: bool,
@@ -61,8 +67,8 @@ pub struct Disk {
     /// `None` if it was not measured, or measuring took too long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_bytes: Option<u64>,
-    /// The path of the volume mount that contains the data directory, as in the pod template, with
-    /// symbolic links followed. `/` if it is on no mount.
+    /// The mount path of the volume that contains the data directory, after following symbolic
+    /// links. It is written as in the pod template, and is `/` if the directory is on no volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "mount")]
     pub mount_path: Option<String>,
@@ -71,38 +77,40 @@ pub struct Disk {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "died")]
     pub has_server_exited: bool,
-    /// The running server was started by the entrypoint of the image to prepare the database. It
-    /// accepts no clients; the real one follows.
+    /// Whether the running server is the temporary one that the image's entrypoint starts to
+    /// initialize the database. It accepts no clients, and is replaced by the real server.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "preparing")]
     pub is_init_server: bool,
-    /// The container's first process is not the server and ignores SIGTERM, so stopping the pod
-    /// kills the server instead of shutting it down.
+    /// Whether stopping the pod kills the server instead of shutting it down gracefully. This
+    /// happens if the container's first process is not the server and ignores SIGTERM.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "killedAtStop")]
-    pub is_killed_at_stop: bool,
-    /// The server runs and has not opened its databases since its start: it waits for other
-    /// members, or receives an SST.
+    pub is_killed_on_pod_stop: bool,
+    /// Whether the server process runs but has not opened its databases yet, because it waits for
+    /// other members or receives an SST.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "unopened")]
-    pub is_awaiting_database_open: bool,
+    pub has_yet_to_open_databases: bool,
     /// The value of `read_only` at the next start, according to the server's configuration files
     /// and command line. `None` if no server runs or its options cannot be read.
     pub starts_read_only: Option<bool>,
-    /// Switches by which this container would bootstrap a new cluster at its next start (flag,
-    /// configuration file, environment).
+    /// The settings (flags, configuration file entries, environment variables) that would make this
+    /// container bootstrap a new cluster at its next start.
     pub bootstrap_switches: Vec<String>,
     /// The certificate that the server's configuration names. `None` if no server runs, none is
     /// configured, or it cannot be read.
     pub certificate: Option<Certificate>,
 }
 
-impl Disk {
-    /// Whether the server was the only member of a primary component when it ended: it was the last
-    /// to shut down (`safe_to_bootstrap: 1`), or was killed while its view had no other member
-    /// (Galera 26.4; a later failed start keeps the flag, as observed on 10.11 and 11.8). Members
-    /// that continue without this data directory lack what it wrote then, and may have other rows
-    /// under the same seqnos.
+impl DataDirState {
+    /// Whether the server was the only member of a primary component when it stopped. If so, it may
+    /// have transactions that the other members lack, and they may have used the same seqnos for
+    /// other rows.
+    ///
+    /// This is the case if it was the last to shut down (`safe_to_bootstrap: 1`), or was killed
+    /// while alone in its view (Galera 26.4). A later failed start does not clear the flag
+    /// (observed on 10.11 and 11.8).
     #[must_use]
     pub fn was_sole_member(&self) -> bool {
         match &self.gvwstate {
@@ -117,8 +125,8 @@ impl Disk {
     }
 }
 
-/// A certificate in a file. The server uses the contents that it had at its start or at the last
-/// `FLUSH SSL`.
+/// A TLS certificate file and its validity period. The server may still use an older version of the
+/// file, because it reads it only at its start and at `FLUSH SSL`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Certificate {
@@ -129,7 +137,8 @@ pub struct Certificate {
     pub not_after: Timestamp,
 }
 
-/// One side of a state transfer (SST), as its script shows in the process list.
+/// The script of a state transfer (SST) on a donor or a joiner, as seen in the container's process
+/// list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SstProcess {
@@ -160,8 +169,8 @@ pub enum TransferSide {
 #[serde(rename_all = "camelCase")]
 pub enum StateFile<T> {
     Absent,
-    /// The file has 0 bytes. For `grastate.dat`, this marks a first state transfer that never
-    /// completed.
+    /// The file exists but has 0 bytes. An empty `grastate.dat` means that the member's first state
+    /// transfer never completed.
     Empty,
     Parsed(T),
     /// The file could not be parsed: its raw text, and what is wrong with it.

@@ -26,7 +26,7 @@ pub struct DisruptionBudget {
 #[serde(rename_all = "camelCase")]
 pub struct LocalVolume {
     pub name: String,
-    /// What ties the volume to its nodes: `local`, `hostPath` or another volume source.
+    /// The volume's source type, such as `local` or `hostPath`.
     pub kind: String,
     /// The names of the nodes that can mount the volume, from its node affinity. Empty if the
     /// affinity does not name them.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// The result of one probe.
+/// A value that was read from the cluster, or the reason why it could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Fact<T> {
@@ -18,7 +18,7 @@ pub enum Fact<T> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Why {
-    /// The fact was not read, because of `--no-exec` or because the command does not require it.
+    /// The value was not read, because of `--no-exec` or because the command does not require it.
     NotAsked,
     /// No running container or server could respond; the text is the reason.
     NotRunning(String),
@@ -34,11 +34,11 @@ pub enum Why {
         obstacle: SqlObstacle,
         message: String,
     },
-    /// Reading the fact failed; the text is one sentence for the user.
+    /// Reading the value failed; the text is one sentence for the user.
     Failed(String),
 }
 
-/// Why the server in a container that responds cannot be queried.
+/// Why a server cannot be queried with SQL, although its container responds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum SqlObstacle {
@@ -56,19 +56,21 @@ pub enum SqlObstacle {
     /// Error 1040: all of the server's connections are in use.
     TooManyConnections,
     /// Errors 1203 and 1226: the connection limit of this account is reached; others may connect.
-    AccountLimit,
+    #[serde(rename = "accountLimit")]
+    AccountConnectionLimit,
     /// The server accepts the connection, but does not respond within the time limit: it hangs, or
     /// was stopped by a signal.
     #[serde(rename = "silent")]
     Unresponsive,
     /// Error 2026: the client and the server do not agree on TLS.
-    Tls,
+    #[serde(rename = "tls")]
+    TlsMismatch,
 }
 
-/// A watch no longer receives updates, so the last observed state may be outdated.
+/// The interruption of a Kubernetes watch. While it lasts, the last observed state may be outdated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct LostUpdates {
+pub struct WatchInterruption {
     pub since: Timestamp,
     /// Why the updates stopped, in one sentence.
     #[serde(rename = "why")]
@@ -128,9 +130,9 @@ impl SqlObstacle {
             Self::NoSocket => "NoSocket",
             Self::Starting => "Starting",
             Self::TooManyConnections => "TooManyConnections",
-            Self::AccountLimit => "AccountLimit",
+            Self::AccountConnectionLimit => "AccountLimit",
             Self::Unresponsive => "Silent",
-            Self::Tls => "Tls",
+            Self::TlsMismatch => "Tls",
         }
     }
 }

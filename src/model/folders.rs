@@ -13,7 +13,7 @@ use super::snapshot::{Member, Snapshot};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum FolderContents {
-    /// `datadir`, which contains the others by default.
+    /// The data directory (`datadir`). By default, it also contains all other kinds of files.
     Data,
     /// `innodb_data_home_dir`.
     SystemTablespace,
@@ -23,8 +23,8 @@ pub enum FolderContents {
     UndoLogs,
     /// `aria_log_dir_path`.
     AriaLogs,
-    /// The directory of `log_bin_basename`. Without these files no row is lost, but replicas that
-    /// are behind cannot catch up.
+    /// The directory of the binary logs (`log_bin_basename`). Losing it loses no rows, but replicas
+    /// that are behind can no longer catch up.
     BinaryLogs,
 }
 
@@ -49,13 +49,13 @@ pub struct ServerFolder {
     pub medium: StorageMedium,
 }
 
-/// The storage of a directory.
+/// The kind of storage that a server's directory is on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StorageMedium {
     /// The PersistentVolumeClaim of this name, which outlives the pod.
     Claim(String),
-    /// A directory of the node (`hostPath`), which stays on that node. `is_pinned`: the pod can
-    /// start only on this node; on another node it would not have its data.
+    /// A directory on the node (`hostPath`). `is_pinned` is true if the pod can only be scheduled
+    /// on that node. On any other node, the pod would start without its data.
     HostPath { path: String, is_pinned: bool },
     /// A volume of this name outside of the pod, such as NFS.
     Remote(String),
@@ -155,8 +155,8 @@ impl Snapshot {
         folders
     }
 
-    /// The first directory that is deleted together with the pod, and without which the database of
-    /// this ordinal is lost.
+    /// The first of this member's directories that is essential to its database, but is deleted
+    /// together with the pod. `None` if the database survives the deletion of the pod.
     #[must_use]
     pub fn folder_lost_with_pod(&self, ordinal: Ordinal) -> Option<ServerFolder> {
         let is_essential_and_ephemeral = |folder: &ServerFolder| {
@@ -211,8 +211,9 @@ impl Snapshot {
         }
     }
 
-    /// The volume mount that contains `path`: the one at `observed_path` if given, otherwise the
-    /// one with the longest matching path.
+    /// The volume mount that contains `path`. If the mount point was observed in the container
+    /// (`observed_path`), that mount is returned. Otherwise it is the mount with the longest
+    /// matching path.
     fn mount_containing(&self, path: &str, observed_path: Option<&str>) -> Option<&Mount> {
         let mut mounts = self.objects.stateful_set.layout.mounts.iter();
         match observed_path {

@@ -22,11 +22,11 @@ use super::wsrep::{ClusterStatus, LocalState, ViewMember, WsrepStatus};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GaleraComponents {
-    /// Sorted with Primary components first, then by decreasing size.
+    /// The components: Primary ones first, then the largest first.
     pub components: Vec<Component>,
     /// The ordinals that are in no component, each with the reason.
     #[serde(rename = "apart")]
-    pub unattached: BTreeMap<Ordinal, UnattachedReason>,
+    pub members_without_component: BTreeMap<Ordinal, NoComponentReason>,
 }
 
 /// A Galera component: servers that see the same members.
@@ -41,12 +41,13 @@ pub struct Component {
     pub member_uuids: BTreeSet<Uuid>,
     /// The pods that respond and see exactly these members.
     pub ordinals: BTreeSet<Ordinal>,
-    /// Members of the view that are not among `ordinals`.
+    /// The members that this component's view lists, but that did not report the same view
+    /// themselves.
     #[serde(rename = "others")]
     pub other_members: Vec<OtherViewMember>,
 }
 
-/// A member of a view that does not report the same view itself.
+/// A member that is listed in a Galera view, but did not report that view itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OtherViewMember {
@@ -67,8 +68,8 @@ pub enum OtherMemberKind {
     /// one that died in the last seconds.
     #[serde(rename = "silent")]
     Unresponsive(Ordinal),
-    /// A pod of the StatefulSet whose server reports another view, or has another id now: this row
-    /// is outdated.
+    /// A pod of the StatefulSet whose entry in the view is outdated: its server now reports another
+    /// view, or has another id.
     #[serde(rename = "elsewhere")]
     InOtherView(Ordinal),
     /// Not a pod of this StatefulSet.
@@ -76,12 +77,12 @@ pub enum OtherMemberKind {
     External,
 }
 
-/// Why an ordinal is in no component.
+/// Why a member of the StatefulSet belongs to no Galera component.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum UnattachedReason {
+pub enum NoComponentReason {
     NoPod,
-    /// The server does not respond: see its `server` fact.
+    /// The server does not respond. [`Member::server`] has the reason.
     #[serde(rename = "silent")]
     Unresponsive,
     /// The server responds, but has no Galera provider or `wsrep_on` is OFF.
@@ -94,7 +95,7 @@ impl GaleraComponents {
     #[must_use]
     pub fn from_snapshot(snapshot: &Snapshot) -> Self {
         let mut views: BTreeMap<ReportedView, BTreeMap<Ordinal, &GaleraState>> = BTreeMap::new();
-        let mut unattached = BTreeMap::new();
+        let mut members_without_component = BTreeMap::new();
         for (ordinal, member) in &snapshot.members {
             let ordinal = *ordinal;
             match connected_galera_state(member) {
@@ -105,7 +106,7 @@ impl GaleraComponents {
                         .insert(ordinal, galera);
                 }
                 Err(reason) => {
-                    unattached.insert(ordinal, reason);
+                    members_without_component.insert(ordinal, reason);
                 }
             }
         }
@@ -124,7 +125,7 @@ impl GaleraComponents {
 
         Self {
             components,
-            unattached,
+            members_without_component,
         }
     }
 
@@ -134,8 +135,9 @@ impl GaleraComponents {
             .filter(|component| component.is_primary)
     }
 
-    /// The Primary components of a split brain: those that share no member with another Primary
-    /// component. Empty, or at least two.
+    /// The Primary components that form a split brain, because they share no member with another
+    /// Primary component. The result is empty if there is no split brain, and otherwise has at
+    /// least two entries.
     #[must_use]
     pub fn split_brain_components(&self) -> Vec<&Component> {
         let is_disjoint_from_another = |one: &&Component| {
@@ -147,8 +149,8 @@ impl GaleraComponents {
             .collect()
     }
 
-    /// Whether Primary views differ and yet share members: the membership changed between the
-    /// checks, or is changing.
+    /// Whether the membership was changing while the servers were queried. This shows as two
+    /// different Primary views that share a member.
     #[must_use]
     pub fn is_membership_changing(&self) -> bool {
         self.primary_components().enumerate().any(|(index, one)| {
@@ -158,8 +160,9 @@ impl GaleraComponents {
         })
     }
 
-    /// The members that are receiving a state transfer: they report so, or they are in a Primary
-    /// view and their running server does not accept SQL yet. They already count for quorum.
+    /// The members that are receiving a state transfer. A member counts if it reports that state,
+    /// or if a Primary view lists it while its server runs but does not accept SQL yet. Joiners
+    /// already count for quorum.
     #[must_use]
     pub fn joiners(&self, snapshot: &Snapshot) -> BTreeSet<Ordinal> {
         let unresponsive_in_view = self
@@ -208,8 +211,9 @@ impl Component {
     }
 }
 
-/// Members that are donors, or paused by `FLUSH TABLES WITH READ LOCK`; the server reports both as
-/// Donor/Desynced. Members that were desynced with `wsrep_desync` are not among them.
+/// The members in the state Donor/Desynced, except those desynced with `wsrep_desync`. Besides real
+/// donors, this includes members paused by `FLUSH TABLES WITH READ LOCK`, which report the same
+/// state.
 #[must_use]
 pub fn donor_ordinals(snapshot: &Snapshot) -> BTreeSet<Ordinal> {
     ordinals_in_state(snapshot, |galera| {
@@ -218,9 +222,9 @@ pub fn donor_ordinals(snapshot: &Snapshot) -> BTreeSet<Ordinal> {
     .collect()
 }
 
-/// Whether a server that starts from position `joiner` can get an IST from `donor`: it has the same
-/// state UUID, is not ahead, and the next write set is still in the donor's cache. `None` if the
-/// donor does not report its cache.
+/// Whether `donor` can send an IST to a server at position `joiner`. That requires the same state
+/// UUID, a joiner that is not ahead, and the joiner's next write set in the donor's cache. `None`
+/// if the donor does not report its cache.
 #[must_use]
 pub fn is_ist_possible(joiner: &GaleraPosition, donor: &WsrepStatus) -> Option<bool> {
     let Some((state_uuid, seqno)) = joiner.uuid_and_seqno() else {
@@ -243,8 +247,9 @@ enum ReportedView {
         state_uuid: Uuid,
         members: BTreeSet<Uuid>,
     },
-    /// The live list of client addresses. Used if the members table could not be read or is older
-    /// than the view, as it is on every non-Primary server.
+    /// A view identified by its client addresses (`wsrep_incoming_addresses`). This is the fallback
+    /// if the members table could not be read or is outdated. On a non-Primary server, that table
+    /// is always outdated.
     Addresses {
         is_primary: bool,
         state_uuid: Uuid,
@@ -343,7 +348,8 @@ impl ReportedView {
     }
 }
 
-/// The rows of the first server's members table that pass `is_in_view` and are none of `servers`.
+/// The members of a view other than `servers`. They are taken from the members table of the first
+/// server, filtered by `is_in_view`.
 fn other_view_members(
     snapshot: &Snapshot,
     servers: &BTreeMap<Ordinal, &GaleraState>,
@@ -400,7 +406,7 @@ fn classify_view_member(
     }
 }
 
-fn connected_galera_state(member: &Member) -> Result<&GaleraState, UnattachedReason> {
+fn connected_galera_state(member: &Member) -> Result<&GaleraState, NoComponentReason> {
     match (&member.server, &member.pod) {
         (
             Fact::Known(Server {
@@ -411,12 +417,12 @@ fn connected_galera_state(member: &Member) -> Result<&GaleraState, UnattachedRea
         ) => match galera.status.cluster_status {
             ClusterStatus::Primary | ClusterStatus::NonPrimary => Ok(galera),
             ClusterStatus::Disconnected | ClusterStatus::Other(_) => {
-                Err(UnattachedReason::Disconnected)
+                Err(NoComponentReason::Disconnected)
             }
         },
-        (Fact::Known(_), _) => Err(UnattachedReason::NotGalera),
-        (Fact::Unknown(_), None) => Err(UnattachedReason::NoPod),
-        (Fact::Unknown(_), Some(_)) => Err(UnattachedReason::Unresponsive),
+        (Fact::Known(_), _) => Err(NoComponentReason::NotGalera),
+        (Fact::Unknown(_), None) => Err(NoComponentReason::NoPod),
+        (Fact::Unknown(_), Some(_)) => Err(NoComponentReason::Unresponsive),
     }
 }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum GitOps {
+pub enum GitOpsOwner {
     /// An Argo CD Application, by name.
     Argo(String),
     /// A Flux object, such as `kustomization shop`.
@@ -15,7 +15,7 @@ pub enum GitOps {
     },
 }
 
-impl GitOps {
+impl GitOpsOwner {
     /// Detects the tool from the labels and annotations that Argo CD and Flux add to every object
     /// they apply. `tracking_id` is the annotation `argocd.argoproj.io/tracking-id`.
     pub fn from_metadata<'a>(

@@ -21,8 +21,8 @@ pub struct Grastate {
 }
 
 impl Grastate {
-    /// The state that Galera itself writes if the data must not be trusted: a server that starts on
-    /// it takes an SST, and it must not be bootstrapped.
+    /// The `grastate.dat` contents with which Galera marks data as untrustworthy. A server with
+    /// this state requests an SST at its start, and must not be bootstrapped.
     #[must_use]
     pub fn distrusted() -> Self {
         Self {

@@ -24,25 +24,9 @@ pub struct GtidList(pub BTreeMap<u32, Gtid>);
 #[serde(try_from = "String", into = "String")]
 pub struct GtidState(pub Vec<Gtid>);
 
-/// The relation of one position to another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum GtidOrder {
-    Equal,
-    /// The other position has everything that this one has, and more.
-    Behind,
-    /// This position has everything that the other has, and more.
-    Ahead,
-    /// A domain ends at the same sequence number but with different server ids, so the transactions
-    /// differ.
-    Diverged,
-    /// The positions cannot be ordered: one has a domain that the other lacks, or each is ahead in
-    /// some domain.
-    Incomparable,
-}
-
-/// The transactions of one server in one domain that a source lacks: at most the sequence numbers
-/// `from..=to`. All servers of a domain share its numbers, so some of these may not exist.
+/// A range of errant transactions: those of one server in one domain that the replication source
+/// lacks. Their sequence numbers lie within `from..=to`. The range may have gaps, because all
+/// servers of a domain share one sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ErrantRange {
@@ -58,38 +42,8 @@ impl GtidList {
         self.0.is_empty()
     }
 
-    /// Compares two positions domain by domain. Equal positions prove nothing about earlier
-    /// transactions.
-    #[must_use]
-    pub fn compare(&self, other: &Self) -> GtidOrder {
-        let mut behind = false;
-        let mut ahead = false;
-        for (domain, mine) in &self.0 {
-            let Some(theirs) = other.0.get(domain) else {
-                continue;
-            };
-            if mine.sequence == theirs.sequence && mine.server != theirs.server {
-                return GtidOrder::Diverged;
-            }
-            behind |= mine.sequence < theirs.sequence;
-            ahead |= mine.sequence > theirs.sequence;
-        }
-
-        if !self.0.keys().eq(other.0.keys()) {
-            return GtidOrder::Incomparable;
-        }
-
-        match (behind, ahead) {
-            (false, false) => GtidOrder::Equal,
-            (true, false) => GtidOrder::Behind,
-            (false, true) => GtidOrder::Ahead,
-            (true, true) => GtidOrder::Incomparable,
-        }
-    }
-
-    /// Whether this position has reached `other` in every domain of `other`: what
-    /// `MASTER_GTID_WAIT` waits for. An empty `other` is covered by everything and so proves
-    /// nothing.
+    /// Whether this position has reached `other` in every domain of `other`. This is the condition
+    /// that `MASTER_GTID_WAIT` waits for. It is always true if `other` is empty.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         other.0.values().all(|theirs| {
@@ -99,7 +53,8 @@ impl GtidList {
         })
     }
 
-    /// Whether `other` ends with the same transaction in every domain of this position.
+    /// Whether `other` has the same GTID as this position in each of this position's domains.
+    /// Additional domains of `other` are ignored.
     #[must_use]
     pub fn matches_in_own_domains(&self, other: &Self) -> bool {
         self.0
@@ -136,18 +91,19 @@ impl GtidState {
             .map_or(0, |gtid| gtid.sequence)
     }
 
-    /// The errant transactions of this server relative to `source`: for some (domain, server), this
-    /// state has a higher sequence number. Valid with and without `gtid_strict_mode`. The source
-    /// must log what it replicates and have its whole state (no `RESET MASTER` since); otherwise
-    /// use [`Self::errant_after`].
+    /// The transactions in this state that `source` lacks, found by comparing sequence numbers for
+    /// each domain and server. This works with and without `gtid_strict_mode`.
+    ///
+    /// `source` must be complete: its server logs what it replicates, and has had no `RESET
+    /// MASTER`. Otherwise use [`Self::errant_after`].
     #[must_use]
     pub fn errant_against(&self, source: &Self) -> Vec<ErrantRange> {
         self.errant_beyond(|gtid| source.last_sequence(gtid.domain, gtid.server))
     }
 
-    /// The errant transactions of this server relative to a source whose binary log is empty or
-    /// does not go back far enough: everything beyond the source's `position`. Errant transactions
-    /// before that position are missed.
+    /// The transactions in this state that lie beyond a source's `position`. This is the fallback
+    /// for a source whose binary log is empty or does not go back far enough. It misses errant
+    /// transactions before that position.
     #[must_use]
     pub fn errant_after(&self, position: &GtidList) -> Vec<ErrantRange> {
         self.errant_beyond(|gtid| match position.0.get(&gtid.domain) {

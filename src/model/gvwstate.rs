@@ -87,8 +87,8 @@ impl Gvwstate {
     }
 }
 
-/// Whether two gcomm ids belong to the same server. A server that restarts with a saved view keeps
-/// its id, but increments bytes 8 and 9 (observed on 11.8.6 with Galera 26.4.23:
+/// Whether two gcomm ids belong to the same server, ignoring bytes 8 and 9. A server increments
+/// those bytes when it restarts with a saved view (observed on 11.8.6 with Galera 26.4.23:
 /// `b43f2610-e559-11f1-a17c-…` came back as `…-a17d-…` and waited for the others).
 #[must_use]
 pub fn is_same_server(a: Uuid, b: Uuid) -> bool {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::backup::LastBackup;
 
-/// The label of every journal.
+/// The label, as `(key, value)`, on every ConfigMap that holds an operation journal.
 pub const JOURNAL_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "kubectl-mariadb");
 
 /// The part of a cluster's journal that `status` reads.
@@ -16,8 +16,8 @@ pub struct JournalSummary {
     pub unfinished_operation: Option<UnfinishedOperation>,
     /// Set if the cluster was stopped with `stop`.
     pub stopped: Option<StopRecord>,
-    /// The last backup that this program made, even if it was of an older StatefulSet with the same
-    /// name.
+    /// The last backup that this program made of the cluster. It may be from an earlier StatefulSet
+    /// of the same name.
     #[serde(rename = "backup")]
     pub last_backup: Option<LastBackup>,
 }

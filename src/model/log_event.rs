@@ -101,7 +101,7 @@ pub struct LoggedStatement<'a> {
     /// The default database of the session; empty if it has none.
     pub database: &'a [u8],
     pub text: Cow<'a, [u8]>,
-    /// Everything between the header of the event and the database.
+    /// The raw session settings: the bytes between the event's header and the database name.
     session_settings: &'a [u8],
 }
 
@@ -158,9 +158,9 @@ impl<'a> LogEvent<'a> {
         self.bytes[self.bytes.len() - CHECKSUM_LENGTH - 1] == 1
     }
 
-    /// This format description event with the "in use" flag cleared; its checksum does not cover
-    /// that flag. In a file that is marked as open, `mariadb-binlog` would take a damaged event for
-    /// the end.
+    /// The bytes of this format description event with its "file in use" flag cleared. With the
+    /// flag set, `mariadb-binlog` would mistake a damaged event for the end of the file. The
+    /// checksum stays valid, because it does not cover this flag.
     #[must_use]
     pub fn with_file_marked_closed(&self) -> Vec<u8> {
         let mut bytes = self.bytes.to_vec();
@@ -181,7 +181,7 @@ impl<'a> LogEvent<'a> {
         })
     }
 
-    /// Whether the transaction that this GTID event begins ends with its first statement.
+    /// For a GTID event: whether its transaction is a single statement without a COMMIT.
     #[must_use]
     pub fn is_standalone(&self) -> bool {
         self.body
@@ -189,8 +189,8 @@ impl<'a> LogEvent<'a> {
             .is_some_and(|flags| flags & STANDALONE_FLAG != 0)
     }
 
-    /// The position at which the file begins, read from this GTID list event. If a domain has
-    /// several GTIDs, the server lists the newest one last.
+    /// For a GTID list event: the GTID position at which the log file begins. If a domain has
+    /// several GTIDs, the last one is used, because the server lists the newest last.
     pub fn start_position(&self) -> Result<GtidList, DamagedEvent> {
         // The highest four bits are flags.
         let count = u32::from_le_bytes(bytes_at(self.body, 0)?) & 0x0fff_ffff;
@@ -271,8 +271,9 @@ impl<'a> LogEvent<'a> {
         })
     }
 
-    /// The bytes of this event with another default database or text. LOAD DATA stays unchanged,
-    /// because it refers to offsets in its text.
+    /// The bytes of this event, with its default database and text replaced by those of
+    /// `statement`. A LOAD DATA event is returned unchanged, because it stores offsets into its
+    /// text.
     #[must_use]
     pub fn with_statement(&self, statement: &LoggedStatement) -> Vec<u8> {
         if self.header[TYPE_OFFSET] == EXECUTE_LOAD_EVENT_TYPE {

@@ -8,24 +8,24 @@ use super::changes::LoggedTransaction;
 use super::gtid::GtidList;
 use super::log_event::{DamagedEvent, EventKind, LogEvent};
 
-/// A summary of the complete transactions in one binary log file. The copy of an active log may end
-/// inside a further transaction.
+/// A summary of the transactions in one binary log file. Only complete transactions count, because
+/// the copy of an active log may end in the middle of one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogSummary {
     pub created_at: Timestamp,
-    /// The position before the file's first transaction. It is empty in a new log, even if the
-    /// server has data.
+    /// The GTID position before the file's first transaction. It is empty in a server's first log
+    /// file, even if the server already has data.
     pub start: GtidList,
     /// The first sequence number of each domain.
     pub first_sequences: BTreeMap<u32, u64>,
     pub end: GtidList,
     pub transaction_count: u64,
-    /// The latest time of a transaction.
+    /// The time of the newest transaction in the file.
     pub last_transaction_at: Option<Timestamp>,
     /// When the server stopped writing to the file. `None` if the file was still active, or the
     /// server crashed.
     pub closed_at: Option<Timestamp>,
-    /// The transaction whose end was not read yet, and whether it is a single statement.
+    /// The transaction whose end was not read yet, as `(transaction, is_single_statement)`.
     open_transaction: Option<(LoggedTransaction, bool)>,
 }
 
@@ -82,7 +82,8 @@ impl LogSummary {
         }
     }
 
-    /// The latest time at which the file's server is known to have existed.
+    /// The time of the file's newest transaction, or else of its creation. The server is known to
+    /// have existed until then.
     #[must_use]
     pub fn last_activity(&self) -> Timestamp {
         self.last_transaction_at
@@ -94,8 +95,8 @@ impl LogSummary {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerLogs {
     pub server_id: u32,
-    /// The server's time just before it listed the logs. They contain everything that was committed
-    /// by then.
+    /// The server's clock just before it listed its logs. The listed logs contain everything that
+    /// was committed by this time.
     pub listed_at: Timestamp,
     pub is_encrypted: bool,
     /// The log files, oldest first.
@@ -110,10 +111,11 @@ pub struct ServerLog {
     pub start: GtidList,
 }
 
-/// The folder with the stored logs of a backup has the name of the backup and this extension.
+/// The extension that is appended to a backup's name to name the folder with its copied binary
+/// logs.
 pub const BINLOG_FOLDER_EXTENSION: &str = ".binlogs";
-/// The file in a backup's binary log folder that holds the server's time at which the last complete
-/// copy began.
+/// The name of a file in a backup's binary log folder. The file records up to which time the copied
+/// logs are complete: the server's time when the last successful copy began.
 pub const COPIED_UNTIL_FILE: &str = "until";
 
 /// The name of a stored log: `<server_id>.<name of the log>.gz`.

@@ -4,56 +4,57 @@ use serde::{Deserialize, Serialize};
 
 use super::fact::{Fact, Why};
 use super::kubernetes::StatefulSet;
-use super::operator::{OperatorApiGroup, OperatorBackup, OperatorVersion, OperatorView};
+use super::operator::{MariaDbObject, OperatorApiGroup, OperatorBackup, OperatorVersion};
 use super::operator_version::{self, OperatorDeployment};
 
-/// What creates and changes the StatefulSet. StatefulSets of the Bitnami chart and hand-written
-/// ones are both [`Manager::StatefulSet`]; only their [`PodLayout`](super::kubernetes::PodLayout)
-/// differs.
+/// What manages the StatefulSet: mariadb-operator, or only Kubernetes. The Bitnami chart and
+/// hand-written manifests both count as [`ClusterManager::StatefulSet`], and differ only in their
+/// [`PodLayout`](super::kubernetes::PodLayout).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Manager {
-    Operator(Box<Operator>),
+pub enum ClusterManager {
+    Operator(Box<OperatorObjects>),
     StatefulSet,
 }
 
-/// What is known about the mariadb-operator objects of a StatefulSet that the operator manages.
+/// The mariadb-operator objects of a cluster: its `MariaDB` object, its backups and the operator's
+/// Deployments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Operator {
+pub struct OperatorObjects {
     /// The API group of the `MariaDB` object.
     pub group: OperatorApiGroup,
     /// The name of the `MariaDB` object, which is also that of the StatefulSet.
     pub name: String,
-    /// The `MariaDB` object owns the StatefulSet (`ownerReferences`). If `false`, they only have
-    /// the same name.
+    /// Whether the `MariaDB` object owns the StatefulSet (`ownerReferences`). If not, the two only
+    /// have the same name.
     #[serde(rename = "owns")]
     pub owns_stateful_set: bool,
-    /// The spec and status of the `MariaDB` object. Commands also work without the permission to
-    /// read it.
-    pub view: Fact<OperatorView>,
+    /// The spec and status of the `MariaDB` object. Unknown if the user may not read it; commands
+    /// still work then.
+    pub view: Fact<MariaDbObject>,
     /// The cluster's `Backup` and `PhysicalBackup` objects, each with the Jobs that were observed
     /// for it.
     pub backups: Fact<Vec<OperatorBackup>>,
-    /// The mariadb-operator Deployments, one of which manages this cluster. Optional, and not read
-    /// while watching.
+    /// All Deployments of mariadb-operator; one of them manages this cluster. They may be unknown,
+    /// and are not read while watching.
     pub deployments: Fact<Vec<OperatorDeployment>>,
 }
 
-impl Operator {
+impl OperatorObjects {
     /// The version of the operator that is running now.
     #[must_use]
     pub fn version(&self) -> Fact<OperatorVersion> {
-        operator_version::common_version(&self.deployments)
+        operator_version::shared_operator_version(&self.deployments)
     }
 }
 
-impl Manager {
-    /// Determines the manager of `set` from its owner reference and from `found`, the `MariaDB`
-    /// object of the same name (`Known(None)` if there is none). `found` was looked up in the group
-    /// that [`Self::lookup_api_group`] returns.
+impl ClusterManager {
+    /// Determines what manages `set`, from its owner reference and from `found`. `found` is the
+    /// result of looking up a `MariaDB` object of the same name in the API group
+    /// [`Self::lookup_api_group`]; it is `Known(None)` if there is no such object.
     #[must_use]
-    pub fn detect(set: &StatefulSet, found: Fact<Option<OperatorView>>) -> Self {
+    pub fn detect(set: &StatefulSet, found: Fact<Option<MariaDbObject>>) -> Self {
         let owner = set.owner.as_ref().and_then(|owner| {
             owner
                 .operator_api_group()
@@ -83,7 +84,7 @@ impl Manager {
 
         let backups = Fact::Unknown(Why::NotAsked);
         let deployments = Fact::Unknown(Why::NotAsked);
-        Self::Operator(Box::new(Operator {
+        Self::Operator(Box::new(OperatorObjects {
             group,
             name,
             owns_stateful_set,
@@ -93,8 +94,8 @@ impl Manager {
         }))
     }
 
-    /// The group in which the `MariaDB` object is looked up: that of the owner, else the current
-    /// one.
+    /// The API group in which to look for the `MariaDB` object of `set`. This is the group of the
+    /// StatefulSet's owner, or `k8s.mariadb.com` if no operator owns it.
     #[must_use]
     pub fn lookup_api_group(set: &StatefulSet) -> OperatorApiGroup {
         set.owner
@@ -104,7 +105,7 @@ impl Manager {
     }
 
     #[must_use]
-    pub fn operator(&self) -> Option<&Operator> {
+    pub fn operator(&self) -> Option<&OperatorObjects> {
         match self {
             Self::Operator(operator) => Some(operator),
             Self::StatefulSet => None,
@@ -113,7 +114,7 @@ impl Manager {
 
     /// Spec and status of the `MariaDB` object, if it could be read.
     #[must_use]
-    pub fn operator_view(&self) -> Option<&OperatorView> {
+    pub fn operator_view(&self) -> Option<&MariaDbObject> {
         self.operator()?.view.known().ok()
     }
 }

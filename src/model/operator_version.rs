@@ -24,10 +24,12 @@ impl OperatorDeployment {
     }
 }
 
-/// The version of the operator that manages the cluster. The cluster's objects do not name it, so
-/// all Deployments must have the same version. Unknown if there is no Deployment, an image has no
+/// The version that all `deployments` of mariadb-operator share. They must agree, because nothing
+/// shows which of them manages the cluster. Unknown if there is no Deployment, an image has no
 /// version, or the versions differ.
-pub fn common_version(deployments: &Fact<Vec<OperatorDeployment>>) -> Fact<OperatorVersion> {
+pub fn shared_operator_version(
+    deployments: &Fact<Vec<OperatorDeployment>>,
+) -> Fact<OperatorVersion> {
     let deployments = match deployments {
         Fact::Known(deployments) => deployments,
         Fact::Unknown(why) => return Fact::Unknown(why.clone()),

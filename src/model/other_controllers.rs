@@ -1,14 +1,14 @@
 //! Other controllers that change a StatefulSet: GitOps tools, Helm and autoscalers.
 
 use crate::model::fact::Fact;
-use crate::model::gitops::GitOps;
+use crate::model::gitops::GitOpsOwner;
 
-/// The other controllers that change a StatefulSet, according to its metadata and the autoscalers
-/// in its namespace.
+/// The controllers besides this program that may change a StatefulSet: GitOps tools, Helm and
+/// autoscalers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OtherControllers {
     /// The controller that applies the StatefulSet from a repository.
-    pub gitops: Option<GitOps>,
+    pub gitops: Option<GitOpsOwner>,
     /// The user has paused the GitOps controller.
     pub is_gitops_paused: bool,
     /// The name of the Helm release. Helm changes the StatefulSet only when a user upgrades the

@@ -12,11 +12,12 @@ use super::kubernetes::{POD_NAME_LABEL, Service};
 use super::names::{Ordinal, Target, stateful_set_of_pod};
 use super::snapshot::Snapshot;
 
-/// The parts of a Galera cluster that are outside the StatefulSet of a snapshot.
+/// The members of a Galera cluster that are not pods of the target StatefulSet: other StatefulSets,
+/// unidentified hosts and arbitrators.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct OutsideMembers {
-    pub other_sets: Vec<OtherStatefulSet>,
-    /// Hosts in `wsrep_cluster_address` that belong to no StatefulSet that could be observed.
+pub struct MembersOutsideStatefulSet {
+    pub other_stateful_sets: Vec<OtherStatefulSet>,
+    /// The hosts in `wsrep_cluster_address` that could not be matched to any StatefulSet.
     pub unknown_hosts: BTreeSet<String>,
     /// The number of arbitrators (garbd): members with a vote and without data.
     pub arbitrator_count: usize,
@@ -27,17 +28,18 @@ pub struct OutsideMembers {
 pub struct OtherStatefulSet {
     /// A snapshot of the other StatefulSet, with a member for each ordinal that has a pod or a PVC.
     pub snapshot: Snapshot,
-    /// No address links the two StatefulSets. They only share their governing Service, so the
-    /// state UUIDs decide whether they are one cluster.
-    pub is_presumed: bool,
-    /// The `wsrep_cluster_address` of the target StatefulSet is known to name this one, so the
-    /// target's pods can find it.
+    /// Whether this StatefulSet is only presumed to be part of the cluster: it shares the target's
+    /// governing Service, but neither names the other in its cluster address. The state UUIDs then
+    /// decide whether they are one cluster.
+    pub is_membership_presumed: bool,
+    /// Whether the target StatefulSet's `wsrep_cluster_address` is known to name this StatefulSet,
+    /// so that the target's pods can connect to it.
     pub is_in_cluster_address: bool,
 }
 
 impl OtherStatefulSet {
-    /// The name of a pod of this StatefulSet, prefixed with its namespace if that differs from the
-    /// namespace of `home`.
+    /// The name of one of this StatefulSet's pods: `POD` if it is in the same namespace as `home`,
+    /// otherwise `NAMESPACE/POD`.
     #[must_use]
     pub fn member_name(&self, ordinal: Ordinal, home: &Target) -> String {
         let pod = self.snapshot.pod_name(ordinal);
@@ -55,18 +57,21 @@ impl OtherStatefulSet {
     }
 }
 
-/// What an operation has learned about outside members that later checks can no longer show.
+/// What an operation saves about the Galera members that are not in the target StatefulSet. It is
+/// saved because it cannot be observed again once the servers have stopped.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OutsideRecord {
-    /// The outside members with data in the last primary view, as servers reported it before they
-    /// were stopped.
-    pub last_view: BTreeSet<String>,
+    /// The members of the last primary view that hold data and are not in the target StatefulSet.
+    /// The servers reported this view while they were still running.
+    #[serde(rename = "lastView")]
+    pub members_in_last_view: BTreeSet<String>,
     /// The number of arbitrators in the last primary view.
     #[serde(rename = "arbitrators")]
     pub arbitrator_count: usize,
-    /// The volumes of other StatefulSets that were read, by [`OtherStatefulSet::member_name`].
-    pub volumes: BTreeMap<String, OutsideVolume>,
+    /// What was found on the volumes of other StatefulSets, keyed by
+    /// [`OtherStatefulSet::member_name`].
+    pub volumes: BTreeMap<String, ExternalMemberVolume>,
 }
 
 impl OutsideRecord {
@@ -79,13 +84,13 @@ impl OutsideRecord {
 /// The data directory of a stopped member of another StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub enum OutsideVolume {
+pub enum ExternalMemberVolume {
     #[serde(rename = "at")]
     AtPosition {
         state_uuid: Uuid,
         seqno: u64,
-        /// The server was the only member of its primary component when it ended. See
-        /// [`super::disk::Disk::was_sole_member`].
+        /// Whether the server was the only member of its primary component when it stopped. See
+        /// [`super::disk::DataDirState::was_sole_member`].
         #[serde(rename = "wasAlone")]
         was_sole_member: bool,
     },
@@ -100,8 +105,9 @@ pub enum OutsideVolume {
 #[derive(Clone, Debug)]
 pub struct NamespaceObjects {
     pub workloads: Vec<Workload>,
-    /// `false` if the other StatefulSets could not be listed.
-    pub has_all_sets: bool,
+    /// Whether `workloads` includes every StatefulSet of the namespace. `false` if they could not
+    /// be listed.
+    pub has_all_stateful_sets: bool,
     pub pods: Vec<NamespacePod>,
     pub services: Vec<Service>,
     pub claim_names: Fact<Vec<String>>,
@@ -132,15 +138,17 @@ pub struct NamespacePod {
     pub labels: BTreeMap<String, String>,
 }
 
-/// The StatefulSets, hosts and arbitrators that belong to one cluster.
+/// The other StatefulSets, hosts and arbitrators that were found to be in the same Galera cluster
+/// as the target StatefulSet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterLinks {
-    /// Each other StatefulSet, with the hosts that name it. Without hosts, it is linked because its
-    /// own address names the target.
-    pub sets: BTreeMap<Target, BTreeSet<String>>,
-    /// The StatefulSets that only share the target's governing Service. See
-    /// [`OtherStatefulSet::is_presumed`].
-    pub presumed_sets: BTreeSet<Target>,
+    /// The other StatefulSets of the cluster, each with the hosts in the target's cluster address
+    /// that refer to it. The hosts are empty if only the other StatefulSet's address refers to the
+    /// target.
+    pub stateful_sets: BTreeMap<Target, BTreeSet<String>>,
+    /// The StatefulSets that are presumed to be in the cluster, only because they share the
+    /// target's governing Service. See [`OtherStatefulSet::is_membership_presumed`].
+    pub presumed_stateful_sets: BTreeSet<Target>,
     pub unknown_hosts: BTreeSet<String>,
     pub arbitrator_count: usize,
 }
@@ -150,7 +158,7 @@ pub struct ClusterLinks {
 enum HostOwner {
     /// The host refers to these StatefulSets. Empty if it refers to nothing with data, such as a
     /// pod whose StatefulSet and PVC were deleted.
-    Sets(Vec<Target>),
+    StatefulSets(Vec<Target>),
     Arbitrator,
     Unknown,
 }
@@ -163,21 +171,29 @@ pub fn mentions_arbitrator(text: &str) -> bool {
 }
 
 impl NamespaceObjects {
-    /// Finds what belongs to the cluster of the StatefulSet `home`: what its cluster address names,
-    /// and the workloads whose addresses name it.
+    /// Finds the other parts of the Galera cluster that the StatefulSet `home` belongs to. These
+    /// are the hosts in the cluster address of `home`, and the workloads whose own cluster address
+    /// refers to `home`.
     #[must_use]
     pub fn find_cluster_links(&self, home: &Target) -> ClusterLinks {
         let mut links = ClusterLinks::default();
-        let Some(home_workload) = self.server_sets().find(|set| set.name == home.name) else {
+        let Some(home_workload) = self
+            .server_stateful_sets()
+            .find(|set| set.name == home.name)
+        else {
             return links;
         };
 
         let mut named_arbitrators = 0;
         for host in &home_workload.cluster_address.hosts {
             match self.owner_of_host(host, home, home_workload) {
-                HostOwner::Sets(sets) => {
+                HostOwner::StatefulSets(sets) => {
                     for set in sets.into_iter().filter(|set| set != home) {
-                        links.sets.entry(set).or_default().insert(host.clone());
+                        links
+                            .stateful_sets
+                            .entry(set)
+                            .or_default()
+                            .insert(host.clone());
                     }
                 }
                 HostOwner::Arbitrator => named_arbitrators += 1,
@@ -188,7 +204,7 @@ impl NamespaceObjects {
         let mut found_arbitrators = 0;
         for other in &self.workloads {
             let names_home = other.cluster_address.hosts.iter().any(|host| {
-                matches!(self.owner_of_host(host, home, home_workload), HostOwner::Sets(sets) if sets.contains(home))
+                matches!(self.owner_of_host(host, home, home_workload), HostOwner::StatefulSets(sets) if sets.contains(home))
             });
             let target = target_in_namespace_of(home, &other.name);
             match other.role {
@@ -196,9 +212,10 @@ impl NamespaceObjects {
                     found_arbitrators += 1;
                 }
                 WorkloadRole::Arbitrator => {}
-                WorkloadRole::Servers if target == *home || links.sets.contains_key(&target) => {}
+                WorkloadRole::Servers
+                    if target == *home || links.stateful_sets.contains_key(&target) => {}
                 WorkloadRole::Servers if names_home => {
-                    links.sets.insert(target, BTreeSet::new());
+                    links.stateful_sets.insert(target, BTreeSet::new());
                 }
                 WorkloadRole::Servers => {
                     let shares_service = !home_workload.service_name.is_empty()
@@ -207,7 +224,7 @@ impl NamespaceObjects {
                         && !(home_workload.cluster_address.is_complete
                             && other.cluster_address.is_complete)
                     {
-                        links.presumed_sets.insert(target);
+                        links.presumed_stateful_sets.insert(target);
                     }
                 }
             }
@@ -217,7 +234,7 @@ impl NamespaceObjects {
         links
     }
 
-    fn server_sets(&self) -> impl Iterator<Item = &Workload> {
+    fn server_stateful_sets(&self) -> impl Iterator<Item = &Workload> {
         let workloads = self.workloads.iter();
         workloads.filter(|workload| workload.role == WorkloadRole::Servers)
     }
@@ -225,7 +242,7 @@ impl NamespaceObjects {
     fn owner_of_host(&self, host: &str, home: &Target, home_workload: &Workload) -> HostOwner {
         let is_ip = host.contains(':') || host.chars().all(|c| c.is_ascii_digit() || c == '.');
         let owner = if host == "localhost" || host == "::1" || host.starts_with("127.") {
-            HostOwner::Sets(Vec::new())
+            HostOwner::StatefulSets(Vec::new())
         } else if is_ip {
             self.owner_of_ip(host, home)
         } else {
@@ -252,8 +269,9 @@ impl NamespaceObjects {
         })
     }
 
-    /// Resolves a DNS name. Cluster DNS has `SERVICE[.NAMESPACE]` and `POD[.SERVICE[.NAMESPACE]]`,
-    /// each optionally followed by `.svc` and the cluster's domain.
+    /// Finds the workload that a DNS name refers to. Cluster DNS names have the form
+    /// `SERVICE[.NAMESPACE]` or `POD[.SERVICE[.NAMESPACE]]`, optionally followed by `.svc` and the
+    /// cluster's domain.
     fn owner_of_name(&self, host: &str, home: &Target, home_workload: &Workload) -> HostOwner {
         let labels: Vec<&str> = host
             .split('.')
@@ -268,7 +286,7 @@ impl NamespaceObjects {
             [first, service, namespace] if namespace == home.namespace => (first, Some(service)),
             [pod, _, namespace] => {
                 return stateful_set_of_pod(pod).map_or(HostOwner::Unknown, |set| {
-                    HostOwner::Sets(vec![Target {
+                    HostOwner::StatefulSets(vec![Target {
                         namespace: namespace.to_owned(),
                         name: set.to_owned(),
                     }])
@@ -282,7 +300,7 @@ impl NamespaceObjects {
                 return self.owner_of_service(service, home);
             }
             if first == home_workload.service_name {
-                return HostOwner::Sets(vec![home.clone()]);
+                return HostOwner::StatefulSets(vec![home.clone()]);
             }
         }
 
@@ -293,11 +311,11 @@ impl NamespaceObjects {
         });
         let is_local = subdomain.is_some_and(|service| service_named(service).is_some());
         match (owner, stateful_set_of_pod(first)) {
-            (HostOwner::Unknown, Some(set)) if !self.has_all_sets => {
-                HostOwner::Sets(vec![target_in_namespace_of(home, set)])
+            (HostOwner::Unknown, Some(set)) if !self.has_all_stateful_sets => {
+                HostOwner::StatefulSets(vec![target_in_namespace_of(home, set)])
             }
             (HostOwner::Unknown, Some(_)) if is_local && self.is_pod_and_pvc_deleted(first) => {
-                HostOwner::Sets(Vec::new())
+                HostOwner::StatefulSets(Vec::new())
             }
             (owner, _) => owner,
         }
@@ -317,13 +335,13 @@ impl NamespaceObjects {
 
     fn owner_matching(&self, home: &Target, is_match: impl Fn(&Workload) -> bool) -> HostOwner {
         let sets: Vec<Target> = self
-            .server_sets()
+            .server_stateful_sets()
             .filter(|set| is_match(set))
             .map(|set| target_in_namespace_of(home, &set.name))
             .collect();
 
         if !sets.is_empty() {
-            HostOwner::Sets(sets)
+            HostOwner::StatefulSets(sets)
         } else if self.workloads.iter().any(is_match) {
             HostOwner::Arbitrator
         } else {
@@ -331,7 +349,7 @@ impl NamespaceObjects {
         }
     }
 
-    /// Whether it is known that neither this pod nor a PVC of it exists.
+    /// Whether `pod` and all its PVCs are known to be gone.
     fn is_pod_and_pvc_deleted(&self, pod: &str) -> bool {
         let suffix = format!("-{pod}");
         let has_no_claim = |names: &Vec<String>| !names.iter().any(|name| name.ends_with(&suffix));

@@ -51,10 +51,12 @@ impl GaleraPosition {
         })
     }
 
-    /// Parses the last `Recovered position` in the error log of `mariadbd --wsrep-recover`. Returns
-    /// `None` if the server ran with Galera switched off (`wsrep_on=OFF` in effect) and recovered
-    /// no position. Exit code 0 proves nothing, and an incomplete copy of a data directory may have
-    /// a valid position too.
+    /// Parses the last `Recovered position` line in the error log of `mariadbd --wsrep-recover`.
+    /// Returns `None` if Galera was switched off (`wsrep_on=OFF`), so that the server recovered no
+    /// position.
+    ///
+    /// The server's exit code 0 does not prove that the recovery worked. Nor does a valid position
+    /// prove that the data directory is complete.
     ///
     /// # Errors
     /// The log has no such line, or the line is unreadable.
@@ -127,8 +129,8 @@ pub(super) fn parse_uuid(text: &str) -> Result<Uuid, InvalidPosition> {
     uuid.ok_or_else(|| InvalidPosition::Uuid(text.to_owned()))
 }
 
-/// Parses a seqno; -1 becomes `None`. Galera counts in `i64`, and prints -1 as 2^64-1 where it
-/// passes through an unsigned variable.
+/// Parses a Galera seqno. The unknown seqno -1 becomes `None`, and so does 2^64-1, which is how
+/// Galera prints -1 from an unsigned variable.
 pub(super) fn parse_seqno(text: &str) -> Result<Option<u64>, InvalidPosition> {
     match text {
         "-1" | "18446744073709551615" => Ok(None),

@@ -14,8 +14,8 @@ pub struct Quorum {
 }
 
 impl Quorum {
-    /// `total_weight` is `wsrep_cluster_weight`, which counts every member of the view. `votes`
-    /// holds the `pc.weight` of the members that respond; the remaining weight belongs to
+    /// Creates the quorum of a view. `total_weight` is `wsrep_cluster_weight`, which counts every
+    /// member. `votes` has the `pc.weight` of each member that responds. The difference belongs to
     /// arbitrators, joiners and members that do not respond.
     #[must_use]
     pub fn new(total_weight: u32, votes: BTreeMap<Ordinal, u32>) -> Self {
@@ -37,17 +37,19 @@ impl Quorum {
         self.total_weight - self.votes.values().sum::<u32>()
     }
 
-    /// Whether the other members stay Primary if all of `lost` disappear at once without a graceful
-    /// shutdown. This covers members that are killed, partitioned, or stopped together, because two
-    /// simultaneous graceful shutdowns may fail too. A member of unknown weight counts with the
-    /// whole unknown weight.
+    /// Whether the cluster keeps its quorum if all `lost` members disappear at once, without a
+    /// graceful shutdown.
+    ///
+    /// Use this for members that are killed or partitioned. Use it also for members that are
+    /// stopped together, because simultaneous graceful shutdowns may fail. A member whose weight is
+    /// unknown is assumed to have all of [`Self::unknown_weight`].
     #[must_use]
     pub fn survives_loss(&self, lost: impl IntoIterator<Item = Ordinal>) -> bool {
         self.has_majority(self.combined_weight(lost), 0)
     }
 
-    /// Whether the others stay Primary if one member shuts down gracefully and nothing else happens
-    /// at the same time.
+    /// Whether the cluster keeps its quorum if only the member `leaving` shuts down, and does so
+    /// gracefully.
     #[must_use]
     pub fn survives_graceful_leave(&self, leaving: Ordinal) -> bool {
         let leaving_weight = self.combined_weight([leaving]);
@@ -76,8 +78,8 @@ impl Quorum {
         }
     }
 
-    /// How many members may disappear at once, whichever they are, without losing the quorum. For
-    /// members that do not respond, the worst case is assumed.
+    /// How many members can fail at once without the cluster losing its quorum. This assumes the
+    /// worst case, both for which members fail and for the weights of members that do not respond.
     #[must_use]
     pub fn tolerated_failures(&self) -> usize {
         let mut weights: Vec<u32> = self

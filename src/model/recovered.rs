@@ -12,7 +12,7 @@ use super::position::{GaleraPosition, InvalidPosition};
 pub struct RecoveredPosition {
     #[serde(rename = "by")]
     pub recovered_by: RecoveredBy,
-    /// Even a `Known` value may have a nil UUID or no seqno; see
+    /// The recovered position. Even if it is `Known`, it may have a nil UUID or no seqno; see
     /// [`GaleraPosition::uuid_and_seqno`].
     pub position: Fact<GaleraPosition>,
 }
@@ -23,20 +23,21 @@ pub struct RecoveredPosition {
 pub enum RecoveredBy {
     /// A helper pod, after the user confirmed it.
     Helper,
-    /// The start script of the StatefulSet, as its log shows. Nothing was applied since.
+    /// The pod's own start script recovered the position and logged it. The server applied no write
+    /// set after that.
     StartLog,
 }
 
 /// How the latest run of a crash-looping member ended, according to its log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum LastStart {
+pub enum LastStartOutcome {
     /// The server started from this position and applied nothing.
     #[serde(rename = "rested")]
     NothingApplied(GaleraPosition),
-    /// The server found a group with the same state UUID that had applied less, and exited
-    /// ("Reversing history"). This erases its saved state, so the next start takes an SST (observed
-    /// on 10.11).
+    /// The server exited with "Reversing history", because it was ahead of the group that it tried
+    /// to join (same state UUID, lower seqno). The exit erases its saved state, so its next start
+    /// requests an SST (observed on 10.11).
     #[serde(rename = "turnedAway")]
     AheadOfGroup {
         #[serde(rename = "own")]
@@ -46,15 +47,16 @@ pub enum LastStart {
     },
 }
 
-/// Determines how a container's latest run ended from its log.
+/// Reads from a container's log how its latest run ended.
 #[must_use]
-pub fn parse_last_start(log: &str) -> Option<LastStart> {
+pub fn parse_last_start(log: &str) -> Option<LastStartOutcome> {
     parse_reversing_history(log)
-        .or_else(|| unchanged_start_position(log).map(LastStart::NothingApplied))
+        .or_else(|| unchanged_start_position(log).map(LastStartOutcome::NothingApplied))
 }
 
-/// The position that a start recovered, or else the one that a start script passed to the server
-/// without logging the recovery. `None` if the server may have applied write sets afterwards.
+/// The Galera position from which a server started, according to its log. This is the recovered
+/// position or, if no recovery was logged, the position that the start script passed in. `None` if
+/// the server may have applied write sets after starting.
 fn unchanged_start_position(log: &str) -> Option<GaleraPosition> {
     unchanged_recovered_position(log).or_else(|| {
         unchanged_position_after(log, "initial position: ")
@@ -62,7 +64,7 @@ fn unchanged_start_position(log: &str) -> Option<GaleraPosition> {
     })
 }
 
-fn parse_reversing_history(log: &str) -> Option<LastStart> {
+fn parse_reversing_history(log: &str) -> Option<LastStartOutcome> {
     let (_, seqnos) = log
         .lines()
         .rev()
@@ -70,14 +72,14 @@ fn parse_reversing_history(log: &str) -> Option<LastStart> {
     let (own, rest) = seqnos.split_once(" -> ")?;
     let (group, _) = rest.split_once(',')?;
 
-    Some(LastStart::AheadOfGroup {
+    Some(LastStartOutcome::AheadOfGroup {
         own_seqno: own.parse().ok()?,
         group_seqno: group.parse().ok()?,
     })
 }
 
-/// Parses the output of a recovery helper pod: its own refusal, or the log of `mariadbd
-/// --wsrep-recover`.
+/// Parses the log of a helper pod that ran `mariadbd --wsrep-recover`. The log may instead say why
+/// the helper refused to run it.
 #[must_use]
 pub fn parse_helper_output(log: &str) -> RecoveredPosition {
     RecoveredPosition {
@@ -133,8 +135,9 @@ fn parse_recovery_log(log: &str) -> Result<GaleraPosition, PositionRecoveryError
     }
 }
 
-/// The position that a container's latest start recovered, according to its log, provided that the
-/// server applied nothing afterwards: it never reached a primary component or accepted clients.
+/// The position that a container recovered at its latest start, according to its log. `None` if the
+/// position may be outdated, because the server went on to join a primary component or to accept
+/// clients.
 #[must_use]
 pub fn unchanged_recovered_position(log: &str) -> Option<GaleraPosition> {
     unchanged_position_after(log, "WSREP: Recovered position: ")

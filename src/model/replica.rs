@@ -16,7 +16,8 @@ pub enum IoThreadState {
     Preparing,
 }
 
-/// One replication channel of a replica. Column names keep Master/Slave in 10.11 and 11.8.
+/// One replication channel of a replica, from `SHOW ALL REPLICAS STATUS`. The columns of that
+/// statement still say Master and Slave in 10.11 and 11.8.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicationChannel {
@@ -31,8 +32,8 @@ pub struct ReplicationChannel {
     pub is_sql_thread_running: bool,
     pub io_error: Option<ServerError>,
     pub sql_error: Option<ServerError>,
-    /// `Seconds_Behind_Master`. It is NULL (not 0) when replication is broken, and 0 does not prove
-    /// that everything is applied.
+    /// The replication lag (`Seconds_Behind_Master`). `None` if replication is broken. A lag of 0
+    /// does not prove that everything is applied.
     pub lag_seconds: Option<u64>,
     /// `Using_Gtid` is `Slave_Pos` or `Current_Pos`.
     pub uses_gtid: bool,
@@ -46,8 +47,9 @@ pub struct ReplicationChannel {
     /// `Master_SSL_Allowed` is not `No`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub uses_tls: bool,
-    /// Replication filters and renames, as the server shows them: `Replicate_Do_DB: shop`. The
-    /// replica's position also advances over filtered transactions.
+    /// The channel's replication filters and database renames, such as `Replicate_Do_DB: shop`.
+    /// Filtered transactions still advance the replica's position, so the position does not show
+    /// that rows are missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub filters: Vec<String>,
 }
@@ -82,8 +84,8 @@ impl ReplicationChannel {
         self.io_thread == IoThreadState::Yes && self.is_sql_thread_running
     }
 
-    /// Whether both threads are stopped. With GTIDs, the server deletes its relay log when one of
-    /// them is started again.
+    /// Whether both the IO thread and the SQL thread are stopped. In this state, starting either
+    /// thread makes a replica that uses GTIDs delete its relay log.
     #[must_use]
     pub fn is_stopped(&self) -> bool {
         self.io_thread == IoThreadState::No && !self.is_sql_thread_running

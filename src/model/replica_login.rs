@@ -2,19 +2,22 @@
 
 use std::fmt;
 
-/// The statements that run after the test login. [`ReplicaLogin::parse`] reads their output.
+/// The statements that are run to test the login of a replication account. [`ReplicaLogin::parse`]
+/// reads their output.
 pub const LOGIN_STATEMENTS: &str = "SELECT 'server_id', @@server_id; \
     SHOW STATUS WHERE Variable_name IN ('Ssl_server_not_before', 'Ssl_server_not_after'); \
     SHOW GRANTS;";
 
-/// Errors of the client library that another host name may avoid: unknown host, and TLS.
+/// The client error codes that may go away with another host name for the same server: unknown
+/// host, and TLS error.
 const HOST_NAME_ERROR_CODES: [u32; 2] = [2005, 2026];
 
-/// A login that succeeded, with an account that may replicate.
+/// The result of a successful test login with an account that is allowed to replicate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaLogin {
     pub server_id: u32,
-    /// The validity period of the server's certificate, which tells two certificates apart.
+    /// The validity dates of the server's TLS certificate. They are used to tell whether two logins
+    /// saw the same certificate.
     pub certificate_validity: Vec<String>,
 }
 

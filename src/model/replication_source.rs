@@ -18,13 +18,13 @@ use super::snapshot::Snapshot;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ReplicationSource {
     Pod(Ordinal),
-    Outside {
+    OutsideStatefulSet {
         host: String,
         port: u16,
     },
-    /// It is unknown whether the source is a server of this StatefulSet: it does not respond, or is
-    /// behind a Service.
-    Unclear,
+    /// The source could not be identified, because it does not respond or is behind a Service. It
+    /// may or may not be a pod of this StatefulSet.
+    Unidentified,
 }
 
 /// Determines the server that one channel of `replica` replicates from.
@@ -65,7 +65,7 @@ pub fn resolve_channel_source(
     let source_pod = proven.or_else(|| match &host {
         HostResolution::Pod(ordinal) => Some(*ordinal),
         HostResolution::Pods { .. } | HostResolution::Unknown => best_match(&same_id),
-        HostResolution::Outside => None,
+        HostResolution::OutsideStatefulSet => None,
     });
 
     match (source_pod, host) {
@@ -81,18 +81,18 @@ pub fn resolve_channel_source(
         ) if pods.len() == 1 => pods
             .first()
             .copied()
-            .map_or(ReplicationSource::Unclear, ReplicationSource::Pod),
-        (None, HostResolution::Pods { .. }) => ReplicationSource::Unclear,
-        (None, HostResolution::Unknown) if !all_respond => ReplicationSource::Unclear,
-        (None, _) => ReplicationSource::Outside {
+            .map_or(ReplicationSource::Unidentified, ReplicationSource::Pod),
+        (None, HostResolution::Pods { .. }) => ReplicationSource::Unidentified,
+        (None, HostResolution::Unknown) if !all_respond => ReplicationSource::Unidentified,
+        (None, _) => ReplicationSource::OutsideStatefulSet {
             host: channel.source_host.clone(),
             port: channel.source_port,
         },
     }
 }
 
-/// The channel by which a replica gets the transactions of this cluster: its only one, or the only
-/// one whose source is a pod of the StatefulSet.
+/// The channel through which a replica receives this cluster's transactions. If the replica has
+/// several channels, exactly one of them must have a pod of the StatefulSet as its source.
 #[must_use]
 pub fn upstream_channel(snapshot: &Snapshot, replica: Ordinal) -> Option<&ReplicationChannel> {
     let channels = &responding_server(snapshot, replica)?.channels;
@@ -108,8 +108,9 @@ pub fn upstream_channel(snapshot: &Snapshot, replica: Ordinal) -> Option<&Replic
         .filter(|_| own_channels.next().is_none())
 }
 
-/// A lower bound on the number of this server's replicas outside the StatefulSet. An unidentified
-/// replica may be a member that does not respond.
+/// The minimum number of this server's replicas that are not pods of the StatefulSet. The real
+/// number may be higher, because an unidentified replica is assumed to be a member that does not
+/// respond, if there is one.
 #[must_use]
 pub fn external_replica_count(snapshot: &Snapshot, ordinal: Ordinal) -> usize {
     let Some(source) = responding_server(snapshot, ordinal) else {
@@ -142,7 +143,7 @@ pub fn external_replica_count(snapshot: &Snapshot, ordinal: Ordinal) -> usize {
     )
 }
 
-/// Every responding server except `replica`, because no server replicates from itself.
+/// The possible sources of `replica`: every other server that responds.
 fn other_servers(
     snapshot: &Snapshot,
     replica: Ordinal,
@@ -165,23 +166,23 @@ fn is_registered_replica(snapshot: &Snapshot, ordinal: Ordinal, replica: Ordinal
     })
 }
 
-/// How many ExternalName Services are followed in a row; one Service may be an alias for the next.
+/// The maximum length of a chain of ExternalName Services that is followed to resolve a host name.
 const MAX_SERVICE_ALIAS_DEPTH: u8 = 4;
 
 /// Where a host name or an address leads now, according to the Kubernetes objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum HostResolution {
     Pod(Ordinal),
-    /// A Service that leads to these pods of the StatefulSet. `has_other_endpoints`: it also leads
-    /// to something else.
+    /// The host is a Service that leads to these pods of the StatefulSet. `has_other_endpoints` is
+    /// true if the Service also leads to something else.
     Pods {
         pods: BTreeSet<Ordinal>,
         has_other_endpoints: bool,
     },
-    /// An address that no object has now, perhaps that of a deleted pod; or a possible Service
-    /// name, if Services may not be read.
+    /// The host could not be resolved. It is either an IP address that no object has now, such as
+    /// that of a deleted pod, or a name that may belong to a Service that the user may not read.
     Unknown,
-    Outside,
+    OutsideStatefulSet,
 }
 
 impl HostResolution {
@@ -200,7 +201,7 @@ impl HostResolution {
         if host.parse::<IpAddr>().is_ok() || may_be_service {
             Self::Unknown
         } else {
-            Self::Outside
+            Self::OutsideStatefulSet
         }
     }
 
@@ -218,7 +219,7 @@ impl HostResolution {
                 .filter(|ordinal| snapshot.members.contains_key(ordinal))
         };
         if let Some(pod) = service.selector.get(POD_NAME_LABEL) {
-            return member_ordinal(pod).map_or(Self::Outside, |ordinal| Self::Pods {
+            return member_ordinal(pod).map_or(Self::OutsideStatefulSet, |ordinal| Self::Pods {
                 pods: BTreeSet::from([ordinal]),
                 has_other_endpoints: false,
             });
@@ -243,7 +244,7 @@ impl HostResolution {
                 .any(|slice| !slice.manual_addresses.is_empty());
         let pods: BTreeSet<Ordinal> = endpoints.into_iter().flatten().collect();
         if pods.is_empty() && has_other_endpoints {
-            Self::Outside
+            Self::OutsideStatefulSet
         } else {
             Self::Pods {
                 pods,
@@ -256,7 +257,7 @@ impl HostResolution {
         match self {
             Self::Pod(pod) => *pod == ordinal,
             Self::Pods { pods, .. } => pods.contains(&ordinal),
-            Self::Unknown | Self::Outside => false,
+            Self::Unknown | Self::OutsideStatefulSet => false,
         }
     }
 }
@@ -276,8 +277,8 @@ fn service_matches_host(snapshot: &Snapshot, service: &Service, host: &str) -> b
         || service.addresses.iter().any(|address| address == host)
 }
 
-/// The Service of this namespace that a name stands for: `NAME`, `NAME.NAMESPACE`,
-/// `NAME.NAMESPACE.svc` and longer.
+/// Extracts the Service name from a host such as `NAME`, `NAME.NAMESPACE` or `NAME.NAMESPACE.svc…`.
+/// `None` if the host is not in the cluster's namespace.
 fn service_name_in_host<'a>(snapshot: &Snapshot, host: &'a str) -> Option<&'a str> {
     let mut labels = host.split('.');
     let name = labels.next()?;

@@ -6,12 +6,13 @@ use jiff::Timestamp;
 pub const SCHEDULE_LABEL: &str = "kubectl-mariadb/backup-schedule";
 /// The label with the cluster's name, on the objects that `backup schedule` creates.
 pub const CLUSTER_LABEL: &str = "kubectl-mariadb/backup-of";
-/// The annotation on a backup CronJob that holds the storage argument for `backup list`.
+/// The annotation on a backup CronJob that says where its backups are stored, in the form that
+/// `backup list` accepts.
 pub const STORAGE_ANNOTATION: &str = "kubectl-mariadb/storage";
 /// The annotation that marks the CronJob that copies binary logs.
 pub const COPIES_LOGS_ANNOTATION: &str = "kubectl-mariadb/copies-logs";
 
-/// A CronJob that runs a backup program, and names the cluster.
+/// A CronJob that runs a backup program and refers to the cluster by name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupCronJob {
     pub name: String,
@@ -27,7 +28,7 @@ pub struct BackupCronJob {
     pub copies_logs: bool,
 }
 
-/// Whether more than two intervals of the schedule have passed.
+/// Whether more than two intervals of the `cron` schedule lie between `since` and `now`.
 #[must_use]
 pub fn is_overdue(cron: &str, since: Timestamp, now: Timestamp) -> bool {
     max_interval_hours(cron)

@@ -25,8 +25,8 @@ pub struct Server {
     pub uptime: Duration,
     pub server_id: u32,
     pub hostname: String,
-    /// `@@read_only` is not OFF; it does not stop accounts with READ_ONLY ADMIN. MariaDB 12 has
-    /// several values that are not OFF.
+    /// Whether `@@read_only` has any value other than OFF (MariaDB 12 has several). Accounts with
+    /// READ_ONLY ADMIN can write even then.
     pub read_only: bool,
     pub binlog: Binlog,
     pub gtid: GtidVariables,
@@ -91,8 +91,8 @@ pub struct Binlog {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "inInnodb")]
     pub is_in_innodb: bool,
-    /// Where the binary log begins. `None` if that was not read: it takes another connection, and
-    /// is rarely required.
+    /// Where the binary log begins. Usually `None` (not read), because reading it takes another
+    /// connection and is rarely required.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<Fact<BinlogStart>>,
 }
@@ -122,8 +122,8 @@ pub struct GtidVariables {
     pub binlog_pos: GtidList,
     pub slave_pos: GtidList,
     pub current_pos: GtidList,
-    /// `gtid_binlog_state`, the only GTID variable that allows divergence checks, because it is
-    /// kept per domain and server.
+    /// `@@gtid_binlog_state`: the last GTID for each domain and server. It is the only GTID
+    /// variable that is detailed enough to detect divergence.
     pub binlog_state: GtidState,
 }
 
@@ -161,31 +161,36 @@ impl Server {
         let predates_log = |errant: &ErrantRange| match &source.binlog.start {
             Some(Fact::Known(start)) if !start.begins_after(errant.domain, errant.to) => false,
             // A log that was purged does not show where it once began.
-            Some(Fact::Known(start)) if start.purged.is_empty() => true,
+            Some(Fact::Known(start)) if start.purged_gtids.is_empty() => true,
             // Replication does not continue after another server's errant transaction, nor in
             // strict mode after one of its own.
             Some(_) | None => self.gtid.is_strict_mode || errant.server != self.server_id,
         };
 
         let mut errant = self.gtid.errant_against(&source.gtid);
-        errant.retain(|errant| !(self.may_predate_log(errant, source) && predates_log(errant)));
+        errant.retain(|errant| {
+            !(self.may_predate_source_binlog(errant, source) && predates_log(errant))
+        });
         errant
     }
 
-    /// Whether [`Self::errant_against`] depends on where the binary log of `source` begins.
+    /// Whether the start of the binary log of `source` must be read for [`Self::errant_against`] to
+    /// give an exact result.
     #[must_use]
-    pub fn needs_log_start(&self, source: &Self) -> bool {
+    pub fn needs_source_binlog_start(&self, source: &Self) -> bool {
         self.gtid
             .errant_against(&source.gtid)
             .iter()
-            .any(|errant| self.may_predate_log(errant, source))
+            .any(|errant| self.may_predate_source_binlog(errant, source))
     }
 
-    /// Whether `errant` may only look errant because it is older than the binary log of `source`.
-    /// The log of a server that began as a copy knows nothing of earlier primaries, although the
-    /// server has their transactions. This is possible if the log does not know the writer, and
-    /// both servers are past the writer's last transaction.
-    fn may_predate_log(&self, errant: &ErrantRange, source: &Self) -> bool {
+    /// Whether the `errant` transactions may be a false alarm, because they are older than the
+    /// binary log of `source`.
+    ///
+    /// A server that was created from a copy has the transactions of earlier primaries, but its
+    /// binary log does not list them. That may be the case here if the log has nothing from the
+    /// server that wrote `errant`, and both servers are past the end of `errant`.
+    fn may_predate_source_binlog(&self, errant: &ErrantRange, source: &Self) -> bool {
         let sequence_in_domain =
             |position: &GtidList| position.0.get(&errant.domain).map(|gtid| gtid.sequence);
 
@@ -198,18 +203,19 @@ impl Server {
             && sequence_in_domain(&self.gtid.applied_position()) > Some(errant.to)
     }
 
-    /// The transactions of this server that `primary` lacks, except those that the primary may have
-    /// written after it was queried.
+    /// The transactions that this server has and `primary` lacks. Transactions that the primary may
+    /// have written between the queries of the two servers are left out.
     #[must_use]
     pub fn errant_against_primary(&self, primary: &Self) -> Vec<ErrantRange> {
         self.errant_against(primary)
             .into_iter()
-            .filter(|errant| !self.may_have_received(errant, primary))
+            .filter(|errant| !self.may_have_just_replicated(errant, primary))
             .collect()
     }
 
-    /// Whether this replica normally gets every row of its source: it has no filters, no delay and
-    /// skips no errors. Its position alone would not show missing rows.
+    /// Whether this replica is configured to get every row of its source: no filters, no delay and
+    /// no skipped errors. The settings are checked because a GTID position does not show missing
+    /// rows.
     #[must_use]
     pub fn is_full_replica(&self) -> bool {
         let is_full =
@@ -219,11 +225,11 @@ impl Server {
             && self.channels.iter().all(is_full)
     }
 
-    /// Whether `errant`, which this replica has and `primary` lacks, may have been written by the
-    /// primary after it was queried: the replica is receiving, and the primary has earlier
-    /// transactions of its own in that domain.
+    /// Whether the `errant` transactions may be a false alarm, because the primary wrote and
+    /// replicated them after the primary was queried. That is possible if they carry the primary's
+    /// server id, this replica's IO thread runs, and the primary has written in that domain before.
     #[must_use]
-    pub fn may_have_received(&self, errant: &ErrantRange, primary: &Self) -> bool {
+    pub fn may_have_just_replicated(&self, errant: &ErrantRange, primary: &Self) -> bool {
         errant.server == primary.server_id
             && self
                 .channels
@@ -342,7 +348,7 @@ impl ClientAccessSettings {
             .then(|| format!("bind_address: {address}"))
     }
 
-    /// The setting that prevents writes, as `NAME: VALUE`. `read_only` is handled elsewhere.
+    /// The setting other than `read_only` that prevents writes, as `NAME: VALUE`.
     #[must_use]
     pub fn setting_blocking_writes(&self) -> Option<String> {
         let recovery = self.innodb_force_recovery;
@@ -359,8 +365,8 @@ impl ClientAccessSettings {
 }
 
 impl ConnectionCounts {
-    /// How many more clients may connect. One connection belongs to this program, and ends with the
-    /// check.
+    /// How many more clients can connect. This program's own connection counts as free, because it
+    /// is closed after the query.
     #[must_use]
     pub const fn available(&self) -> u32 {
         self.limit.saturating_sub(self.current.saturating_sub(1))

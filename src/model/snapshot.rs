@@ -6,22 +6,22 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::backup::{BackupCreationMethod, LastBackup};
-use super::disk::Disk;
+use super::disk::DataDirState;
 use super::fact::{Fact, Why};
 use super::journal_summary::JournalSummary;
 use super::kubernetes::{Claim, EndpointSlice, Event, Node, NodeReady, Pod, Service, StatefulSet};
-use super::manager::Manager;
+use super::manager::ClusterManager;
 use super::names::{Ordinal, Target};
 use super::operator::BackupKind;
-use super::outside::OutsideMembers;
-use super::recovered::LastStart;
+use super::outside::MembersOutsideStatefulSet;
+use super::recovered::LastStartOutcome;
 use super::replication_source::ip_in_dns_name;
 use super::server::Server;
 use super::start_failure::FailingContainer;
-use super::volumes::VolumeFacts;
+use super::volumes::StorageDetails;
 
-/// Everything that one check observed about one cluster. Fixtures, bundles and replays store this
-/// value.
+/// The observed state of one cluster at one time: its Kubernetes objects, servers and data
+/// directories. Test fixtures, bundles and replays store this value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Snapshot {
@@ -29,22 +29,24 @@ pub struct Snapshot {
     pub taken_at: Timestamp,
     pub target: Target,
     pub objects: ClusterObjects,
-    /// Every ordinal of the StatefulSet, and every other pod that it still has.
+    /// The members by ordinal: one for each desired replica, and one for each additional pod that
+    /// still exists.
     pub members: BTreeMap<Ordinal, Member>,
-    /// For each Galera member that is crash-looping while a primary component exists: how its
-    /// latest run ended, according to its log. Optional.
+    /// How the latest run of each crash-looping Galera member ended, according to its log. This is
+    /// read only while a primary component exists, and may be missing.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub last_starts: BTreeMap<Ordinal, Fact<Option<LastStart>>>,
-    /// The containers that keep exiting, with the reasons from their logs. Optional.
+    pub last_starts: BTreeMap<Ordinal, Fact<Option<LastStartOutcome>>>,
+    /// The containers that keep exiting, with the reasons from their logs. Empty if the logs were
+    /// not read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_starts: Vec<FailingContainer>,
     /// Details of the PVCs. Only operations on PVCs read them.
     #[serde(skip)]
-    pub storage: Box<VolumeFacts>,
-    /// The Galera members outside the StatefulSet. Only commands that may bootstrap a cluster read
-    /// them, and only while no member is Primary.
+    pub storage: Box<StorageDetails>,
+    /// The Galera members that are not pods of the StatefulSet. They are looked up only by commands
+    /// that may bootstrap the cluster, and only if no member is Primary.
     #[serde(skip)]
-    pub outside_members: Box<OutsideMembers>,
+    pub members_outside_stateful_set: Box<MembersOutsideStatefulSet>,
 }
 
 /// The Kubernetes objects of a cluster. All except the StatefulSet are optional, and unknown if the
@@ -58,17 +60,17 @@ pub struct ClusterObjects {
     pub endpoint_slices: Fact<Vec<EndpointSlice>>,
     pub nodes: Fact<Vec<Node>>,
     pub events: Fact<Vec<Event>>,
-    pub manager: Manager,
+    pub manager: ClusterManager,
     /// What the journal records about this program's operations on the cluster.
     #[serde(default = "not_asked", skip_serializing_if = "is_not_asked")]
     #[serde(rename = "undertaking")]
     pub journal_summary: Fact<JournalSummary>,
-    /// The server that this program promoted last. `None` if the journal names none, or was not
-    /// read.
+    /// The server that this program promoted last, according to the operation journal. `None` if
+    /// the journal has no promotion, or was not read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded_primary: Option<Ordinal>,
-    /// The last successful run of the CronJobs of `backup schedule`. Only `status` for a single
-    /// cluster reads it.
+    /// The newest successful backup made by a CronJob of `backup schedule`. It is looked up only
+    /// when `status` checks a single cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheduled_backup: Option<Box<LastBackup>>,
 }
@@ -81,14 +83,14 @@ fn is_not_asked(summary: &Fact<JournalSummary>) -> bool {
     *summary == not_asked()
 }
 
-/// One ordinal: its pod and volume in Kubernetes, the report of its server, and its files.
+/// One member of a cluster: its pod, what its server reported, and the state of its data directory.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Member {
     /// `None` if there is no pod with this ordinal.
     pub pod: Option<Pod>,
     pub server: Fact<Server>,
-    pub files: Fact<Disk>,
+    pub files: Fact<DataDirState>,
 }
 
 impl Snapshot {
@@ -173,7 +175,8 @@ impl Snapshot {
             .or_else(by_ip)
     }
 
-    /// Whether the node that a PVC records is known to be gone, NotReady or out of service.
+    /// Whether the node selected for the volume of `claim` is known to be deleted, NotReady or out
+    /// of service.
     #[must_use]
     pub fn is_node_down(&self, claim: &Claim) -> bool {
         let is_healthy_claim_node = |node: &Node| {
@@ -190,8 +193,8 @@ impl Snapshot {
                 .is_ok_and(|nodes| !nodes.iter().any(is_healthy_claim_node))
     }
 
-    /// Whether no pod exists and the StatefulSet creates none, so that nothing can have changed
-    /// since the previous check.
+    /// Whether the StatefulSet has no pods and will create none. No server can change any data in
+    /// this state.
     #[must_use]
     pub fn is_scaled_to_zero(&self) -> bool {
         let set = &self.objects.stateful_set;

@@ -26,7 +26,7 @@ pub struct StartFailure {
     pub cause: Option<LoggedFailureCause>,
     /// The line of the log that shows the cause, without secrets.
     pub line: String,
-    /// The pod whose log contains the line, if it is not the failing pod.
+    /// The pod whose log contains `line`. `None` if that is the failing pod itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "seenBy")]
     pub logged_by_pod: Option<String>,
@@ -62,9 +62,9 @@ pub enum LoggedFailureCause {
     NoPrimaryComponent,
 }
 
-/// What a server or start script logs for each cause; `*` stands for any text. The first cause with
-/// a matching line is the result, so causes that lead to others come first. Notes never match, and
-/// warnings only where the pattern names them.
+/// The log line patterns for each cause of a failed start; `*` matches any text. The first cause
+/// with a match wins, so root causes are listed before their consequences. Lines of level Note
+/// never match, and warnings match only if the pattern says so.
 const CAUSE_PATTERNS: &[(LoggedFailureCause, &[&str])] = &[
     (
         LoggedFailureCause::DiskFull,
@@ -251,7 +251,7 @@ pub fn parse_start_failure(log: &str) -> Option<StartFailure> {
     })
 }
 
-/// What the log of a failed container shows, as the end of a sentence about that container.
+/// A suffix such as `; its log: LINE`, to append to a sentence about a failed container.
 #[must_use]
 pub fn log_message_suffix(failure: &Fact<Option<StartFailure>>) -> String {
     match failure {
@@ -310,7 +310,7 @@ fn matches_pattern(line: &str, pattern: &str) -> bool {
     })
 }
 
-/// The last error of an initialization script of the image that did not finish.
+/// The last error line of one of the image's initialization scripts, if that script did not finish.
 fn init_script_error<'a>(lines: &[&'a str]) -> Option<&'a str> {
     let script_start = lines
         .iter()
@@ -322,8 +322,8 @@ fn init_script_error<'a>(lines: &[&'a str]) -> Option<&'a str> {
     (!is_finished).then(|| last_error(after).unwrap_or(lines[script_start]))
 }
 
-/// The last error that is not the consequence of an earlier one, or else the last line that is not
-/// a note.
+/// The log line that best explains a failure: the last error that is not a follow-up error. If
+/// there is none, the last line that is not of level Note.
 fn last_error<'a>(lines: &[&'a str]) -> Option<&'a str> {
     let is_error = |line: &&&str| line.contains("[ERROR]") || line.contains("ERROR ");
     let is_follow_up = |line: &&&str| FOLLOW_UP_ERRORS.iter().any(|words| line.contains(words));

@@ -10,17 +10,17 @@ pub struct ComparableTable {
     pub database: String,
     pub name: String,
     pub columns: Vec<TableColumn>,
-    /// The primary key columns. Empty if there is no primary key, or rows cannot be selected by it
-    /// exactly.
+    /// The primary key columns. Empty if the table has no primary key, or if the key's values
+    /// cannot be written as exact literals (floating-point numbers, for example).
     pub primary_key: Vec<KeyColumn>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TableColumn {
     pub name: String,
-    /// The column can hold large values. A row of such values may exceed `max_allowed_packet`, and
-    /// would then count as NULL.
-    pub is_large: bool,
+    /// Whether the column can hold values of several megabytes. Such values are hashed separately,
+    /// because a concatenated row larger than `max_allowed_packet` would become NULL.
+    pub can_hold_large_values: bool,
 }
 
 /// Whether a value of this type can have megabytes.
@@ -42,7 +42,7 @@ pub struct KeyColumn {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LiteralForm {
     Number,
-    /// Dates, times, addresses: short text without special characters.
+    /// A quoted string that needs no escaping, as for dates, times and addresses.
     Quoted,
     /// Text in this character set.
     Text(String),
@@ -109,7 +109,7 @@ impl ComparableTable {
     fn row_checksum_expression(&self) -> String {
         let value = |column: &TableColumn| {
             let value = format!("CAST({} AS BINARY)", quote_name(&column.name));
-            if column.is_large {
+            if column.can_hold_large_values {
                 format!("QUOTE(MD5({value}))")
             } else {
                 format!("QUOTE({value})")
@@ -122,8 +122,8 @@ impl ComparableTable {
         )
     }
 
-    /// Conditions, to be joined with OR, that select the rows whose key is before (`<`) or after
-    /// (`>`) `values` in key order.
+    /// The SQL conditions for the rows whose key sorts before (`operator` is `<`) or after (`>`)
+    /// the key `values`. The caller joins them with OR.
     fn key_order_conditions(&self, operator: char, values: &[String]) -> Vec<String> {
         let mut equality = String::new();
         let mut alternatives = Vec::new();
@@ -169,8 +169,8 @@ impl ComparableTable {
         )
     }
 
-    /// The query for the key of the row that is `rows` rows after the key `after`. It returns no
-    /// row if fewer remain.
+    /// The query for the key at which the next chunk ends. The chunk starts after the key `after`,
+    /// and has `rows` rows. The query returns nothing if fewer rows remain.
     #[must_use]
     pub fn boundary_key_query(&self, after: Option<&Vec<String>>, rows: u64) -> String {
         let literals: Vec<String> = self

@@ -6,8 +6,8 @@ use std::str::FromStr;
 /// The target of a command as typed: `NAME`, `sts/NAME` or `mariadb/NAME`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TargetName {
-    /// A name without a kind: the cluster may have any manager.
-    Any(String),
+    /// A bare `NAME`, which matches a StatefulSet as well as a `MariaDB` object.
+    AnyKind(String),
     StatefulSet(String),
     /// The `MariaDB` object of mariadb-operator.
     MariaDb(String),
@@ -18,7 +18,7 @@ impl TargetName {
     #[must_use]
     pub fn name(&self) -> &str {
         match self {
-            Self::Any(name) | Self::StatefulSet(name) | Self::MariaDb(name) => name,
+            Self::AnyKind(name) | Self::StatefulSet(name) | Self::MariaDb(name) => name,
         }
     }
 }
@@ -26,7 +26,7 @@ impl TargetName {
 impl fmt::Display for TargetName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Any(name) => f.write_str(name),
+            Self::AnyKind(name) => f.write_str(name),
             Self::StatefulSet(name) => write!(f, "sts/{name}"),
             Self::MariaDb(name) => write!(f, "mariadb/{name}"),
         }
@@ -55,7 +55,7 @@ impl FromStr for TargetName {
             .split_once('/')
             .map_or((None, text), |(kind, name)| (Some(kind), name));
         let variant: fn(String) -> Self = match kind.map(str::to_ascii_lowercase).as_deref() {
-            None => Self::Any,
+            None => Self::AnyKind,
             Some(
                 "sts" | "statefulset" | "statefulsets" | "statefulset.apps" | "statefulsets.apps",
             ) => Self::StatefulSet,
@@ -74,7 +74,7 @@ impl FromStr for TargetName {
     }
 }
 
-/// The API server's rule for names of objects (RFC 1123 subdomain).
+/// Whether `name` is valid for a Kubernetes object (an RFC 1123 subdomain).
 pub(super) fn is_object_name(name: &str) -> bool {
     let is_label = |part: &str| {
         let is_alphanumeric = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();

@@ -22,39 +22,43 @@ pub use evidence::{PrimaryEvidence, needs_recorded_primary};
 pub enum Topology {
     Galera,
     Replication {
-        primary: Primary,
+        primary: ReplicationPrimary,
     },
     /// One server, and no other server replicates from it.
     Single,
     /// Several servers, none of which replicates from another one: clients see different data on
     /// each.
     Independent,
-    /// Too few servers respond to tell. `unresponsive` lists those that would have to respond; it
-    /// is empty if there is no server.
+    /// The topology cannot be determined, because too few servers respond. `unresponsive` lists the
+    /// members whose response is missing; it is empty if the cluster has no servers.
     Unknown {
         unresponsive: BTreeSet<Ordinal>,
     },
 }
 
-/// The primary of a replicating cluster, as [`PrimaryEvidence`] decides.
+/// Which server is the primary of a replication cluster. [`PrimaryEvidence`] determines this.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Primary {
+pub enum ReplicationPrimary {
     /// This pod is the primary, even if it does not respond. Some replicas may still have another
     /// source.
     Pod(Ordinal),
-    /// The replication chains end outside of this StatefulSet.
-    Outside { host: String, port: u16 },
-    /// The evidence disagrees, or these servers replicate from each other.
+    /// The primary is a server that is not a pod of this StatefulSet.
+    #[serde(rename = "outside")]
+    OutsideStatefulSet { host: String, port: u16 },
+    /// Each of these servers may be the primary: the evidence disagrees, or they replicate from
+    /// each other.
     #[serde(rename = "several")]
     Ambiguous(BTreeSet<Ordinal>),
-    /// A source may be a server that does not respond.
-    Unclear,
+    /// The primary is unknown, because a replica's source could not be identified. It may be a
+    /// server that does not respond.
+    #[serde(rename = "unclear")]
+    Unidentified,
 }
 
 impl Topology {
-    /// Determines the topology. A member that does not respond still counts, so the result may be
-    /// [`Self::Unknown`] instead of [`Self::Single`] or [`Self::Independent`].
+    /// Determines the topology from what the servers report. If some do not respond, the result may
+    /// be [`Self::Unknown`] instead of [`Self::Single`] or [`Self::Independent`].
     #[must_use]
     pub fn from_snapshot(snapshot: &Snapshot) -> Self {
         let servers = responding_servers(snapshot);
@@ -117,7 +121,9 @@ pub fn replication_ring(snapshot: &Snapshot) -> Vec<Ordinal> {
             .map(|channel| resolve_channel_source(snapshot, *ordinal, channel))
             .find_map(|source| match source {
                 ReplicationSource::Pod(source) => Some(source),
-                ReplicationSource::Outside { .. } | ReplicationSource::Unclear => None,
+                ReplicationSource::OutsideStatefulSet { .. } | ReplicationSource::Unidentified => {
+                    None
+                }
             })
     };
 
@@ -140,8 +146,9 @@ fn responding_servers(snapshot: &Snapshot) -> BTreeMap<Ordinal, &Server> {
         .collect()
 }
 
-/// Whether this is probably a Galera cluster, while no server runs and no file can be read. The
-/// operator's object decides, or else signs in the pod template.
+/// Whether a cluster that is completely down is configured for Galera, according to its `MariaDB`
+/// object or else its pod template. Always `false` if a server runs or a data directory can be
+/// read.
 fn is_configured_for_galera(snapshot: &Snapshot) -> bool {
     let is_down = |member: &Member| {
         matches!(member.server, Fact::Unknown(Why::NotRunning(_))) && member.files.known().is_err()
@@ -157,8 +164,8 @@ fn is_configured_for_galera(snapshot: &Snapshot) -> bool {
         && operator_says_galera.unwrap_or(!objects.stateful_set.layout.galera_indicators.is_empty())
 }
 
-/// Whether a server that does not respond ran with Galera, which leaves a state file in every data
-/// directory that it has opened.
+/// Whether the member's data directory has a `grastate.dat`. This shows that its server ran with
+/// Galera, even if it does not respond now.
 fn has_galera_state_file(member: &Member) -> bool {
     member
         .files
@@ -168,14 +175,14 @@ fn has_galera_state_file(member: &Member) -> bool {
 
 /// Whether every replica that responds replicates from `primary`, directly or through others.
 #[must_use]
-pub fn all_chains_end_in(snapshot: &Snapshot, primary: Ordinal) -> bool {
-    let ends = chain_ends(snapshot, |_| true);
-    ends.is_empty() || primary_by_channels(&ends) == Primary::Pod(primary)
+pub fn all_replicas_follow(snapshot: &Snapshot, primary: Ordinal) -> bool {
+    let ends = topmost_sources(snapshot, |_| true);
+    ends.is_empty() || primary_by_channels(&ends) == ReplicationPrimary::Pod(primary)
 }
 
-/// The sources at which the replication chains end, following only the channels that `is_counted`
-/// accepts.
-fn chain_ends(
+/// Follows each replica's sources upstream, and returns the topmost ones. Only channels for which
+/// `is_counted` is true are followed.
+fn topmost_sources(
     snapshot: &Snapshot,
     is_counted: impl Fn(&ReplicationChannel) -> bool,
 ) -> BTreeSet<ReplicationSource> {
@@ -191,13 +198,13 @@ fn chain_ends(
 
     sources
         .keys()
-        .flat_map(|ordinal| chain_ends_from(*ordinal, &sources))
+        .flat_map(|ordinal| topmost_sources_of(*ordinal, &sources))
         .collect()
 }
 
-fn primary_by_channels(ends: &BTreeSet<ReplicationSource>) -> Primary {
-    if ends.contains(&ReplicationSource::Unclear) {
-        return Primary::Unclear;
+fn primary_by_channels(ends: &BTreeSet<ReplicationSource>) -> ReplicationPrimary {
+    if ends.contains(&ReplicationSource::Unidentified) {
+        return ReplicationPrimary::Unidentified;
     }
 
     let pods: BTreeSet<Ordinal> = ends
@@ -213,26 +220,28 @@ fn primary_by_channels(ends: &BTreeSet<ReplicationSource>) -> Primary {
 
     match ends
         .iter()
-        .find(|end| matches!(end, ReplicationSource::Outside { .. }))
+        .find(|end| matches!(end, ReplicationSource::OutsideStatefulSet { .. }))
     {
-        Some(ReplicationSource::Outside { host, port }) if pods.is_empty() => Primary::Outside {
-            host: host.clone(),
-            port: *port,
-        },
+        Some(ReplicationSource::OutsideStatefulSet { host, port }) if pods.is_empty() => {
+            ReplicationPrimary::OutsideStatefulSet {
+                host: host.clone(),
+                port: *port,
+            }
+        }
         _ => primary_from_pods(pods),
     }
 }
 
-fn primary_from_pods(pods: BTreeSet<Ordinal>) -> Primary {
+fn primary_from_pods(pods: BTreeSet<Ordinal>) -> ReplicationPrimary {
     match pods.first() {
-        Some(only) if pods.len() == 1 => Primary::Pod(*only),
-        _ => Primary::Ambiguous(pods),
+        Some(only) if pods.len() == 1 => ReplicationPrimary::Pod(*only),
+        _ => ReplicationPrimary::Ambiguous(pods),
     }
 }
 
-/// The sources at which the chains that begin with the channels of `replica` end. In a circle,
-/// every member of the circle counts as an end.
-fn chain_ends_from(
+/// Follows the sources of `replica` upstream, and returns the topmost ones. In a replication ring,
+/// every server of the ring counts as topmost.
+fn topmost_sources_of(
     replica: Ordinal,
     sources: &BTreeMap<Ordinal, Vec<ReplicationSource>>,
 ) -> BTreeSet<ReplicationSource> {

@@ -14,28 +14,30 @@ use super::snapshot::Snapshot;
 /// How many seconds a transfer has to run before its rate is meaningful.
 const MIN_SECONDS_FOR_RATE: u64 = 10;
 
-/// One SST, as far as its two sides can be seen.
+/// A running SST, with what could be observed of its donor and its joiner.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateTransfer {
-    /// `None` if a donor is sending, but no member of this StatefulSet is seen to receive.
+    /// The member that receives the transfer. `None` if no member of this StatefulSet is seen to
+    /// receive it.
     pub joiner: Option<Ordinal>,
-    /// `None` if the donor is unknown.
+    /// The member that sends the transfer. `None` if it is unknown.
     pub donor: Option<Ordinal>,
     /// The SST method (`rsync`, `mariabackup`, …), from the name of the script.
     pub method: Option<String>,
-    /// Seconds since the donor began; or, if the donor does not show that, since the joiner began
-    /// to wait.
+    /// How long the transfer has been running, in seconds. This is measured on the donor if
+    /// possible, otherwise from when the joiner began to wait.
     pub elapsed_seconds: Option<u64>,
-    /// The size of the files written on the joiner since the transfer began. rsync overwrites older
-    /// files in place, and such a file counts completely from its first byte, so the value tends to
-    /// be too high.
+    /// The total size of the files that the joiner has written in this transfer. With rsync it
+    /// tends to be too high, because an existing file counts in full as soon as rsync starts to
+    /// overwrite it.
     pub received_bytes: Fact<u64>,
     /// Size of the copied files on the donor: approximately the final size.
     pub total_bytes: Fact<u64>,
 }
 
 impl StateTransfer {
-    /// Every transfer that is seen on at least one side, by joiner.
+    /// Finds the running SSTs whose donor or joiner can be observed. They are ordered by joiner;
+    /// those without a known joiner come last.
     #[must_use]
     pub fn find_all(snapshot: &Snapshot, components: &GaleraComponents) -> Vec<Self> {
         let ordinals_on_side = |side: TransferSide| {

@@ -4,17 +4,17 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::names::Target;
-use super::operator::OperatorView;
+use super::operator::MariaDbObject;
 use super::start_failure::FailingContainer;
 
-/// A `MariaDB` object without a StatefulSet of its name.
+/// A `MariaDB` object for which no StatefulSet exists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UncreatedCluster {
     #[serde(rename = "taken")]
     pub taken_at: Timestamp,
-    pub view: OperatorView,
-    /// The operator's Jobs that are failing. Optional.
+    pub view: MariaDbObject,
+    /// The failing containers of the operator's Jobs. Empty if they were not read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_jobs: Vec<FailingContainer>,
 }

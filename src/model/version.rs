@@ -34,11 +34,6 @@ impl Version {
         self.major > other.major || self.major == other.major && self.minor > other.minor
     }
 
-    #[must_use]
-    pub fn is_lts(&self) -> bool {
-        LTS_SERIES.contains(&(self.major, self.minor))
-    }
-
     /// The long-term support series strictly between two versions.
     #[must_use]
     pub fn lts_between(from: &Self, to: &Self) -> Vec<String> {
@@ -143,8 +138,8 @@ impl From<Version> for String {
     }
 }
 
-/// The version in the tag of an image; `None`: a digest, `latest`, or a series without a patch
-/// level.
+/// The server version in the tag of an image. `None` if the image has only a digest, or a tag such
+/// as `latest` or `11.8` that is not a full version.
 #[must_use]
 pub fn version_from_image_tag(image: &str) -> Option<Version> {
     let (_, tag) = image.split('@').next()?.rsplit_once(':')?;

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::disk::{Disk, ServerProcess, StateFile};
+use super::disk::{DataDirState, ServerProcess, StateFile};
 use super::fact::{Fact, Why};
 use super::gtid::GtidState;
 
@@ -66,8 +66,8 @@ impl PvcDetails {
             .any(|condition| matches!(condition.as_str(), "Resizing" | "FileSystemResizePending"))
     }
 
-    /// The resize status, if it says that the expansion cannot succeed because the storage does not
-    /// support the size. After other errors, Kubernetes tries again.
+    /// The PVC's resize status, if it says that the storage does not support the requested size.
+    /// Only this error is final; Kubernetes retries after any other.
     #[must_use]
     pub fn infeasible_resize_status(&self) -> Option<&str> {
         self.resize_status
@@ -79,9 +79,10 @@ impl PvcDetails {
 /// The pods that mount each PVC.
 pub type PodsByPvc = BTreeMap<String, BTreeSet<String>>;
 
-/// The PVCs of a StatefulSet, and what their deletion or expansion depends on.
+/// What must be known to delete or expand the PVCs of a StatefulSet: the PVCs, their pods, reclaim
+/// policies and StorageClasses.
 #[derive(Clone, Debug, PartialEq)]
-pub struct VolumeFacts {
+pub struct StorageDetails {
     pub volumes: Fact<Vec<PvcDetails>>,
     pub mounts: Fact<PodsByPvc>,
     /// The reclaim policy of each `PersistentVolume`, by name.
@@ -92,7 +93,7 @@ pub struct VolumeFacts {
     pub template_sizes: BTreeMap<String, String>,
 }
 
-impl Default for VolumeFacts {
+impl Default for StorageDetails {
     fn default() -> Self {
         Self {
             volumes: Fact::Unknown(Why::NotAsked),
@@ -119,25 +120,25 @@ pub struct StorageClass {
 pub enum StoredData {
     /// No file at all.
     Empty,
-    /// The position at which a Galera member shut down gracefully. For `was_sole_member`, see
-    /// [`Disk::was_sole_member`].
+    /// A Galera member shut down gracefully at this position. `was_sole_member` is the result of
+    /// [`DataDirState::was_sole_member`].
     GaleraShutdown {
         uuid: Uuid,
         seqno: u64,
         was_sole_member: bool,
     },
-    /// The positions at the graceful shutdown of a server without Galera, by the names of its
-    /// binary logs.
+    /// A server without Galera shut down gracefully. The map has the last position of each binary
+    /// log, by log name.
     BinlogShutdown(BTreeMap<String, GtidState>),
     /// The position is unknown; the text is the reason.
     Unknown(String),
 }
 
 impl StoredData {
-    /// Interprets the files of a server that is not running. A seqno counts only if there is no
-    /// `gvwstate.dat` (safety A3).
+    /// Determines what a stopped server's data directory contains. The seqno in `grastate.dat` is
+    /// trusted only if there is no `gvwstate.dat` (safety A3).
     #[must_use]
-    pub fn from_stopped_server(files: &Disk) -> Self {
+    pub fn from_stopped_server(files: &DataDirState) -> Self {
         if files.is_empty {
             return Self::Empty;
         }

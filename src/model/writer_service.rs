@@ -11,8 +11,11 @@ const WRITER_WORDS: [&str; 7] = [
     "primary", "master", "leader", "writer", "write", "writes", "rw",
 ];
 
-/// The Services that are meant for the primary: by a word in their name or selector, or because
-/// all Services that select a single pod, except those for readers, select the same one.
+/// The Services through which clients are meant to reach the primary.
+///
+/// A Service counts if its name or selector has a word such as `primary`. Services that select a
+/// single pod count too, provided that they all select the same pod; Services for readers are
+/// ignored in this.
 #[must_use]
 pub fn writer_services(snapshot: &Snapshot) -> Vec<&Service> {
     let services = || {

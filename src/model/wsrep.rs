@@ -43,8 +43,8 @@ pub struct WsrepStatus {
     pub is_ready: bool,
     #[serde(rename = "connected")]
     pub is_connected: bool,
-    /// The number of members in the view, including arbitrators and joiners. The server caches this
-    /// value, and it is wrong in a cluster with a zero UUID.
+    /// The number of members in the view, including arbitrators and joiners (`wsrep_cluster_size`).
+    /// The server caches the value, which is wrong if the cluster's state UUID is all zeros.
     pub cluster_size: u32,
     pub cluster_weight: Option<u32>,
     /// Live list of client addresses; an empty element is an arbitrator (garbd).
@@ -63,8 +63,8 @@ pub struct WsrepStatus {
     /// is in no group.
     pub evs_state: Option<String>,
     pub recv_queue: u64,
-    /// The number of threads that apply write sets. Each may hold a write set that is neither in
-    /// the queue nor committed.
+    /// The number of threads that apply write sets. Each thread may hold one write set that has
+    /// left the receive queue but is not committed yet.
     #[serde(default)]
     #[serde(rename = "appliers")]
     pub applier_threads: Option<u64>,
@@ -108,8 +108,8 @@ impl WsrepStatus {
         self.cluster_status == ClusterStatus::Primary
     }
 
-    /// Whether the server has every transaction of a primary component, except those in its receive
-    /// queue.
+    /// Whether the server is Synced in a primary component. It has then received every transaction,
+    /// although some may still be in its receive queue.
     #[must_use]
     pub fn is_synced(&self) -> bool {
         self.is_primary() && self.local_state == LocalState::Synced
@@ -193,8 +193,8 @@ pub fn parse_provider_options(text: &str) -> BTreeMap<String, String> {
     text.split(';').filter_map(pair).collect()
 }
 
-/// Splits `wsrep_incoming_addresses`. `a:3306,b:3306,` has three elements, the last of which is an
-/// arbitrator; the empty text has none.
+/// Splits `wsrep_incoming_addresses` at its commas. Empty elements are kept, because they stand for
+/// arbitrators: `a:3306,b:3306,` has three elements. An empty text has none.
 fn parse_incoming_addresses(text: &str) -> Vec<String> {
     if text.is_empty() {
         Vec::new()

@@ -6,17 +6,18 @@ use crate::api::sql::connection::{ER_LOCK_WAIT_TIMEOUT, SqlConnection};
 use crate::api::sql::xml::SqlValue;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::model::activity::Activity;
+use crate::model::activity::PrimaryClientActivity;
 use crate::model::fact::Fact;
 
-use super::options::fact_within;
+use super::options::unknown_on_timeout;
 
-/// Lists transactions that have changed rows, and have been open for 3 s or more. InnoDB reports
-/// its times in the time zone of the system.
+/// Lists transactions that have changed rows, and have been open for 3 s or more. The query
+/// compares times in the system's time zone, because InnoDB reports them in that zone.
 const LONG_TRANSACTIONS_QUERY: &str = "SET STATEMENT time_zone = SYSTEM FOR SELECT CONCAT('connection ', ID, ' (', USER, ') for ', \
     TIMESTAMPDIFF(SECOND, trx_started, NOW()), ' s') FROM information_schema.INNODB_TRX JOIN information_schema.PROCESSLIST ON ID = \
     trx_mysql_thread_id WHERE trx_rows_modified > 0 AND trx_started <= NOW() - INTERVAL 3 SECOND ORDER BY trx_started";
-/// Lists running dumps, by the statement with which `mariadb-dump` reads each table.
+/// Lists running dumps. They are recognised by the statement with which `mariadb-dump` reads a
+/// table.
 const RUNNING_DUMPS_QUERY: &str = "SELECT CONCAT('mariadb-dump in connection ', ID, ' (', USER, ')') FROM information_schema.PROCESSLIST WHERE INFO \
     LIKE 'SELECT /*!40001 SQL_NO_CACHE */%'";
 const ENABLED_EVENTS_QUERY: &str = "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'";
@@ -24,8 +25,8 @@ const ENABLED_EVENTS_QUERY: &str = "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME)
 const ER_BACKUP_STAGE_FAILED: u32 = 4148;
 /// How many of the tables that are in use are tested for a lock.
 const MAX_LOCK_TESTS: usize = 20;
-/// Lists long-running statements that change something; `SET GLOBAL read_only` waits only for
-/// those. Only the first two words of their text are read, because the rest may contain data.
+/// Lists long-running statements that write, because these would block `SET GLOBAL read_only`. Only
+/// the first two words of each statement are selected, because the rest may contain user data.
 const LONG_WRITES_QUERY: &str = "SELECT ID, USER, TIME, SUBSTRING_INDEX(LTRIM(INFO), ' ', 2) FROM information_schema.PROCESSLIST WHERE COMMAND IN \
     ('Query', 'Execute') AND TIME >= 3 AND ID <> CONNECTION_ID() AND USER NOT IN ('system user', 'event_scheduler') AND \
     UPPER(SUBSTRING_INDEX(LTRIM(INFO), ' ', 1)) NOT IN ('SELECT', '(SELECT', 'WITH', 'SHOW', 'EXPLAIN', 'DESCRIBE', 'CHECKSUM', 'SET', 'DO')";
@@ -46,10 +47,14 @@ pub async fn describe_long_statements(
 }
 
 /// Reads what clients are doing on the server of `pod`.
-pub async fn read_activity(api: &Api, pod: &PodRef, limit: Duration) -> Fact<Activity> {
+pub async fn read_activity(
+    api: &Api,
+    pod: &PodRef,
+    limit: Duration,
+) -> Fact<PrimaryClientActivity> {
     // Each of two tests for a lock may wait for a second.
     let limit = limit + Duration::from_secs(2);
-    fact_within(limit, async {
+    unknown_on_timeout(limit, async {
         query_activity(api, pod)
             .await
             .map_or_else(|failure| Fact::Unknown(failure.into()), Fact::Known)
@@ -57,7 +62,7 @@ pub async fn read_activity(api: &Api, pod: &PodRef, limit: Duration) -> Fact<Act
     .await
 }
 
-async fn query_activity(api: &Api, pod: &PodRef) -> Result<Activity, ChangeFailure> {
+async fn query_activity(api: &Api, pod: &PodRef) -> Result<PrimaryClientActivity, ChangeFailure> {
     let mut connection = SqlConnection::open(api, pod).await?;
     connection
         .execute("SET SESSION lock_wait_timeout = 1")
@@ -112,7 +117,7 @@ async fn query_activity(api: &Api, pod: &PodRef) -> Result<Activity, ChangeFailu
     }
 
     connection.close();
-    Ok(Activity {
+    Ok(PrimaryClientActivity {
         read_only_blockers,
         open_transactions,
         running_backups,
@@ -121,8 +126,8 @@ async fn query_activity(api: &Api, pod: &PodRef) -> Result<Activity, ChangeFailu
     })
 }
 
-/// The first table that cannot be read because of a lock. Without a plugin, the server has no list
-/// of such locks.
+/// Finds a table that a client has locked, by trying to read the tables that are in use. The server
+/// cannot list such locks without a plugin.
 async fn find_locked_table(
     connection: &mut SqlConnection,
 ) -> Result<Option<String>, ChangeFailure> {

@@ -6,12 +6,13 @@ use jiff::Timestamp;
 
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{ContainerState, Pod, StatefulSet};
-use crate::model::manager::Manager;
+use crate::model::manager::ClusterManager;
 use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::{ClusterObjects, Member, Snapshot};
 
-/// Builds the snapshot of one StatefulSet from its pods. The server and files of a member are
-/// `NotAsked` if its database container runs, and otherwise unknown for the reason why it does not.
+/// Builds a cluster's snapshot from its StatefulSet and pods, without querying any server. Each
+/// member's server state and files start as unknown. The reason is `NotAsked` if the database
+/// container is running, and otherwise says why it is not.
 #[must_use]
 pub fn initial_snapshot(set: StatefulSet, pods: Vec<Pod>, taken_at: Timestamp) -> Snapshot {
     let mut by_ordinal: BTreeMap<Ordinal, Pod> = pods
@@ -50,7 +51,7 @@ pub fn initial_snapshot(set: StatefulSet, pods: Vec<Pod>, taken_at: Timestamp) -
             endpoint_slices: Fact::Unknown(Why::NotAsked),
             nodes: Fact::Unknown(Why::NotAsked),
             events: Fact::Unknown(Why::NotAsked),
-            manager: Manager::detect(&set, Fact::Unknown(Why::NotAsked)),
+            manager: ClusterManager::detect(&set, Fact::Unknown(Why::NotAsked)),
             journal_summary: Fact::Unknown(Why::NotAsked),
             recorded_primary: None,
             scheduled_backup: None,
@@ -60,7 +61,7 @@ pub fn initial_snapshot(set: StatefulSet, pods: Vec<Pod>, taken_at: Timestamp) -
         last_starts: BTreeMap::new(),
         failed_starts: Vec::new(),
         storage: Box::default(),
-        outside_members: Box::default(),
+        members_outside_stateful_set: Box::default(),
     }
 }
 
@@ -88,7 +89,7 @@ fn reason_not_running(set: &StatefulSet, pod: &Pod) -> Option<String> {
 
     let name = &set.layout.server_container;
     if let Some(init) = pod.blocking_init_container(name) {
-        return Some(init.describe_as_init());
+        return Some(init.describe_init_state());
     }
     let Some(container) = pod
         .containers

@@ -12,26 +12,39 @@ use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::sql::quote_string;
 
-use super::options::{ObserveOptions, fact_within};
+use super::options::{ObserveOptions, unknown_on_timeout};
 
-/// How many events are read to find the first transaction of a file. It follows the format
-/// description, a mark of encryption, the list of earlier GTIDs, and checkpoints.
+/// How many events are read from the start of a binary log to find its first transaction. Only a
+/// few events precede it: the format description, an encryption marker, the GTID list, and
+/// checkpoints.
 const EVENTS_TO_READ: usize = 8;
 
-/// Adds the start of the binary log to each server that responds, has one, and does not run Galera.
-pub async fn add_binlog_starts(api: &Api, snapshot: &mut Snapshot, depth: ObserveOptions) {
-    add_binlog_starts_where(api, snapshot, depth, |server| server.galera.is_none()).await;
+/// Reads where each server's binary log begins, and adds that to the snapshot. Galera members,
+/// unresponsive servers and servers without a binary log are skipped.
+pub async fn add_binlog_starts(
+    api: &Api,
+    snapshot: &mut Snapshot,
+    observe_options: ObserveOptions,
+) {
+    add_binlog_starts_where(api, snapshot, observe_options, |server| {
+        server.galera.is_none()
+    })
+    .await;
 }
 
 /// Like [`add_binlog_starts`], but also for Galera members.
-pub async fn add_all_binlog_starts(api: &Api, snapshot: &mut Snapshot, depth: ObserveOptions) {
-    add_binlog_starts_where(api, snapshot, depth, |_| true).await;
+pub async fn add_all_binlog_starts(
+    api: &Api,
+    snapshot: &mut Snapshot,
+    observe_options: ObserveOptions,
+) {
+    add_binlog_starts_where(api, snapshot, observe_options, |_| true).await;
 }
 
 async fn add_binlog_starts_where(
     api: &Api,
     snapshot: &mut Snapshot,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
     is_wanted: fn(&Server) -> bool,
 ) {
     let set = &snapshot.objects.stateful_set;
@@ -50,13 +63,13 @@ async fn add_binlog_starts_where(
                 .await
                 .map_or_else(|failure| Fact::Unknown(failure.into()), Fact::Known)
         };
-        server.binlog.start = Some(fact_within(depth.pod_timeout, read).await);
+        server.binlog.start = Some(unknown_on_timeout(observe_options.pod_timeout, read).await);
     });
     join_all(reads).await;
 }
 
-/// Reads where the binary log of a server begins. A log without any transaction begins after
-/// `applied`.
+/// Reads the GTID position at which a server's binary log begins. If the log has no transactions,
+/// it is taken to begin after `applied`, the position that the server has reached.
 async fn read_binlog_start(
     api: &Api,
     pod: &PodRef,
@@ -90,12 +103,12 @@ async fn read_binlog_start(
     Ok(start.unwrap_or_else(|| BinlogStart::after_gtids(applied.0.into_values())))
 }
 
-/// Like [`add_binlog_starts`], but only if that decides whether a server has transactions that a
-/// primary lacks.
+/// Calls [`add_binlog_starts`] only if its result is needed to tell whether a server has errant
+/// transactions.
 pub(super) async fn add_binlog_starts_if_needed(
     api: &Api,
     snapshot: &mut Snapshot,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) {
     let servers = || {
         snapshot
@@ -104,8 +117,9 @@ pub(super) async fn add_binlog_starts_if_needed(
             .filter_map(|member| member.server.known().ok())
     };
     if servers().any(|primary| {
-        primary.channels.is_empty() && servers().any(|other| other.needs_log_start(primary))
+        primary.channels.is_empty()
+            && servers().any(|other| other.needs_source_binlog_start(primary))
     }) {
-        add_binlog_starts(api, snapshot, depth).await;
+        add_binlog_starts(api, snapshot, observe_options).await;
     }
 }

@@ -12,13 +12,14 @@ use super::logs;
 use super::members::{apply_samples, observe_members};
 use super::options::ObserveOptions;
 
-/// Reads the pod `name`, and adds it as the member `ordinal` if the StatefulSet has no pod there.
+/// Reads the temporary bootstrap pod `name`, and adds it to the snapshot as the member `ordinal`.
+/// Does nothing if that member has a regular pod.
 pub async fn add_bootstrap_node(
     api: &Api,
     snapshot: &mut Snapshot,
     ordinal: Ordinal,
     name: &str,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) -> Result<(), Failure> {
     if snapshot
         .members
@@ -36,16 +37,16 @@ pub async fn add_bootstrap_node(
         members: [(ordinal, member)].into(),
         ..snapshot.clone()
     };
-    let samples = observe_members(api, &single_member, depth, None).await;
+    let samples = observe_members(api, &single_member, observe_options, None).await;
     apply_samples(&mut single_member, samples);
 
     let failed_runs =
-        logs::read_failed_run_logs(api, &single_member, depth.pod_timeout, None).await;
+        logs::read_failed_run_logs(api, &single_member, observe_options.pod_timeout, None).await;
     Box::pin(logs::add_failure_reasons(
         api,
         &mut single_member,
         failed_runs,
-        depth.pod_timeout,
+        observe_options.pod_timeout,
         None,
     ))
     .await;

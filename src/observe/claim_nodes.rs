@@ -12,10 +12,10 @@ use super::extras;
 use super::members::member_node_names;
 use super::options::ObserveOptions;
 
-/// Adds the nodes of the cluster's PVCs to the snapshot, and whether their volumes are local. No
-/// request is sent if nothing is missing.
-pub async fn add_claim_nodes(api: &Api, snapshot: &mut Snapshot, depth: ObserveOptions) {
-    add_missing_nodes(api, snapshot, depth).await;
+/// Adds to the snapshot the nodes that the cluster's PVCs are bound to, and whether each volume is
+/// on a local disk. Only information that the snapshot lacks is requested.
+pub async fn add_claim_nodes(api: &Api, snapshot: &mut Snapshot, observe_options: ObserveOptions) {
+    add_missing_nodes(api, snapshot, observe_options).await;
     mark_local_claims(api, snapshot).await;
 }
 
@@ -24,18 +24,18 @@ pub async fn add_claim_nodes(api: &Api, snapshot: &mut Snapshot, depth: ObserveO
 pub async fn add_claim_nodes_if_unschedulable(
     api: &Api,
     snapshot: &mut Snapshot,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) {
     let mut pods = snapshot
         .members
         .values()
         .filter_map(|member| member.pod.as_ref());
     if pods.any(|pod| pod.unscheduled_reason.is_some()) {
-        add_claim_nodes(api, snapshot, depth).await;
+        add_claim_nodes(api, snapshot, observe_options).await;
     }
 }
 
-/// Adds to each PVC of a node that is down whether its volume is on the disk of that node.
+/// For each PVC whose node is down, records whether the volume is on that node's local disk.
 async fn mark_local_claims(api: &Api, snapshot: &mut Snapshot) {
     let affected = snapshot
         .objects
@@ -62,7 +62,7 @@ async fn mark_local_claims(api: &Api, snapshot: &mut Snapshot) {
     }
 }
 
-async fn add_missing_nodes(api: &Api, snapshot: &mut Snapshot, depth: ObserveOptions) {
+async fn add_missing_nodes(api: &Api, snapshot: &mut Snapshot, observe_options: ObserveOptions) {
     let pod_nodes: BTreeSet<String> = member_node_names(snapshot).into_iter().collect();
     let claims = snapshot.objects.claims.known().into_iter().flatten();
     let names: BTreeSet<String> = claims
@@ -73,7 +73,13 @@ async fn add_missing_nodes(api: &Api, snapshot: &mut Snapshot, depth: ObserveOpt
         return;
     }
 
-    match extras::read_nodes(api, names.into_iter().collect(), depth.pod_timeout).await {
+    match extras::read_nodes(
+        api,
+        names.into_iter().collect(),
+        observe_options.pod_timeout,
+    )
+    .await
+    {
         Fact::Known(found) => {
             if let Fact::Known(nodes) = &mut snapshot.objects.nodes {
                 nodes.extend(found);

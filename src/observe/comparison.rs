@@ -21,16 +21,17 @@ use crate::model::table::{
 
 /// How many differing rows of a table are reported.
 pub const MAX_REPORTED_ROWS: usize = 20;
-/// How often a result that keeps changing is read.
+/// The maximum number of attempts to compare rows that keep changing.
 const MAX_ATTEMPTS: u32 = 10;
-/// The pause before a difference is read again. A transaction that waits for the acknowledgement of
-/// a replica is visible on the replica first.
+/// The pause before rows that differ between servers are compared a second time. A difference may
+/// be temporary: with semi-sync replication, a transaction can be visible on the replica before the
+/// primary.
 const RECHECK_DELAY: Duration = Duration::from_millis(300);
 /// How long a server may take to apply what the reference server has.
 const CATCH_UP_SECONDS: u32 = 30;
 /// The initial and the maximum number of rows per query. The number adapts so that a query takes
 /// about [`TARGET_QUERY_TIME`].
-const CHUNK_ROWS: (u64, u64) = (1000, 20_000);
+const INITIAL_AND_MAX_CHUNK_ROWS: (u64, u64) = (1000, 20_000);
 const TARGET_QUERY_TIME: Duration = Duration::from_millis(300);
 /// The time limit for one query. A table without a primary key is read by a single one.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -69,8 +70,8 @@ pub struct ComparisonReader {
     pub pod: String,
     connection: SqlConnection,
     is_galera: bool,
-    /// Set once the server has failed to catch up. It is then skipped, because every table would
-    /// wait for it again.
+    /// The error from this server's failure to catch up, if any. Once it is set, the server is
+    /// skipped, so that the comparison does not wait for it at every table.
     lag_error: Option<ComparisonError>,
 }
 
@@ -106,8 +107,8 @@ impl ComparisonReader {
         result.map_err(|failure| ComparisonError::QueryFailed(failure.into()))
     }
 
-    /// The GTID position that a replica must reach to have everything that this server has. `None`
-    /// for Galera, where each query waits by itself.
+    /// Reads the GTID position that a replica must reach to have all of this server's transactions.
+    /// Returns `None` for Galera, where each query waits for the member to catch up.
     async fn read_position(&mut self) -> Result<Option<String>, ComparisonError> {
         if self.is_galera {
             return Ok(None);
@@ -175,7 +176,7 @@ impl ComparisonReader {
             };
             let column = TableColumn {
                 name,
-                is_large: is_large_data_type(&kind),
+                can_hold_large_values: is_large_data_type(&kind),
             };
             columns.entry((database, table)).or_default().push((
                 column,
@@ -288,7 +289,7 @@ pub async fn compare_table(
     let mut members: Vec<TableMatch> = others.iter().map(|_| TableMatch::Same).collect();
     let mut reference_row_count = 0;
     let mut after = None;
-    let mut size = CHUNK_ROWS.0;
+    let mut size = INITIAL_AND_MAX_CHUNK_ROWS.0;
     loop {
         let started_at = Instant::now();
         let read = compare_chunk(reference, others, &mut members, table, after.take(), size).await;
@@ -314,9 +315,9 @@ pub async fn compare_table(
 
         after = to;
         size = if elapsed > TARGET_QUERY_TIME {
-            (size / 2).max(CHUNK_ROWS.0 / 10)
+            (size / 2).max(INITIAL_AND_MAX_CHUNK_ROWS.0 / 10)
         } else {
-            (size * 2).min(CHUNK_ROWS.1)
+            (size * 2).min(INITIAL_AND_MAX_CHUNK_ROWS.1)
         };
         // Half of the time belongs to the clients.
         sleep(elapsed).await;
@@ -335,8 +336,8 @@ pub async fn compare_table(
     }
 }
 
-/// Compares the next `size` rows after the key `after`. Returns how many there were, and the last
-/// key; that is `None` at the end of the table.
+/// Compares the next `size` rows of a table, starting after the primary key `after`. Returns the
+/// number of rows and the last primary key. The key is `None` at the end of the table.
 async fn compare_chunk(
     reference: &mut ComparisonReader,
     others: &mut [ComparisonReader],
@@ -399,8 +400,8 @@ async fn compare_chunk(
     ))
 }
 
-/// Finds the rows of a range that differ. Each candidate is compared again on its own, because
-/// clients may be changing it.
+/// Finds the rows in a primary key range that differ between two servers. Each suspect row is then
+/// rechecked on its own, because a client may have been changing it.
 async fn find_differences(
     reference: &mut ComparisonReader,
     other: &mut ComparisonReader,

@@ -16,8 +16,8 @@ use crate::model::schedule::{
 };
 use crate::model::snapshot::Snapshot;
 
-/// Lists the CronJobs that back up a cluster, except those of mariadb-operator, which its own
-/// objects describe.
+/// Lists the CronJobs that back up a cluster. CronJobs of mariadb-operator are omitted, because
+/// they are reported through its `Backup` objects.
 pub async fn list_backup_cron_jobs(api: &Api, snapshot: &Snapshot) -> Fact<Vec<BackupCronJob>> {
     let services = snapshot
         .objects
@@ -54,8 +54,9 @@ pub async fn list_backup_cron_jobs(api: &Api, snapshot: &Snapshot) -> Fact<Vec<B
         .into()
 }
 
-/// The last success of the CronJobs of `backup schedule`. `None` also if they cannot be read, which
-/// `backup show` reports.
+/// Returns the latest successful backup made by the CronJobs that `backup schedule` created.
+/// Returns `None` if there is none, or if the CronJobs cannot be read; `backup show` reports that
+/// error.
 pub async fn read_last_scheduled_backup(
     api: &Api,
     target: &Target,
@@ -85,8 +86,8 @@ fn pod_spec(cron_job: &Value) -> &Value {
     &cron_job["spec"]["jobTemplate"]["spec"]["template"]["spec"]
 }
 
-/// Whether a CronJob of another tool appears to back up the cluster. `names` are those of the
-/// cluster, its Services and its pods.
+/// Whether a CronJob created by another tool appears to back up the cluster. `names` lists the
+/// names of the cluster, its Services and its pods.
 fn looks_like_backup_of(object: &Value, names: &[String]) -> bool {
     let pod = pod_spec(object);
     let text = format!("{} {pod}", object["metadata"]["name"]);

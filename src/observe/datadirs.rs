@@ -25,21 +25,22 @@ use super::probe::{ProbeMode, probe_script_with_password};
 
 /// The pause between two checks of crash-looping containers.
 const CRASH_LOOP_POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Limits how many missing ordinals are added: the name of a PVC may contain any number, but no
-/// Galera cluster has more members.
+/// The maximum number of members that are assumed from gaps between ordinals. A PVC's name may
+/// contain an arbitrarily high ordinal, but no real Galera cluster is larger than this.
 const MAX_MEMBERS: usize = 64;
 /// How many lines at the end of a log are searched for the recovered position.
 const LOG_LINES: i64 = 2000;
 
-/// Like [`super::observe_cluster`], but with a member for every ordinal that has a volume, even
-/// outside the range of the StatefulSet.
+/// Like [`super::observe_cluster`], but includes a member for every ordinal that has a PVC, even if
+/// the StatefulSet is scaled down below that ordinal.
 pub async fn observe_datadirs(
     api: &Api,
     target: &Target,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) -> Result<Snapshot, Failure> {
     let claims = list_claims(api, NamespaceScope::Namespace(&target.namespace));
-    let (snapshot, claims) = join(super::observe_cluster(api, target, depth), claims).await;
+    let (snapshot, claims) =
+        join(super::observe_cluster(api, target, observe_options), claims).await;
     let mut snapshot = snapshot?;
 
     let set = &snapshot.objects.stateful_set;
@@ -70,8 +71,8 @@ pub async fn observe_datadirs(
     Ok(snapshot)
 }
 
-/// Fills the gaps between ordinals. The volume of such a member is gone, and a StatefulSet scaled
-/// to 0 would not show the member otherwise.
+/// Returns `ordinals` plus the missing ones between `start` and the highest. A missing ordinal is a
+/// member whose volume is gone, which would otherwise be invisible in a StatefulSet scaled to 0.
 fn fill_ordinal_gaps(ordinals: &BTreeSet<Ordinal>, start: u32) -> BTreeSet<Ordinal> {
     let Some(last) = ordinals.last() else {
         return BTreeSet::new();
@@ -80,8 +81,8 @@ fn fill_ordinal_gaps(ordinals: &BTreeSet<Ordinal>, start: u32) -> BTreeSet<Ordin
     gaps.chain(ordinals.iter().copied()).collect()
 }
 
-/// Finds the node that holds the local volume of each PVC of these ordinals, for when no pod names
-/// that node. PVCs that cannot be read are left out.
+/// Finds the node of each local volume of these members, as a map by PVC name. This is needed when
+/// a member has no pod that shows its node. PVCs that cannot be read are omitted.
 pub async fn find_volume_nodes(
     api: &Api,
     snapshot: &Snapshot,
@@ -139,7 +140,7 @@ pub async fn find_volume_nodes(
 pub async fn sample_crash_looping_members(
     api: &Api,
     snapshot: &mut Snapshot,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
     window: Duration,
 ) {
     let deadline = Instant::now() + window;
@@ -186,7 +187,7 @@ pub async fn sample_crash_looping_members(
         let fresh_snapshot = assemble::initial_snapshot(
             snapshot.objects.stateful_set.clone(),
             pods,
-            depth.clock.now(),
+            observe_options.clock.now(),
         );
 
         let running = crash_looping.iter().filter(|ordinal| {
@@ -198,7 +199,12 @@ pub async fn sample_crash_looping_members(
         let checks = running.map(|ordinal| {
             let pod = database_container(snapshot, *ordinal);
             let script = script.as_bytes();
-            async move { (*ordinal, sample_pod(api, &pod, script, depth).await) }
+            async move {
+                (
+                    *ordinal,
+                    sample_pod(api, &pod, script, observe_options).await,
+                )
+            }
         });
         for (ordinal, sample) in join_all(checks).await {
             // If the container ended during the check, it is checked again.
@@ -248,8 +254,8 @@ fn database_container(snapshot: &Snapshot, ordinal: Ordinal) -> PodRef {
     }
 }
 
-/// Reads from their logs the positions that these members recovered during their latest start. Logs
-/// that cannot be read are left out.
+/// Reads from each member's container log the Galera position that it recovered at its latest
+/// start. Members whose log cannot be read are omitted.
 pub async fn recovered_positions_in_logs(
     api: &Api,
     snapshot: &Snapshot,

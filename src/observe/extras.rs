@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use super::options::{fact_within, join_fact_task};
+use super::options::{join_read_task, unknown_on_timeout};
 use crate::api::Api;
 use crate::api::objects::{
     ByNamespace, NamespaceScope, OwnedNamespaceScope, get_nodes, is_event_about_set, list_claims,
@@ -18,8 +18,8 @@ use crate::model::kubernetes::{
 use crate::model::names::Ordinal;
 use crate::model::snapshot::{Member, Snapshot};
 
-/// Running requests for the optional objects of a cluster. They are sent in parallel with the
-/// required ones, and never delay the checks of the pods.
+/// The in-flight requests for a cluster's optional objects: PVCs, Services, EndpointSlices and
+/// events. They run in the background, so they do not delay querying the pods.
 pub struct OptionalObjectRequests {
     claims: JoinHandle<Fact<ByNamespace<Claim>>>,
     services: JoinHandle<Fact<ByNamespace<Service>>>,
@@ -56,10 +56,10 @@ impl OptionalObjectRequests {
     /// Waits for all lists, up to `limit`.
     pub async fn wait(self, limit: Duration) -> OptionalObjects {
         let (claims, services, slices, events) = tokio::join!(
-            fact_within(limit, join_fact_task(self.claims)),
-            fact_within(limit, join_fact_task(self.services)),
-            fact_within(limit, join_fact_task(self.slices)),
-            fact_within(limit, join_fact_task(self.events)),
+            unknown_on_timeout(limit, join_read_task(self.claims)),
+            unknown_on_timeout(limit, join_read_task(self.services)),
+            unknown_on_timeout(limit, join_read_task(self.slices)),
+            unknown_on_timeout(limit, join_read_task(self.events)),
         );
         OptionalObjects {
             claims,
@@ -137,7 +137,8 @@ impl OptionalObjects {
     }
 }
 
-/// Adds pod names to endpoints that were written by hand, by their addresses.
+/// Fills in the pod names of endpoints that only have an IP address, as in a manually written
+/// EndpointSlice.
 fn resolve_endpoint_pods(slice: &mut EndpointSlice, pods: &BTreeMap<&String, &String>) {
     for (address, pod) in pods {
         if let Some(ready) = slice.manual_addresses.remove(*address) {
@@ -152,9 +153,9 @@ fn ip_and_pod_name(member: &Member) -> Option<(&String, &String)> {
     Some((pod.ip.as_ref()?, &pod.name))
 }
 
-/// Whether a Service is meant for the pods of the StatefulSet: it is its governing Service, selects
-/// one of its pods by name, or selects by a label that the StatefulSet also selects by. An
-/// ExternalName Service may lead here, too.
+/// Whether a Service may lead to the pods of the StatefulSet. That is true for its governing
+/// Service, and for a Service that selects one of its pods by name or shares a selector label with
+/// it. An ExternalName Service may qualify, too.
 fn is_service_for_set(service: &Service, set: &StatefulSet) -> bool {
     let agrees = |(key, value): (&String, &String)| {
         set.selector.get(key).map(|own_value| own_value == value)
@@ -191,7 +192,7 @@ fn filter_in_namespace<T: Clone>(
 
 /// Reads the nodes with these names, with a time limit.
 pub async fn read_nodes(api: &Api, names: Vec<String>, limit: Duration) -> Fact<Vec<Node>> {
-    fact_within(limit, get_nodes(api, names.iter().map(String::as_str))).await
+    unknown_on_timeout(limit, get_nodes(api, names.iter().map(String::as_str))).await
 }
 
 /// Adds a node to the snapshot, even if the cluster has no pod on it any more.
@@ -209,7 +210,7 @@ pub async fn add_node(api: &Api, snapshot: &mut Snapshot, name: &str, limit: Dur
 
 /// Lists all nodes with a time limit, for a check of many clusters.
 pub async fn read_all_nodes(api: &Api, limit: Duration) -> Fact<Vec<Node>> {
-    fact_within(limit, list_nodes(api)).await
+    unknown_on_timeout(limit, list_nodes(api)).await
 }
 
 /// The name of the only node; `None` if there are several, or they cannot be listed.

@@ -28,7 +28,7 @@ const MAX_PARALLEL_EXECS: usize = 32;
 pub struct Fleet {
     /// The clusters, sorted by namespace and name.
     pub clusters: Vec<Snapshot>,
-    pub without_stateful_set: Vec<UncreatedCluster>,
+    pub clusters_without_stateful_set: Vec<UncreatedCluster>,
     /// Why the list may be incomplete.
     pub incomplete_reason: Option<Why>,
 }
@@ -36,20 +36,20 @@ pub struct Fleet {
 impl Fleet {
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.clusters.is_empty() && self.without_stateful_set.is_empty()
+        self.clusters.is_empty() && self.clusters_without_stateful_set.is_empty()
     }
 }
 
 /// A fleet that consists of one named cluster.
 impl From<ObservedTarget> for Fleet {
     fn from(observed: ObservedTarget) -> Self {
-        let (clusters, without_stateful_set) = match observed {
+        let (clusters, clusters_without_stateful_set) = match observed {
             ObservedTarget::Cluster(snapshot) => (vec![*snapshot], Vec::new()),
             ObservedTarget::WithoutStatefulSet(unmade) => (Vec::new(), vec![*unmade]),
         };
         Self {
             clusters,
-            without_stateful_set,
+            clusters_without_stateful_set,
             incomplete_reason: None,
         }
     }
@@ -74,11 +74,11 @@ pub async fn observe_fleet(
     api: &Api,
     scope: NamespaceScope<'_>,
     selector: Option<&str>,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
     on_cluster: impl FnMut(&Snapshot),
 ) -> Result<Fleet, Failure> {
     // The selector is for labels of StatefulSets, so it excludes objects without one.
-    Box::pin(observe_all(
+    Box::pin(observe_matching_clusters(
         api,
         ClusterFilter {
             scope,
@@ -86,7 +86,7 @@ pub async fn observe_fleet(
             include_without_stateful_set: selector.is_none(),
             include_journals: true,
         },
-        depth,
+        observe_options,
         |_| true,
         on_cluster,
     ))
@@ -101,7 +101,7 @@ pub async fn observe_fleet(
 pub async fn observe_clusters(
     api: &Api,
     scope: NamespaceScope<'_>,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
     is_selected: impl Fn(&Snapshot) -> bool,
 ) -> Result<Vec<Snapshot>, Failure> {
     let filter = ClusterFilter {
@@ -110,19 +110,23 @@ pub async fn observe_clusters(
         include_without_stateful_set: false,
         include_journals: false,
     };
-    Ok(
-        Box::pin(observe_all(api, filter, depth, is_selected, |_| ()))
-            .await?
-            .clusters,
-    )
+    Ok(Box::pin(observe_matching_clusters(
+        api,
+        filter,
+        observe_options,
+        is_selected,
+        |_| (),
+    ))
+    .await?
+    .clusters)
 }
 
-/// Observes the clusters that `filter` and `is_selected` select. The future is large, so callers
-/// box it.
-async fn observe_all(
+/// Observes the clusters that match both `filter` and `is_selected`. Callers box the returned
+/// future, because it is large.
+async fn observe_matching_clusters(
     api: &Api,
     filter: ClusterFilter<'_>,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
     is_selected: impl Fn(&Snapshot) -> bool,
     mut on_cluster: impl FnMut(&Snapshot),
 ) -> Result<Fleet, Failure> {
@@ -134,7 +138,7 @@ async fn observe_all(
     } = filter;
 
     let extras = OptionalObjectRequests::spawn(api, scope);
-    let managers = manager::ManagersLookup::spawn(api, scope, include_without_stateful_set);
+    let managers = manager::MariaDbListRequests::spawn(api, scope, include_without_stateful_set);
     let needed = try_join(
         list_stateful_sets(api, scope, selector),
         list_pods(api, scope, &PodFilter::AnyStatefulSet),
@@ -152,7 +156,11 @@ async fn observe_all(
             .partition::<Vec<_>, _>(|pod| is_owned_by(&set, pod));
         listed.insert(set.namespace.clone(), others);
         let pods = owned_pods(&set, own.into_iter());
-        snapshots.push(assemble::initial_snapshot(set, pods, depth.clock.now()));
+        snapshots.push(assemble::initial_snapshot(
+            set,
+            pods,
+            observe_options.clock.now(),
+        ));
     }
 
     let all_targets: BTreeSet<Target> = snapshots
@@ -170,22 +178,22 @@ async fn observe_all(
     let shared_facts = async {
         let nodes_request = async {
             if has_several {
-                extras::read_all_nodes(api, depth.pod_timeout).await
+                extras::read_all_nodes(api, observe_options.pod_timeout).await
             } else {
-                extras::read_nodes(api, nodes, depth.pod_timeout).await
+                extras::read_nodes(api, nodes, observe_options.pod_timeout).await
             }
         };
-        let managers = Box::pin(managers.wait(api, owners, scope, depth.pod_timeout));
+        let managers = Box::pin(managers.wait(api, owners, scope, observe_options.pod_timeout));
         let journals = async {
             if include_journals {
-                Some(ListedJournals::list(api, scope, depth.pod_timeout).await)
+                Some(ListedJournals::list(api, scope, observe_options.pod_timeout).await)
             } else {
                 None
             }
         };
         Arc::new(
             join4(
-                extras.wait(depth.pod_timeout),
+                extras.wait(observe_options.pod_timeout),
                 nodes_request,
                 managers,
                 journals,
@@ -199,11 +207,11 @@ async fn observe_all(
     let mut checks: FuturesUnordered<_> = snapshots
         .into_iter()
         .map(|mut snapshot| async {
-            let limit = depth.pod_timeout;
+            let limit = observe_options.pod_timeout;
             let permits = Some(&permits);
             let failed_runs = logs::read_failed_run_logs(api, &snapshot, limit, permits);
             let (samples, failed_runs, shared) = join3(
-                observe_members(api, &snapshot, depth, permits),
+                observe_members(api, &snapshot, observe_options, permits),
                 failed_runs,
                 shared_facts.clone(),
             )
@@ -236,15 +244,15 @@ async fn observe_all(
     if !include_without_stateful_set {
         return Ok(Fleet {
             clusters,
-            without_stateful_set: Vec::new(),
+            clusters_without_stateful_set: Vec::new(),
             incomplete_reason: None,
         });
     }
 
     let (_, _, managers, _) = &*shared_facts.clone().await;
-    let taken_at = depth.clock.now();
-    let mut without_stateful_set: Vec<UncreatedCluster> = managers
-        .views_without_stateful_set(&all_targets)
+    let taken_at = observe_options.clock.now();
+    let mut clusters_without_stateful_set: Vec<UncreatedCluster> = managers
+        .objects_without_stateful_set(&all_targets)
         .into_iter()
         .map(|view| UncreatedCluster {
             taken_at,
@@ -252,13 +260,13 @@ async fn observe_all(
             failed_jobs: Vec::new(),
         })
         .collect();
-    if let ([only], true) = (&mut without_stateful_set[..], clusters.is_empty()) {
+    if let ([only], true) = (&mut clusters_without_stateful_set[..], clusters.is_empty()) {
         only.failed_jobs =
-            jobs::find_failing_jobs(api, &only.view, taken_at, depth.pod_timeout).await;
+            jobs::find_failing_jobs(api, &only.view, taken_at, observe_options.pod_timeout).await;
     }
     Ok(Fleet {
         clusters,
-        without_stateful_set,
+        clusters_without_stateful_set,
         incomplete_reason: managers.incomplete_reason(),
     })
 }

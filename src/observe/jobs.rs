@@ -11,17 +11,17 @@ use crate::api::{Api, PodRef};
 use crate::model::fact::Fact;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
-use crate::model::operator::OperatorView;
+use crate::model::operator::MariaDbObject;
 use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::{FailingContainer, parse_start_failure};
 
 use super::logs::{last_failed_run, read_log_with_timeout};
-use super::options::fact_within;
+use super::options::unknown_on_timeout;
 
 /// Finds the failing Jobs of one `MariaDB` object. No request is sent while the object is Ready.
 pub async fn find_failing_jobs(
     api: &Api,
-    view: &OperatorView,
+    view: &MariaDbObject,
     now: Timestamp,
     limit: Duration,
 ) -> Vec<FailingContainer> {
@@ -54,7 +54,7 @@ pub async fn find_failing_jobs(
                 .unwrap_or_default(),
         )
     };
-    let Fact::Known(pods) = fact_within(limit, listed).await else {
+    let Fact::Known(pods) = unknown_on_timeout(limit, listed).await else {
         return Vec::new();
     };
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::options::fact_within;
+use super::options::unknown_on_timeout;
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, list_journals};
 use crate::model::fact::{Fact, Why};
@@ -19,11 +19,11 @@ pub struct ListedJournals(Fact<Vec<Value>>);
 
 impl ListedJournals {
     pub async fn list(api: &Api, scope: NamespaceScope<'_>, limit: Duration) -> Self {
-        Self(fact_within(limit, list_journals(api, scope)).await)
+        Self(unknown_on_timeout(limit, list_journals(api, scope)).await)
     }
 
-    /// Adds the journal of its StatefulSet to a snapshot. From the journal of an older StatefulSet
-    /// of the same name, only the last backup is used.
+    /// Adds the cluster's journal to a snapshot. If the journal belongs to a deleted StatefulSet of
+    /// the same name, only its last backup is used.
     pub fn add_to_snapshot(&self, snapshot: &mut Snapshot) {
         snapshot.objects.recorded_primary = self.recorded_primary(snapshot);
         let set_uid = snapshot.objects.stateful_set.uid.as_str();
@@ -38,12 +38,12 @@ impl ListedJournals {
         };
     }
 
-    /// The server that was promoted last in the StatefulSet of a snapshot.
+    /// Returns the member that was last promoted to primary, according to the cluster's journal.
     pub fn recorded_primary(&self, snapshot: &Snapshot) -> Option<Ordinal> {
         let config_map = self.find_config_map(snapshot)?;
         let is_of_this_set =
             config_map["data"]["setUid"] == snapshot.objects.stateful_set.uid.as_str();
-        parse_part(config_map, "primary")
+        parse_journal_key(config_map, "primary")
             .ok()?
             .filter(|_| is_of_this_set)
     }
@@ -58,7 +58,7 @@ impl ListedJournals {
 }
 
 fn parse_summary(config_map: &Value, is_of_this_set: bool) -> Result<JournalSummary, Why> {
-    let last_backup = parse_part(config_map, "backup")?;
+    let last_backup = parse_journal_key(config_map, "backup")?;
     if !is_of_this_set {
         return Ok(JournalSummary {
             last_backup,
@@ -66,13 +66,16 @@ fn parse_summary(config_map: &Value, is_of_this_set: bool) -> Result<JournalSumm
         });
     }
     Ok(JournalSummary {
-        unfinished_operation: parse_part(config_map, "current")?,
-        stopped: parse_part(config_map, "stopped")?,
+        unfinished_operation: parse_journal_key(config_map, "current")?,
+        stopped: parse_journal_key(config_map, "stopped")?,
         last_backup,
     })
 }
 
-fn parse_part<T: DeserializeOwned>(config_map: &Value, name: &str) -> Result<Option<T>, Why> {
+fn parse_journal_key<T: DeserializeOwned>(
+    config_map: &Value,
+    name: &str,
+) -> Result<Option<T>, Why> {
     let text = config_map["data"][name].as_str().unwrap_or("null");
     serde_json::from_str(text).map_err(|problem| {
         Why::Failed(format!(

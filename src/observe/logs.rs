@@ -13,17 +13,17 @@ use crate::model::fact::Fact;
 use crate::model::galera::GaleraComponents;
 use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Pod};
 use crate::model::names::Ordinal;
-use crate::model::recovered::{LastStart, parse_last_start};
+use crate::model::recovered::{LastStartOutcome, parse_last_start};
 use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::{
     FailingContainer, LoggedFailureCause, StartFailure, find_sst_login_refusal, parse_start_failure,
 };
 
-use super::options::fact_within;
+use super::options::unknown_on_timeout;
 
 /// How many lines of a log are read. A failed start logs a few hundred at most.
 const LOG_LINES: i64 = 500;
-/// How long a failure still matters after its container runs again.
+/// How long a container's failure is still reported after the container has restarted.
 const RECENT_FAILURE_SECONDS: i64 = 900;
 
 /// The log of the last failed run of a container.
@@ -126,7 +126,7 @@ pub async fn read_log_with_timeout(
         Some(permits) => permits.acquire().await.ok(),
         None => None,
     };
-    fact_within(limit, read_log_tail(api, pod_ref, part, LOG_LINES)).await
+    unknown_on_timeout(limit, read_log_tail(api, pod_ref, part, LOG_LINES)).await
 }
 
 /// The container that keeps a pod from being Ready: the first failed init container, or else the
@@ -175,8 +175,8 @@ pub fn last_failed_run(container: &Container, now: Timestamp) -> Option<FailedCo
     })
 }
 
-/// Adds to the snapshot why containers failed. After a failed state transfer, it also reads the
-/// logs of the donors: only they contain the reason.
+/// Adds to the snapshot the reasons why containers failed, from their logs. For a failed SST it
+/// also reads the logs of possible donors, because only the donor logs the reason.
 pub async fn add_failure_reasons(
     api: &Api,
     snapshot: &mut Snapshot,
@@ -187,7 +187,7 @@ pub async fn add_failure_reasons(
     snapshot.last_starts = parse_last_starts(snapshot, &failed_runs);
     let mut starts: Vec<FailingContainer> = failed_runs
         .iter()
-        .map(|run_log| failed_start(snapshot, run_log))
+        .map(|run_log| parse_failing_container(snapshot, run_log))
         .collect();
 
     let transfer_failed = |start: &FailingContainer| {
@@ -229,7 +229,7 @@ pub async fn add_failure_reasons(
     snapshot.failed_starts = starts;
 }
 
-fn failed_start(snapshot: &Snapshot, run_log: &FailedRunLog) -> FailingContainer {
+fn parse_failing_container(snapshot: &Snapshot, run_log: &FailedRunLog) -> FailingContainer {
     FailingContainer {
         pod: snapshot.pod_name(run_log.ordinal),
         container: run_log.container.clone(),
@@ -238,8 +238,8 @@ fn failed_start(snapshot: &Snapshot, run_log: &FailedRunLog) -> FailingContainer
     }
 }
 
-/// Finds a server that has rejected the login of the SST account since `since`, and returns its pod
-/// and the line of its log.
+/// Searches the servers' logs, from the time `since`, for a rejected login of the SST account.
+/// Returns the pod name and the log line.
 async fn find_sst_login_rejection(
     api: &Api,
     snapshot: &Snapshot,
@@ -269,13 +269,15 @@ async fn find_sst_login_rejection(
     join_all(reads).await.into_iter().flatten().next()
 }
 
-/// How the latest run of each crashed member ended, if there is a primary component. Only these
-/// logs show whether a member is ahead of that component, and the next start may erase that
-/// member's data.
+/// Parses from the logs how the latest run of each crashed Galera member ended. The result is empty
+/// if the cluster has no primary component.
+///
+/// Only the log shows whether a crashed member is ahead of the primary component, in which case its
+/// next start may erase data.
 fn parse_last_starts(
     snapshot: &Snapshot,
     failed_runs: &[FailedRunLog],
-) -> BTreeMap<Ordinal, Fact<Option<LastStart>>> {
+) -> BTreeMap<Ordinal, Fact<Option<LastStartOutcome>>> {
     if GaleraComponents::from_snapshot(snapshot)
         .primary_components()
         .next()

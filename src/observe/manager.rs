@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::task::JoinHandle;
 
-use super::options::{fact_within, join_fact_task};
+use super::options::{join_read_task, unknown_on_timeout};
 use crate::api::objects::{
     BackupOwner, ByNamespace, NamespaceScope, OwnedNamespaceScope, get_operator_view,
     list_backup_runs, list_backups, list_operator_views,
@@ -15,18 +15,18 @@ use crate::api::objects::{
 use crate::api::{Api, groups, versions};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{ControllerRef, StatefulSet};
-use crate::model::manager::Manager;
+use crate::model::manager::ClusterManager;
 use crate::model::names::Target;
 use crate::model::operator::{
-    BackupKind, BackupRun, OperatorApiGroup, OperatorBackup, OperatorView,
+    BackupKind, BackupRun, MariaDbObject, OperatorApiGroup, OperatorBackup,
 };
 use crate::model::operator_version::OperatorDeployment;
 
-/// A running request for the `MariaDB` object with the name of the StatefulSet. It uses the current
-/// API group, because the owner is not known yet.
-pub struct ManagerLookup(JoinHandle<Fact<Option<OperatorView>>>);
+/// An in-flight request for the `MariaDB` object that has the same name as a StatefulSet. It is
+/// sent before the StatefulSet's owner is known, so it assumes the operator's current API group.
+pub struct MariaDbObjectRequest(JoinHandle<Fact<Option<MariaDbObject>>>);
 
-impl ManagerLookup {
+impl MariaDbObjectRequest {
     pub fn spawn(api: &Api, namespace: &str, name: &str) -> Self {
         let api = api.clone();
         let namespace = namespace.to_owned();
@@ -37,26 +37,27 @@ impl ManagerLookup {
     }
 
     /// Waits for the `MariaDB` object, up to `limit` from now.
-    pub async fn wait(self, limit: Duration) -> Fact<Option<OperatorView>> {
-        fact_within(limit, join_fact_task(self.0)).await
+    pub async fn wait(self, limit: Duration) -> Fact<Option<MariaDbObject>> {
+        unknown_on_timeout(limit, join_read_task(self.0)).await
     }
 }
 
-/// Determines what manages one StatefulSet. The object of `lookup` is not requested again; an older
-/// API group and backups are requested only if an owner reference names one.
+/// Determines what manages a StatefulSet, such as mariadb-operator. `lookup` supplies the `MariaDB`
+/// object of the current API group. Older API groups and backups are only requested if the
+/// StatefulSet's owner reference calls for them.
 pub async fn observe_manager(
     api: &Api,
     set: &StatefulSet,
-    lookup: ManagerLookup,
+    lookup: MariaDbObjectRequest,
     limit: Duration,
-) -> Manager {
+) -> ClusterManager {
     let scope = NamespaceScope::Namespace(&set.namespace);
-    let group = Manager::lookup_api_group(set);
+    let group = ClusterManager::lookup_api_group(set);
     let view = async {
         match group {
             OperatorApiGroup::MariaDb => lookup.wait(limit).await,
             older => {
-                fact_within(
+                unknown_on_timeout(
                     limit,
                     get_operator_view(api, older, &set.namespace, &set.name),
                 )
@@ -85,8 +86,8 @@ pub async fn observe_manager(
     };
     let (view, owner_context) = tokio::join!(view, owner_context);
 
-    let mut manager = Manager::detect(set, view);
-    if let Manager::Operator(operator) = &mut manager {
+    let mut manager = ClusterManager::detect(set, view);
+    if let ClusterManager::Operator(operator) = &mut manager {
         let (backups, deployments) = match owner_context {
             Some(context) => context,
             // The object only has the same name.
@@ -99,8 +100,8 @@ pub async fn observe_manager(
     manager
 }
 
-/// Reads the backups and the Deployments of the operators of these API groups. It sends no request
-/// if there are none.
+/// Reads the backup objects and the operator Deployments for these API groups. No request is sent
+/// if `groups` is empty.
 async fn read_backups_and_deployments(
     api: &Api,
     groups: BTreeSet<OperatorApiGroup>,
@@ -113,8 +114,8 @@ async fn read_backups_and_deployments(
     )
 }
 
-/// The Deployments of the operators of these API groups. Only those of mariadb-operator itself have
-/// a known label.
+/// Reads the Deployments of the operators that serve these API groups. Only mariadb-operator can be
+/// found, because the labels of other operators are not known.
 async fn read_operator_deployments(
     api: &Api,
     groups: &BTreeSet<OperatorApiGroup>,
@@ -126,49 +127,50 @@ async fn read_operator_deployments(
     {
         return Fact::Unknown(Why::NotAsked);
     }
-    fact_within(limit, versions::list_operator_deployments(api)).await
+    unknown_on_timeout(limit, versions::list_operator_deployments(api)).await
 }
 
 type OperatorDeployments = Fact<Vec<OperatorDeployment>>;
 
 /// The `MariaDB` objects of one API group.
-type OperatorViews = Fact<ByNamespace<OperatorView>>;
+type OperatorViews = Fact<ByNamespace<MariaDbObject>>;
 
 /// Requests for the `MariaDB` objects of many StatefulSets, in the current API group.
-pub struct ManagersLookup {
-    current_views: JoinHandle<OperatorViews>,
-    /// The served API groups, in which to look for objects without a StatefulSet: no owner
-    /// reference names their group.
-    served: Option<JoinHandle<Fact<BTreeSet<OperatorApiGroup>>>>,
+pub struct MariaDbListRequests {
+    current_group_objects: JoinHandle<OperatorViews>,
+    /// The request that discovers which operator API groups exist. They are searched for `MariaDB`
+    /// objects without a StatefulSet, whose group no owner reference reveals.
+    served_groups: Option<JoinHandle<Fact<BTreeSet<OperatorApiGroup>>>>,
 }
 
 /// The `MariaDB` objects of many StatefulSets.
 pub struct ObservedManagers {
     views: BTreeMap<OperatorApiGroup, OperatorViews>,
-    served: Fact<BTreeSet<OperatorApiGroup>>,
+    served_groups: Fact<BTreeSet<OperatorApiGroup>>,
     backups: OperatorBackups,
     deployments: OperatorDeployments,
 }
 
-impl ManagersLookup {
+impl MariaDbListRequests {
     /// Sends the requests. With `include_without_stateful_set`, it also discovers the served API
     /// groups.
     pub fn spawn(api: &Api, scope: NamespaceScope<'_>, include_without_stateful_set: bool) -> Self {
         let task_api = api.clone();
         let scope = OwnedNamespaceScope::from(scope);
-        let current_views = tokio::spawn(async move {
+        let current_group_objects = tokio::spawn(async move {
             list_operator_views(&task_api, OperatorApiGroup::MariaDb, scope.as_scope()).await
         });
         let api = api.clone();
         Self {
-            current_views,
-            served: include_without_stateful_set
+            current_group_objects,
+            served_groups: include_without_stateful_set
                 .then(|| tokio::spawn(async move { groups::discover_operator_groups(&api).await })),
         }
     }
 
-    /// Waits for the objects, and requests those of other API groups that the StatefulSets name as
-    /// owners. The number of lists does not depend on the number of StatefulSets.
+    /// Waits for the list of `MariaDB` objects in the current API group. It also lists the objects
+    /// of the other API groups in `owners`. The number of requests does not depend on the number of
+    /// StatefulSets.
     pub async fn wait(
         self,
         api: &Api,
@@ -180,15 +182,15 @@ impl ManagersLookup {
         let list_group = |group| async move {
             (
                 group,
-                fact_within(limit, list_operator_views(api, group, scope)).await,
+                unknown_on_timeout(limit, list_operator_views(api, group, scope)).await,
             )
         };
         let owned = join_all(owners.iter().copied().filter(is_older).map(list_group));
         let others = async {
-            let Some(served) = self.served else {
+            let Some(served) = self.served_groups else {
                 return (Fact::Unknown(Why::NotAsked), Vec::new());
             };
-            let served = fact_within(limit, join_fact_task(served)).await;
+            let served = unknown_on_timeout(limit, join_read_task(served)).await;
             let others = served
                 .known()
                 .into_iter()
@@ -199,8 +201,8 @@ impl ManagersLookup {
             (served, others)
         };
 
-        let (current_views, owned, (served, others), (backups, deployments)) = tokio::join!(
-            fact_within(limit, join_fact_task(self.current_views)),
+        let (current_views, owned, (served_groups, others), (backups, deployments)) = tokio::join!(
+            unknown_on_timeout(limit, join_read_task(self.current_group_objects)),
             owned,
             others,
             read_backups_and_deployments(api, owners.clone(), scope, limit)
@@ -212,7 +214,7 @@ impl ManagersLookup {
             .chain([(OperatorApiGroup::MariaDb, current_views)]);
         ObservedManagers {
             views: views.collect(),
-            served,
+            served_groups,
             backups,
             deployments,
         }
@@ -221,8 +223,8 @@ impl ManagersLookup {
 
 impl ObservedManagers {
     /// What manages one of the StatefulSets.
-    pub fn manager_of(&self, set: &StatefulSet) -> Manager {
-        let view = match self.views.get(&Manager::lookup_api_group(set)) {
+    pub fn manager_of(&self, set: &StatefulSet) -> ClusterManager {
+        let view = match self.views.get(&ClusterManager::lookup_api_group(set)) {
             Some(Fact::Known(found)) => {
                 let in_namespace = found.get(&set.namespace).into_iter().flatten();
                 Fact::Known(
@@ -236,8 +238,8 @@ impl ObservedManagers {
             None => Fact::Unknown(Why::NotAsked),
         };
 
-        let mut manager = Manager::detect(set, view);
-        if let Manager::Operator(operator) = &mut manager {
+        let mut manager = ClusterManager::detect(set, view);
+        if let ClusterManager::Operator(operator) = &mut manager {
             operator.backups =
                 self.backups
                     .backups_of_cluster(operator.group, &set.namespace, &operator.name);
@@ -249,14 +251,14 @@ impl ObservedManagers {
     }
 
     /// The `MariaDB` objects whose StatefulSet is not in `sets`.
-    pub fn views_without_stateful_set(&self, sets: &BTreeSet<Target>) -> Vec<OperatorView> {
+    pub fn objects_without_stateful_set(&self, sets: &BTreeSet<Target>) -> Vec<MariaDbObject> {
         let views = self
             .views
             .values()
             .filter_map(|views| views.known().ok())
             .flat_map(BTreeMap::values)
             .flatten();
-        let has_set = |view: &&OperatorView| {
+        let has_set = |view: &&MariaDbObject| {
             sets.contains(&Target {
                 namespace: view.namespace.clone(),
                 name: view.name.clone(),
@@ -265,10 +267,10 @@ impl ObservedManagers {
         views.filter(|view| !has_set(view)).cloned().collect()
     }
 
-    /// Why the list of `MariaDB` objects may be incomplete. An API group that is not served is no
-    /// reason, because it has no objects.
+    /// Returns why the list of `MariaDB` objects may be incomplete, or `None` if it is complete. An
+    /// API group that does not exist counts as completely listed.
     pub fn incomplete_reason(&self) -> Option<Why> {
-        match &self.served {
+        match &self.served_groups {
             Fact::Unknown(why) => Some(why.clone()),
             Fact::Known(served) => served
                 .iter()
@@ -294,7 +296,7 @@ type BackupsByNamespace = Fact<ByNamespace<(String, OperatorBackup)>>;
 
 /// The operator's backups in some API groups, and the Jobs that ran them.
 struct OperatorBackups {
-    listed: BTreeMap<OperatorApiGroup, [BackupsByNamespace; 2]>,
+    backups_by_group: BTreeMap<OperatorApiGroup, [BackupsByNamespace; 2]>,
     runs: Fact<ByNamespace<(BackupOwner, BackupRun)>>,
 }
 
@@ -308,22 +310,22 @@ impl OperatorBackups {
     ) -> Self {
         if groups.is_empty() {
             return Self {
-                listed: BTreeMap::new(),
+                backups_by_group: BTreeMap::new(),
                 runs: Fact::Unknown(Why::NotAsked),
             };
         }
         let of_group = |group| async move {
-            let kind = |kind| fact_within(limit, list_backups(api, group, kind, scope));
+            let kind = |kind| unknown_on_timeout(limit, list_backups(api, group, kind, scope));
             let (logical, physical) =
                 tokio::join!(kind(BackupKind::Logical), kind(BackupKind::Physical));
             (group, [logical, physical])
         };
         let (listed, runs) = tokio::join!(
             join_all(groups.into_iter().map(of_group)),
-            fact_within(limit, list_backup_runs(api, scope))
+            unknown_on_timeout(limit, list_backup_runs(api, scope))
         );
         Self {
-            listed: listed.into_iter().collect(),
+            backups_by_group: listed.into_iter().collect(),
             runs,
         }
     }
@@ -336,7 +338,7 @@ impl OperatorBackups {
         cluster: &str,
     ) -> Fact<Vec<OperatorBackup>> {
         let mut cluster_backups = Vec::new();
-        for listed in self.listed.get(&group).into_iter().flatten() {
+        for listed in self.backups_by_group.get(&group).into_iter().flatten() {
             match listed {
                 Fact::Unknown(why) => return Fact::Unknown(why.clone()),
                 Fact::Known(found) => {
@@ -353,7 +355,7 @@ impl OperatorBackups {
             }
         }
 
-        if self.listed.contains_key(&group) {
+        if self.backups_by_group.contains_key(&group) {
             Fact::Known(cluster_backups)
         } else {
             Fact::Unknown(Why::NotAsked)

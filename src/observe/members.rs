@@ -39,14 +39,15 @@ pub(super) fn member_node_names(snapshot: &Snapshot) -> Vec<String> {
         .collect()
 }
 
-/// Checks every member whose database container runs, in parallel as far as `permits` allow.
+/// Queries every member whose database container is running. The queries run in parallel, limited
+/// by the semaphore `permits`.
 pub(super) async fn observe_members(
     api: &Api,
     snapshot: &Snapshot,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
     permits: Option<&Semaphore>,
 ) -> Vec<(Ordinal, PodSample)> {
-    if !depth.should_exec {
+    if !observe_options.should_exec {
         return Vec::new();
     }
 
@@ -77,7 +78,10 @@ pub(super) async fn observe_members(
                     Some(permits) => permits.acquire().await.ok(),
                     None => None,
                 };
-                (*ordinal, sample_pod(api, &pod, script, depth).await)
+                (
+                    *ordinal,
+                    sample_pod(api, &pod, script, observe_options).await,
+                )
             }
         });
     join_all(checks).await
@@ -87,16 +91,16 @@ pub(super) async fn sample_pod(
     api: &Api,
     pod: &PodRef,
     script: &[u8],
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) -> PodSample {
-    let requested_at = depth.clock.now();
+    let requested_at = observe_options.clock.now();
     match exec_until_line(
         api,
         pod,
         &SCRIPT_LOADER_ARGV,
         script,
         SAMPLE_END_LINE,
-        depth.pod_timeout,
+        observe_options.pod_timeout,
         MAX_OUTPUT_BYTES,
     )
     .await

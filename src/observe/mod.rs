@@ -32,7 +32,7 @@ use crate::api::Api;
 use crate::api::objects::{NamespaceScope, PodFilter, get_stateful_set, list_pods};
 use crate::failure::{Failure, FailureKind};
 use crate::model::kubernetes::VolumeSource;
-use crate::model::manager::Manager;
+use crate::model::manager::ClusterManager;
 use crate::model::names::Target;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
@@ -47,15 +47,15 @@ pub use datadirs::{
 };
 pub use extras::add_node;
 pub use fleet::{Fleet, observe_clusters, observe_fleet};
-pub use options::{ObserveOptions, fact_within};
-pub use outside::observe_outside_members;
+pub use options::{ObserveOptions, unknown_on_timeout};
+pub use outside::observe_members_outside_stateful_set;
 
 use extras::OptionalObjectRequests;
 use journals::ListedJournals;
 use members::{apply_samples, member_node_names, observe_members, owned_pods};
 
-/// The ordinals whose pods are listed before the StatefulSet is read: enough for nearly every
-/// cluster.
+/// The ordinals whose pods are requested in advance, while the StatefulSet's size is still unknown.
+/// This covers nearly every cluster.
 const LIKELY_ORDINALS: std::ops::Range<u32> = 0..9;
 
 /// What a cluster's name refers to: a cluster, or a `MariaDB` object that has no StatefulSet.
@@ -68,27 +68,29 @@ pub enum ObservedTarget {
 /// Observes the cluster that the user named, in the current namespace.
 ///
 /// # Errors
-/// Those of [`observe_cluster`]; or `mariadb/NAME` names a StatefulSet without a `MariaDB` object.
+/// The StatefulSet or its pods cannot be read, or the user wrote `mariadb/NAME` for a StatefulSet
+/// that has no `MariaDB` object.
 pub async fn observe_named_cluster(
     api: &Api,
     name: &TargetName,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) -> Result<Snapshot, Failure> {
     let target = Target {
         namespace: api.namespace().to_owned(),
         name: name.name().to_owned(),
     };
-    let snapshot = observe_cluster(api, &target, depth).await?;
+    let snapshot = observe_cluster(api, &target, observe_options).await?;
     ensure_kind_matches(name, &snapshot)?;
     Ok(snapshot)
 }
 
-/// Like [`observe_named_cluster`], but also accepts a `MariaDB` object without a StatefulSet,
-/// unless the name is `sts/NAME`. Also reads the journal and the last scheduled backup.
+/// Observes the cluster that the user named, including its journal and its last scheduled backup.
+/// The name may also refer to a `MariaDB` object that has no StatefulSet, unless it has the prefix
+/// `sts/`.
 pub async fn observe_named_target(
     api: &Api,
     name: &TargetName,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) -> Result<ObservedTarget, Failure> {
     let target = Target {
         namespace: api.namespace().to_owned(),
@@ -98,17 +100,23 @@ pub async fn observe_named_target(
     let journals = ListedJournals::list(
         api,
         NamespaceScope::Namespace(&target.namespace),
-        depth.pod_timeout,
+        observe_options.pod_timeout,
     );
-    let scheduled = cron_jobs::read_last_scheduled_backup(api, &target, depth.pod_timeout);
-    let observed = Box::pin(observe_one(api, &target, depth));
+    let scheduled =
+        cron_jobs::read_last_scheduled_backup(api, &target, observe_options.pod_timeout);
+    let observed = Box::pin(observe_target(api, &target, observe_options));
     let (found, journals, scheduled) = join3(observed, journals, scheduled).await;
     let mut found = found?;
 
     if let ObservedTarget::Cluster(snapshot) = &mut found {
         journals.add_to_snapshot(snapshot);
         snapshot.objects.scheduled_backup = scheduled;
-        Box::pin(add_claim_nodes_if_unschedulable(api, snapshot, depth)).await;
+        Box::pin(add_claim_nodes_if_unschedulable(
+            api,
+            snapshot,
+            observe_options,
+        ))
+        .await;
     }
 
     match (&found, name) {
@@ -126,7 +134,7 @@ pub async fn observe_named_target(
 /// object.
 pub fn ensure_kind_matches(name: &TargetName, snapshot: &Snapshot) -> Result<(), Failure> {
     match (name, &snapshot.objects.manager) {
-        (TargetName::MariaDb(name), Manager::StatefulSet) => {
+        (TargetName::MariaDb(name), ClusterManager::StatefulSet) => {
             let namespace = &snapshot.target.namespace;
             let message = format!(
                 "no MariaDB {name} is seen in namespace {namespace}, only a StatefulSet of that name"
@@ -141,17 +149,22 @@ pub fn ensure_kind_matches(name: &TargetName, snapshot: &Snapshot) -> Result<(),
 /// Observes one cluster, in two rounds of parallel requests.
 ///
 /// # Errors
-/// The StatefulSet or its pods cannot be read. Everything else that cannot be read is an unknown
-/// fact.
+/// The StatefulSet or its pods cannot be read. Anything else that cannot be read is marked as
+/// unknown in the snapshot.
 pub async fn observe_cluster(
     api: &Api,
     target: &Target,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) -> Result<Snapshot, Failure> {
-    let mut snapshot = observe_without_journal(api, target, depth).await?;
+    let mut snapshot = observe_without_journal(api, target, observe_options).await?;
     if needs_recorded_primary(&snapshot) {
         let scope = NamespaceScope::Namespace(&target.namespace);
-        let journals = Box::pin(ListedJournals::list(api, scope, depth.pod_timeout)).await;
+        let journals = Box::pin(ListedJournals::list(
+            api,
+            scope,
+            observe_options.pod_timeout,
+        ))
+        .await;
         snapshot.objects.recorded_primary = journals.recorded_primary(&snapshot);
     }
     Ok(snapshot)
@@ -160,9 +173,9 @@ pub async fn observe_cluster(
 async fn observe_without_journal(
     api: &Api,
     target: &Target,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) -> Result<Snapshot, Failure> {
-    match Box::pin(observe_one(api, target, depth)).await? {
+    match Box::pin(observe_target(api, target, observe_options)).await? {
         ObservedTarget::Cluster(snapshot) => Ok(*snapshot),
         ObservedTarget::WithoutStatefulSet(unmade) => {
             Err(without_stateful_set::missing_stateful_set_failure(&unmade))
@@ -174,14 +187,18 @@ async fn observe_without_journal(
 pub async fn observe_with_journal(
     api: &Api,
     target: &Target,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) -> Result<Snapshot, Failure> {
     let journals = ListedJournals::list(
         api,
         NamespaceScope::Namespace(&target.namespace),
-        depth.pod_timeout,
+        observe_options.pod_timeout,
     );
-    let (snapshot, journals) = join(observe_without_journal(api, target, depth), journals).await;
+    let (snapshot, journals) = join(
+        observe_without_journal(api, target, observe_options),
+        journals,
+    )
+    .await;
     let mut snapshot = snapshot?;
     journals.add_to_snapshot(&mut snapshot);
     Ok(snapshot)
@@ -189,14 +206,14 @@ pub async fn observe_with_journal(
 
 /// Observes one cluster, or its `MariaDB` object if it has no StatefulSet. The future is large, so
 /// callers box it.
-async fn observe_one(
+async fn observe_target(
     api: &Api,
     target: &Target,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) -> Result<ObservedTarget, Failure> {
     let scope = NamespaceScope::Namespace(&target.namespace);
     let extras = OptionalObjectRequests::spawn(api, scope);
-    let manager_lookup = manager::ManagerLookup::spawn(api, &target.namespace, &target.name);
+    let manager_lookup = manager::MariaDbObjectRequest::spawn(api, &target.namespace, &target.name);
     let likely_pods = PodFilter::Ordinals {
         set: &target.name,
         ordinals: LIKELY_ORDINALS,
@@ -210,13 +227,13 @@ async fn observe_one(
     let (set, listed) = match required {
         Ok(required) => required,
         Err(failure) if failure.kind == FailureKind::NotFound => {
-            let current_view = manager_lookup.wait(depth.pod_timeout).await;
+            let current_view = manager_lookup.wait(observe_options.pod_timeout).await;
             return Box::pin(without_stateful_set::find_mariadb_object(
                 api,
                 target,
                 current_view,
                 failure,
-                depth,
+                observe_options,
             ))
             .await
             .map(|unmade| ObservedTarget::WithoutStatefulSet(Box::new(unmade)));
@@ -237,12 +254,12 @@ async fn observe_one(
         pods.extend(owned_pods(&set, more.into_values().flatten()));
     }
 
-    let mut snapshot = assemble::initial_snapshot(set, pods, depth.clock.now());
+    let mut snapshot = assemble::initial_snapshot(set, pods, observe_options.clock.now());
     // The execs come first: they reuse the connections of the first round.
     let nodes: Vec<String> = member_node_names(&snapshot);
-    let limit = depth.pod_timeout;
+    let limit = observe_options.pod_timeout;
     let (samples, nodes, manager, failed_runs) = join4(
-        observe_members(api, &snapshot, depth, None),
+        observe_members(api, &snapshot, observe_options, None),
         extras::read_nodes(api, nodes, limit),
         Box::pin(manager::observe_manager(
             api,
@@ -281,7 +298,7 @@ async fn observe_one(
     Box::pin(binary_logs::add_binlog_starts_if_needed(
         api,
         &mut snapshot,
-        depth,
+        observe_options,
     ))
     .await;
     Ok(ObservedTarget::Cluster(Box::new(snapshot)))

@@ -13,18 +13,22 @@ use crate::process::Clock;
 pub struct ObserveOptions {
     /// Whether to run commands in the pods, instead of only reading the objects of the API server.
     pub should_exec: bool,
-    /// The time limit for each pod, and for optional objects after the required ones are read.
+    /// The time limit for querying each pod. It also limits the extra wait for optional Kubernetes
+    /// objects, once the required ones have been read.
     pub pod_timeout: Duration,
     pub clock: Clock,
 }
 
-pub(super) async fn join_fact_task<T>(task: JoinHandle<Fact<T>>) -> Fact<T> {
+pub(super) async fn join_read_task<T>(task: JoinHandle<Fact<T>>) -> Fact<T> {
     task.await
         .unwrap_or_else(|_| Fact::Unknown(Why::Failed("the request was cancelled".into())))
 }
 
-/// Waits for an optional fact, which becomes unknown if it takes longer than `limit`.
-pub async fn fact_within<T>(limit: Duration, fact: impl Future<Output = Fact<T>>) -> Fact<T> {
+/// Awaits an optional value for at most `limit`. After that, it returns [`Fact::Unknown`].
+pub async fn unknown_on_timeout<T>(
+    limit: Duration,
+    fact: impl Future<Output = Fact<T>>,
+) -> Fact<T> {
     tokio::time::timeout(limit, fact)
         .await
         .unwrap_or(Fact::Unknown(Why::TimedOut(limit)))

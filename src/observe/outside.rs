@@ -5,54 +5,66 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 
 use crate::api::Api;
-use crate::api::neighbours::list_neighbours;
+use crate::api::neighbours::list_namespace_objects;
 use crate::api::objects::NamespaceScope;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::failure::Failure;
 use crate::model::names::{Ordinal, Target};
-use crate::model::outside::{NamespaceObjects, OtherStatefulSet, OutsideMembers};
+use crate::model::outside::{MembersOutsideStatefulSet, NamespaceObjects, OtherStatefulSet};
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
 
 use super::journals::ListedJournals;
 use super::{ObserveOptions, add_bootstrap_node, observe_datadirs};
 
-/// Finds the members of a Galera cluster that are outside the StatefulSet `home`, and checks those
-/// in other StatefulSets. Fails if `home` cannot be read.
-pub async fn observe_outside_members(
+/// Finds the members of a Galera cluster that do not belong to the StatefulSet `home`. Members in
+/// other StatefulSets are also queried. Fails if `home` cannot be read.
+pub async fn observe_members_outside_stateful_set(
     api: &Api,
     home: &Target,
-    depth: ObserveOptions,
-) -> Result<OutsideMembers, Failure> {
-    let neighbours = Box::pin(list_neighbours(api, home)).await?;
+    observe_options: ObserveOptions,
+) -> Result<MembersOutsideStatefulSet, Failure> {
+    let neighbours = Box::pin(list_namespace_objects(api, home)).await?;
     let links = neighbours.find_cluster_links(home);
 
-    let targets: Vec<&Target> = links.sets.keys().chain(&links.presumed_sets).collect();
-    let checks = targets
-        .iter()
-        .map(|target| Box::pin(check_other_set(api, target, &neighbours, depth)));
+    let targets: Vec<&Target> = links
+        .stateful_sets
+        .keys()
+        .chain(&links.presumed_stateful_sets)
+        .collect();
+    let checks = targets.iter().map(|target| {
+        Box::pin(observe_other_stateful_set(
+            api,
+            target,
+            &neighbours,
+            observe_options,
+        ))
+    });
     let snapshots = join_all(checks).await;
 
-    let mut outside = OutsideMembers {
-        other_sets: Vec::new(),
+    let mut outside = MembersOutsideStatefulSet {
+        other_stateful_sets: Vec::new(),
         unknown_hosts: links.unknown_hosts.clone(),
         arbitrator_count: links.arbitrator_count,
     };
     for (target, snapshot) in targets.into_iter().zip(snapshots) {
         match snapshot {
             Ok(snapshot) if may_run_galera(&snapshot) => {
-                outside.other_sets.push(OtherStatefulSet {
+                outside.other_stateful_sets.push(OtherStatefulSet {
                     snapshot,
-                    is_presumed: links.presumed_sets.contains(target),
+                    is_membership_presumed: links.presumed_stateful_sets.contains(target),
                     is_in_cluster_address: links
-                        .sets
+                        .stateful_sets
                         .get(target)
                         .is_some_and(|hosts| !hosts.is_empty()),
                 });
             }
             Ok(_) => {}
             Err(_) => {
-                let hosts = links.sets.get(target).filter(|hosts| !hosts.is_empty());
+                let hosts = links
+                    .stateful_sets
+                    .get(target)
+                    .filter(|hosts| !hosts.is_empty());
                 let by_name = || BTreeSet::from([format!("statefulset/{}", target.name)]);
                 outside
                     .unknown_hosts
@@ -70,19 +82,20 @@ fn may_run_galera(snapshot: &Snapshot) -> bool {
     )
 }
 
-/// Checks another StatefulSet, with its journal and with the bootstrap pod of a running recovery.
-async fn check_other_set(
+/// Takes a snapshot of another StatefulSet of the same Galera cluster. It includes that
+/// StatefulSet's journal, and its bootstrap pod if a recovery is running.
+async fn observe_other_stateful_set(
     api: &Api,
     target: &Target,
     neighbours: &NamespaceObjects,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) -> Result<Snapshot, Failure> {
     let (snapshot, journals) = tokio::join!(
-        observe_datadirs(api, target, depth),
+        observe_datadirs(api, target, observe_options),
         ListedJournals::list(
             api,
             NamespaceScope::Namespace(&target.namespace),
-            depth.pod_timeout
+            observe_options.pod_timeout
         ),
     );
     let mut snapshot = snapshot?;
@@ -93,7 +106,7 @@ async fn check_other_set(
         let name = bootstrap_pod_name(&target.name, ordinal);
         let is_listed = neighbours.pods.iter().any(|pod| pod.name == name);
         if is_listed || target.namespace != api.namespace() {
-            add_bootstrap_node(api, &mut snapshot, ordinal, &name, depth).await?;
+            add_bootstrap_node(api, &mut snapshot, ordinal, &name, observe_options).await?;
         }
     }
     Ok(snapshot)

@@ -9,7 +9,9 @@ use jiff::Timestamp;
 
 use super::{certificate, server};
 use crate::api::{script, sql};
-use crate::model::disk::{Disk, DiskSpace, ServerProcess, SstProcess, StateFile, TransferSide};
+use crate::model::disk::{
+    DataDirState, DiskSpace, ServerProcess, SstProcess, StateFile, TransferSide,
+};
 use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::grastate::Grastate;
 use crate::model::gtid::GtidState;
@@ -18,15 +20,14 @@ use crate::model::kubernetes::PodLayout;
 use crate::model::server::Server;
 use crate::model::state_file_error::StateFileError;
 
-/// The marker that begins the first line of every section of the output, and precedes every result
-/// set.
+/// The marker that starts each section of the probe script's output, and each SQL result set in it.
 pub const SECTION_MARK: &str = "@@kubectl-mariadb@@";
 
 /// The last line of a sample.
 pub const SAMPLE_END_LINE: &str = "@@kubectl-mariadb@@ end";
 
 /// The line that the script prints in place of the server process if that has died.
-const DIED_LINE: &str = "died";
+const SERVER_DIED_LINE: &str = "died";
 
 const PROBE_SHELL_FUNCTIONS: [&str; 2] = [script::CLIENT_SHELL_FUNCTIONS, include_str!("probe.sh")];
 
@@ -42,7 +43,7 @@ pub enum ProbeMode {
     /// One sample for each newline on stdin.
     Session,
     /// One sample of a volume in a helper pod, where no server runs.
-    AtRest,
+    VolumeOnly,
 }
 
 /// Builds the probe script, as input for the script loader.
@@ -51,8 +52,9 @@ pub fn probe_script(layout: &PodLayout, mode: ProbeMode) -> String {
     probe_script_with_password(layout, mode, None)
 }
 
-/// Like [`probe_script`], with a password for the server instead of the one in the container. The
-/// script contains it, so it must only go to the stdin of the loader (safety G5).
+/// Like [`probe_script`], but the script logs in with `password` instead of the container's own
+/// password. The script then contains the password, so it may only be sent through stdin (safety
+/// G5).
 #[must_use]
 pub fn probe_script_with_password(
     layout: &PodLayout,
@@ -71,7 +73,7 @@ pub fn probe_script_with_password(
 /// the data directory, the most likely first.
 #[must_use]
 pub fn helper_probe_script(mounts: &[&str]) -> String {
-    build_probe_script(mounts, ProbeMode::AtRest, None)
+    build_probe_script(mounts, ProbeMode::VolumeOnly, None)
 }
 
 fn build_probe_script(mounts: &[&str], mode: ProbeMode, password: Option<&str>) -> String {
@@ -83,7 +85,10 @@ fn build_probe_script(mounts: &[&str], mode: ProbeMode, password: Option<&str>) 
         ("mark", SECTION_MARK),
         ("mounts", &mounts),
         ("sql", &server::status_statements(SECTION_MARK)),
-        ("view_sql", &server::view_statements(SECTION_MARK)),
+        (
+            "view_sql",
+            &server::cluster_members_statements(SECTION_MARK),
+        ),
         ("end_sql", &server::closing_statements(SECTION_MARK)),
         // Not every second: a directory may contain very many files.
         (
@@ -105,7 +110,7 @@ fn build_probe_script(mounts: &[&str], mode: ProbeMode, password: Option<&str>) 
     text.push_str(match mode {
         ProbeMode::Once => "sample\n",
         ProbeMode::Session => SESSION_LOOP,
-        ProbeMode::AtRest => "sample_at_rest\n",
+        ProbeMode::VolumeOnly => "sample_at_rest\n",
     });
     text.push_str("--go\n");
     text
@@ -115,7 +120,7 @@ fn build_probe_script(mounts: &[&str], mode: ProbeMode, password: Option<&str>) 
 #[derive(Clone, Debug, PartialEq)]
 pub struct PodSample {
     pub server: Fact<Server>,
-    pub files: Fact<Disk>,
+    pub files: Fact<DataDirState>,
 }
 
 impl PodSample {
@@ -129,7 +134,8 @@ impl PodSample {
     }
 }
 
-/// Parses one sample. Without its last line, the output is incomplete, and no part of it is used.
+/// Parses the output of one run of the probe script. If the end marker is missing, the output is
+/// incomplete and everything in the sample is unknown.
 #[must_use]
 pub fn parse_sample(output: &[u8], requested_at: Timestamp) -> PodSample {
     let sections = ProbeSections::parse(output);
@@ -149,7 +155,7 @@ pub fn parse_sample(output: &[u8], requested_at: Timestamp) -> PodSample {
         Err(starting())
     } else if matches!(
         files,
-        Ok(Disk {
+        Ok(DataDirState {
             process: ServerProcess::NotRunning,
             ..
         })
@@ -171,8 +177,8 @@ pub fn parse_sample(output: &[u8], requested_at: Timestamp) -> PodSample {
     }
 }
 
-/// The sections of the script's output by name: the arguments on the header line, and the bytes up
-/// to the next section.
+/// The sections of the probe script's output, by name. Each section has the arguments from its
+/// header line, and its content.
 struct ProbeSections<'a>(BTreeMap<&'a str, (&'a str, &'a [u8])>);
 
 impl<'a> ProbeSections<'a> {
@@ -246,7 +252,7 @@ fn line_ranges(output: &[u8]) -> impl Iterator<Item = (usize, usize)> + '_ {
     })
 }
 
-fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<Disk, Why> {
+fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<DataDirState, Why> {
     let datadir_lines = sections.nonempty_lines("datadir");
     let [datadir, condition] = datadir_lines.as_slice() else {
         return Err(Why::Failed(
@@ -278,7 +284,7 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
         .into_iter()
         .find(|name| sections.arguments(name) == "present");
 
-    Ok(Disk {
+    Ok(DataDirState {
         checked_at: requested_at,
         datadir: datadir.clone(),
         is_initialised: condition == "initialised",
@@ -305,10 +311,10 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
             .map(|kib| kib * 1024),
         mount_path: sections.nonempty_lines("mount").pop(),
         process: parse_server_process(&sections.text("process"))?,
-        has_server_exited: has_process_flag(DIED_LINE),
+        has_server_exited: has_process_flag(SERVER_DIED_LINE),
         is_init_server: has_process_flag("preparing"),
-        is_killed_at_stop: has_process_flag("deaf"),
-        is_awaiting_database_open: has_process_flag("unopened"),
+        is_killed_on_pod_stop: has_process_flag("deaf"),
+        has_yet_to_open_databases: has_process_flag("unopened"),
         starts_read_only: parse_read_only(sections.text("read-only").trim()),
         bootstrap_switches: sections.nonempty_lines("switches"),
         certificate: certificate::parse_certificate(&sections.text("certificate")),
@@ -355,8 +361,9 @@ fn parse_state_file<T>(
     }
 }
 
-/// Parses a running state transfer: `SIDE METHOD SECONDS PEER`, then one line `KIB total` for each
-/// group of files that was measured, or `cut`.
+/// Parses the probe script's report of a running SST. The first line is `SIDE METHOD SECONDS PEER`.
+/// Each further line is `KIB total`, the size of a group of files. A line `cut` makes the total
+/// size unknown.
 fn parse_state_transfer(text: &str) -> Option<SstProcess> {
     let mut lines = text.lines().filter(|line| !line.is_empty());
     let mut words = lines.next()?.split(' ');
@@ -449,7 +456,7 @@ fn parse_df_output(text: &str) -> Result<DiskSpace, Why> {
 fn parse_server_process(text: &str) -> Result<ServerProcess, Why> {
     let mut lines = text
         .lines()
-        .filter(|line| !line.is_empty() && *line != DIED_LINE);
+        .filter(|line| !line.is_empty() && *line != SERVER_DIED_LINE);
     let Some(first) = lines.next() else {
         return Ok(ServerProcess::NotRunning);
     };
@@ -479,7 +486,7 @@ fn sql_result_sets(
     sections: &ProbeSections<'_>,
 ) -> Result<BTreeMap<String, Vec<sql::NamedRow>>, Why> {
     if sections.arguments("sql-end") == "noclient" {
-        return Err(sql::why_no_client());
+        return Err(sql::missing_client_reason());
     }
 
     let sets = sql::parse_result_sets(SECTION_MARK, &sections.text("sql"));
@@ -498,7 +505,7 @@ fn sql_result_sets(
         .map(|line| format!("{line}\n"))
         .collect();
 
-    Err(match sql::why_client_failed(exit, &errors) {
+    Err(match sql::client_failure_reason(exit, &errors) {
         Why::NoSql {
             obstacle: SqlObstacle::WrongPassword,
             ..

@@ -64,9 +64,11 @@ const VARIABLE_NAMES: &[&str] = &[
 
 const STATUS_NAMES: &[&str] = &["slaves_connected", "threads_connected", "uptime"];
 
-/// Builds the statements of one check. A row with a name precedes each result set, and values are
-/// one JSON object, so they do not depend on the version or the order of columns. They also work on
-/// servers that are non-Primary or disconnected (verified on 10.11 and 11.8).
+/// Builds the statements that read a server's variables, status and replication state. They also
+/// work on servers that are non-Primary or disconnected (verified on 10.11 and 11.8).
+///
+/// Each result set is preceded by a row with its name. Variables are returned as one JSON object,
+/// so that parsing does not depend on the server version or the column order.
 #[must_use]
 pub fn status_statements(mark: &str) -> String {
     let names = |list: &[&str]| {
@@ -90,19 +92,19 @@ pub fn status_statements(mark: &str) -> String {
     )
 }
 
-/// Builds the statements that read `mysql.wsrep_cluster_members`, to be sent only if that table
-/// exists. It is readable on non-Primary members, where it shows the last primary view.
+/// Builds the statements that read `mysql.wsrep_cluster_members`; send them only if that table
+/// exists. On a non-Primary member, the table shows the members of the last primary component.
 #[must_use]
-pub fn view_statements(mark: &str) -> String {
+pub fn cluster_members_statements(mark: &str) -> String {
     format!(
         "SELECT 'view' AS `{mark}`;\n\
          SELECT node_uuid, cluster_uuid, node_name, node_incoming_address FROM mysql.wsrep_cluster_members;"
     )
 }
 
-/// Builds the last statements of a check. They print the end mark, without which earlier results
-/// are not used, because the client stops at the first error. `SHOW SLAVE HOSTS` follows the mark,
-/// because some accounts lack the privilege for it.
+/// Builds the statements that end a query of a server's state. They print an end marker, which
+/// proves that all earlier statements succeeded. `SHOW SLAVE HOSTS` comes after the marker, because
+/// it fails for accounts without the privilege.
 #[must_use]
 pub fn closing_statements(mark: &str) -> String {
     format!(
@@ -213,14 +215,16 @@ pub fn parse_server(
             limit: variables.number("max_connections")?,
         },
         folders: parse_folders(&variables),
-        access: parse_access(&variables)?,
+        access: parse_client_access_settings(&variables)?,
         has_case_insensitive_names: variables
             .optional("lower_case_table_names")
             .is_some_and(|value| value != "0"),
     })
 }
 
-fn parse_access(variables: &ServerValues) -> Result<ClientAccessSettings, InvalidServerReport> {
+fn parse_client_access_settings(
+    variables: &ServerValues,
+) -> Result<ClientAccessSettings, InvalidServerReport> {
     let is_on = |name: &str| variables.optional(name).is_some_and(is_on);
     Ok(ClientAccessSettings {
         skip_networking: is_on("skip_networking"),
@@ -239,8 +243,8 @@ fn parse_access(variables: &ServerValues) -> Result<ClientAccessSettings, Invali
     })
 }
 
-/// The directories of a server's files. Servers without InnoDB have none of its variables, and
-/// servers without binary logs name no directory for them.
+/// Returns the directories in which a server keeps its files. Directories that do not apply are
+/// omitted, such as those of InnoDB or of binary logs if these are disabled.
 fn parse_folders(variables: &ServerValues) -> BTreeMap<FolderContents, String> {
     let variable_names = [
         (FolderContents::Data, "datadir"),
@@ -400,8 +404,9 @@ impl ServerValues {
     }
 }
 
-/// Whether a boolean variable is on. Every value except OFF counts, because some have more than two
-/// values, as `read_only` has since MariaDB 12 (`NO_LOCK`, `NO_LOCK_NO_ADMIN`).
+/// Whether a boolean server variable is on. Every value except OFF counts as on, because some
+/// variables have more values. For example, `read_only` can be `NO_LOCK` or `NO_LOCK_NO_ADMIN` in
+/// MariaDB 12.
 fn is_on(value: &str) -> bool {
     !matches!(value, "OFF" | "0")
 }

@@ -11,19 +11,26 @@ use crate::failure::Failure;
 use crate::model::snapshot::Snapshot;
 use crate::model::volumes::PvcDetails;
 
-use super::options::{ObserveOptions, fact_within};
+use super::options::{ObserveOptions, unknown_on_timeout};
 
-/// Adds the PVCs, the pods that mount them, and the reclaim policies of those outside the range of
-/// the StatefulSet.
-pub async fn add_storage_for_deletion(api: &Api, snapshot: &mut Snapshot, depth: ObserveOptions) {
+/// Adds to the snapshot what is needed to delete unused PVCs: the PVCs, the pods that mount them,
+/// and the reclaim policies of the PVCs whose ordinal the StatefulSet no longer has.
+pub async fn add_storage_for_deletion(
+    api: &Api,
+    snapshot: &mut Snapshot,
+    observe_options: ObserveOptions,
+) {
     let namespace = &snapshot.target.namespace;
     (snapshot.storage.volumes, snapshot.storage.mounts) =
         tokio::join!(list_volumes(api, namespace), list_mounts(api, namespace));
     let bound = claims_of_set(snapshot, false)
         .filter_map(|claim| claim.volume_name.as_deref())
         .collect();
-    snapshot.storage.reclaim_policies =
-        fact_within(depth.pod_timeout, get_reclaim_policies(api, bound)).await;
+    snapshot.storage.reclaim_policies = unknown_on_timeout(
+        observe_options.pod_timeout,
+        get_reclaim_policies(api, bound),
+    )
+    .await;
 }
 
 /// Adds the PVCs, the StorageClasses of those in use, and the sizes in the claim templates. Fails

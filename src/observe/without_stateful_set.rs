@@ -3,26 +3,27 @@
 use futures::future::join_all;
 
 use super::jobs;
-use super::options::{ObserveOptions, fact_within};
+use super::options::{ObserveOptions, unknown_on_timeout};
 use crate::api::objects::{NamespaceScope, get_operator_view};
 use crate::api::{Api, deployments};
 use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Fact;
 use crate::model::names::Target;
-use crate::model::operator::{OperatorApiGroup, OperatorView};
+use crate::model::operator::{MariaDbObject, OperatorApiGroup};
 use crate::model::uncreated_cluster::UncreatedCluster;
 
-/// Looks for a `MariaDB` object when there is no StatefulSet of this name. `current_view` is the
-/// result for the current API group. Fails with `not_found` if there is no such object either.
+/// Looks for a `MariaDB` object with the name of `target`, after no StatefulSet of that name was
+/// found. `current_view` is the result of that search in the operator's current API group. Returns
+/// the error `not_found` if no API group has the object.
 pub async fn find_mariadb_object(
     api: &Api,
     target: &Target,
-    current_view: Fact<Option<OperatorView>>,
+    current_view: Fact<Option<MariaDbObject>>,
     not_found: Failure,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
 ) -> Result<UncreatedCluster, Failure> {
     let why = match current_view {
-        Fact::Known(Some(view)) => return Ok(with_failing_jobs(api, view, depth).await),
+        Fact::Known(Some(view)) => return Ok(with_failing_jobs(api, view, observe_options).await),
         Fact::Known(None) => None,
         Fact::Unknown(why) => Some(why),
     };
@@ -32,8 +33,8 @@ pub async fn find_mariadb_object(
         .into_iter()
         .filter(|group| *group != OperatorApiGroup::MariaDb);
     let older = older.map(|group| {
-        fact_within(
-            depth.pod_timeout,
+        unknown_on_timeout(
+            observe_options.pod_timeout,
             get_operator_view(api, group, &target.namespace, &target.name),
         )
     });
@@ -43,10 +44,16 @@ pub async fn find_mariadb_object(
         .filter_map(|found| found.known().ok()?.clone());
 
     match (found.next(), why) {
-        (Some(view), _) => Ok(with_failing_jobs(api, view, depth).await),
+        (Some(view), _) => Ok(with_failing_jobs(api, view, observe_options).await),
         (None, None) => {
             let scope = NamespaceScope::Namespace(&target.namespace);
-            Err(deployments::explain_if_deployment(api, scope, Some(&target.name), not_found).await)
+            Err(deployments::explain_unsupported_deployment(
+                api,
+                scope,
+                Some(&target.name),
+                not_found,
+            )
+            .await)
         }
         (None, Some(why)) => {
             let message = format!(
@@ -64,11 +71,12 @@ pub async fn find_mariadb_object(
 /// Combines the object with the Jobs that fail to create its StatefulSet.
 async fn with_failing_jobs(
     api: &Api,
-    view: OperatorView,
-    depth: ObserveOptions,
+    view: MariaDbObject,
+    observe_options: ObserveOptions,
 ) -> UncreatedCluster {
-    let taken_at = depth.clock.now();
-    let failed_jobs = jobs::find_failing_jobs(api, &view, taken_at, depth.pod_timeout).await;
+    let taken_at = observe_options.clock.now();
+    let failed_jobs =
+        jobs::find_failing_jobs(api, &view, taken_at, observe_options.pod_timeout).await;
     UncreatedCluster {
         taken_at,
         view,

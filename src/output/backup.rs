@@ -18,7 +18,7 @@ use crate::model::names::Target;
 use crate::model::operator::BackupKind;
 use crate::model::transfer::ByteSize;
 
-/// A complete, unchanged backup.
+/// A complete backup that has not been modified.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -44,14 +44,15 @@ pub struct StoredBackup {
     pub as_of: String,
     /// The GTID position of the data in the backup. `null` if the server had none.
     pub gtid: Option<String>,
-    /// `UUID:SEQNO` of a Galera member: the backup contains at least the write sets up to this one.
+    /// For a backup of a Galera member: its position as `UUID:SEQNO`. The backup contains at least
+    /// the write sets up to this position.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub galera_position: Option<String>,
-    /// The databases in the backup. Empty if they are unknown until a server has started on the
-    /// backup.
+    /// The databases in the backup. Empty for a backup whose databases are only known once a server
+    /// has started on it.
     pub databases: Vec<Database>,
-    /// The compression program. `null` if the backup is not compressed or, if `sha256` is `null`
-    /// too, if it is a snapshot or a file of another program.
+    /// The program that compressed the backup. `null` if the backup is not compressed. Also `null`
+    /// for a snapshot or a file of another program; `sha256` is then `null` too.
     pub compression: Option<&'static str>,
     /// The size of the backup. `null` if the storage does not report the size of this snapshot.
     pub size_bytes: Option<u64>,
@@ -130,7 +131,8 @@ impl StoredBackup {
 }
 
 impl Printer {
-    /// Shows a backup that was just made. If it went to stdout, it is described on stderr.
+    /// Prints the description of a backup that was just made. If the backup itself was written to
+    /// stdout, the description goes to stderr.
     pub fn show_new_backup(&mut self, place: &BackupLocation, backup: &BackupDescription) -> Exit {
         let mut shown = StoredBackup::new(place, backup);
         if !place.is_stream() {
@@ -218,7 +220,8 @@ pub struct BackupList {
     pub folder: String,
     /// The backups in the folder, the newest first.
     pub backups: Vec<ListedBackup>,
-    /// Files without a description: files of other programs, or parts of failed backups.
+    /// The files that have no description file (`FILE.json`): files of other programs, or parts of
+    /// failed backups.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "others")]
     pub other_files: Vec<UndescribedFile>,
@@ -229,7 +232,8 @@ pub struct BackupList {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedBackup {
-    /// Whether the file has the size that its description says. Its checksum was not compared.
+    /// Whether the file has the size that is recorded in its description file. The checksum is not
+    /// verified for a listing.
     #[serde(rename = "hasItsSize")]
     pub has_expected_size: bool,
     pub age_seconds: i64,
@@ -246,8 +250,8 @@ pub struct UndescribedFile {
     pub name: String,
     pub size_bytes: u64,
     pub age_seconds: i64,
-    /// Whether the file is known to be incomplete. If `false`, only `backup verify --level start`
-    /// can show that it is complete.
+    /// Whether the file is known to be incomplete. `false` does not prove that it is complete; only
+    /// `backup verify --level start` can.
     #[serde(rename = "incomplete")]
     pub is_incomplete: bool,
 }

@@ -7,9 +7,9 @@ use super::CommandOutput;
 use super::style::TextStyle;
 use super::styled::StyledText;
 use crate::failure::Exit;
-use crate::model::binary_log::CopiedLogs;
+use crate::model::binary_log::CopiedBinlogs;
 
-/// The binary logs that were copied beside a backup.
+/// The result of copying a server's binary logs into the folder next to a backup.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -18,21 +18,23 @@ pub struct BackupLogs {
     pub folder: String,
     /// The server whose logs were copied.
     pub pod: String,
-    /// The files in the folder that are new, or were replaced by longer ones.
+    /// The log files that were copied: new ones, and longer versions of files that were already
+    /// stored.
     #[serde(rename = "copied")]
     pub copied_files: Vec<String>,
     /// The compressed size of the copied files.
     pub size_bytes: u64,
-    /// The last second that the stored logs cover.
+    /// The latest time, to the second, that can be restored from the stored logs.
     pub until: Timestamp,
-    /// Whether the server encrypts its binary logs while the copies are not encrypted.
+    /// Whether the logs were decrypted: the server encrypts its binary logs, but the copies are not
+    /// encrypted.
     #[serde(rename = "decrypted")]
     pub is_decrypted: bool,
 }
 
 impl BackupLogs {
     #[must_use]
-    pub fn new(backup: String, folder: String, copied: CopiedLogs) -> Self {
+    pub fn new(backup: String, folder: String, copied: CopiedBinlogs) -> Self {
         Self {
             backup,
             folder,

@@ -41,7 +41,8 @@ pub struct PrunedBackup {
     pub size_bytes: u64,
     #[serde(rename = "deleted")]
     pub is_deleted: bool,
-    /// Why the backup is kept, unless `--keep` is the reason.
+    /// Why the backup is kept although `--keep` does not cover it. `null` if there is no such
+    /// special reason.
     pub reason: Option<String>,
 }
 

@@ -27,7 +27,7 @@ pub struct ScheduleChange {
     /// Whether this is a dry run, in which nothing was changed.
     #[serde(rename = "dryRun")]
     pub is_dry_run: bool,
-    /// The Job that made a backup immediately, if any.
+    /// The Job that was started to make a backup immediately, if any.
     pub job: Option<String>,
 }
 
@@ -62,15 +62,15 @@ impl ScheduleChange {
             action: change.verb(),
             object: object_reference(change.object()),
         });
-        let settings = plan
-            .wanted
-            .as_ref()
-            .map(|(request, wanted)| ScheduleSettingsStatus {
-                cron: request.cron.to_string(),
-                logs_cron: wanted.logs_cron.as_ref().map(ToString::to_string),
-                storage: request.storage.to_string(),
-                retention: request.retention.to_string(),
-            });
+        let settings =
+            plan.requested_schedule
+                .as_ref()
+                .map(|(request, wanted)| ScheduleSettingsStatus {
+                    cron: request.cron.to_string(),
+                    logs_cron: wanted.logs_cron.as_ref().map(ToString::to_string),
+                    storage: request.storage.to_string(),
+                    retention: request.retention.to_string(),
+                });
 
         Self {
             namespace: target.namespace.clone(),
@@ -79,7 +79,7 @@ impl ScheduleChange {
             settings,
             changes: changes.collect(),
             notes: plan
-                .wanted
+                .requested_schedule
                 .iter()
                 .flat_map(|(_, wanted)| wanted.notes.clone())
                 .collect(),

@@ -18,8 +18,8 @@ use crate::model::fact::{Fact, Why};
 use crate::model::schedule::BackupCronJob;
 use crate::model::snapshot::Snapshot;
 
-/// What is recorded about the backups of a cluster. Only descriptions and stored binary logs are
-/// read, not the backups themselves.
+/// An overview of a cluster's backups. It is based on description files and stored binary logs; the
+/// backups themselves are not read.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -33,8 +33,8 @@ pub struct BackupSummary {
     pub cluster_exists: bool,
     /// The newest backup made by `backup create` or by mariadb-operator.
     pub last_backup: Option<LastBackupStatus>,
-    /// The times that can be restored from the backup given with `--from`, or from the last backup
-    /// of `backup create`.
+    /// The period for which a point-in-time restore is possible. It is based on the backup given
+    /// with `--from`, or else on the last backup of `backup create`.
     #[serde(rename = "window")]
     pub restore_window: Option<RestoreWindow>,
     pub schedules: Vec<ScheduleStatus>,
@@ -46,7 +46,7 @@ pub struct BackupSummary {
     pub read_errors: Vec<String>,
 }
 
-/// The times that can be restored from one backup.
+/// The period for which one backup allows a point-in-time restore.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -57,7 +57,8 @@ pub struct RestoreWindow {
     /// Why no later time can be restored. `null` if the window extends to the present.
     #[serde(rename = "limit")]
     pub limit_reason: Option<String>,
-    /// Whether the binary logs beside the backup were read; that requires `--from`.
+    /// Whether the binary logs that are stored with the backup were taken into account. They are
+    /// read only with `--from`.
     pub includes_stored_logs: bool,
     /// The last second that can be restored from the stored binary logs alone, without the cluster.
     pub stored_until: Option<Timestamp>,
@@ -258,7 +259,8 @@ impl BackupSummary {
         self
     }
 
-    /// The time of the newest backup, with its location or the schedule that made it.
+    /// The newest backup, as `(time, source)`. The source is the backup's location, or the schedule
+    /// that made it.
     fn newest_backup(&self) -> Option<(Timestamp, &str)> {
         let scheduled = self
             .schedules

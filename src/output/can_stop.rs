@@ -7,7 +7,7 @@ use super::CommandOutput;
 use super::status::{ClusterStatusReport, Role};
 use super::style::TextStyle;
 use super::styled::{Column, Span, StyledText};
-use crate::decide::can_stop::{ReasonWeight, StopAnswer, StopDecision, StopReason};
+use crate::decide::can_stop::{StopAnswer, StopDecision, StopReason, StopReasonKind};
 use crate::failure::Exit;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -21,7 +21,7 @@ pub struct CanStopReport {
     /// What is to be stopped, such as `pod shop/db-2`, `node n1` or `zone eu-1a`.
     #[serde(rename = "question")]
     pub subject: String,
-    /// The worst answer of all clusters.
+    /// The overall answer, which is the least favourable answer among the clusters.
     pub answer: StopAnswer,
     /// The exit code: 0 yes, 5 no, 4 unknown, 8 unknown because a permission is missing.
     pub exit_code: u8,
@@ -42,7 +42,8 @@ pub struct CanStopCluster {
     pub namespace: String,
     pub name: String,
     pub answer: StopAnswer,
-    /// The start times of the checks on which the answer is based. One check is enough for a no.
+    /// When each check of the cluster began. There may be only one, because a single check is
+    /// enough to answer no.
     #[serde(rename = "looks")]
     pub check_times: Vec<Timestamp>,
     pub reasons: Vec<CanStopReason>,
@@ -68,7 +69,7 @@ pub struct CanStopPod {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CanStopReason {
-    pub weight: ReasonWeight,
+    pub weight: StopReasonKind,
     /// The reason as a sentence, for display. The text may change between releases.
     pub text: String,
 }
@@ -76,7 +77,7 @@ pub struct CanStopReason {
 impl From<&StopReason> for CanStopReason {
     fn from(reason: &StopReason) -> Self {
         Self {
-            weight: reason.weight,
+            weight: reason.kind,
             text: reason.text.clone(),
         }
     }
@@ -114,8 +115,8 @@ impl CanStopCluster {
 }
 
 impl CanStopReport {
-    /// Combines the answers of all clusters. `is_forbidden` means that facts are unknown because a
-    /// permission is missing.
+    /// Combines the answers of all clusters into one report. `is_forbidden` says that a missing
+    /// permission is the reason for an unknown answer, which changes the exit code.
     #[must_use]
     pub fn new(
         subject: String,
@@ -146,7 +147,7 @@ impl CanStopReport {
     }
 }
 
-const fn answer_word_and_label(answer: StopAnswer) -> (&'static str, TextStyle) {
+const fn answer_word_and_style(answer: StopAnswer) -> (&'static str, TextStyle) {
     match answer {
         StopAnswer::Yes => ("yes", TextStyle::Good),
         StopAnswer::Unknown => ("unknown", TextStyle::Warning),
@@ -158,7 +159,7 @@ impl CommandOutput for CanStopReport {
     const KIND: &'static str = "CanStop";
 
     fn render(&self, _wide: bool, out: &mut StyledText) {
-        let (text, label) = answer_word_and_label(self.answer);
+        let (text, label) = answer_word_and_style(self.answer);
         let pod_count: usize = self.clusters.iter().map(|cluster| cluster.pods.len()).sum();
         let explanation = match (self.answer, pod_count) {
             (_, 0) => format!(": no MariaDB server runs on {}", self.subject),
@@ -248,7 +249,7 @@ impl CommandOutput for CanStopReport {
 impl CanStopReport {
     fn table_rows(&self) -> Vec<Vec<Span>> {
         let row = |cluster: &CanStopCluster, pod: &CanStopPod| {
-            let (text, label) = answer_word_and_label(pod.answer);
+            let (text, label) = answer_word_and_style(pod.answer);
             vec![
                 Span::plain(&pod.name),
                 Span::plain(format!("{}/{}", cluster.namespace, cluster.name)),
@@ -265,16 +266,17 @@ impl CanStopReport {
     }
 }
 
-/// Writes the reasons, the most severe first, each prefixed by `about`.
+/// Writes the reasons, the most severe first. `about` names their subject, and is put in front of
+/// each.
 fn render_reasons(reasons: &[CanStopReason], about: Option<&str>, out: &mut StyledText) {
     let mut sorted: Vec<&CanStopReason> = reasons.iter().collect();
     sorted.sort_by_key(|reason| std::cmp::Reverse(reason.weight));
 
     for reason in sorted {
         let (mark, label) = match reason.weight {
-            ReasonWeight::Against => ("against ", TextStyle::Error),
-            ReasonWeight::Unknown => ("unknown ", TextStyle::Warning),
-            ReasonWeight::Note => ("note    ", TextStyle::Faint),
+            StopReasonKind::ForbidsStop => ("against ", TextStyle::Error),
+            StopReasonKind::MissingInformation => ("unknown ", TextStyle::Warning),
+            StopReasonKind::Note => ("note    ", TextStyle::Faint),
         };
         let about = about.map(|about| format!("{about}: ")).unwrap_or_default();
         out.push_wrapped(

@@ -8,10 +8,12 @@ use crate::model::secret_key::SecretKey;
 
 const PLUGIN_COMMAND: &str = "kubectl mariadb";
 
-/// Commands that messages quote as names, not to be run. They get no flags.
-const MENTIONED_BY_NAME: &[&str] = &[PLUGIN_COMMAND, "kubectl mariadb stop"];
+/// Commands that messages only mention by name, and do not suggest running. No connection flags are
+/// added to them.
+const COMMANDS_WITHOUT_FLAGS: &[&str] = &[PLUGIN_COMMAND, "kubectl mariadb stop"];
 
-/// The user's connection flags, which every printed command repeats. The token is never included.
+/// The user's connection flags, such as `--context`, which are added to every suggested command.
+/// `--token` is never included.
 #[derive(Clone, Debug, Default)]
 pub struct InheritedFlags {
     flags: Vec<String>,
@@ -23,8 +25,9 @@ pub struct InheritedFlags {
 }
 
 impl InheritedFlags {
-    /// Collects the flags to repeat. `password_from` names a Secret, and is not itself secret. With
-    /// `is_all_namespaces`, each printed command must name a namespace.
+    /// Collects the flags to add to suggested commands. `password_from` is safe to print, because
+    /// it only names a Secret. With `is_all_namespaces`, each suggested command gets an explicit
+    /// namespace.
     #[must_use]
     pub fn new(
         connection: &ConnectionArgs,
@@ -119,8 +122,9 @@ impl InheritedFlags {
         }
     }
 
-    /// Adds the flags to each command that a message quotes in backquotes. Without them, a pasted
-    /// command would act on a cluster of the same name in the default context and namespace.
+    /// Adds the user's connection flags to each command that `text` quotes in backquotes. Without
+    /// the flags, a pasted command could act on a cluster of the same name in the default context
+    /// and namespace.
     #[must_use]
     pub fn add_to_text(&self, text: &str) -> String {
         let parts: Vec<String> = split_at_commands(text)
@@ -133,7 +137,7 @@ impl InheritedFlags {
     }
 
     fn add_to_command(&self, command: &str) -> String {
-        if MENTIONED_BY_NAME.contains(&command) {
+        if COMMANDS_WITHOUT_FLAGS.contains(&command) {
             return command.to_owned();
         }
 

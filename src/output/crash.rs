@@ -11,15 +11,16 @@ use crate::process::keys::TerminalGuard;
 
 use super::live;
 
-/// The usual exit code of a Rust program that panics. The process exits instead of aborting, which
-/// could write passwords to a core file.
+/// The exit code after a panic, the same as in other Rust programs. The process exits rather than
+/// aborts, because an abort could write passwords to a core file.
 const PANIC_EXIT_CODE: i32 = 101;
 
 const PANIC_HINT: &str = "\
 error: this is a bug in kubectl mariadb; please report the message above
 hint: if a change was in progress, see: kubectl mariadb operation list";
 
-/// From now on, a panic in any thread restores the terminal, is reported, and ends the process.
+/// Installs a panic hook that restores the terminal, reports the panic and exits the process,
+/// whichever thread panics.
 pub fn exit_on_panic() {
     let default_hook = std::panic::take_hook();
     let terminal = Mutex::new(io::stderr().is_terminal().then(TerminalGuard::save));

@@ -13,8 +13,8 @@ use super::CommandOutput;
 use super::style::TextStyle;
 use super::styled::StyledText;
 
-/// The transactions that a server has and its primary lacks, as far as its binary log contains
-/// them.
+/// The errant transactions that were saved from a server's binary log: transactions that the server
+/// has and its primary lacks. Those that are no longer in the binary log are not included.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -21,8 +21,8 @@ const DEFAULT_HEIGHT: u16 = 24;
 /// [`LiveScreen`].
 static IS_LIVE_SCREEN_SHOWN: AtomicBool = AtomicBool::new(false);
 
-/// The escape codes that leave the live screen, if one is shown. Like [`LiveScreen::leave`], for a
-/// process that is about to exit.
+/// The escape codes that restore the normal screen, or an empty text if no live screen is shown.
+/// This replaces [`LiveScreen::leave`] in a process that is about to exit.
 pub(super) fn leave_sequence_on_exit() -> &'static str {
     if IS_LIVE_SCREEN_SHOWN.load(Ordering::Relaxed) {
         LEAVE_LIVE_SCREEN
@@ -39,8 +39,8 @@ pub struct LiveScreen {
 }
 
 impl LiveScreen {
-    /// Returns the output that makes the screen show `text`. If not all lines fit, the last one
-    /// still stays in view.
+    /// Returns the terminal output that changes the screen to show `text`. If the text is too tall,
+    /// lines are dropped, but never the last one.
     pub fn update(&mut self, text: &str, height: Option<u16>) -> String {
         let lines = fit_to_height(text, height);
         let mut out = String::from(SYNCHRONIZED_UPDATE[0]);

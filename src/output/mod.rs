@@ -152,7 +152,8 @@ impl Printer {
         self.write_final_output(raw, Exit::Ok)
     }
 
-    /// With `-o jsonl`, writes one document at once. Does nothing in the other formats.
+    /// Writes `document` to stdout immediately if the format is `-o jsonl`. Does nothing in other
+    /// formats.
     pub fn print_if_jsonl<S: CommandOutput>(&mut self, document: &S) {
         if self.options.format == OutputFormat::Jsonl
             && let Some(text) =
@@ -180,8 +181,8 @@ impl Printer {
             )
     }
 
-    /// Replaces the live screen by `result`. `write_footer` adds text under it, whose last line
-    /// always stays in view.
+    /// Redraws the live screen with `result`. `write_footer` adds text below the result; the
+    /// footer's last line always stays visible.
     ///
     /// # Errors
     /// If the terminal is gone.
@@ -201,8 +202,8 @@ impl Printer {
             .and_then(|()| self.stdout.flush())
     }
 
-    /// Makes the next live screen redraw everything, after the terminal was resized or showed
-    /// something else.
+    /// Makes the next update of the live screen redraw every line. Call this after the terminal was
+    /// resized or showed other output.
     pub fn invalidate_live_screen(&mut self) {
         self.live_screen.invalidate();
     }
@@ -217,7 +218,8 @@ impl Printer {
             .and_then(|()| self.stdout.flush());
     }
 
-    /// Prints one line about a change to stdout, for users without a live screen.
+    /// Prints one line of text to stdout and flushes it. Changes are reported this way if no live
+    /// screen can be shown.
     ///
     /// # Errors
     /// If stdout is closed.
@@ -240,15 +242,15 @@ impl Printer {
             .and_then(|()| self.stdout.flush())
     }
 
-    /// Prints what the command waits for, on stderr in every format.
+    /// Prints a progress message on stderr, whatever the output format.
     pub fn print_progress(&mut self, text: &str) {
         self.print_remark(&format!("{}{text}", self.timestamp_prefix()));
     }
 
-    /// Prints a progress event of an operation on stderr, as a single line if stderr is a log. With
-    /// `-o jsonl`, the event also goes to stdout.
+    /// Prints a progress event of an operation on stderr. If stderr is a file or a pipe, the event
+    /// is kept to a single line. With `-o jsonl`, the event is also written to stdout.
     pub fn print_operation_progress(&mut self, event: &operation::ProgressEvent) {
-        if self.is_stderr_log() {
+        if self.is_stderr_redirected() {
             self.print_progress(&event.log_line());
         } else {
             self.print_to_stderr(|out| event.render_for_terminal(out));
@@ -256,13 +258,14 @@ impl Printer {
         self.print_if_jsonl(event);
     }
 
-    /// Whether stderr is a file or a pipe, where no spinner shows the elapsed time.
-    const fn is_stderr_log(&self) -> bool {
+    /// Whether stderr is redirected to a file or a pipe. Progress lines then get a timestamp,
+    /// because no spinner shows the elapsed time.
+    const fn is_stderr_redirected(&self) -> bool {
         self.terminal.own && !self.terminal.stderr_is
     }
 
     fn timestamp_prefix(&self) -> String {
-        if self.is_stderr_log() {
+        if self.is_stderr_redirected() {
             self.clock.now().strftime("%FT%TZ ").to_string()
         } else {
             String::new()
@@ -314,7 +317,8 @@ impl Printer {
         written
     }
 
-    /// Prints a failure on stderr only, because the document on stdout already contains it.
+    /// Prints a failure on stderr only, and returns its exit code. Use this if the document on
+    /// stdout already reports the failure.
     pub fn fail_on_stderr(&mut self, failure: &Failure) -> Exit {
         self.write_failure_to_stderr(failure);
         failure.exit_code()
@@ -340,7 +344,8 @@ impl Printer {
         }
     }
 
-    /// Prints styled text on stderr in every format, such as the plan to read before a change.
+    /// Prints styled text on stderr, whatever the output format. An example is the plan that the
+    /// user reads before confirming a change.
     pub fn print_to_stderr(&mut self, write: impl FnOnce(&mut StyledText)) {
         let mut out =
             StyledText::new(self.terminal.width).with_flags(self.connection_flags.clone());

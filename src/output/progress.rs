@@ -22,7 +22,8 @@ pub async fn with_spinner<T>(
         .await
 }
 
-/// A line that shows what the command waits for; hidden while a question is on the screen.
+/// A spinner line that shows what the command is waiting for. It can be hidden while the user is
+/// asked a question.
 pub struct WaitIndicator {
     terminal: Terminal,
     message: &'static str,

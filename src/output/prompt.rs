@@ -19,9 +19,10 @@ pub fn prompt_password(question: &str) -> io::Result<String> {
     rpassword::prompt_password(format!("{question}: "))
 }
 
-/// Whether the user can choose from a list. That is not the case if a program reads the output.
+/// Whether an interactive selection list can be shown. It cannot if the output goes to another
+/// program.
 #[must_use]
-pub const fn can_choose(terminal: Terminal) -> bool {
+pub const fn can_prompt_choice(terminal: Terminal) -> bool {
     terminal.own && terminal.stdin_is && terminal.stdout_is && terminal.stderr_is
 }
 
@@ -110,8 +111,8 @@ impl Prompter {
         }
     }
 
-    /// Asks for confirmation before data is lost or replaced. Only typing `name` counts as yes, so
-    /// that a habitual `y` does not.
+    /// Asks the user to confirm that data will be lost or replaced. The user must type `name`, so
+    /// that a `y` typed out of habit confirms nothing.
     pub async fn confirm_loss(
         &mut self,
         question: &str,
@@ -166,7 +167,8 @@ impl Prompter {
     }
 }
 
-/// Runs a prompt that reads single keys in a separate thread. `None` if the terminal is closed.
+/// Runs an interactive prompt (`ask`) in a separate thread. Returns `None` if the terminal is
+/// closed.
 async fn run_terminal_prompt<T: Send + 'static>(
     ask: impl FnOnce() -> dialoguer::Result<T> + Send + 'static,
 ) -> Option<T> {

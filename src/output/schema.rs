@@ -29,7 +29,7 @@ use super::volumes::{VolumeChange, VolumeList};
 use super::waited::WaitReport;
 use crate::tests::generated;
 
-/// Removes the line breaks that descriptions have from their doc comments, and keeps paragraphs.
+/// Joins the wrapped lines of each description in `schema`. Breaks between paragraphs are kept.
 fn unwrap_descriptions(schema: &mut Schema) {
     if let Some(Value::String(description)) = schema.get_mut("description") {
         let paragraphs = description
@@ -180,8 +180,8 @@ fn all_schemas() -> Vec<(&'static str, Value)> {
     ]
 }
 
-/// Makes a schema reject unknown fields. Published schemas allow them, because readers must
-/// tolerate new fields; in our tests they are mistakes.
+/// Makes a schema reject unknown fields, so that tests catch undocumented ones. The published
+/// schemas allow unknown fields, because later releases may add some.
 fn forbid_other_fields(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {

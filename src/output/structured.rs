@@ -14,7 +14,8 @@ pub const API_VERSION: &str = "kubectl-mariadb/v1alpha1";
 struct VersionedDocument<'a> {
     api_version: &'static str,
     kind: &'static str,
-    /// The type is erased, so that its serialization code is not compiled once for each format.
+    /// The contents of the document. This is a trait object, so that the serialization code of each
+    /// type is compiled once instead of once per output format.
     #[serde(flatten)]
     value: &'a dyn erased_serde::Serialize,
 }

@@ -242,8 +242,8 @@ fn wrap_text(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// The words of a paragraph. A quoted command counts as one word: with a line break in it, a shell
-/// would run its first half.
+/// Splits a paragraph into the units between which a line may break. A quoted command is a single
+/// unit, because pasting a wrapped command would run its first half.
 fn unbreakable_words(paragraph: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut word = String::new();

@@ -12,8 +12,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// The size that a transfer is expected to have.
 #[derive(Clone, Copy, Debug)]
 pub enum ExpectedSize {
-    /// The size of the file, or of the previous backup.
-    About(u64),
+    /// The approximate size, taken from the file itself or from the previous backup.
+    Approximate(u64),
     /// The size of the data before compression.
     Uncompressed(u64),
 }
@@ -36,7 +36,7 @@ impl Printer {
 fn progress_line(size: u64, elapsed: Duration, expected: ExpectedSize) -> String {
     let rate = size / elapsed.as_secs().max(1);
     let (total, caveat) = match expected {
-        ExpectedSize::About(total) => (total, ""),
+        ExpectedSize::Approximate(total) => (total, ""),
         ExpectedSize::Uncompressed(total) => (total, ", or less with compression"),
     };
 

@@ -47,8 +47,8 @@ pub struct VerifiedTable {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct VerifiedServer {
     pub pod: String,
-    /// Whether the table has the same rows on this server as on the reference. `null` if that is
-    /// unknown; see `why`.
+    /// Whether the table has the same rows on this server as on the reference server. `null` if
+    /// that is unknown; the field `why` then has the reason.
     #[serde(rename = "same")]
     pub is_same: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -182,8 +182,8 @@ impl VersionReport {
         }
     }
 
-    /// The parts that could not be read, each with its reason. If all have the same reason, it is
-    /// listed once.
+    /// The parts of the report that could not be read, as `(name of the part, reason)`. If all
+    /// parts failed for the same reason, there is a single entry.
     fn unknown_parts(&self) -> Vec<(&'static str, &UnknownReason)> {
         let all = [
             ("Kubernetes", &self.kubernetes_version_unknown),
@@ -352,7 +352,8 @@ impl CommandOutput for VersionReport {
         vec![self.client_version.clone()]
     }
 
-    /// Only the version of the client is required.
+    /// The exit code. Versions that could not be read are not an error, because only the plugin's
+    /// own version is required.
     fn exit_status(&self) -> Exit {
         Exit::Ok
     }

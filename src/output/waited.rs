@@ -23,7 +23,7 @@ pub struct WaitReport {
     #[serde(rename = "met")]
     pub is_met: bool,
     pub waited_seconds: f64,
-    /// What was still missing at the end. Empty if the conditions were met.
+    /// The reasons why the conditions were not met at the last check. Empty if they were met.
     pub missing: Vec<String>,
     /// The exit code: 0 met, 6 timed out, 130 interrupted.
     pub exit_code: u8,
@@ -55,8 +55,8 @@ impl WaitReport {
     }
 }
 
-/// Prints on stderr what `wait` is still waiting for, whenever that changes, but not too often to
-/// read.
+/// Prints on stderr what `wait` is still waiting for, each time that changes. Updates in which only
+/// numbers change are rate-limited.
 pub struct WaitReporter {
     conditions: String,
     last_printed: Option<(String, Instant)>,

@@ -52,8 +52,8 @@ impl KeyReader {
         std::future::pending::<()>().await;
     }
 
-    /// Stops this process, with the terminal's modes as they were. When it is continued, the next
-    /// [`ScreenSignal`] is [`ScreenSignal::Redraw`].
+    /// Restores the terminal's original mode and suspends this process, as Ctrl-Z does. When the
+    /// process is continued, the next [`ScreenSignal`] is [`ScreenSignal::Redraw`].
     pub fn suspend(&self) {
         #[cfg(unix)]
         {

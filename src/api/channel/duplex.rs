@@ -62,7 +62,8 @@ impl DuplexChannel {
         }
     }
 
-    /// Waits until everything is sent (`None`), or output arrives.
+    /// Sends the queued input. Returns `None` when all of it is sent, or a message from the command
+    /// if one arrives first.
     pub(in crate::api) async fn flush_or_receive(
         &mut self,
     ) -> Result<Option<ExecMessage>, ConnectionEnd> {

@@ -4,16 +4,16 @@
 
 use super::{LayoutContainer, is_datadir};
 
-/// The score from which a container counts as a server. It is reached by a server program or image,
-/// or by the usual port together with a data directory.
-const MIN_SERVER_SCORE: u32 = 3;
+/// The minimum score for a container to count as a MariaDB server. A server program or image is
+/// enough to reach it, and so is port 3306 together with a data directory.
+const MIN_MARIADB_CONTAINER_SCORE: u32 = 3;
 
 /// The container of a template that runs the server, if any.
 pub(super) fn find_server_container(containers: &[LayoutContainer]) -> Option<&LayoutContainer> {
     let scored = containers
         .iter()
-        .map(|container| (server_score(container), container))
-        .filter(|(score, _)| *score >= MIN_SERVER_SCORE);
+        .map(|container| (mariadb_container_score(container), container))
+        .filter(|(score, _)| *score >= MIN_MARIADB_CONTAINER_SCORE);
     // `min_by_key` keeps the first of equals.
     scored
         .min_by_key(|(score, _)| std::cmp::Reverse(*score))
@@ -37,13 +37,14 @@ enum ContainerProgram {
     /// The default program of the image.
     ImageDefault,
     /// A script or program whose content is not in the template.
-    Opaque,
+    UnknownProgram,
     /// A command that is fully visible in the template and starts no server.
-    Other,
+    NonServerCommand,
 }
 
-/// How likely it is that the container is the server.
-fn server_score(container: &LayoutContainer) -> u32 {
+/// Scores how likely it is that a container runs the MariaDB server. A higher score means more
+/// likely.
+fn mariadb_container_score(container: &LayoutContainer) -> u32 {
     let image = image_name(&container.image);
     let is_sidecar_name = |name: &str| SIDECAR_KEYWORDS.iter().any(|word| name.contains(word));
     if is_sidecar_name(image) {
@@ -74,8 +75,12 @@ fn server_score(container: &LayoutContainer) -> u32 {
     let program_score = match program {
         ContainerProgram::Server => 8,
         ContainerProgram::ImageDefault if image.contains("mariadb") => 8,
-        ContainerProgram::Opaque if image.contains("mariadb") && !is_named_like_sidecar => 3,
-        ContainerProgram::ImageDefault | ContainerProgram::Opaque | ContainerProgram::Other => 0,
+        ContainerProgram::UnknownProgram if image.contains("mariadb") && !is_named_like_sidecar => {
+            3
+        }
+        ContainerProgram::ImageDefault
+        | ContainerProgram::UnknownProgram
+        | ContainerProgram::NonServerCommand => 0,
     };
 
     let writes_data =
@@ -109,8 +114,8 @@ fn server_score(container: &LayoutContainer) -> u32 {
         }
 }
 
-/// Words in the names of images, containers and scripts that accompany a MariaDB server, and may
-/// therefore also contain "mariadb".
+/// Words that identify a sidecar in the name of an image, container or script. They are needed
+/// because the name of a sidecar may contain "mariadb", too.
 const SIDECAR_KEYWORDS: [&str; 11] = [
     "operator",
     "exporter",
@@ -146,22 +151,23 @@ fn classify_container(container: &LayoutContainer) -> ContainerProgram {
     let line = words.iter().map(|word| word.as_str()).collect::<Vec<_>>();
     let lines = scripts
         .iter()
-        .flat_map(|script| simple_commands(script))
+        .flat_map(|script| split_shell_commands(script))
         .chain([line]);
 
-    let mut program = ContainerProgram::Other;
+    let mut program = ContainerProgram::NonServerCommand;
     for line in lines {
         match classify_command(&line) {
             ContainerProgram::Server => return ContainerProgram::Server,
-            ContainerProgram::Opaque => program = ContainerProgram::Opaque,
-            ContainerProgram::ImageDefault | ContainerProgram::Other => {}
+            ContainerProgram::UnknownProgram => program = ContainerProgram::UnknownProgram,
+            ContainerProgram::ImageDefault | ContainerProgram::NonServerCommand => {}
         }
     }
     program
 }
 
-/// The words of each command of a shell script, without quotes and assignments before it.
-fn simple_commands(script: &str) -> impl Iterator<Item = Vec<&str>> {
+/// Splits a shell script into commands, and each command into words. Quotes, and leading keywords
+/// and variable assignments, are removed.
+fn split_shell_commands(script: &str) -> impl Iterator<Item = Vec<&str>> {
     let is_separator = |c: char| matches!(c, '\n' | ';' | '|' | '&' | '(' | ')' | '{' | '}' | '`');
     script.split(is_separator).map(|command| {
         let words = command
@@ -174,18 +180,18 @@ fn simple_commands(script: &str) -> impl Iterator<Item = Vec<&str>> {
     })
 }
 
-/// Programs that run another one, which is in their arguments.
-const LAUNCHERS: &str = "sh bash ash dash exec nohup env nice ionice timeout time command gosu su-exec su sudo setpriv runuser tini dumb-init";
+/// Programs such as `sh` and `gosu` that run another program named in their arguments.
+const WRAPPER_PROGRAMS: &str = "sh bash ash dash exec nohup env nice ionice timeout time command gosu su-exec su sudo setpriv runuser tini dumb-init";
 
 fn classify_command(words: &[&str]) -> ContainerProgram {
     let Some(first) = words.first() else {
-        return ContainerProgram::Other;
+        return ContainerProgram::NonServerCommand;
     };
     if is_server_program(first) {
         return ContainerProgram::Server;
     }
 
-    let is_launcher = LAUNCHERS
+    let is_launcher = WRAPPER_PROGRAMS
         .split(' ')
         .any(|launcher| launcher == basename(first))
         || first.ends_with("entrypoint.sh");
@@ -199,14 +205,14 @@ fn classify_command(words: &[&str]) -> ContainerProgram {
         || ["source", "."].contains(first)
         || (is_launcher && words[1..].iter().any(is_script));
     if is_opaque {
-        ContainerProgram::Opaque
+        ContainerProgram::UnknownProgram
     } else {
-        ContainerProgram::Other
+        ContainerProgram::NonServerCommand
     }
 }
 
-/// Whether a word of a command is the server program. A path counts only in a `bin` directory,
-/// because `mysqld` is also the name of a directory with sockets and logs.
+/// Whether a word of a shell command names the MariaDB server program. A path must lead into a
+/// `bin` directory, because the directory for sockets and logs is called `mysqld`, too.
 fn is_server_program(word: &str) -> bool {
     let is_bitnami = word.contains("/bitnami/scripts/mariadb") && word.ends_with("/run.sh");
     let is_named = ["mariadbd", "mysqld", "mariadbd-safe", "mysqld_safe"].contains(&basename(word));

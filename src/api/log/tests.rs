@@ -54,8 +54,8 @@ fn secrets_are_in_no_header() {
     let mut headers = HeaderMap::new();
     headers.insert(header::AUTHORIZATION, "Bearer hunter2".parse().unwrap());
     headers.insert(header::ACCEPT, "application/json".parse().unwrap());
-    let logged = capture_lines(LEVEL_HEADERS, |log| {
-        log.headers(LEVEL_HEADERS, "request", &headers);
+    let logged = capture_lines(VERBOSITY_HEADERS, |log| {
+        log.log_headers(VERBOSITY_HEADERS, "request", &headers);
     });
     assert_eq!(
         logged,

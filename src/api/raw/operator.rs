@@ -25,13 +25,13 @@ pub(in crate::api) struct RawMariaDb {
 }
 
 impl RawMariaDb {
-    pub(in crate::api) fn into_model(self, group: model::OperatorApiGroup) -> model::OperatorView {
+    pub(in crate::api) fn into_model(self, group: model::OperatorApiGroup) -> model::MariaDbObject {
         let Self {
             metadata,
             spec,
             status,
         } = self;
-        model::OperatorView {
+        model::MariaDbObject {
             group,
             name: metadata.name,
             namespace: metadata.namespace,
@@ -44,7 +44,7 @@ impl RawMariaDb {
     }
 }
 
-fn parse_spec(spec: &Value) -> model::OperatorSpec {
+fn parse_spec(spec: &Value) -> model::MariaDbSpec {
     let is_on = |mode: &str| bool_at(spec, &format!("/{mode}/enabled")) == Some(true);
     let (mode, block) = if is_on("galera") {
         (model::ClusterMode::Galera, "/galera")
@@ -64,7 +64,7 @@ fn parse_spec(spec: &Value) -> model::OperatorSpec {
         ))
     });
 
-    model::OperatorSpec {
+    model::MariaDbSpec {
         image,
         // The API server adds the default to every object.
         replicas: u32_at(spec, "/replicas").unwrap_or(1),
@@ -200,8 +200,8 @@ pub(in crate::api) struct RawOperatorBackup {
 }
 
 impl RawOperatorBackup {
-    /// Converts to the namespace, the name of the `MariaDB` object, and the backup. `None` if it
-    /// refers to no such object, or to one in another namespace.
+    /// Converts to `(namespace, (cluster name, backup))`. Returns `None` unless the backup refers
+    /// to a `MariaDB` object in its own namespace.
     pub(in crate::api) fn into_model(
         self,
         kind: model::BackupKind,
@@ -230,9 +230,9 @@ impl RawOperatorBackup {
                 .into_iter()
                 .find(|condition| condition.name == "Complete"),
             last_scheduled: timestamp_at(&status, "/lastScheduleTime"),
-            copy_succeeded_at: metadata
+            one_off_succeeded_at: metadata
                 .annotations
-                .copy_succeeded
+                .backup_copy_succeeded_at
                 .and_then(|at| at.parse().ok()),
             runs: Fact::Unknown(Why::NotAsked),
         };
@@ -280,8 +280,8 @@ struct RawJobStatus {
 }
 
 impl RawBackupJob {
-    /// Converts to the namespace, the owner (a backup, or the CronJob of the backup with the same
-    /// name) and the run. `None` if the Job has no such owner.
+    /// Converts to `(namespace, (owner, backup run))`. Returns `None` unless the Job is owned by a
+    /// backup object or a CronJob.
     pub(in crate::api) fn into_model(
         mut self,
     ) -> Option<(String, (BackupOwner, model::BackupRun))> {

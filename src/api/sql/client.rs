@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
 use crate::api::channel::duplex::DuplexChannel;
-use crate::api::channel::{ExecChannel, ExecFinalStatus, ExecMessage, why_from_exec_message};
+use crate::api::channel::{ExecChannel, ExecFinalStatus, ExecMessage, classify_exec_error};
 use crate::api::{Api, PodRef, script};
 use crate::model::fact::{SqlObstacle, Why};
 use crate::model::sql::Quoting;
@@ -20,7 +20,7 @@ use crate::model::sql::split::{CLIENT_DELIMITER, escape_delimiter_word_in_bytes}
 
 pub use self::error::SqlSessionError;
 use self::pipeline::Pipeline;
-use super::why_client_failed;
+use super::client_failure_reason;
 use super::xml::{SqlValue, XmlItem, XmlReader};
 
 /// The name of the first column of the status query, by which its result is recognised.
@@ -29,8 +29,8 @@ const STATUS_COLUMN: &str = "@@kubectl-mariadb@@";
 const STATUS_QUERY: &str = "SELECT ROW_COUNT() AS `@@kubectl-mariadb@@`, @@warning_count, @@error_count, @@sql_mode, DATABASE(), \
                         CONNECTION_ID(), VERSION(), @@read_only";
 
-/// A statement that clears the warnings of the previous one, which only statements that use a table
-/// do.
+/// A statement that clears the warnings of the previous statement. It has to use a table, because
+/// the server keeps the warnings otherwise.
 const CLEAR_WARNINGS_SQL: &str = "DO (SELECT COUNT(*) FROM information_schema.ENGINES)";
 
 /// How much of the end of the client's stderr is kept.
@@ -95,21 +95,23 @@ pub struct SessionStatus {
     pub is_server_read_only: bool,
 }
 
-/// An open session. Dropping it closes its connection to the server as soon as no statement runs.
+/// An open session of the `mariadb` client in a pod. When it is dropped, the connection to the
+/// server closes after the running statement, if any.
 pub struct ClientSession {
     duplex: DuplexChannel,
     reader: XmlReader,
     stderr: Vec<u8>,
     state: ResultSource,
     has_uncleared_warnings: bool,
-    /// Whether the end of the last statement has not been read yet.
+    /// Whether a statement was sent whose results have not been read completely.
     is_statement_running: bool,
     /// The outcome of the current statement, once the status query has returned it.
     outcome: Option<StatementOutcome>,
     login: SqlLogin,
     /// The number of lines that the client has been sent.
     lines_sent: u64,
-    /// Set if statements are sent before earlier ones have ended.
+    /// The state of pipelining, in which statements are sent without waiting for earlier results.
+    /// `None` if statements are sent one at a time.
     pipeline: Option<Pipeline>,
 }
 
@@ -197,8 +199,8 @@ impl ClientSession {
             .map_err(|_| SqlSessionError::TimedOut(limit))?
     }
 
-    /// Sends a statement. [`Self::next_output`] returns its results up to
-    /// [`StatementOutput::Done`]; then the next one may be sent.
+    /// Sends a statement. Call [`Self::next_output`] until it returns [`StatementOutput::Done`]
+    /// before sending another one.
     pub fn start_statement(&mut self, statement: impl AsRef<[u8]>, quoting: Quoting) {
         if std::mem::take(&mut self.has_uncleared_warnings) {
             self.send_statement(CLEAR_WARNINGS_SQL);
@@ -226,10 +228,10 @@ impl ClientSession {
                 Ok(ExecMessage::Stdout(bytes)) => self.reader.push(&bytes),
                 Ok(ExecMessage::Stderr(bytes)) => self.handle_stderr(&bytes)?,
                 Ok(ExecMessage::Ended(ExecFinalStatus::Exited(code))) => {
-                    return Err(SqlSessionError::ClientEnded(self.why_client_exited(code)));
+                    return Err(SqlSessionError::ClientEnded(self.client_exit_reason(code)));
                 }
                 Ok(ExecMessage::Ended(ExecFinalStatus::Error { message, .. })) => {
-                    return Err(SqlSessionError::ClientEnded(why_from_exec_message(message)));
+                    return Err(SqlSessionError::ClientEnded(classify_exec_error(message)));
                 }
                 Err(end) => return Err(end.into()),
             }
@@ -319,8 +321,8 @@ impl ClientSession {
             .ok_or_else(|| SqlSessionError::InvalidStatus(Vec::new()))
     }
 
-    /// Collects the client's stderr, and fails if it reports a lost connection. Other errors are
-    /// ignored here, because `SHOW WARNINGS` returns them, too.
+    /// Collects the client's stderr, and fails if it reports a lost connection. Other errors on
+    /// stderr are ignored, because they are read from `SHOW WARNINGS`.
     fn handle_stderr(&mut self, bytes: &[u8]) -> Result<(), SqlSessionError> {
         self.stderr.extend_from_slice(bytes);
         let excess = self.stderr.len().saturating_sub(MAX_STDERR_BYTES);
@@ -343,13 +345,13 @@ impl ClientSession {
         }
     }
 
-    fn why_client_exited(&self, code: i32) -> Why {
+    fn client_exit_reason(&self, code: i32) -> Why {
         let stderr = String::from_utf8_lossy(&self.stderr);
         if code == 127 && stderr.trim() == "noclient" {
-            return super::why_no_client();
+            return super::missing_client_reason();
         }
 
-        match why_client_failed(Some(code), &stderr) {
+        match client_failure_reason(Some(code), &stderr) {
             Why::NoSql {
                 obstacle: SqlObstacle::WrongPassword | SqlObstacle::NoPassword,
                 ..
@@ -384,8 +386,8 @@ pub async fn kill_query(
     kill_and_wait(api, pod, login, "QUERY", id, limit).await
 }
 
-/// Like [`kill_query`], but also closes the connection, so that statements that are still on their
-/// way do not run.
+/// Like [`kill_query`], but also closes the connection, so that statements that were already sent
+/// on it do not run.
 pub async fn kill_connection(
     api: &Api,
     pod: &PodRef,
@@ -448,8 +450,8 @@ async fn kill_and_wait(
     }
 }
 
-/// The script that starts the client, as input for the script loader. Statements follow it on
-/// stdin.
+/// Builds the shell script that starts the `mariadb` client in the pod. The SQL statements are sent
+/// after it on the same stdin.
 fn client_script(login: &SqlLogin, on_error: OnError) -> String {
     let on_error = match on_error {
         OnError::Continue => "--force",
@@ -470,8 +472,9 @@ fn client_script(login: &SqlLogin, on_error: OnError) -> String {
     text
 }
 
-/// Parses the result of the status query. It only shows whether there are warnings or an error, so
-/// these are placeholders until `SHOW WARNINGS` has been read.
+/// Parses the result of the status query that follows each statement. That query only shows whether
+/// there are warnings or an error, so the outcome holds placeholders for them until `SHOW WARNINGS`
+/// is read.
 ///
 /// # Errors
 /// The result is incomplete. Then it is unknown whether the statement failed, on which connection

@@ -42,11 +42,11 @@ fn causes_of_failure_are_distinguished() {
         ),
         (
             "ERROR 1203 (42000): User root already has more than 'max_user_connections' active connections",
-            Some(SqlObstacle::AccountLimit),
+            Some(SqlObstacle::AccountConnectionLimit),
         ),
         (
             "ERROR 2026 (HY000): TLS/SSL error: SSL is required, but the server does not support it",
-            Some(SqlObstacle::Tls),
+            Some(SqlObstacle::TlsMismatch),
         ),
         (
             "ERROR 1146 (42S02) at line 3: Table 'mysql.x' doesn't exist",
@@ -54,7 +54,7 @@ fn causes_of_failure_are_distinguished() {
         ),
     ];
     for (text, expected) in cases {
-        let why = why_client_failed(Some(1), &format!("warning: something\n{text}\n"));
+        let why = client_failure_reason(Some(1), &format!("warning: something\n{text}\n"));
         let found = if let Why::NoSql { obstacle, .. } = &why {
             Some(*obstacle)
         } else {
@@ -64,15 +64,15 @@ fn causes_of_failure_are_distinguished() {
         assert!(why.to_string().contains(text), "{why}");
     }
     assert!(matches!(
-        why_client_failed(Some(124), ""),
+        client_failure_reason(Some(124), ""),
         Why::NoSql {
             obstacle: SqlObstacle::Unresponsive,
             ..
         }
     ));
-    assert!(matches!(why_client_failed(Some(0), ""), Why::Failed(_)));
+    assert!(matches!(client_failure_reason(Some(0), ""), Why::Failed(_)));
     assert!(
-        why_client_failed(None, "")
+        client_failure_reason(None, "")
             .to_string()
             .contains("not known")
     );

@@ -17,8 +17,8 @@ use super::{
     with_idle_timeout,
 };
 
-/// The size from which a chunk is sent. It is large because the receiving script starts one process
-/// for each chunk.
+/// How many bytes are buffered before a chunk is sent. Chunks are large because the receiving
+/// script starts one process for each.
 const CHUNK_SIZE: usize = 2 << 20;
 
 enum ChunkFrame {
@@ -121,8 +121,10 @@ impl ChunkWriter {
     }
 }
 
-/// Runs a script whose stdout is the stream, and returns its stderr. On stderr the script reports
-/// `relayed SIZE SHA256`, waits for a line on stdin, and prints `done_line` at its end.
+/// Runs a script in a pod, and passes its stdout to `writer`. Returns the script's stderr.
+///
+/// After its output, the script must print `relayed SIZE SHA256` on stderr, wait for a line on
+/// stdin, and finally print `done_line`.
 ///
 /// # Errors
 /// The script failed, or not all of its output arrived unchanged.
@@ -174,8 +176,8 @@ pub async fn read_from_script(
     Ok(stderr.0)
 }
 
-/// Runs a script that reads the stream from stdin, and prints `done_line` on stdout when it has
-/// processed all of it. Returns its stdout.
+/// Runs a script in a pod with `chunks` as its stdin, and returns its stdout. The script must print
+/// `done_line` when it has processed all input.
 ///
 /// # Errors
 /// The script failed, or the stream is incomplete.
@@ -234,8 +236,8 @@ fn send_frame(exec: &mut DuplexChannel, frame: &ChunkFrame) {
     }
 }
 
-/// Explains why a script ended. It reads stderr a little longer, because the API server copies each
-/// stream independently, so the last message may follow the exit code.
+/// Returns the reason why a script ended. It waits briefly for more stderr, because the API server
+/// may deliver the script's last message after the exit code.
 async fn explain_exit(
     exec: &mut DuplexChannel,
     mut stderr: ScriptStderr,

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::api::channel::{ConnectionEnd, why_from_exec_message};
+use crate::api::channel::{ConnectionEnd, classify_exec_error};
 use crate::api::permission::MayBeForbidden;
 use crate::model::fact::Why;
 
@@ -41,7 +41,7 @@ pub enum TransferError {
 impl TransferError {
     /// The error for an exec that ended with `message` instead of an exit code.
     pub(in crate::api) fn from_exec_message(message: String, has_not_run: bool) -> Self {
-        let why = why_from_exec_message(message);
+        let why = classify_exec_error(message);
         if has_not_run {
             Self::NotRun(why)
         } else {

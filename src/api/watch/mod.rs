@@ -13,9 +13,9 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::Notify;
 
-use crate::model::fact::{Fact, LostUpdates, Why};
+use crate::model::fact::{Fact, WatchInterruption, Why};
 use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Service, StatefulSet};
-use crate::model::operator::{OperatorApiGroup, OperatorView};
+use crate::model::operator::{MariaDbObject, OperatorApiGroup};
 use crate::process::Clock;
 
 use super::objects::{ByNamespace, NamespaceScope, OwnedPod, PodFilter, operator_group_path};
@@ -47,7 +47,7 @@ struct WatchState<T> {
     /// Why the objects are unknown: they were not listed yet, or a permission is missing.
     unknown_reason: Option<Why>,
     /// Set while requests for these objects keep failing.
-    outage: Option<LostUpdates>,
+    outage: Option<WatchInterruption>,
     /// The number of failed requests since the last success.
     consecutive_failures: u32,
 }
@@ -98,9 +98,10 @@ impl<T: Clone> WatchHandle<T> {
         Fact::Known(grouped)
     }
 
-    /// Since when and why the objects cannot be read; `None` if they can.
+    /// The start time and the reason of the current failure to read the objects; `None` if there is
+    /// no failure.
     #[must_use]
-    pub fn outage(&self) -> Option<LostUpdates> {
+    pub fn outage(&self) -> Option<WatchInterruption> {
         self.state().outage.clone()
     }
 
@@ -152,47 +153,52 @@ impl Watcher {
         let parse = |object| {
             Ok(from_value::<raw::RawPod>(object)?
                 .into_model()
-                .map(without_namespace))
+                .map(drop_namespace))
         };
         self.start_watch(WatchSpec {
             label_selector: Some(filter.label_selector()),
-            ..unfiltered_spec("/api/v1", "pods", scope, parse)
+            ..unfiltered_watch_spec("/api/v1", "pods", scope, parse)
         })
     }
 
     #[must_use]
     pub fn watch_claims(&self, scope: NamespaceScope<'_>) -> WatchHandle<Claim> {
-        self.start_watch(unfiltered_spec(
+        self.start_watch(unfiltered_watch_spec(
             "/api/v1",
             "persistentvolumeclaims",
             scope,
             |object| {
                 Ok(from_value::<raw::RawMemberClaim>(object)?
                     .into_model()
-                    .map(without_namespace))
+                    .map(drop_namespace))
             },
         ))
     }
 
     #[must_use]
     pub fn watch_services(&self, scope: NamespaceScope<'_>) -> WatchHandle<Service> {
-        self.start_watch(unfiltered_spec("/api/v1", "services", scope, |object| {
-            Ok(from_value::<raw::RawService>(object)?
-                .into_model()
-                .map(without_namespace))
-        }))
+        self.start_watch(unfiltered_watch_spec(
+            "/api/v1",
+            "services",
+            scope,
+            |object| {
+                Ok(from_value::<raw::RawService>(object)?
+                    .into_model()
+                    .map(drop_namespace))
+            },
+        ))
     }
 
     #[must_use]
     pub fn watch_endpoint_slices(&self, scope: NamespaceScope<'_>) -> WatchHandle<EndpointSlice> {
-        self.start_watch(unfiltered_spec(
+        self.start_watch(unfiltered_watch_spec(
             "/apis/discovery.k8s.io/v1",
             "endpointslices",
             scope,
             |object| {
                 Ok(from_value::<raw::RawEndpointSlice>(object)?
                     .into_model()
-                    .map(without_namespace))
+                    .map(drop_namespace))
             },
         ))
     }
@@ -203,11 +209,11 @@ impl Watcher {
         let parse = |object| {
             Ok(from_value::<raw::RawEvent>(object)?
                 .into_model()
-                .map(without_namespace))
+                .map(drop_namespace))
         };
         self.start_watch(WatchSpec {
             field_selector: Some(super::objects::problem_events_selector()),
-            ..unfiltered_spec("/api/v1", "events", scope, parse)
+            ..unfiltered_watch_spec("/api/v1", "events", scope, parse)
         })
     }
 
@@ -217,17 +223,17 @@ impl Watcher {
         &self,
         scope: NamespaceScope<'_>,
         group: OperatorApiGroup,
-    ) -> WatchHandle<OperatorView> {
+    ) -> WatchHandle<MariaDbObject> {
         fn parse_view(
             object: Value,
             group: OperatorApiGroup,
-        ) -> Result<Option<OperatorView>, serde_json::Error> {
+        ) -> Result<Option<MariaDbObject>, serde_json::Error> {
             Ok(Some(
                 from_value::<raw::RawMariaDb>(object)?.into_model(group),
             ))
         }
 
-        let parse: fn(Value) -> Result<Option<OperatorView>, serde_json::Error> = match group {
+        let parse: fn(Value) -> Result<Option<MariaDbObject>, serde_json::Error> = match group {
             OperatorApiGroup::MariaDb => |object| parse_view(object, OperatorApiGroup::MariaDb),
             OperatorApiGroup::Enterprise => {
                 |object| parse_view(object, OperatorApiGroup::Enterprise)
@@ -237,7 +243,7 @@ impl Watcher {
                 |object| parse_view(object, OperatorApiGroup::MmontesDatabase)
             }
         };
-        self.start_watch(unfiltered_spec(
+        self.start_watch(unfiltered_watch_spec(
             operator_group_path(group),
             "mariadbs",
             scope,
@@ -252,7 +258,7 @@ impl Watcher {
         let field_selector = name.map(|name| format!("metadata.name={name}"));
         self.start_watch(WatchSpec {
             field_selector,
-            ..unfiltered_spec("/api/v1", "nodes", NamespaceScope::AllNamespaces, parse)
+            ..unfiltered_watch_spec("/api/v1", "nodes", NamespaceScope::AllNamespaces, parse)
         })
     }
 
@@ -277,7 +283,7 @@ impl Watcher {
     }
 }
 
-fn unfiltered_spec<T>(
+fn unfiltered_watch_spec<T>(
     group: &'static str,
     resource: &'static str,
     scope: NamespaceScope<'_>,
@@ -297,6 +303,6 @@ fn from_value<T: DeserializeOwned>(object: Value) -> Result<T, serde_json::Error
     serde_json::from_value(object)
 }
 
-fn without_namespace<A, B>((_, object): (A, B)) -> B {
+fn drop_namespace<A, B>((_, object): (A, B)) -> B {
     object
 }

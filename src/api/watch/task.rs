@@ -18,18 +18,18 @@ use crate::api::backoff::{Backoff, random_fraction};
 use crate::api::error::ApiError;
 use crate::api::objects::{ListPage, PAGE_SIZE};
 use crate::failure::FailureKind;
-use crate::model::fact::{LostUpdates, Why};
+use crate::model::fact::{WatchInterruption, Why};
 
-/// The minimum duration of one watch; the API server ends all of them after some minutes anyway. A
-/// random part is added, so that not all watches restart at the same moment.
+/// The minimum duration of one watch request. A random time is added, so that the watches do not
+/// all restart at once. Without a limit, the API server would end them after a few minutes anyway.
 const MIN_WATCH_SECONDS: u32 = 240;
 const WATCH_JITTER_SECONDS: f64 = 50.0;
-/// How much longer than the duration of a watch its connection may be idle before it counts as
-/// broken.
+/// A watch connection counts as broken if it stays idle for its requested duration plus this
+/// margin.
 const IDLE_MARGIN: Duration = Duration::from_secs(10);
 /// The pause between lists if the user has permission to list, but not to watch.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// The pause before objects are requested again after a missing permission.
+/// How long to wait before retrying a request that was denied for lack of permission.
 const FORBIDDEN_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// One line of a watch.
@@ -90,7 +90,8 @@ impl<T> WatchTask<T> {
         }
     }
 
-    /// Records an error, and waits as long as it requires before the next attempt.
+    /// Records a failed request, and waits before the next attempt. The kind of error determines
+    /// how long.
     async fn wait_after_error(&self, api_error: ApiError, backoff: &mut Backoff) {
         let pause = match api_error.kind {
             FailureKind::Forbidden if api_error.permission.starts_with("watch ") => POLL_INTERVAL,
@@ -115,7 +116,7 @@ impl<T> WatchTask<T> {
         sleep(pause + Duration::from_millis(200).mul_f64(random_fraction())).await;
     }
 
-    /// Lists all objects. Returns their version.
+    /// Lists all objects, stores them, and returns the `resourceVersion` of the list.
     async fn list_objects(&self) -> Result<String, ApiError> {
         let api_request = self.api_request("list");
         let params = ListParams {
@@ -147,7 +148,8 @@ impl<T> WatchTask<T> {
         }
     }
 
-    /// Watches the changes after `version`, and updates it with each of them.
+    /// Watches for changes after the `resourceVersion` in `version`, and advances `version` with
+    /// each change.
     async fn watch_changes(&self, version: &mut String) -> Result<WatchEnd, ApiError> {
         let api_request = self.api_request("watch");
         let api = &self.watcher.api;
@@ -286,9 +288,8 @@ impl<T> WatchTask<T> {
         self.watcher.changed.notify_one();
     }
 
-    /// Counts a failed request, and returns the number of consecutive failures. Only the second one
-    /// is reported as an outage, because one broken connection does not matter if the next one
-    /// works.
+    /// Counts a failed request, and returns the number of consecutive failures. An outage is only
+    /// reported from the second failure on, because a single broken connection is harmless.
     fn record_failure(&self, api_error: &ApiError) -> u32 {
         let now = self.watcher.clock.now();
         let failures = {
@@ -296,7 +297,7 @@ impl<T> WatchTask<T> {
             state.consecutive_failures += 1;
             if state.consecutive_failures > 1 {
                 let since = state.outage.as_ref().map_or(now, |lost| lost.since);
-                state.outage = Some(LostUpdates {
+                state.outage = Some(WatchInterruption {
                     since,
                     reason: api_error.message.clone(),
                 });
@@ -329,7 +330,9 @@ impl<T> WatchTask<T> {
 }
 
 /// Waits until an outage of the API server has begun and ended.
-async fn wait_for_outage_to_pass(outages: &mut tokio::sync::watch::Receiver<Option<LostUpdates>>) {
+async fn wait_for_outage_to_pass(
+    outages: &mut tokio::sync::watch::Receiver<Option<WatchInterruption>>,
+) {
     let has_outage = outages.wait_for(Option::is_some).await.is_ok();
     if !has_outage || outages.wait_for(Option::is_none).await.is_err() {
         std::future::pending::<()>().await;

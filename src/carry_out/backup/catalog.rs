@@ -6,8 +6,8 @@ use crate::api::sql::connection::{RESET_SQL_MODE, SqlConnection};
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::model::backup::catalog::{
-    Catalog, CatalogColumn, CatalogEvent, CatalogTable, ColumnKind, Grantee, GranteeRelation,
-    MemberLocalTable, QualifiedName, TableKind,
+    CatalogColumn, CatalogEvent, CatalogTable, ColumnKind, DumpCatalog, Grantee, GranteeRelation,
+    MyisamOrAriaTable, QualifiedName, TableKind,
 };
 use crate::model::sql::quote_string;
 
@@ -17,7 +17,7 @@ const MAX_CHECKSUM_BYTES: u64 = 16 << 20;
 /// How many SHOW statements are sent at once.
 const SHOW_BATCH_SIZE: usize = 200;
 
-const IS_FLOAT_CONDITION: &str =
+const FLOAT_COLUMN_CONDITION_SQL: &str =
     "DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL AND IS_GENERATED = 'NEVER'";
 
 pub(super) struct CatalogReader {
@@ -54,8 +54,8 @@ impl CatalogReader {
         self.connection.close();
     }
 
-    /// Runs `SELECT query` and returns its rows. The first `DATABASES` in `query` is replaced by
-    /// the list of databases. NULL becomes an empty string.
+    /// Runs `SELECT <query>` and returns its rows, with NULL as an empty string. The placeholder
+    /// `DATABASES` in `query` is replaced, once, by the list of databases to back up.
     async fn select<const N: usize>(
         &mut self,
         query: &str,
@@ -76,7 +76,7 @@ impl CatalogReader {
             .collect()
     }
 
-    pub(super) async fn read_catalog(&mut self) -> Result<Catalog, ChangeFailure> {
+    pub(super) async fn read_catalog(&mut self) -> Result<DumpCatalog, ChangeFailure> {
         let tables = self.read_tables().await?;
         let events = self
             .select("db, name, status, @@event_scheduler FROM mysql.event WHERE db IN DATABASES")
@@ -98,12 +98,12 @@ impl CatalogReader {
             name: QualifiedName::new(database, name),
             is_replicated: status == "SLAVESIDE_DISABLED",
         };
-        Ok(Catalog {
+        Ok(DumpCatalog {
             tables,
             events: events.iter().map(parse_event).collect(),
-            copied_folders: folders.into_iter().map(|[name]| name).collect(),
+            non_database_folders: folders.into_iter().map(|[name]| name).collect(),
             is_event_scheduler_disabled: events.iter().any(|[.., setting]| setting == "DISABLED"),
-            can_dump_history: !history_variable.is_empty(),
+            can_dump_row_history: !history_variable.is_empty(),
         })
     }
 
@@ -117,7 +117,7 @@ impl CatalogReader {
         // A view that cannot be read has no columns.
         let column_flags: BTreeMap<QualifiedName, (bool, bool)> = self
             .select(&format!(
-                "TABLE_SCHEMA, TABLE_NAME, MAX({IS_FLOAT_CONDITION}), \
+                "TABLE_SCHEMA, TABLE_NAME, MAX({FLOAT_COLUMN_CONDITION_SQL}), \
                  MAX(GENERATION_EXPRESSION = 'ROW START' AND DATA_TYPE = 'bigint') \
                  FROM information_schema.COLUMNS WHERE BINARY TABLE_SCHEMA IN DATABASES \
                  GROUP BY BINARY TABLE_SCHEMA, BINARY TABLE_NAME"
@@ -177,7 +177,7 @@ impl CatalogReader {
 
         let rows = self
             .select(&format!(
-                "TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, {IS_FLOAT_CONDITION}, GENERATION_EXPRESSION = 'ROW START' \
+                "TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, {FLOAT_COLUMN_CONDITION_SQL}, GENERATION_EXPRESSION = 'ROW START' \
                  FROM information_schema.COLUMNS WHERE BINARY TABLE_SCHEMA IN DATABASES \
                  AND BINARY TABLE_NAME IN ({}) ORDER BY ORDINAL_POSITION",
                 table_literals.join(", ")
@@ -205,7 +205,7 @@ impl CatalogReader {
     /// Reads the MyISAM and Aria tables whose rows Galera does not replicate from this member.
     pub(super) async fn read_unreplicated_tables(
         &mut self,
-    ) -> Result<Vec<MemberLocalTable>, ChangeFailure> {
+    ) -> Result<Vec<MyisamOrAriaTable>, ChangeFailure> {
         let table_rows = self
             .select(&format!(
                 "TABLE_SCHEMA, TABLE_NAME, TABLE_ROWS, DATA_LENGTH <= {MAX_CHECKSUM_BYTES} \
@@ -233,7 +233,7 @@ impl CatalogReader {
             } else {
                 None
             };
-            tables.push(MemberLocalTable {
+            tables.push(MyisamOrAriaTable {
                 name,
                 row_count,
                 checksum,

@@ -8,12 +8,12 @@ use crate::api::script::shell_quote;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::decide::backup::dump_plan::{
-    DumpPlan, EventPass, describe_unreplicated_rows, plan_dump,
+    DumpPlan, EventDumpMode, describe_unreplicated_rows, plan_dump,
 };
 use crate::decide::backup::saved_accounts::{AccountScope, AccountSelection, managed_users};
 use crate::decide::backup::trial_load::DumpedView;
 use crate::decide::sql::synced_members;
-use crate::model::backup::catalog::{Catalog, TableKind};
+use crate::model::backup::catalog::{DumpCatalog, TableKind};
 use crate::model::dump::quote_name;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -25,18 +25,23 @@ pub(super) const DUMP_SCRIPT: &str = include_str!("dump.sh");
 /// Options for a logical backup: what it contains besides its databases, and how it is made.
 #[derive(Clone, Debug, Default)]
 pub struct DumpOptions {
-    /// The other Synced members of a Galera cluster, with which unreplicated tables are compared.
+    /// The other Synced members of a Galera cluster. Tables that Galera does not replicate are
+    /// compared with their copies on these members.
     pub other_members: Vec<PodRef>,
     pub accounts: AccountScope,
-    /// Users that the manager of the cluster creates. No dump contains them.
+    /// Database users that the cluster's operator or chart creates. They are left out of every
+    /// dump.
     pub managed_users: Vec<String>,
-    /// Whether no client writes to the databases during the dump. Only then are FLOAT values exact.
+    /// Whether the databases are known to receive no writes during the dump. FLOAT values can only
+    /// be dumped exactly in that case.
     pub is_write_free: bool,
-    /// Whether the dump has only parts of its databases. Such a dump does not drop them.
+    /// Whether the dump contains only some of the objects in its databases. A partial dump has no
+    /// `DROP DATABASE` statements.
     pub is_partial: bool,
-    /// Views that the server does not have, and that the dump creates at its end.
+    /// Views to append to the dump although they do not exist on the server.
     pub extra_views: Vec<DumpedView>,
-    /// What the server lacks because it was missing from the backup that the server was started on.
+    /// If the server was started from a backup: notes on what that backup omitted. A dump of the
+    /// server lacks the same things.
     pub inherited_omissions: Vec<String>,
 }
 
@@ -99,12 +104,12 @@ impl PreparedDump {
     async fn add_accounts(
         &mut self,
         reader: &mut CatalogReader,
-        catalog: &Catalog,
+        catalog: &DumpCatalog,
         databases: &[String],
         options: &DumpOptions,
     ) -> Result<(), ChangeFailure> {
         let mut relations = reader.read_privileges().await?;
-        if options.accounts == AccountScope::OfDatabases {
+        if options.accounts == AccountScope::RelatedToDatabases {
             relations.extend(reader.read_definers().await?);
         }
         let selection = AccountSelection {
@@ -134,8 +139,8 @@ impl PreparedDump {
         &self.plan.omissions
     }
 
-    /// Returns the shell commands that send the dump, for the end of a script. `events` are the
-    /// events that are enabled on any server.
+    /// Builds the shell commands that produce and send the dump; they go at the end of a script.
+    /// `events` names the scheduled events that are enabled on at least one server.
     pub(super) fn shell_commands(
         &self,
         databases: &[String],
@@ -158,7 +163,7 @@ impl PreparedDump {
 
         let mut passes = vec![format!(
             "print_tables {} {selection}",
-            quote_shell_words(&self.first_pass_options(options))
+            quote_shell_words(&self.main_dump_options(options))
         )];
         for (table, query) in &plan.exact_float_queries {
             passes.push(printf_command(&format!(
@@ -180,7 +185,7 @@ impl PreparedDump {
         if !plan.exact_float_queries.is_empty() {
             passes.push(format!("print_objects --triggers {selection}"));
         }
-        if plan.event_pass == EventPass::Separate {
+        if plan.event_dump_mode == EventDumpMode::AfterRows {
             passes.push(format!(
                 "print_events {} {selection}",
                 shell_quote(&sed_program_to_enable_events(events))
@@ -210,11 +215,14 @@ impl PreparedDump {
         )
     }
 
-    fn first_pass_options(&self, options: &DumpOptions) -> Vec<String> {
+    fn main_dump_options(&self, options: &DumpOptions) -> Vec<String> {
         let plan = &self.plan;
         let switches = [
             ("--add-drop-database", !options.is_partial),
-            ("--events", plan.event_pass == EventPass::WithTables),
+            (
+                "--events",
+                plan.event_dump_mode == EventDumpMode::WithTables,
+            ),
             ("--triggers", plan.exact_float_queries.is_empty()),
         ];
 
@@ -237,14 +245,16 @@ fn quote_shell_words(words: &[String]) -> String {
     words.join(" ")
 }
 
-/// Returns a shell command that prints `text`. It is on one line, so that no line of `text` can end
-/// the script. `printf` is built into the shell, so no process has the text in its arguments.
+/// Builds a shell command that prints `text`. The command is a single line, so that no line of
+/// `text` can end the script. It uses the shell's built-in `printf`, which keeps the text out of
+/// process lists.
 fn printf_command(text: &str) -> String {
     let escaped = text.replace('\\', r"\\").replace('\n', r"\n");
     format!("printf %b {}", shell_quote(&escaped))
 }
 
-/// Returns a `sed` program that enables `events` in the dump of a server that has them disabled.
+/// Builds a `sed` program that rewrites a dump so that the scheduled `events` are enabled in it. It
+/// is for dumps of a server on which they are disabled.
 fn sed_program_to_enable_events(events: &[String]) -> String {
     let escape = |letter: char| {
         if "/\\.*[]^$".contains(letter) {
@@ -267,8 +277,8 @@ fn sed_program_to_enable_events(events: &[String]) -> String {
         .collect()
 }
 
-/// Compares the unreplicated tables of the Galera member `source` with those of `others`. Returns a
-/// note for the rows that a backup of `source` lacks.
+/// Compares the tables that Galera does not replicate between the member `source` and the members
+/// `others`. Returns notes about rows that a backup of `source` would miss.
 pub(super) async fn compare_unreplicated_tables(
     api: &Api,
     source: &PodRef,

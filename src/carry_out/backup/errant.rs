@@ -11,7 +11,7 @@ use crate::carry_out::in_pod;
 use crate::model::changes::{ExtractedTransactions, LoggedTransaction};
 use crate::model::gtid::ErrantRange;
 
-use super::SEND_SCRIPT;
+use super::SEND_BACKUP_SCRIPT;
 use super::storage::local::PartialFile;
 
 const ERRANT_SCRIPT: &str = include_str!("errant.sh");
@@ -49,7 +49,7 @@ pub async fn save_errant_transactions(
     let script = in_pod::build_sql_script(
         api,
         &[("to", "")],
-        &[SEND_SCRIPT, ERRANT_SCRIPT],
+        &[SEND_BACKUP_SCRIPT, ERRANT_SCRIPT],
         &format!("errant {}", start_gtids.join(" ")),
     );
 

@@ -9,8 +9,8 @@ use crate::model::backup::BackupCreationMethod;
 
 use super::reader::{BackupContentType, open_decompressed};
 
-/// Every `--target-dir` of mariadb-backup has one of these files: the first before MariaDB 11.1,
-/// the second since.
+/// The files that identify a folder written by mariadb-backup. It has the first one before MariaDB
+/// 11.1, and the second one in 11.1 and later.
 const CHECKPOINT_FILES: [&str; 2] = ["xtrabackup_checkpoints", "mariadb_backup_checkpoints"];
 
 /// Whether mariadb-backup has written this folder.

@@ -90,15 +90,18 @@ impl JobClient<'_> {
         }
     }
 
-    pub(super) async fn list_owned_by(&self, owner: &Value) -> Result<Vec<Value>, ChangeFailure> {
+    pub(super) async fn list_jobs_owned_by(
+        &self,
+        owner: &Value,
+    ) -> Result<Vec<Value>, ChangeFailure> {
         let mut jobs = read_all_objects(self.api, ResourceKind::Jobs, self.namespace).await?;
         jobs.retain(|job| is_owned_by(job, owner));
         Ok(jobs)
     }
 
-    /// Waits until the operator has created a Job for `owner` that is not among `earlier_jobs`, and
-    /// returns its name.
-    pub(super) async fn await_created(
+    /// Waits until mariadb-operator has created a new Job for the object `owner`, and returns the
+    /// Job's name. The Jobs in `earlier_jobs` are ignored.
+    pub(super) async fn wait_for_new_job(
         &self,
         resource: ResourceKind,
         owner: &Value,
@@ -112,7 +115,7 @@ impl JobClient<'_> {
 
         let started_at = Instant::now();
         while started_at.elapsed() < JOB_START_TIMEOUT {
-            if let Some(job) = self.list_owned_by(owner).await?.iter().find(is_new) {
+            if let Some(job) = self.list_jobs_owned_by(owner).await?.iter().find(is_new) {
                 return Ok(metadata_field(job, "name").to_owned());
             }
             sleep(self.check_interval).await;
@@ -137,7 +140,7 @@ impl JobClient<'_> {
     }
 
     /// Waits until the Job has succeeded, and reports what delays it.
-    pub async fn await_success(
+    pub async fn wait_for_job_success(
         &self,
         name: &str,
         report_progress: &mut impl FnMut(&str),
@@ -178,7 +181,8 @@ impl JobClient<'_> {
         }
     }
 
-    /// Returns why the newest pod of a Job has failed or, if `is_overdue`, why it does not start.
+    /// Returns why the newest pod of a Job has failed. If `is_overdue` is set, it also explains a
+    /// pod that has not started.
     async fn pod_problem(&self, job: &Value, is_overdue: bool) -> Option<String> {
         let selector = format!("controller-uid={}", metadata_field(job, "uid"));
         let pods =

@@ -16,8 +16,8 @@ const LOADER_SCRIPT: &str = include_str!("loader.sh");
 
 /// Statements are sent in batches of at least this size.
 const MIN_BATCH_BYTES: usize = 256 << 10;
-/// Up to this many blank lines of a file are sent too, so that they need no entry in the
-/// [`LineMap`].
+/// The maximum number of blank lines that are sent to keep the client's line numbers in step with
+/// the dump file. A larger gap gets an entry in the [`LineMap`] instead.
 const MAX_PADDING_LINES: u64 = 8;
 
 #[derive(Debug, thiserror::Error)]
@@ -64,8 +64,8 @@ pub async fn load_statements(
     }
 }
 
-/// Encodes `statements` as input for the `mariadb` client, and sends it in batches. A last
-/// statement prints the line that confirms completion.
+/// Encodes `statements` as input for the `mariadb` client, and sends it in batches. One more
+/// statement is appended, whose output confirms that the load is complete.
 fn send_client_input(
     statements: impl Iterator<Item = Result<OutgoingStatement, DumpError>>,
     line_map: &Mutex<LineMap>,
@@ -100,8 +100,8 @@ fn send_client_input(
 struct LineMap(Vec<(u64, Option<DumpLocation>)>);
 
 impl LineMap {
-    /// Records a statement that could begin at input line `line`, and returns how many blank lines
-    /// to send before it.
+    /// Records where a statement comes from in the dump file. `line` is the next free line of the
+    /// client's input. Returns how many blank lines to send before the statement.
     fn record_statement(&mut self, line: u64, location: Option<DumpLocation>) -> u64 {
         let padding = match (self.file_location(line), &location) {
             (None, None) => Some(0),
@@ -126,8 +126,8 @@ impl LineMap {
     }
 }
 
-/// Parses `ERROR 1064 (42000) at line 7: message`. Returns `None` for errors that mean a lost
-/// connection, such as the client's own.
+/// Parses a server error such as `ERROR 1064 (42000) at line 7: message`. Returns `None` if the
+/// error means that the connection was lost, as errors of the client itself do.
 fn parse_rejection(stderr: &str, line_map: &LineMap) -> Option<LoadError> {
     const CLIENT_ERROR_CODES: std::ops::Range<u32> = 2000..3000;
     /// Error codes for a server that is shutting down, has killed the session, or has left its

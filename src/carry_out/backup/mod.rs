@@ -33,12 +33,12 @@ use error::BackupCreationError;
 use task::TransferredBackup;
 pub use task::{BackupTask, read_enabled_events, read_server_contents};
 
-const SEND_SCRIPT: &str = include_str!("send.sh");
-const FILES_SCRIPT: &str = concat!(
+const SEND_BACKUP_SCRIPT: &str = include_str!("send.sh");
+const DATADIR_FILES_SCRIPT: &str = concat!(
     include_str!("../../decide/helper/folders.sh"),
     include_str!("files.sh")
 );
-const LOAD_SCRIPT: &str = include_str!("load.sh");
+const LOAD_SQL_SCRIPT: &str = include_str!("load.sh");
 
 fn now_in_whole_seconds(clock: Clock) -> Timestamp {
     let now = clock.now();

@@ -13,7 +13,7 @@ use crate::api::writes::{
     read_labelled_objects, read_object,
 };
 use crate::decide::schedules::on_demand::{
-    BackupTrigger, COPY_OF_LABEL, COPY_SUCCESS_ANNOTATION, MAX_OBJECT_NAME_LENGTH,
+    BackupTrigger, COPY_SUCCESS_ANNOTATION, MAX_OBJECT_NAME_LENGTH, ORIGINAL_OBJECT_LABEL,
     SNAPSHOT_OWNER_LABEL, build_temporary_copy, choose_trigger, default_backup_object,
 };
 use crate::decide::schedules::{job_from_cron_job, manual_job_name};
@@ -32,8 +32,9 @@ pub struct OperatorBackupRequest<'a> {
 }
 
 impl OperatorBackupRequest<'_> {
-    /// Makes one backup and returns the name of its Job; a snapshot has none. Creates the object if
-    /// it does not exist. `timestamp` is the current time in digits.
+    /// Makes mariadb-operator take one backup, and creates the backup object first if it does not
+    /// exist. Returns the name of the Job, or `None` for a snapshot, which needs no Job.
+    /// `timestamp` is the current time as a string of digits.
     ///
     /// # Errors
     /// If the backup was not started, or failed.
@@ -119,7 +120,10 @@ impl OperatorBackupRunner<'_> {
             kind.kind_name()
         ));
 
-        let job = self.jobs.await_created(self.resource, &object, &[]).await;
+        let job = self
+            .jobs
+            .wait_for_new_job(self.resource, &object, &[])
+            .await;
         if let Err(JobError::NotStarted(_)) = job {
             // A backup that the operator has not started must not start later.
             self.delete(self.resource, &object).await?;
@@ -165,7 +169,9 @@ impl OperatorBackupRunner<'_> {
         job: String,
         report_progress: &mut impl FnMut(&str),
     ) -> Result<String, JobError> {
-        self.jobs.await_success(&job, report_progress).await?;
+        self.jobs
+            .wait_for_job_success(&job, report_progress)
+            .await?;
         Ok(job)
     }
 
@@ -193,13 +199,13 @@ impl OperatorBackupRunner<'_> {
         object: &Value,
         report_progress: &mut impl FnMut(&str),
     ) -> Result<String, JobError> {
-        let earlier_jobs = self.jobs.list_owned_by(object).await?;
+        let earlier_jobs = self.jobs.list_jobs_owned_by(object).await?;
         for job in &earlier_jobs {
             if JobOutcome::from_job(job).is_none() {
                 // This Job may have started before the last commit, so a new one is still needed.
                 let ended = self
                     .jobs
-                    .await_success(metadata_field(job, "name"), report_progress)
+                    .wait_for_job_success(metadata_field(job, "name"), report_progress)
                     .await;
                 if let Err(JobError::Api(denied)) = ended {
                     return Err(denied.into());
@@ -209,7 +215,7 @@ impl OperatorBackupRunner<'_> {
         }
 
         self.jobs
-            .await_created(self.resource, object, &earlier_jobs)
+            .wait_for_new_job(self.resource, object, &earlier_jobs)
             .await
     }
 
@@ -234,23 +240,23 @@ impl OperatorBackupRunner<'_> {
         .await
     }
 
-    /// Whether the CRD has `spec.schedule.onDemand`. A dry run shows it, because the API server
-    /// drops unknown fields.
+    /// Whether the installed CRD has the field `spec.schedule.onDemand`. This is tested by setting
+    /// the field in a dry run: the API server drops fields that it does not know.
     async fn supports_on_demand(&self, object: &Value) -> bool {
         let patched = self.request_on_demand(object, true).await;
         patched.is_ok_and(|patched| patched["spec"]["schedule"]["onDemand"] == self.timestamp)
     }
 
     async fn start_on_demand(&self, object: &Value) -> Result<String, JobError> {
-        let earlier_jobs = self.jobs.list_owned_by(object).await?;
+        let earlier_jobs = self.jobs.list_jobs_owned_by(object).await?;
         self.request_on_demand(object, false).await?;
         self.jobs
-            .await_created(self.resource, object, &earlier_jobs)
+            .wait_for_new_job(self.resource, object, &earlier_jobs)
             .await
     }
 
-    /// Runs a copy of `object` without a schedule, and then deletes the copy with its Job and its
-    /// staging PVC.
+    /// Takes a backup by creating a temporary copy of the backup object, without its schedule.
+    /// Afterwards the copy is deleted, together with its Job and its staging PVC.
     async fn run_temporary_copy(
         &self,
         object: &Value,
@@ -271,7 +277,7 @@ impl OperatorBackupRunner<'_> {
         let copy = self.create(self.resource, &copy).await?;
 
         let result = if object["spec"]["storage"]["volumeSnapshot"].is_null() {
-            match self.jobs.await_created(self.resource, &copy, &[]).await {
+            match self.jobs.wait_for_new_job(self.resource, &copy, &[]).await {
                 Ok(job) => self.await_job(job, report_progress).await.map(Some),
                 Err(error) => Err(error),
             }
@@ -280,7 +286,7 @@ impl OperatorBackupRunner<'_> {
         };
 
         if result.is_ok()
-            && let Err(denied) = self.record_success(&copy).await
+            && let Err(denied) = self.annotate_copy_success(&copy).await
         {
             report_progress(&format!("`status` will not show this backup: {denied}"));
         }
@@ -296,7 +302,7 @@ impl OperatorBackupRunner<'_> {
         result
     }
 
-    async fn record_success(&self, copy: &Value) -> Result<Value, ChangeFailure> {
+    async fn annotate_copy_success(&self, copy: &Value) -> Result<Value, ChangeFailure> {
         let JobClient { api, namespace, .. } = self.jobs;
         let started_at = metadata_field(copy, "creationTimestamp");
         let change = json!({"metadata": {"annotations": {COPY_SUCCESS_ANNOTATION: started_at}}});
@@ -310,10 +316,11 @@ impl OperatorBackupRunner<'_> {
         .await
     }
 
-    /// Deletes the finished temporary copies that interrupted commands left behind.
+    /// Deletes temporary copies of the backup object that have finished, and that an interrupted
+    /// command left behind.
     async fn delete_leftover_copies(&self) -> Result<(), ChangeFailure> {
         let JobClient { api, namespace, .. } = self.jobs;
-        let selector = format!("{COPY_OF_LABEL}={}", self.backup_request.name);
+        let selector = format!("{ORIGINAL_OBJECT_LABEL}={}", self.backup_request.name);
         for copy in read_labelled_objects(api, self.resource, namespace, &selector).await? {
             if copy["status"]["conditions"][0]["status"] == "True" {
                 self.delete_copy(&copy).await?;
@@ -322,8 +329,8 @@ impl OperatorBackupRunner<'_> {
         Ok(())
     }
 
-    /// Deletes a temporary copy. Its snapshots are relabelled to belong to the original object,
-    /// whose retention then applies to them.
+    /// Deletes a temporary copy of the backup object. The copy's VolumeSnapshots are relabelled as
+    /// belonging to the original object, so that its retention policy applies to them.
     async fn delete_copy(&self, copy: &Value) -> Result<(), ChangeFailure> {
         let JobClient { api, namespace, .. } = self.jobs;
         if !copy["spec"]["storage"]["volumeSnapshot"].is_null() {
@@ -352,8 +359,8 @@ impl OperatorBackupRunner<'_> {
         self.delete(self.resource, copy).await
     }
 
-    /// Waits for the snapshot of a temporary copy. There is no Job, so only the condition of the
-    /// object shows the result.
+    /// Waits until a temporary copy of the backup object has taken its VolumeSnapshot. A snapshot
+    /// has no Job, so the result is read from the object's condition.
     async fn await_snapshot(&self, copy: &Value) -> Result<(), JobError> {
         let OperatorBackupRequest {
             api, group, kind, ..

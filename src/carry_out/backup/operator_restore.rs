@@ -33,8 +33,9 @@ impl OperatorRestore<'_> {
         Ok(())
     }
 
-    /// Creates `object` in place of the `superseded` ones, and waits for its Job. Returns the
-    /// database and name of each table that the primary has created meanwhile.
+    /// Deletes the `superseded` Restore objects, creates the new Restore `object`, and waits for
+    /// its Job. Returns the `(database, table)` names of the tables that were created on the
+    /// primary during the restore.
     ///
     /// # Errors
     /// If the restore was not started, or failed.
@@ -66,14 +67,16 @@ impl OperatorRestore<'_> {
         }
 
         let object = create_object(api, resource, namespace, object, false).await?;
-        let job = self.jobs.await_created(resource, &object, &[]).await;
+        let job = self.jobs.wait_for_new_job(resource, &object, &[]).await;
         if let Err(JobError::NotStarted(_)) = job {
             // A restore that has not started must not replace data at some later time.
             let name = metadata_field(&object, "name");
             let uid = metadata_field(&object, "uid");
             delete_object(api, resource, namespace, name, uid, false).await?;
         }
-        self.jobs.await_success(&job?, &mut report_progress).await?;
+        self.jobs
+            .wait_for_job_success(&job?, &mut report_progress)
+            .await?;
 
         // Some storage engines report no creation time.
         let created = self

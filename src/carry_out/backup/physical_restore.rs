@@ -41,18 +41,19 @@ use crate::model::sql::quote_string;
 use super::storage::Storage;
 use super::storage::pvc::{PvcStorage, parse_size_and_checksum};
 use super::temporary_server::TemporaryServer;
-use super::{FILES_SCRIPT, now_in_whole_seconds, read_enabled_events};
+use super::{DATADIR_FILES_SCRIPT, now_in_whole_seconds, read_enabled_events};
 use error::RestoreHelperError;
 
-const REPLACE_SCRIPT: &str = include_str!("replace.sh");
-/// The suffix of the name of the Job on the staging PVC. It is the same in every run, so that a
-/// second run waits for the Job of the first.
+const REPLACE_DATADIR_SCRIPT: &str = include_str!("replace.sh");
+/// The name suffix of the Job that restores the backup onto the staging PVC. The suffix is fixed,
+/// so that a resumed restore finds a Job that is still running and waits for it.
 const STAGING_JOB_SUFFIX: &str = "stage";
-/// The time limit for deleting a PVC. The pod of a finished Job keeps it in use for a minute.
+/// The time limit for deleting a PVC. It allows for the pod of a finished Job, which can keep the
+/// PVC in use for a minute.
 const PVC_DELETION_TIMEOUT: Duration = Duration::from_secs(180);
 
 impl StepExecutor<'_> {
-    pub(in crate::carry_out) async fn run_file_action(
+    pub(in crate::carry_out) async fn run_physical_restore_action(
         &self,
         snapshot: &Snapshot,
         volumes: &RestoreVolumes,
@@ -71,12 +72,12 @@ impl StepExecutor<'_> {
                 point,
                 accounts_source,
             } => Box::pin(step.stage_backup(point, *accounts_source)).await,
-            PhysicalRestoreAction::CreateArchiveClaims { is_topology_known } => {
-                Box::pin(step.reserve_archive_pvcs(*is_topology_known)).await
+            PhysicalRestoreAction::CreateOldDataPvcs { is_topology_known } => {
+                Box::pin(step.create_pvcs_for_old_data(*is_topology_known)).await
             }
-            PhysicalRestoreAction::ArchiveData { file } => {
+            PhysicalRestoreAction::ArchiveOldData { file } => {
                 Box::pin(step.run_on_all_members(async |ordinal, store| {
-                    step.archive_datadir(ordinal, store, file).await
+                    step.save_old_datadir(ordinal, store, file).await
                 }))
                 .await
             }
@@ -93,13 +94,16 @@ impl StepExecutor<'_> {
                 connection.close();
                 Ok(())
             }
-            PhysicalRestoreAction::DeleteClaims { includes_archives } => {
-                if *includes_archives {
+            PhysicalRestoreAction::DeleteClaims {
+                includes_old_data_pvcs,
+            } => {
+                if *includes_old_data_pvcs {
                     for ordinal in volumes.data_claims.keys() {
-                        step.delete_pvc(&volumes.archive_claim(*ordinal)).await?;
+                        step.delete_pvc(&volumes.old_data_pvc_name(*ordinal))
+                            .await?;
                     }
                 }
-                step.delete_pvc(&volumes.staging_claim()).await.map(drop)
+                step.delete_pvc(&volumes.staging_pvc_name()).await.map(drop)
             }
         }
     }
@@ -120,11 +124,11 @@ impl PhysicalRestoreStep<'_> {
         point: &RestorePoint,
         accounts_source: Option<Ordinal>,
     ) -> Result<(), ChangeFailure> {
-        self.ensure_no_foreign_pod().await?;
-        let name = self.volumes.staging_claim();
+        self.ensure_no_other_pod_mounts_data().await?;
+        let name = self.volumes.staging_pvc_name();
         let place = BackupLocation::parse(point.location.clone().into())
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
-        let helper = self.staging_helper(if let BackupLocation::Pvc(on_pvc) = &place {
+        let helper = self.build_staging_helper(if let BackupLocation::Pvc(on_pvc) = &place {
             Some(&on_pvc.claim)
         } else {
             None
@@ -259,12 +263,13 @@ impl PhysicalRestoreStep<'_> {
         Ok(())
     }
 
-    /// Creates the archive PVCs and tests them, so that a volume that cannot be mounted beside the
-    /// data is found before the cluster stops.
-    async fn reserve_archive_pvcs(&self, is_kind_known: bool) -> Result<(), ChangeFailure> {
+    /// Creates, for each member, the PVC that will keep a copy of its old data. Each new PVC is
+    /// test-mounted together with the data PVC, so that a mount problem is found while the cluster
+    /// is still running.
+    async fn create_pvcs_for_old_data(&self, is_kind_known: bool) -> Result<(), ChangeFailure> {
         for (ordinal, claim) in &self.volumes.data_claims {
             self.create_pvc(
-                &self.volumes.archive_claim(*ordinal),
+                &self.volumes.old_data_pvc_name(*ordinal),
                 clone_claim_spec(&self.read_pvc_spec(claim).await?, None),
             )
             .await?;
@@ -294,7 +299,7 @@ impl PhysicalRestoreStep<'_> {
         Ok(())
     }
 
-    async fn archive_datadir(
+    async fn save_old_datadir(
         &self,
         ordinal: Ordinal,
         store: &PvcStorage<'_>,
@@ -368,11 +373,17 @@ impl PhysicalRestoreStep<'_> {
                     "replace",
                 ),
             };
-            relay_between_pods(api, self.volumes.member_traffic, &sender, &receiver).await?;
+            relay_between_pods(
+                api,
+                self.volumes.member_traffic_encryption,
+                &sender,
+                &receiver,
+            )
+            .await?;
             Ok::<_, RestoreHelperError>(())
         };
 
-        self.with_helper_pod(&self.staging_helper(None)?, async |pod| {
+        self.with_helper_pod(&self.build_staging_helper(None)?, async |pod| {
             let server = TemporaryServer::new(api, pod)?;
             // An idle helper pod ends, and the receivers may need minutes to start.
             let keep_alive = async {
@@ -389,9 +400,10 @@ impl PhysicalRestoreStep<'_> {
         .await
     }
 
-    /// Fails if the cluster may no longer be stopped. Minutes may have passed since the last check.
+    /// Fails if a server may have been started on the data: the StatefulSet has changed, or another
+    /// pod mounts a data PVC. The snapshot cannot show this, because it may be minutes old.
     async fn ensure_still_stopped(&self) -> Result<(), RestoreHelperError> {
-        self.ensure_no_foreign_pod().await?;
+        self.ensure_no_other_pod_mounts_data().await?;
         let stateful_set = &self.snapshot.objects.stateful_set;
         let current = read_object(
             self.executor.api,
@@ -408,9 +420,9 @@ impl PhysicalRestoreStep<'_> {
         }
     }
 
-    /// Fails if a pod outside of the StatefulSet mounts a data PVC. Such a pod, for example the
-    /// bootstrap pod of an abandoned recovery, may run a server on the data.
-    async fn ensure_no_foreign_pod(&self) -> Result<(), ChangeFailure> {
+    /// Fails if a pod that does not belong to the StatefulSet mounts a data PVC. Such a pod may be
+    /// running a server on the data; the bootstrap pod of an abandoned recovery is an example.
+    async fn ensure_no_other_pod_mounts_data(&self) -> Result<(), ChangeFailure> {
         let stateful_set = &self.snapshot.objects.stateful_set;
         let is_data_volume = |volume: &Value| {
             self.volumes
@@ -468,7 +480,7 @@ impl PhysicalRestoreStep<'_> {
         work: impl AsyncFn(Ordinal, &PvcStorage<'_>) -> Result<(), RestoreHelperError>,
     ) -> Result<(), ChangeFailure> {
         let tasks = ordinals.map(async |ordinal| {
-            self.with_helper_pod(&self.archive_helper(*ordinal)?, async |pod| {
+            self.with_helper_pod(&self.build_old_data_helper(*ordinal)?, async |pod| {
                 work(*ordinal, &PvcStorage::new(self.executor.api, pod)?).await
             })
             .await
@@ -489,7 +501,7 @@ impl PhysicalRestoreStep<'_> {
                 self.dry_run,
             )
             .await?;
-        let Some(pods) = pods.map(|pods| pods.with_overlap(false)) else {
+        let Some(pods) = pods.map(|pods| pods.with_removal_wait_skipped(false)) else {
             return Ok(());
         };
 
@@ -499,13 +511,13 @@ impl PhysicalRestoreStep<'_> {
         }
     }
 
-    fn archive_helper(&self, ordinal: Ordinal) -> Result<Helper, ChangeFailure> {
+    fn build_old_data_helper(&self, ordinal: Ordinal) -> Result<Helper, ChangeFailure> {
         let template = self
             .executor
-            .helper_template(&self.snapshot.objects.stateful_set);
-        let claim = self.volumes.archive_claim(ordinal);
+            .helper_builder(&self.snapshot.objects.stateful_set);
+        let claim = self.volumes.old_data_pvc_name(ordinal);
         template
-            .archive_helper(
+            .datadir_archive_helper(
                 ordinal,
                 scheduled_pod(self.snapshot, ordinal),
                 &self.volumes.datadir,
@@ -514,10 +526,10 @@ impl PhysicalRestoreStep<'_> {
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))
     }
 
-    fn staging_helper(&self, backup_pvc: Option<&str>) -> Result<Helper, ChangeFailure> {
-        let volume = TemporaryServerVolume::ExistingClaim(self.volumes.staging_claim());
+    fn build_staging_helper(&self, backup_pvc: Option<&str>) -> Result<Helper, ChangeFailure> {
+        let volume = TemporaryServerVolume::ExistingClaim(self.volumes.staging_pvc_name());
         self.executor
-            .helper_template(&self.snapshot.objects.stateful_set)
+            .helper_builder(&self.snapshot.objects.stateful_set)
             .temporary_server_helper(STAGING_JOB_SUFFIX, &volume, backup_pvc, None)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))
     }
@@ -532,7 +544,7 @@ impl PhysicalRestoreStep<'_> {
                 extra_settings,
             ]
             .concat(),
-            &[FILES_SCRIPT, REPLACE_SCRIPT],
+            &[DATADIR_FILES_SCRIPT, REPLACE_DATADIR_SCRIPT],
             function,
         )
     }
@@ -567,8 +579,8 @@ impl PhysicalRestoreStep<'_> {
         Ok(object["spec"].take())
     }
 
-    /// Creates a PVC without an owner, because the old data must outlive the StatefulSet. An
-    /// existing PVC of this name is from an earlier attempt, and is kept.
+    /// Creates a PVC, unless an earlier attempt has created it already. The PVC has no owner
+    /// reference, because it may hold old data that must outlive the StatefulSet.
     async fn create_pvc(&self, name: &str, spec: Value) -> Result<(), ChangeFailure> {
         let labels =
             json!({JOURNAL_LABEL.0: JOURNAL_LABEL.1, RESTORE_LABEL: self.volumes.restore_id});

@@ -245,8 +245,8 @@ impl Read for ChannelReader {
     }
 }
 
-/// Resolves the file name of a `source` command, which must be inside the folder of the dump.
-/// Otherwise an untrusted dump could send any file of this machine to a server.
+/// Resolves the file name in a `source` command of a dump. The file must be inside the dump's
+/// folder, so that an untrusted dump cannot send arbitrary local files to a server.
 fn resolve_source_path(dump: &Path, name: &str) -> io::Result<PathBuf> {
     let folder = dump.canonicalize()?.with_file_name("");
     let file = folder.join(name).canonicalize()?;

@@ -106,8 +106,8 @@ impl BackupTask<'_> {
         Ok(find_reported_value(&output, "zstd").is_some_and(|path| !path.is_empty()))
     }
 
-    /// Sends the backup through an exec to `writer`. The bytes are stored as they arrive, unless
-    /// zstd is required and the server sends gzip.
+    /// Streams the backup from the server's pod to `writer` through an exec. If `format` requires
+    /// zstd and the pod sends gzip, the stream is recompressed; otherwise it is stored unchanged.
     async fn send_through_exec(
         &self,
         mut writer: Box<dyn FileWriter + '_>,
@@ -204,8 +204,8 @@ impl BackupTask<'_> {
     }
 }
 
-/// Returns the program that compresses in the pod. An empty name means zstd if the image has it, or
-/// else gzip.
+/// Returns the name of the compression program to run in the pod. An empty name lets the script
+/// choose: zstd if the image has it, otherwise gzip.
 const fn compressor_for(format: FileFormat) -> &'static str {
     match format {
         FileFormat::Plain => "cat",

@@ -48,7 +48,7 @@ pub struct ScheduleObjects<'a> {
 }
 
 impl ScheduleObjects<'_> {
-    /// Reads every object that has one of the names of the schedule.
+    /// Reads the existing Kubernetes objects that have a name that this backup schedule uses.
     pub async fn read_existing(&self) -> Result<Vec<Value>, JobError> {
         let name = self.name.to_string();
         let mut candidates = vec![
@@ -129,8 +129,8 @@ impl ScheduleObjects<'_> {
         }
     }
 
-    /// Creates an object, and retries while its name is taken. The name may still belong to an
-    /// object whose owner was just deleted.
+    /// Creates an object, and retries while its name is taken. An old object of that name may exist
+    /// for a moment after its owner was deleted.
     async fn create_when_name_is_free(
         &self,
         object: &Value,
@@ -204,7 +204,9 @@ impl ScheduleObjects<'_> {
         )
         .await?;
 
-        self.jobs.await_success(&job, &mut report_progress).await?;
+        self.jobs
+            .wait_for_job_success(&job, &mut report_progress)
+            .await?;
         Ok(Some(job))
     }
 }

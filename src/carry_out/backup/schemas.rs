@@ -7,7 +7,7 @@ use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
 use crate::carry_out::server::SqlConnection;
-use crate::decide::helper::FOLDER_FUNCTIONS;
+use crate::decide::helper::SHARED_SHELL_FUNCTIONS;
 use crate::model::backup::Database;
 use crate::model::database_name::{is_builtin_database, is_database_name};
 
@@ -20,7 +20,7 @@ const SCHEMAS_QUERY: &str = "SELECT s.SCHEMA_NAME, COUNT(t.TABLE_NAME), COALESCE
 const SCHEMAS_WITH_PROGRAMS_QUERY: &str = "SELECT ROUTINE_SCHEMA FROM information_schema.ROUTINES \
                                      UNION SELECT EVENT_SCHEMA FROM information_schema.EVENTS";
 
-const PRINT_FOREIGN_FOLDERS_SCRIPT: &str = r#"for folder in "$datadir"/*; do
+const LIST_NON_DATABASE_FOLDERS_SCRIPT: &str = r#"for folder in "$datadir"/*; do
   ! is_foreign_folder "$folder" || printf '%s\n' "${folder##*/}"
 done
 echo "$done""#;
@@ -30,9 +30,9 @@ const LISTING_TIMEOUT: Duration = Duration::from_secs(60);
 /// What a server reports as its schemas.
 pub(super) struct ServerSchemas {
     pub databases: Vec<Database>,
-    /// Folders that are not databases, although their names are valid database names. `DROP
-    /// DATABASE` would delete some of their files, and then fail.
-    pub foreign_folders: Vec<String>,
+    /// Folders in the data directory that the server lists as schemas although they are not
+    /// databases. `DROP DATABASE` would delete some of their files, and then fail.
+    pub non_database_folders: Vec<String>,
 }
 
 impl ServerSchemas {
@@ -48,35 +48,38 @@ impl ServerSchemas {
         })?;
         databases.retain(|database| is_database_name(&database.name));
 
-        let mut foreign_folders: Vec<String> = databases
+        let mut non_database_folders: Vec<String> = databases
             .iter()
             .filter(|database| database.tables == 0 && !is_builtin_database(&database.name))
             .map(|database| database.name.clone())
             .collect();
-        if !foreign_folders.is_empty() {
-            let listing = list_foreign_folders(api, pod, connection).await?;
-            foreign_folders.retain(|name| listing.lines().any(|folder| folder == name));
+        if !non_database_folders.is_empty() {
+            let listing = list_non_database_folders(api, pod, connection).await?;
+            non_database_folders.retain(|name| listing.lines().any(|folder| folder == name));
         }
-        if !foreign_folders.is_empty() {
+        if !non_database_folders.is_empty() {
             let with_programs = connection
                 .execute(SCHEMAS_WITH_PROGRAMS_QUERY)
                 .await?
                 .concat();
-            foreign_folders
+            non_database_folders
                 .retain(|name| !with_programs.iter().flatten().any(|schema| schema == name));
         }
 
-        databases.retain(|database| !foreign_folders.contains(&database.name));
+        databases.retain(|database| !non_database_folders.contains(&database.name));
         Ok(Self {
             databases,
-            foreign_folders,
+            non_database_folders,
         })
     }
 
     /// Whether the server reports a schema of this name.
     pub(super) fn contains(&self, name: &str) -> bool {
         self.databases.iter().any(|database| database.name == name)
-            || self.foreign_folders.iter().any(|folder| folder == name)
+            || self
+                .non_database_folders
+                .iter()
+                .any(|folder| folder == name)
     }
 }
 
@@ -90,7 +93,7 @@ fn parse_schema(row: Vec<Option<String>>) -> Option<Database> {
 }
 
 /// Returns the names of the folders in the data directory that are not databases, one per line.
-async fn list_foreign_folders(
+async fn list_non_database_folders(
     api: &Api,
     pod: &PodRef,
     connection: &mut SqlConnection,
@@ -107,8 +110,8 @@ async fn list_foreign_folders(
 
     let script = in_pod::build_plain_script(
         &[("datadir", &datadir)],
-        &[FOLDER_FUNCTIONS],
-        PRINT_FOREIGN_FOLDERS_SCRIPT,
+        &[SHARED_SHELL_FUNCTIONS],
+        LIST_NON_DATABASE_FOLDERS_SCRIPT,
     );
     let listing = in_pod::run_script(api, pod, script.as_bytes(), LISTING_TIMEOUT)
         .await

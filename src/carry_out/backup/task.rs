@@ -10,7 +10,7 @@ use crate::carry_out::in_pod;
 use crate::carry_out::seed::PHYSICAL_COPY_SCRIPT;
 use crate::carry_out::server::SqlConnection;
 use crate::decide::backup::source::CatchUpTarget;
-use crate::decide::route::MemberTraffic;
+use crate::decide::route::MemberTrafficEncryption;
 use crate::model::backup::{
     BackupContents, BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin,
     Compression,
@@ -24,13 +24,13 @@ use crate::process::Clock;
 
 use super::dump_script::{DUMP_SCRIPT, DumpOptions, PreparedDump, compare_unreplicated_tables};
 use super::schemas::ServerSchemas;
-use super::{BackupCreationError, SEND_SCRIPT, now_in_whole_seconds};
+use super::{BackupCreationError, SEND_BACKUP_SCRIPT, now_in_whole_seconds};
 
 /// How long a server may take to apply what the other servers have committed.
 const CATCH_UP_TIMEOUT_SECONDS: u32 = 60;
 
-/// Waits until the server has applied what `awaited` requires, and then lists its databases,
-/// including the system databases.
+/// Waits until the server has caught up to `awaited`, and then lists its databases, including the
+/// system databases.
 pub async fn read_server_contents(
     api: &Api,
     pod: &PodRef,
@@ -127,7 +127,7 @@ pub struct BackupTask<'a> {
     pub pod: PodRef,
     /// The IP address of the pod, for a backup to a PVC.
     pub ip: Option<String>,
-    pub member_traffic: MemberTraffic,
+    pub member_traffic: MemberTrafficEncryption,
     pub method: BackupCreationMethod,
     /// Whether a dump can contain the GTID position of the server's binary log.
     pub has_binlog: bool,
@@ -135,9 +135,9 @@ pub struct BackupTask<'a> {
     pub options: DumpOptions,
     pub origin: Option<BackupOrigin>,
     pub galera_position: Option<GaleraPosition>,
-    /// For a temporary server: the time since which its contents have not changed, and their GTID
-    /// position.
-    pub frozen_at: Option<(Timestamp, Option<String>)>,
+    /// Only for a backup of a temporary server: the point in time that its data represents, and the
+    /// GTID position of that data.
+    pub data_time_and_gtid: Option<(Timestamp, Option<String>)>,
     pub clock: Clock,
 }
 
@@ -147,7 +147,8 @@ pub(super) struct TransferredBackup {
     pub omissions: Vec<String>,
     pub accounts: Vec<String>,
     pub gtid: Option<String>,
-    /// When a physical copy ended, by the server's clock, which the binary logs use too.
+    /// When a physical backup ended. The time is from the server's clock, like the timestamps in
+    /// binary logs.
     pub ended_at: Option<Timestamp>,
 }
 
@@ -188,14 +189,14 @@ impl<'a> BackupTask<'a> {
             api,
             pod,
             ip,
-            member_traffic: MemberTraffic::from_snapshot(snapshot),
+            member_traffic: MemberTrafficEncryption::from_snapshot(snapshot),
             method,
             has_binlog,
             contents: BackupContents::default(),
             options: DumpOptions::for_member(snapshot, ordinal),
             origin: Some(origin),
             galera_position: server.galera_position(),
-            frozen_at: None,
+            data_time_and_gtid: None,
             clock,
         })
     }
@@ -206,11 +207,11 @@ impl<'a> BackupTask<'a> {
         transferred: TransferredBackup,
     ) -> BackupDescription {
         let (as_of, gtid) = self
-            .frozen_at
+            .data_time_and_gtid
             .clone()
             .unwrap_or((started_at, transferred.gtid));
         BackupDescription {
-            format_version: self.method.description_format(),
+            format_version: self.method.description_format_version(),
             method: self.method,
             origin: self.origin.clone(),
             galera_position: self.galera_position,
@@ -231,7 +232,7 @@ impl<'a> BackupTask<'a> {
         databases.map(|database| database.name.clone()).collect()
     }
 
-    /// Returns a note for the rows that the backup lacks because tables differ between Galera
+    /// Returns notes about rows that the backup misses because they exist only on other Galera
     /// members.
     pub(super) async fn unreplicated_row_notes(&self) -> Vec<String> {
         let others = &self.options.other_members;
@@ -242,7 +243,8 @@ impl<'a> BackupTask<'a> {
         .await
     }
 
-    /// Builds the script that sends the backup: to the other pod of a relay, or else to stdout.
+    /// Builds the script that produces the backup. The script sends it to the receiving pod in a
+    /// pod-to-pod copy, and otherwise to stdout.
     pub(super) async fn build_script(&self, compressor: &str) -> Result<String, ChangeFailure> {
         let api = self.api;
         let pod = &self.pod;
@@ -273,14 +275,14 @@ impl<'a> BackupTask<'a> {
         Ok(in_pod::build_sql_script(
             api,
             &settings,
-            &[PHYSICAL_COPY_SCRIPT, SEND_SCRIPT, DUMP_SCRIPT],
+            &[PHYSICAL_COPY_SCRIPT, SEND_BACKUP_SCRIPT, DUMP_SCRIPT],
             &commands,
         ))
     }
 }
 
-/// Formats `texts` as lines that the script prints with its own output, for
-/// [`TransferredBackup::parse`].
+/// Formats `texts` as `kubectl-mariadb: <kind> <text>` lines. The backup script prints these lines,
+/// and [`TransferredBackup::parse`] reads them back.
 fn format_note_lines(kind: &str, texts: &[String]) -> String {
     texts
         .iter()

@@ -15,7 +15,7 @@ use crate::decide::backup::trial_load::DEFAULT_DATABASE;
 use crate::decide::helper::{
     BACKUPS_MOUNT_PATH, HELPER_CONTAINER, HelperKind, TEMPORARY_SERVER_PATH,
 };
-use crate::decide::route::MemberTraffic;
+use crate::decide::route::MemberTrafficEncryption;
 use crate::model::backup::place::{BackupLocation, PvcPath};
 use crate::model::backup::{BackupContents, BackupCreationMethod, BackupDescription};
 use crate::model::kubernetes::Pod;
@@ -25,13 +25,12 @@ use crate::model::snapshot::Snapshot;
 pub use super::temporary_server_error::TemporaryServerError;
 use super::temporary_server_input::BackupInput;
 pub use super::temporary_server_input::LoadedDump;
-use super::{FILES_SCRIPT, LOAD_SCRIPT, SEND_SCRIPT, read_server_contents};
+use super::{DATADIR_FILES_SCRIPT, LOAD_SQL_SCRIPT, SEND_BACKUP_SCRIPT, read_server_contents};
 
 const SERVER_SCRIPT: &str = include_str!("drill.sh");
 const UNPACK_SCRIPT: &str = include_str!("unpack.sh");
 
-/// The program that compresses SQL sent between pods. Every image has gzip, both the cluster's and
-/// the temporary server's.
+/// The program that compresses SQL sent between pods. It is gzip, because every image has that.
 const RELAY_COMPRESSOR: &str = "gzip";
 
 /// A helper pod that runs a MariaDB server on a restored backup.
@@ -98,7 +97,8 @@ impl TemporaryServer {
             BackupCreationMethod::Offline => "start_archive",
         };
 
-        self.restore_with_function(backup, place, function).await
+        self.restore_with_shell_function(backup, place, function)
+            .await
     }
 
     /// Extracts a physical backup and applies its redo log.
@@ -107,11 +107,11 @@ impl TemporaryServer {
         backup: &BackupDescription,
         place: &BackupLocation,
     ) -> Result<(), TemporaryServerError> {
-        self.restore_with_function(backup, place, "prepare_copy")
+        self.restore_with_shell_function(backup, place, "prepare_copy")
             .await
     }
 
-    async fn restore_with_function(
+    async fn restore_with_shell_function(
         &self,
         backup: &BackupDescription,
         place: &BackupLocation,
@@ -216,8 +216,8 @@ impl TemporaryServer {
         })
     }
 
-    /// Loads SQL from a member of the cluster into the temporary server. The shell function
-    /// `function` produces the SQL on the member. Returns the output of that function.
+    /// Runs the shell function `function` on a cluster member, and loads the SQL that it produces
+    /// into the temporary server. Returns the messages that the function printed.
     pub(super) async fn load_from_member(
         &self,
         api: &Api,
@@ -241,7 +241,7 @@ impl TemporaryServer {
             script: in_pod::build_sql_script(
                 api,
                 &extra_settings,
-                &[PHYSICAL_COPY_SCRIPT, SEND_SCRIPT],
+                &[PHYSICAL_COPY_SCRIPT, SEND_BACKUP_SCRIPT],
                 function,
             ),
         };
@@ -253,7 +253,7 @@ impl TemporaryServer {
 
         Ok(relay_between_pods(
             &self.api,
-            MemberTraffic::from_snapshot(snapshot),
+            MemberTrafficEncryption::from_snapshot(snapshot),
             &sender,
             &receiver,
         )
@@ -265,7 +265,12 @@ impl TemporaryServer {
         in_pod::build_sql_script(
             &self.api,
             &[&[("volume", TEMPORARY_SERVER_PATH)], extra_settings].concat(),
-            &[LOAD_SCRIPT, FILES_SCRIPT, UNPACK_SCRIPT, SERVER_SCRIPT],
+            &[
+                LOAD_SQL_SCRIPT,
+                DATADIR_FILES_SCRIPT,
+                UNPACK_SCRIPT,
+                SERVER_SCRIPT,
+            ],
             function,
         )
     }

@@ -14,7 +14,7 @@ use crate::api::sql::connection::SqlConnection;
 use crate::api::transfer::chunks::{self, ChunkWriter};
 use crate::api::transfer::find_reported_value;
 use crate::carry_out::relay::{run_receiving_script, run_sending_script};
-use crate::decide::backup::trial_load::{DumpedView, TrialLoadTranslator};
+use crate::decide::backup::trial_load::{DumpedView, TemporaryServerDumpTranslator};
 use crate::model::backup::BackupFileInfo;
 use crate::model::backup::catalog::QualifiedName;
 use crate::model::dump::{DumpError, DumpReader, OutgoingStatement};
@@ -52,8 +52,10 @@ impl TemporaryServer {
         let has_extended_time = self
             .select("1 FROM DUAL WHERE FROM_UNIXTIME(4000000000) IS NOT NULL")
             .await?;
-        let rehearsal =
-            TrialLoadTranslator::new(&self.default_database, !has_extended_time.is_empty());
+        let rehearsal = TemporaryServerDumpTranslator::new(
+            &self.default_database,
+            !has_extended_time.is_empty(),
+        );
         let rehearsal = Arc::new(Mutex::new(rehearsal));
 
         let load = async |open: Box<dyn FnOnce() -> Result<DumpReader, DumpError> + Send>| {
@@ -138,7 +140,7 @@ impl TemporaryServer {
                 Ok(())
             }
             (BackupInput::Mounted(path), None) => {
-                self.api().notify(&format!(
+                self.api().log_notice(&format!(
                     "decompressing the backup on this machine, because the image of {} cannot",
                     self.pod.name
                 ));
@@ -185,7 +187,8 @@ impl TemporaryServer {
         }
     }
 
-    /// Passes the contents of a file in the pod to `work`, which must read them on another thread.
+    /// Streams a file from a volume of the pod to `work`. Reading the stream blocks, so `work` must
+    /// do that on another thread.
     async fn with_mounted_file<F: Future<Output = Result<(), TemporaryServerError>>>(
         &self,
         path: &str,
@@ -208,11 +211,11 @@ impl TemporaryServer {
     }
 }
 
-/// Returns the statements of a dump, rewritten for a temporary server. `open` may block, so it is
-/// not called before the first `next`.
+/// Returns the statements of a dump, rewritten for a temporary server. The dump is opened lazily,
+/// when the first statement is requested, because `open` may block.
 fn translated_statements(
     open: impl FnOnce() -> Result<DumpReader, DumpError> + Send + 'static,
-    rehearsal: Arc<Mutex<TrialLoadTranslator>>,
+    rehearsal: Arc<Mutex<TemporaryServerDumpTranslator>>,
 ) -> impl Iterator<Item = Result<OutgoingStatement, DumpError>> + Send + 'static {
     let statements = std::iter::once_with(open).flat_map(|opened| {
         let error = opened.as_ref().err().cloned().map(Err);
@@ -225,10 +228,10 @@ fn translated_statements(
         }
         Err(error) => vec![Err(error)],
     });
-    TrialLoadTranslator::prologue()
+    TemporaryServerDumpTranslator::prologue()
         .map(Ok)
         .chain(translated)
-        .chain(TrialLoadTranslator::epilogue().map(Ok))
+        .chain(TemporaryServerDumpTranslator::epilogue().map(Ok))
 }
 
 fn copy_local_backup(

@@ -35,7 +35,7 @@ impl StepExecutor<'_> {
             host,
             holds_traffic,
         } = request;
-        let pod = match bootstrap_pod::build_bootstrap_pod_as_host(
+        let pod = match bootstrap_pod::build_bootstrap_pod_with_host_name(
             set,
             &self.set_json["spec"]["template"],
             (ordinal, host),

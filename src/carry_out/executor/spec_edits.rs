@@ -110,13 +110,14 @@ impl StepExecutor<'_> {
 
         self.edit_mariadb_spec(
             snapshot,
-            |spec| spec::set_steering(spec, &view.spec, to),
+            |spec| spec::set_operator_controls(spec, &view.spec, to),
             dry_run,
         )
         .await
     }
 
-    /// Changes the spec of the StatefulSet, if it is still the one that was observed.
+    /// Changes the spec of the StatefulSet. Fails if the current spec is no longer the one in
+    /// `set`.
     async fn edit_stateful_set(
         &self,
         set: &StatefulSet,
@@ -139,7 +140,8 @@ impl StepExecutor<'_> {
         .await
     }
 
-    /// Changes the spec of the `MariaDB` object, if it is still the one in the snapshot.
+    /// Changes the spec of the `MariaDB` object. Fails if the current spec is no longer the one in
+    /// `snapshot`.
     pub(in crate::carry_out) async fn edit_mariadb_spec(
         &self,
         snapshot: &Snapshot,

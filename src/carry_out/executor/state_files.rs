@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::api::writes::ChangeFailure;
 use crate::decide::helper::{GrastateChange, Helper, HelperKind};
 use crate::decide::stop_record::{BootstrapNode, StoppedGrastate};
-use crate::model::disk::{Disk, StateFile};
+use crate::model::disk::{DataDirState, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Ordinal;
@@ -17,7 +17,7 @@ use super::{StepExecutor, scheduled_pod};
 /// What helper pods have found on the volumes of some members.
 #[derive(Default)]
 pub(super) struct StateFileResults {
-    pub read: BTreeMap<Ordinal, Disk>,
+    pub read: BTreeMap<Ordinal, DataDirState>,
     /// For each member whose files were not read, the name of its pod and the reason.
     pub unread: BTreeMap<Ordinal, (String, Why)>,
 }
@@ -30,7 +30,7 @@ impl StepExecutor<'_> {
         dry_run: bool,
     ) -> Result<StateFileResults, ChangeFailure> {
         let set = &snapshot.objects.stateful_set;
-        let template = self.helper_template(set);
+        let template = self.helper_builder(set);
         let helpers: Result<Vec<Helper>, _> = ordinals
             .iter()
             .map(|ordinal| {
@@ -93,7 +93,7 @@ impl StepExecutor<'_> {
         dry_run: bool,
     ) -> Result<BTreeMap<Ordinal, RecoveredPosition>, ChangeFailure> {
         let set = &snapshot.objects.stateful_set;
-        let template = self.helper_template(set);
+        let template = self.helper_builder(set);
         let helper = |(ordinal, datadir): (&Ordinal, &String)| {
             template.volume_helper(*ordinal, HelperKind::RecoverPosition, None, Some(datadir))
         };
@@ -118,7 +118,7 @@ impl StepExecutor<'_> {
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let helper = self
-            .helper_template(set)
+            .helper_builder(set)
             .write_grastate_helper(ordinal, None, datadir, change)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         let Some(runner) = self
@@ -130,7 +130,7 @@ impl StepExecutor<'_> {
 
         let result = runner.write_grastate(&helper, change).await;
         result.map_err(|error| {
-            runner.change_failure(format!(
+            runner.build_change_failure(format!(
                 "grastate.dat of {}: {error}",
                 ordinal.pod_name(&set.name)
             ))
@@ -149,7 +149,7 @@ impl StepExecutor<'_> {
             state_uuid,
         } = bootstrap_node;
         let helper = self
-            .helper_template(set)
+            .helper_builder(set)
             .write_gvwstate_helper(ordinal, datadir, state_uuid)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         let Some(runner) = self
@@ -161,7 +161,7 @@ impl StepExecutor<'_> {
 
         let result = runner.write_gvwstate(&helper).await;
         result.map_err(|error| {
-            runner.change_failure(format!(
+            runner.build_change_failure(format!(
                 "gvwstate.dat of {}: {error}",
                 ordinal.pod_name(&set.name)
             ))
@@ -177,7 +177,7 @@ impl StepExecutor<'_> {
     ) -> Result<(), ChangeFailure> {
         let set = &snapshot.objects.stateful_set;
         let helper = self
-            .helper_template(set)
+            .helper_builder(set)
             .reset_position_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         let Some(runner) = self
@@ -191,7 +191,7 @@ impl StepExecutor<'_> {
             .write_grastate(&helper, &GrastateChange::reset())
             .await;
         result.map_err(|error| {
-            runner.change_failure(format!(
+            runner.build_change_failure(format!(
                 "grastate.dat of {}: {error}",
                 ordinal.pod_name(&set.name)
             ))
@@ -199,12 +199,12 @@ impl StepExecutor<'_> {
     }
 }
 
-/// How each server was stopped, by its state files.
+/// Derives from each member's Galera state files how its server was shut down.
 fn shutdown_states(
     set: &StatefulSet,
-    files: &BTreeMap<Ordinal, Disk>,
+    files: &BTreeMap<Ordinal, DataDirState>,
 ) -> Result<BTreeMap<Ordinal, StoppedGrastate>, ChangeFailure> {
-    let shutdown_state = |(ordinal, disk): (&Ordinal, &Disk)| match &disk.grastate {
+    let shutdown_state = |(ordinal, disk): (&Ordinal, &DataDirState)| match &disk.grastate {
         StateFile::Parsed(grastate) => Ok((
             *ordinal,
             StoppedGrastate::new(grastate, disk.gvwstate != StateFile::Absent, &disk.datadir),

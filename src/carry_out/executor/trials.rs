@@ -2,7 +2,7 @@
 
 use crate::api::permission::MayBeForbidden;
 use crate::api::writes::ChangeFailure;
-use crate::decide::helper::TrialResult;
+use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::plan::action_results::ImageTestResult;
 use crate::model::kubernetes::{NodeReady, Pod, StatefulSet};
 use crate::model::names::Ordinal;
@@ -11,25 +11,26 @@ use crate::model::snapshot::Snapshot;
 use super::{StepExecutor, scheduled_pod};
 
 impl StepExecutor<'_> {
-    /// Runs a trial start in a helper pod, and meanwhile reads the state files of `reads`. Returns
-    /// `None` in a dry run, which only asks the API server whether it would accept the pods.
-    pub(super) async fn run_trial_start(
+    /// Tests in a helper pod without data whether the pod's start command passes the bootstrap
+    /// option on to the server. In parallel, it reads the Galera state files of the members in
+    /// `reads`. A dry run only validates the helper pods, and returns `None`.
+    pub(super) async fn test_bootstrap_option(
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
         datadir: &str,
         reads: &[Ordinal],
         dry_run: bool,
-    ) -> Result<Option<TrialResult>, ChangeFailure> {
+    ) -> Result<Option<BootstrapTestResult>, ChangeFailure> {
         let set = &snapshot.objects.stateful_set;
         // It mounts no data, so it may run elsewhere.
         let pod = scheduled_pod(snapshot, ordinal).filter(|pod| is_on_ready_node(snapshot, pod));
         let trial_helper = match self
-            .helper_template(set)
-            .trial_start_helper(ordinal, pod, datadir)
+            .helper_builder(set)
+            .bootstrap_test_helper(ordinal, pod, datadir)
         {
             Ok(start) => start,
-            Err(why) => return Ok(Some(TrialResult::OptionNotRead(why.to_string()))),
+            Err(why) => return Ok(Some(BootstrapTestResult::OptionNotRead(why.to_string()))),
         };
 
         let Some(runner) = self
@@ -42,7 +43,7 @@ impl StepExecutor<'_> {
         };
 
         let (trial, state_files) = tokio::join!(
-            runner.run_trial_start(&trial_helper),
+            runner.test_bootstrap_option(&trial_helper),
             Box::pin(self.read_state_files(snapshot, reads, false))
         );
         let trial = trial.map_err(|error| match error.missing_permission() {
@@ -51,8 +52,10 @@ impl StepExecutor<'_> {
         })?;
 
         Ok(Some(match state_files?.unread.into_values().next() {
-            Some((pod, why)) if trial == TrialResult::OptionRead => {
-                TrialResult::OptionNotRead(format!("the files of {pod} could not be read: {why}"))
+            Some((pod, why)) if trial == BootstrapTestResult::OptionRead => {
+                BootstrapTestResult::OptionNotRead(format!(
+                    "the files of {pod} could not be read: {why}"
+                ))
             }
             _ => trial,
         }))
@@ -60,7 +63,7 @@ impl StepExecutor<'_> {
 
     /// Starts an image in a helper pod to learn its version. Returns `None` in a dry run, which
     /// only asks the API server whether it would accept the pod.
-    pub(super) async fn try_image(
+    pub(super) async fn probe_image_version(
         &self,
         set: &StatefulSet,
         image: &str,
@@ -68,7 +71,7 @@ impl StepExecutor<'_> {
         dry_run: bool,
     ) -> Result<Option<ImageTestResult>, ChangeFailure> {
         let helper = self
-            .helper_template(set)
+            .helper_builder(set)
             .check_image_helper(image, provider)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         let Some(runner) = self
@@ -78,7 +81,7 @@ impl StepExecutor<'_> {
             return Ok(None);
         };
 
-        runner.try_image(&helper).await.map(Some)
+        runner.probe_image_version(&helper).await.map(Some)
     }
 }
 

@@ -11,8 +11,8 @@ use crate::model::start_failure::{log_message_suffix, parse_start_failure};
 use super::{HelperPodError, HelperRunner, LOG_LINES};
 
 impl HelperRunner<'_> {
-    /// Describes the log of the init container that blocks the pod, as the end of a sentence. Empty
-    /// if none blocks it.
+    /// Returns a suffix for an error message, with the failure from the log of the init container
+    /// that blocks the pod. The suffix is empty if no init container blocks it.
     pub(super) async fn describe_init_log(&self, pod: Option<&Pod>) -> String {
         let Some((pod, init)) =
             pod.and_then(|pod| Some((pod, pod.blocking_init_container(HELPER_CONTAINER)?)))
@@ -29,19 +29,20 @@ impl HelperRunner<'_> {
         log_message_suffix(&log.map(|log| parse_start_failure(&log)))
     }
 
-    /// Like [`Self::describe_init_log`], for a pod that is no longer waited for. Also records
-    /// whether an init container was the cause.
-    pub(super) async fn note_blocked_start(&self, helper: &Helper, pod: Option<&Pod>) -> String {
+    /// Handles a helper pod that did not start. If an init container blocks the pod, this remembers
+    /// that, and returns a suffix for the error message from that container's log.
+    pub(super) async fn record_blocked_start(&self, helper: &Helper, pod: Option<&Pod>) -> String {
         if pod.is_some_and(|pod| pod.blocking_init_container(HELPER_CONTAINER).is_some()) {
-            self.blocked_by_init
+            self.jobs_blocked_by_init_container
                 .borrow_mut()
                 .insert(helper.name.clone());
         }
         self.describe_init_log(pod).await
     }
 
-    /// Runs a helper to its end, and returns its log. If an init container blocks it, it runs once
-    /// more under the host name of the first ordinal, which waits for no other member.
+    /// Runs a helper pod to its end, and returns its log. If an init container blocks the pod, it
+    /// is retried with the host name of the first member. With that name, init containers do not
+    /// wait for other members.
     pub(super) async fn run_with_host_name_fallback(
         &self,
         helper: &Helper,
@@ -49,9 +50,12 @@ impl HelperRunner<'_> {
     ) -> Result<Fact<String>, HelperPodError> {
         let result = self.with_pod(helper, |pod| self.read_log(pod)).await;
 
-        let was_blocked = self.blocked_by_init.borrow_mut().remove(&helper.name);
+        let was_blocked = self
+            .jobs_blocked_by_init_container
+            .borrow_mut()
+            .remove(&helper.name);
         match helper
-            .with_first_host_name(snapshot)
+            .with_host_name_of_first_pod(snapshot)
             .filter(|_| was_blocked)
         {
             Some(renamed) => self.with_pod(&renamed, |pod| self.read_log(pod)).await,

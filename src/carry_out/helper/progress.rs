@@ -17,8 +17,8 @@ pub(super) enum HelperPodState {
 pub(super) fn helper_pod_state(pod: &Pod) -> HelperPodState {
     if let Some(init) = pod.blocking_init_container(HELPER_CONTAINER) {
         return match init.failed_exit_code() {
-            Some(_) => HelperPodState::CannotStart(init.describe_as_init()),
-            None => HelperPodState::Pending(init.describe_as_init()),
+            Some(_) => HelperPodState::CannotStart(init.describe_init_state()),
+            None => HelperPodState::Pending(init.describe_init_state()),
         };
     }
 
@@ -64,9 +64,9 @@ pub(super) fn helper_pod_state(pod: &Pod) -> HelperPodState {
     }
 }
 
-/// Whether the scheduler's only objection is that the volume is on a missing node (by its messages
-/// up to 1.34). With other reasons the pod may still start: a node that is full, tainted or
-/// cordoned becomes available again.
+/// Whether a pod is unschedulable only because its volume is on a node that no longer exists. This
+/// is read from the scheduler's message, as worded up to Kubernetes 1.34. Other reasons, such as a
+/// full, tainted or cordoned node, may be temporary.
 pub(super) fn is_volume_node_missing(unscheduled: &str) -> bool {
     let is_volume_conflict = |reason: &str| {
         [

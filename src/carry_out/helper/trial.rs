@@ -6,27 +6,35 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::decide::helper::server_option::trial_result_from_log;
-use crate::decide::helper::{HELPER_CONTAINER, Helper, TrialResult};
+use crate::decide::helper::{BootstrapTestResult, HELPER_CONTAINER, Helper};
 use crate::model::fact::{Fact, Why};
 
 use super::progress::{HelperPodState, helper_pod_state};
 use super::{CreatedJob, HelperPodError, HelperRunner, START_TIMEOUT};
 
-/// How long a start program may take to start its server.
-const TRIAL_START_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a pod's start command may take to launch the server, in the test of the bootstrap
+/// option.
+const BOOTSTRAP_OPTION_TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl HelperRunner<'_> {
-    /// Runs the start program once, and watches its log until it shows whether the server got the
-    /// option. Fails only if the result is unknown.
-    pub async fn run_trial_start(&self, helper: &Helper) -> Result<TrialResult, HelperPodError> {
+    /// Runs the pod's start command in a helper pod, and reads from the log whether the bootstrap
+    /// option would reach the server. A negative answer is a normal result; this fails only if the
+    /// test gave no result.
+    pub async fn test_bootstrap_option(
+        &self,
+        helper: &Helper,
+    ) -> Result<BootstrapTestResult, HelperPodError> {
         let created_job = self.create_job(helper).await?;
-        let trial = self.watch_trial(&created_job).await;
+        let trial = self.wait_for_option_test_result(&created_job).await;
         // The pod mounts no data, so there is no need to wait for its removal.
         self.remove_without_waiting(&created_job).await;
         trial
     }
 
-    async fn watch_trial(&self, created_job: &CreatedJob) -> Result<TrialResult, HelperPodError> {
+    async fn wait_for_option_test_result(
+        &self,
+        created_job: &CreatedJob,
+    ) -> Result<BootstrapTestResult, HelperPodError> {
         let started_at = Instant::now();
         let mut running_since = None;
         loop {
@@ -43,15 +51,15 @@ impl HelperRunner<'_> {
                 (HelperPodState::CannotStart(why), Some(pod))
                     if pod.blocking_init_container(HELPER_CONTAINER).is_some() =>
                 {
-                    return Ok(TrialResult::InitFailed(
+                    return Ok(BootstrapTestResult::InitFailed(
                         why + &self.describe_init_log(Some(&pod)).await,
                     ));
                 }
                 (HelperPodState::CannotStart(why), _) => {
-                    return Ok(TrialResult::OptionNotRead(why));
+                    return Ok(BootstrapTestResult::OptionNotRead(why));
                 }
                 (HelperPodState::Pending(why), pod) if started_at.elapsed() >= START_TIMEOUT => {
-                    return Ok(TrialResult::Inconclusive(
+                    return Ok(BootstrapTestResult::Inconclusive(
                         why + &self.describe_init_log(pod.as_ref()).await,
                     ));
                 }
@@ -72,11 +80,11 @@ impl HelperRunner<'_> {
                     let limit = if matches!(state, HelperPodState::Ended) {
                         self.check_interval
                     } else {
-                        TRIAL_START_TIMEOUT
+                        BOOTSTRAP_OPTION_TEST_TIMEOUT
                     };
                     if since.elapsed() > limit {
                         let last_line = log.lines().map(str::trim).rfind(|line| !line.is_empty());
-                        return Ok(TrialResult::Inconclusive(last_line.map_or_else(
+                        return Ok(BootstrapTestResult::Inconclusive(last_line.map_or_else(
                             || "no output".to_owned(),
                             |last_line| format!("last output: {last_line}"),
                         )));

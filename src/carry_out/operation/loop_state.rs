@@ -8,16 +8,17 @@ use crate::model::snapshot::Snapshot;
 pub(super) struct OperationLoopState {
     /// When the last step was carried out, or the loop began.
     pub last_step_at: Instant,
-    /// The conclusion of the last check, and since when every check has reached it. A conclusion
-    /// counts only after it has lasted for some time.
+    /// The conclusion of the latest cluster check, and the time when it was first reached. The loop
+    /// acts on a conclusion only after it has stayed the same for a while.
     pending_conclusion: Option<(CheckConclusion, Instant)>,
-    /// The first snapshot that led to the pending conclusion.
+    /// The snapshot from the first cluster check that reached `pending_conclusion`.
     pub first_snapshot: Option<Box<Snapshot>>,
     /// The id of the step that was tried last, and the number of attempts.
     pub step_attempts: (String, u32),
-    /// Since when the cluster has been unreadable, or a required fact has been unknown.
+    /// When the checks began to fail to read the cluster, or a value that the operation requires.
+    /// `None` while they succeed.
     pub unreadable_since: Option<Instant>,
-    /// The last wait was for a joiner.
+    /// Whether the loop most recently waited for a member that is joining the cluster.
     pub has_waited_for_joiner: bool,
     /// The user was told that the operation will stop.
     pub has_announced_stop: bool,
@@ -50,8 +51,9 @@ impl OperationLoopState {
         }
     }
 
-    /// Records the conclusion of a check. Returns whether at least two consecutive checks have
-    /// reached it, over at least `agreement_time`.
+    /// Stores the conclusion of a cluster check, and returns whether it is confirmed. It is
+    /// confirmed once consecutive checks have agreed on it for at least `agreement_time`; one check
+    /// is never enough.
     pub fn confirm_conclusion(
         &mut self,
         conclusion: CheckConclusion,

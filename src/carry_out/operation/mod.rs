@@ -20,7 +20,7 @@ use crate::decide::operation::lifecycle::journal::{Operation, Outcome};
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action::RequiredChecks;
 use crate::decide::operation::plan::{Decision, Plan, Step};
-use crate::decide::operation::primary_move::needs_binlog_start;
+use crate::decide::operation::primary_move::needs_binlog_start_position;
 use crate::decide::refusal::Refusal;
 use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
@@ -31,15 +31,15 @@ use crate::observe::{self, ObserveOptions};
 use crate::process::Pace;
 
 use super::journal::JournalHandle;
-use super::server::READ_ONLY_DELAY;
+use super::server::MAX_READ_ONLY_DELAY;
 use loop_state::{CheckConclusion, OperationLoopState};
-use steps::{MAX_STEP_ATTEMPTS, end_for_journal_error, record_step_start, release_lock};
+use steps::{MAX_STEP_ATTEMPTS, journal_error_to_operation_end, record_step_start, release_lock};
 
 /// Runs the operation loop for one cluster.
 pub struct OperationRunner<'a> {
     pub api: &'a Api,
     pub target: &'a Target,
-    pub depth: ObserveOptions,
+    pub observe_options: ObserveOptions,
     pub pace: Pace,
     pub set_json: &'a Value,
     /// How many times Ctrl-C or SIGTERM was received.
@@ -48,20 +48,26 @@ pub struct OperationRunner<'a> {
     pub deadline: Option<Instant>,
 }
 
-/// Takes one snapshot of the cluster. The bootstrap pod counts as the pod of its ordinal.
+/// Takes a snapshot of the cluster. If `bootstrap_node` is given, the temporary bootstrap pod is
+/// treated as the pod of that member.
 ///
 /// # Errors
 /// The StatefulSet, its pods or the bootstrap pod could not be read.
 pub async fn check_cluster(
     api: &Api,
     target: &Target,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
     bootstrap_node: Option<Ordinal>,
 ) -> Result<Snapshot, Failure> {
-    let mut snapshot = observe::observe_cluster(api, target, depth).await?;
-    observe::add_claim_nodes(api, &mut snapshot, depth).await;
-    if needs_binlog_start(&snapshot) {
-        Box::pin(observe::add_binlog_starts(api, &mut snapshot, depth)).await;
+    let mut snapshot = observe::observe_cluster(api, target, observe_options).await?;
+    observe::add_claim_nodes(api, &mut snapshot, observe_options).await;
+    if needs_binlog_start_position(&snapshot) {
+        Box::pin(observe::add_binlog_starts(
+            api,
+            &mut snapshot,
+            observe_options,
+        ))
+        .await;
     }
 
     if let Some(ordinal) = bootstrap_node {
@@ -70,7 +76,7 @@ pub async fn check_cluster(
             &mut snapshot,
             ordinal,
             &bootstrap_pod_name(&target.name, ordinal),
-            depth,
+            observe_options,
         )
         .await?;
     }
@@ -78,7 +84,8 @@ pub async fn check_cluster(
     Ok(snapshot)
 }
 
-/// Like [`check_cluster`], but also reads the facts that only operations with this goal require.
+/// Like [`check_cluster`], but also reads the additional data that operations with this `goal`
+/// need.
 ///
 /// # Errors
 /// The StatefulSet, its pods or the bootstrap pod could not be read.
@@ -86,17 +93,18 @@ pub async fn check_cluster_for_goal(
     goal: Goal,
     api: &Api,
     target: &Target,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
     bootstrap_node: Option<Ordinal>,
 ) -> Result<Snapshot, Failure> {
-    let mut snapshot = Box::pin(check_cluster(api, target, depth, bootstrap_node)).await?;
+    let mut snapshot =
+        Box::pin(check_cluster(api, target, observe_options, bootstrap_node)).await?;
 
     match goal {
         Goal::PrunePvcs => {
             Box::pin(observe::storage::add_storage_for_deletion(
                 api,
                 &mut snapshot,
-                depth,
+                observe_options,
             ))
             .await;
         }
@@ -113,8 +121,10 @@ pub async fn check_cluster_for_goal(
                 .next()
                 .is_none() =>
         {
-            *snapshot.outside_members =
-                Box::pin(observe::observe_outside_members(api, target, depth)).await?;
+            *snapshot.members_outside_stateful_set = Box::pin(
+                observe::observe_members_outside_stateful_set(api, target, observe_options),
+            )
+            .await?;
         }
         _ => {}
     }
@@ -126,12 +136,12 @@ impl OperationRunner<'_> {
     /// Carries out the journal's current operation, as far as possible.
     pub async fn run_operation(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> OperationEnd {
         let mut state = OperationLoopState::new();
         loop {
-            match Box::pin(self.run_iteration(held, &mut state, report_progress)).await {
+            match Box::pin(self.run_iteration(handle, &mut state, report_progress)).await {
                 Ok(()) => {}
                 Err(end) => return end,
             }
@@ -143,27 +153,30 @@ impl OperationRunner<'_> {
     /// ends the loop.
     async fn run_iteration(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         state: &mut OperationLoopState,
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
-        if held.time_since_write() >= self.pace.beat {
-            held.write(|_| {}).await.map_err(end_for_journal_error)?;
+        if handle.time_since_write() >= self.pace.beat {
+            handle
+                .write(|_| {})
+                .await
+                .map_err(journal_error_to_operation_end)?;
         }
 
-        let Some(operation) = held.journal.current.clone() else {
+        let Some(operation) = handle.journal.current.clone() else {
             return Err(OperationEnd::TakenOver);
         };
-        let snapshot = self.try_check_cluster(held, &operation, state).await?;
+        let snapshot = self.try_check_cluster(handle, &operation, state).await?;
         let Some(snapshot) = snapshot else {
             return Ok(());
         };
-        let operation = Box::pin(self.record_observations(held, operation, &snapshot)).await?;
+        let operation = Box::pin(self.record_observations(handle, operation, &snapshot)).await?;
 
         let should_stop = self.interrupt_count.get() > 0 || operation.is_stop_requested;
         if should_stop && operation.goal.is_preemptible() {
             let after_step = operation.started_steps.last().map(|begun| begun.id.clone());
-            return Err(release_lock(held, OperationEnd::Stopped { after_step }).await);
+            return Err(release_lock(handle, OperationEnd::Stopped { after_step }).await);
         }
         if should_stop && !state.has_announced_stop {
             state.has_announced_stop = true;
@@ -175,13 +188,13 @@ impl OperationRunner<'_> {
         );
         match operation.decide_next(&snapshot) {
             Err(why) => {
-                self.wait_for_unknown_fact(held, state, &snapshot, &why, report_progress)
+                self.wait_for_missing_information(handle, state, &snapshot, &why, report_progress)
                     .await
             }
             Ok(Decision::Wait { why, limit }) => {
                 state.unreadable_since = None;
                 self.wait_or_time_out(
-                    held,
+                    handle,
                     state,
                     &snapshot,
                     &why,
@@ -194,15 +207,17 @@ impl OperationRunner<'_> {
                 if state.confirm_conclusion(CheckConclusion::Done, agreement_time) =>
             {
                 Err(self
-                    .finish_operation(held, operation.is_aborting, snapshot)
+                    .finish_operation(handle, operation.is_aborting, snapshot)
                     .await)
             }
-            Ok(Decision::Refuse(refusal)) if operation.closing_steps(&snapshot).is_some() => {
+            Ok(Decision::Refuse(refusal))
+                if operation.cleanup_steps_after_refusal(&snapshot).is_some() =>
+            {
                 // A cluster that has just formed again passes through states that do not last.
                 if state.confirm_conclusion(CheckConclusion::Refuse(refusal.rule), self.pace.settle)
                 {
                     return Err(
-                        Box::pin(self.close_refused_operation(held, snapshot, refusal)).await?,
+                        Box::pin(self.close_refused_operation(handle, snapshot, refusal)).await?,
                     );
                 }
                 Ok(())
@@ -211,13 +226,13 @@ impl OperationRunner<'_> {
                 if state
                     .confirm_conclusion(CheckConclusion::Refuse(refusal.rule), Duration::ZERO) =>
             {
-                let refusal = refusal.with_evidence(self.restore_writes(held).await?);
-                Err(self.end_with_refusal(held, &operation, refusal).await)
+                let refusal = refusal.with_evidence(self.restore_writes(handle).await?);
+                Err(self.end_with_refusal(handle, &operation, refusal).await)
             }
             Ok(Decision::Done | Decision::Refuse(_)) => Ok(()),
             Ok(Decision::Proceed(plan)) => {
                 Box::pin(self.run_next_step(
-                    held,
+                    handle,
                     state,
                     &operation,
                     &snapshot,
@@ -232,7 +247,7 @@ impl OperationRunner<'_> {
     /// Runs the first step of the plan, if it may be taken now.
     async fn run_next_step(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         state: &mut OperationLoopState,
         operation: &Operation,
         snapshot: &Snapshot,
@@ -248,8 +263,8 @@ impl OperationRunner<'_> {
                 CheckConclusion::PlanChanged(step.id.clone()),
                 Duration::ZERO,
             ) {
-                self.restore_writes(held).await?;
-                return Err(release_lock(held, OperationEnd::PlanChanged(plan.clone())).await);
+                self.restore_writes(handle).await?;
+                return Err(release_lock(handle, OperationEnd::PlanChanged(plan.clone())).await);
             }
             return Ok(());
         }
@@ -258,9 +273,9 @@ impl OperationRunner<'_> {
         let should_stop = self.interrupt_count.get() > 0 || operation.is_stop_requested;
         let is_urgent = step.is_emergency || step.action.properties().defers_interrupt;
         if should_stop && !is_urgent && last_step_id.as_ref() != Some(&step.id) {
-            self.restore_writes(held).await?;
+            self.restore_writes(handle).await?;
             return Err(release_lock(
-                held,
+                handle,
                 OperationEnd::Stopped {
                     after_step: last_step_id,
                 },
@@ -269,7 +284,7 @@ impl OperationRunner<'_> {
         }
         if self.is_past_deadline() && !is_urgent {
             let why = format!("the step \"{}\" was not started", step.description);
-            return Err(self.end_with_timeout(held, &why).await);
+            return Err(self.end_with_timeout(handle, &why).await);
         }
 
         let required_checks =
@@ -288,14 +303,14 @@ impl OperationRunner<'_> {
         if let Some(Err(why)) = state
             .first_snapshot
             .as_ref()
-            .map(|first| operation.verify_two_checks(first, snapshot))
+            .map(|first| operation.verify_stable_between(first, snapshot))
         {
             let is_overdue = operation
                 .verification_timeout()
                 .is_some_and(|limit| state.last_step_at.elapsed() >= limit);
             return self
                 .wait_or_time_out(
-                    held,
+                    handle,
                     state,
                     snapshot,
                     &why.to_string(),
@@ -312,7 +327,7 @@ impl OperationRunner<'_> {
             .count();
         if parallel_count > 1 {
             Box::pin(self.run_parallel_steps(
-                held,
+                handle,
                 state,
                 snapshot,
                 plan,
@@ -321,14 +336,15 @@ impl OperationRunner<'_> {
             ))
             .await
         } else {
-            Box::pin(self.run_step(held, state, snapshot, plan, step, report_progress)).await
+            Box::pin(self.run_step(handle, state, snapshot, plan, step, report_progress)).await
         }
     }
 
-    /// Writes facts that no later check will show to the journal at once.
+    /// Saves in the journal what only this snapshot shows, such as how a pod terminated. Returns
+    /// the updated operation.
     async fn record_observations(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         mut operation: Operation,
         snapshot: &Snapshot,
     ) -> Result<Operation, OperationEnd> {
@@ -336,7 +352,7 @@ impl OperationRunner<'_> {
             return Ok(operation);
         }
 
-        let write = held.write(|journal| {
+        let write = handle.write(|journal| {
             if let Some(current) = &mut journal.current {
                 current
                     .memo
@@ -345,15 +361,19 @@ impl OperationRunner<'_> {
                 current.task.clone_from(&operation.task);
             }
         });
-        write.await.map_err(end_for_journal_error)?;
-        held.journal.current.clone().ok_or(OperationEnd::TakenOver)
+        write.await.map_err(journal_error_to_operation_end)?;
+        handle
+            .journal
+            .current
+            .clone()
+            .ok_or(OperationEnd::TakenOver)
     }
 
     /// Checks the cluster for the next iteration. `None`: the API server does not respond at the
     /// moment.
     async fn try_check_cluster(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         operation: &Operation,
         state: &mut OperationLoopState,
     ) -> Result<Option<Snapshot>, OperationEnd> {
@@ -363,32 +383,38 @@ impl OperationRunner<'_> {
             switchover
                 .failed_primary
                 .as_ref()
-                .filter(|_| switchover.is_urgent())
+                .filter(|_| switchover.is_failover_before_promotion())
         } else {
             None
         };
         let pod_timeout = if failed_primary.is_some() {
-            self.depth.pod_timeout / 3
+            self.observe_options.pod_timeout / 3
         } else {
-            self.depth.pod_timeout
+            self.observe_options.pod_timeout
         };
-        let depth = ObserveOptions {
+        let observe_options = ObserveOptions {
             pod_timeout,
-            ..self.depth
+            ..self.observe_options
         };
 
         match check_cluster_for_goal(
             operation.goal,
             self.api,
             self.target,
-            depth,
+            observe_options,
             operation.task.bootstrap_node().map(|node| node.ordinal),
         )
         .await
         {
             Ok(mut snapshot) => {
                 if let Some(node) = failed_primary.and_then(|failed| failed.node.as_ref()) {
-                    observe::add_node(self.api, &mut snapshot, node, self.depth.pod_timeout).await;
+                    observe::add_node(
+                        self.api,
+                        &mut snapshot,
+                        node,
+                        self.observe_options.pod_timeout,
+                    )
+                    .await;
                 }
                 Ok(Some(snapshot))
             }
@@ -404,7 +430,7 @@ impl OperationRunner<'_> {
                     Ok(None)
                 }
             }
-            Err(failure) => Err(release_lock(held, OperationEnd::Failed(failure)).await),
+            Err(failure) => Err(release_lock(handle, OperationEnd::Failed(failure)).await),
         }
     }
 
@@ -422,10 +448,11 @@ impl OperationRunner<'_> {
             .is_some_and(|deadline| Instant::now() >= deadline)
     }
 
-    /// Waits while a required fact is unknown, up to the time limit for an unreadable cluster.
-    async fn wait_for_unknown_fact(
+    /// Waits because a value that the operation needs could not be read. Ends the loop when the
+    /// time limit for an unreadable cluster has passed.
+    async fn wait_for_missing_information(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         state: &mut OperationLoopState,
         snapshot: &Snapshot,
         why: &Why,
@@ -433,7 +460,7 @@ impl OperationRunner<'_> {
     ) -> Result<(), OperationEnd> {
         let unreadable_since = *state.unreadable_since.get_or_insert_with(Instant::now);
         self.wait_or_time_out(
-            held,
+            handle,
             state,
             snapshot,
             &why.to_string(),
@@ -447,7 +474,7 @@ impl OperationRunner<'_> {
     /// deadline has passed.
     async fn wait_or_time_out(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         state: &mut OperationLoopState,
         snapshot: &Snapshot,
         why: &str,
@@ -455,7 +482,7 @@ impl OperationRunner<'_> {
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         state.reset_conclusion();
-        state.has_waited_for_joiner = held
+        state.has_waited_for_joiner = handle
             .journal
             .current
             .as_ref()
@@ -471,15 +498,15 @@ impl OperationRunner<'_> {
             return Ok(());
         }
 
-        self.revert_after_timeout(held, snapshot).await?;
-        Err(self.end_with_timeout(held, why).await)
+        self.revert_after_timeout(handle, snapshot).await?;
+        Err(self.end_with_timeout(handle, why).await)
     }
 
-    async fn end_with_timeout(&self, held: &mut JournalHandle<'_>, why: &str) -> OperationEnd {
-        match self.restore_writes(held).await {
+    async fn end_with_timeout(&self, handle: &mut JournalHandle<'_>, why: &str) -> OperationEnd {
+        match self.restore_writes(handle).await {
             Ok(None) => {
                 release_lock(
-                    held,
+                    handle,
                     OperationEnd::TimedOut {
                         waiting_for: why.to_owned(),
                     },
@@ -488,7 +515,7 @@ impl OperationRunner<'_> {
             }
             Ok(Some(warning)) => {
                 release_lock(
-                    held,
+                    handle,
                     OperationEnd::TimedOut {
                         waiting_for: format!("{why}; {warning}"),
                     },
@@ -499,79 +526,84 @@ impl OperationRunner<'_> {
         }
     }
 
-    /// Reverts a change on which the controller has not acted: it might act later (safety B7).
+    /// After a timeout, reverts a change that the controller has not acted on yet. Otherwise the
+    /// controller might act on it after the command has ended (safety B7).
     async fn revert_after_timeout(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         snapshot: &Snapshot,
     ) -> Result<(), OperationEnd> {
-        let step = held
+        let step = handle
             .journal
             .current
             .as_ref()
             .and_then(|operation| operation.revert_after_timeout(snapshot));
-        self.run_final_steps(held, snapshot, step.as_slice()).await
+        self.run_final_steps(handle, snapshot, step.as_slice())
+            .await
     }
 
-    /// Makes the old primary writable again before the command ends during a switchover. Returns a
-    /// warning if no server was seen to be writable.
+    /// If the command ends in the middle of a switchover, makes the old primary writable again.
+    /// Returns a warning if no server is known to be writable.
     pub(super) async fn restore_writes(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
     ) -> Result<Option<String>, OperationEnd> {
         let began = Instant::now();
         let mut attempts = 0;
         let mut warning = None;
-        while let Some(operation) = held
+        while let Some(operation) = handle
             .journal
             .current
             .clone()
             .filter(Operation::interrupts_writes)
         {
             // The last change may have taken effect only now.
-            let Ok(snapshot) = check_cluster(self.api, self.target, self.depth, None).await else {
+            let Ok(snapshot) =
+                check_cluster(self.api, self.target, self.observe_options, None).await
+            else {
                 break;
             };
 
             let steps = operation.steps_to_restore_writes(&snapshot);
             warning = operation.blocked_writes_warning(&snapshot);
-            let may_still_become_read_only = operation.may_become_read_only()
-                && began.elapsed() < READ_ONLY_DELAY.min(self.pace.patience);
+            let may_still_become_read_only = operation.may_have_pending_read_only_change()
+                && began.elapsed() < MAX_READ_ONLY_DELAY.min(self.pace.patience);
             if (steps.is_empty() && !may_still_become_read_only) || attempts == MAX_STEP_ATTEMPTS {
                 break;
             }
 
             attempts += u32::from(!steps.is_empty());
-            self.run_final_steps(held, &snapshot, &steps).await?;
+            self.run_final_steps(handle, &snapshot, &steps).await?;
             tokio::time::sleep(self.pace.check).await;
         }
 
         Ok(warning)
     }
 
-    /// Runs the last steps before the command ends. If they fail, the journal names them for the
-    /// client that resumes the operation.
+    /// Runs clean-up steps just before the command ends. A step that fails stays in the journal,
+    /// for the client that resumes the operation.
     async fn run_final_steps(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         snapshot: &Snapshot,
         steps: &[Step],
     ) -> Result<(), OperationEnd> {
         for step in steps {
             let at = snapshot.taken_at;
-            held.write(|journal| record_step_start(journal, step, at))
+            handle
+                .write(|journal| record_step_start(journal, step, at))
                 .await
-                .map_err(end_for_journal_error)?;
+                .map_err(journal_error_to_operation_end)?;
             // If the process was suspended since the write, another client may have taken over
             // (safety E1).
-            if held.time_since_write() > self.pace.silence / 2 {
+            if handle.time_since_write() > self.pace.silence / 2 {
                 return Ok(());
             }
 
-            let executor = self.step_executor(held);
+            let executor = self.step_executor(handle);
             let _ = self
                 .run_with_heartbeat(
-                    held,
+                    handle,
                     Box::pin(executor.execute(&step.action, snapshot, false)),
                 )
                 .await?;
@@ -579,26 +611,27 @@ impl OperationRunner<'_> {
         Ok(())
     }
 
-    /// Ends a refused operation that has nothing left to do, once a check confirms that its closing
-    /// steps took effect.
+    /// Handles a refusal of an operation that has no work left. It restores the settings that the
+    /// operation changed, and ends the operation once a check confirms that.
     async fn close_refused_operation(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         mut snapshot: Snapshot,
         refusal: Refusal,
     ) -> Result<OperationEnd, OperationEnd> {
-        let mut steps = held
+        let mut steps = handle
             .current_or_last_operation()
-            .and_then(|operation| operation.closing_steps(&snapshot));
+            .and_then(|operation| operation.cleanup_steps_after_refusal(&snapshot));
         for _ in 0..MAX_STEP_ATTEMPTS {
             // Each change is based on the object as it was read.
             let Some(step) = steps.as_ref().and_then(|steps| steps.first()) else {
                 break;
             };
-            self.run_final_steps(held, &snapshot, std::slice::from_ref(step))
+            self.run_final_steps(handle, &snapshot, std::slice::from_ref(step))
                 .await?;
 
-            let Ok(next_snapshot) = check_cluster(self.api, self.target, self.depth, None).await
+            let Ok(next_snapshot) =
+                check_cluster(self.api, self.target, self.observe_options, None).await
             else {
                 break;
             };
@@ -606,18 +639,19 @@ impl OperationRunner<'_> {
                 break;
             }
             snapshot = next_snapshot;
-            steps = held
+            steps = handle
                 .current_or_last_operation()
                 .map(|operation| operation.steps_to_restore_settings(&snapshot));
         }
 
         if steps.is_none_or(|steps| !steps.is_empty()) {
-            return Ok(release_lock(held, OperationEnd::Refused(refusal)).await);
+            return Ok(release_lock(handle, OperationEnd::Refused(refusal)).await);
         }
 
-        held.end_operation(Outcome::Refused)
+        handle
+            .end_operation(Outcome::Refused)
             .await
-            .map_err(end_for_journal_error)?;
+            .map_err(journal_error_to_operation_end)?;
         let restored_note =
             "the operation has ended, and has restored the settings that it changed";
         Ok(OperationEnd::Refused(
@@ -625,21 +659,21 @@ impl OperationRunner<'_> {
         ))
     }
 
-    /// Ends the loop with a refusal. If nothing was changed, the operation is finished too, because
-    /// there is nothing to resume or to abort.
+    /// Ends the operation loop with a refusal. If the operation has changed nothing yet, it is also
+    /// closed in the journal, because there is nothing to resume or abort.
     async fn end_with_refusal(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         operation: &Operation,
         refusal: Refusal,
     ) -> OperationEnd {
         if !operation.has_changed_nothing() {
-            return release_lock(held, OperationEnd::Refused(refusal)).await;
+            return release_lock(handle, OperationEnd::Refused(refusal)).await;
         }
 
-        match held.end_operation(Outcome::Refused).await {
+        match handle.end_operation(Outcome::Refused).await {
             Ok(()) => OperationEnd::Refused(refusal),
-            Err(why) => end_for_journal_error(why),
+            Err(why) => journal_error_to_operation_end(why),
         }
     }
 }

@@ -13,11 +13,11 @@ use super::OperationRunner;
 use super::loop_state::OperationLoopState;
 
 impl OperationRunner<'_> {
-    /// Carries out the first `count` steps of the plan in parallel. If some fail, the first failure
-    /// is handled, and the next check finds the others.
+    /// Carries out the first `count` steps of the plan in parallel. If several fail, only the first
+    /// failure is handled; the next cluster check detects the other unfinished steps.
     pub(super) async fn run_parallel_steps(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         state: &mut OperationLoopState,
         snapshot: &Snapshot,
         plan: &Plan,
@@ -25,27 +25,27 @@ impl OperationRunner<'_> {
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         if !self
-            .begin_steps(held, state, snapshot, (plan, count), report_progress)
+            .begin_steps(handle, state, snapshot, (plan, count), report_progress)
             .await?
         {
             return Ok(());
         }
 
         let steps = &plan.steps[..count];
-        let executor = self.step_executor(held);
+        let executor = self.step_executor(handle);
         let actions = join_all(
             steps
                 .iter()
                 .map(|step| Box::pin(executor.execute(&step.action, snapshot, false))),
         );
-        let outcomes = self.run_with_heartbeat(held, actions).await?;
+        let outcomes = self.run_with_heartbeat(handle, actions).await?;
         state.last_step_at = Instant::now();
 
         let mut first_failure = None;
         for (step, outcome) in steps.iter().zip(outcomes) {
             match outcome {
                 Ok(results) => {
-                    self.record_step_result(held, snapshot, step, &results)
+                    self.record_step_result(handle, snapshot, step, &results)
                         .await?;
                 }
                 Err(error) => first_failure = first_failure.or(Some((step, error))),
@@ -54,7 +54,7 @@ impl OperationRunner<'_> {
 
         match first_failure {
             Some((step, error)) => {
-                self.handle_step_error(held, state, step, error, report_progress)
+                self.handle_step_error(handle, state, step, error, report_progress)
                     .await
             }
             None => Ok(()),

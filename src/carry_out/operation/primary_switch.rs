@@ -19,11 +19,11 @@ use crate::carry_out::relay_log;
 use crate::carry_out::replication_source::{
     ChangeSourceStatements, LoginCheck, promotion_statements,
 };
-use crate::carry_out::server::{READ_ONLY_DELAY, SHORT_LOCK_WAIT_SQL, SqlConnection};
+use crate::carry_out::server::{MAX_READ_ONLY_DELAY, SHORT_LOCK_WAIT_SQL, SqlConnection};
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::task::Task;
-use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWait};
+use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWaitSettings};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::{Plan, Step};
 use crate::decide::operation::switchover::failover::transactions_beyond;
@@ -36,7 +36,7 @@ use crate::model::snapshot::Snapshot;
 use crate::observe::activity::describe_long_statements;
 
 use super::OperationRunner;
-use super::steps::{StepError, end_for_journal_error, record_step_start};
+use super::steps::{StepError, journal_error_to_operation_end, record_step_start};
 
 /// How long the other servers may take to apply the remaining transactions, and to connect to the
 /// new primary.
@@ -46,7 +46,8 @@ const DISCONNECT_ROUNDS: u32 = 3;
 const DISCONNECT_INTERVAL: Duration = Duration::from_millis(500);
 /// Asks whether a replica is connected to its source and applies what it receives.
 const SLAVE_RUNNING_QUERY: &str = "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'SLAVE_RUNNING'";
-/// Asks what a server has logged, and from where it would continue as a replica.
+/// Selects two GTID positions of a server: the end of its binary log, and the position from which
+/// it would replicate.
 const GTID_POSITION_QUERY: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.gtid_current_pos";
 
 /// An open connection to each server, and the statements that make the other servers replicate from
@@ -54,29 +55,30 @@ const GTID_POSITION_QUERY: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.gti
 struct SwitchConnections {
     old_primary: Ordinal,
     new_primary: Ordinal,
-    semi_sync: Option<SemiSyncWait>,
+    semi_sync: Option<SemiSyncWaitSettings>,
     connections: BTreeMap<Ordinal, SqlConnection>,
     repoint_statements: BTreeMap<Ordinal, ChangeSourceStatements>,
 }
 
 impl OperationRunner<'_> {
-    /// Carries out a switchover: the steps of `plan` up to the promotion, of which the first has
-    /// begun. The remaining steps follow after the next check.
+    /// Carries out the steps of a switchover, up to and including the promotion of the new primary.
+    /// The first step of `plan` must be marked as begun already. The operation loop runs the steps
+    /// after the promotion.
     pub(super) async fn run_switchover_steps(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         snapshot: &Snapshot,
         plan: &Plan,
         primary_move: &PrimaryMove,
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<ActionResults, StepError> {
-        let executor = self.step_executor(held);
+        let executor = self.step_executor(handle);
         let mut servers = SwitchConnections::open(
             &executor,
             snapshot,
             primary_move,
             LoginCheck::Required,
-            |ordinal| !primary_move.is_absent(snapshot, ordinal),
+            |ordinal| !primary_move.is_replica_still_down(snapshot, ordinal),
         )
         .await?;
         servers.ensure_no_blocking_statements(snapshot).await?;
@@ -92,7 +94,7 @@ impl OperationRunner<'_> {
             return Ok(ActionResults::default());
         }
         if !self
-            .record_and_promote(held, &mut servers, plan, report_progress)
+            .record_and_promote(handle, &mut servers, plan, report_progress)
             .await?
         {
             return Ok(ActionResults::default());
@@ -106,18 +108,18 @@ impl OperationRunner<'_> {
         })
     }
 
-    /// Carries out a failover, where the old primary is down or is fenced by the first step of
-    /// `plan`. Once the new primary has applied everything, the Services select it, it is promoted,
-    /// and the replicas replicate from it.
+    /// Carries out a failover. The old primary must be down, or be fenced by the first step of
+    /// `plan`. When the new primary has applied all transactions, the Services are pointed to it,
+    /// it is promoted, and the replicas are connected to it.
     pub(super) async fn run_failover_steps(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         snapshot: &Snapshot,
         plan: &Plan,
         primary_move: &PrimaryMove,
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<ActionResults, StepError> {
-        let executor = self.step_executor(held);
+        let executor = self.step_executor(handle);
         let responds = |ordinal: Ordinal| {
             ordinal != primary_move.from && responding_server(snapshot, ordinal).is_some()
         };
@@ -148,7 +150,7 @@ impl OperationRunner<'_> {
                 executor.save_master_info(snapshot, primary_move.to)
             )
         };
-        let (fenced, servers, kept_source) = self.run_with_heartbeat(held, preparations).await?;
+        let (fenced, servers, kept_source) = self.run_with_heartbeat(handle, preparations).await?;
         fenced?;
         let mut servers = servers?;
 
@@ -185,14 +187,14 @@ impl OperationRunner<'_> {
         if let Some(Operation {
             task: Task::Switchover(switchover),
             ..
-        }) = &mut held.journal.current
+        }) = &mut handle.journal.current
         {
             // This is saved with the next write to the journal.
-            switchover.record_kept_source(kept_source.is_ok());
+            switchover.record_replica_settings_kept(kept_source.is_ok());
         }
 
         if self
-            .record_and_promote(held, &mut servers, plan, report_progress)
+            .record_and_promote(handle, &mut servers, plan, report_progress)
             .await?
         {
             // The next check shows which servers do not replicate yet.
@@ -205,31 +207,32 @@ impl OperationRunner<'_> {
         Ok(ActionResults::default())
     }
 
-    /// Promotes the new primary, and returns whether it accepts writes now. The journal is written
-    /// first, which makes the operation irreversible.
+    /// Writes to the journal that the operation is now irreversible, and then promotes the new
+    /// primary. Returns whether the new primary accepts writes.
     async fn record_and_promote(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         servers: &mut SwitchConnections,
         plan: &Plan,
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<bool, OperationEnd> {
         let steps = steps_up_to_promotion(plan);
-        let at = held.now();
-        held.write(|journal| {
-            steps
-                .iter()
-                .for_each(|step| record_step_start(journal, step, at));
-        })
-        .await
-        .map_err(end_for_journal_error)?;
+        let at = handle.now();
+        handle
+            .write(|journal| {
+                steps
+                    .iter()
+                    .for_each(|step| record_step_start(journal, step, at));
+            })
+            .await
+            .map_err(journal_error_to_operation_end)?;
         // If the process was suspended since the write, another client may have taken over (safety
         // E1).
-        if held.time_since_write() > self.pace.silence / 2 || !servers.promote().await {
+        if handle.time_since_write() > self.pace.silence / 2 || !servers.promote().await {
             return Ok(false);
         }
 
-        let total = held
+        let total = handle
             .journal
             .current
             .as_ref()
@@ -246,7 +249,8 @@ impl OperationRunner<'_> {
     }
 }
 
-/// The steps from the second one up to and including the promotion.
+/// Returns the steps of a plan up to and including the promotion of the new primary, without the
+/// first step.
 fn steps_up_to_promotion(plan: &Plan) -> Vec<Step> {
     let promotion_index = plan
         .steps
@@ -332,8 +336,8 @@ impl SwitchConnections {
         Ok(())
     }
 
-    /// Fails if a statement on the old primary would block every write. The switchover then waits,
-    /// and clients can still write.
+    /// Fails if a long statement is running on the old primary, because making it read-only would
+    /// then block all writes. The switchover waits instead, and clients can keep writing.
     async fn ensure_no_blocking_statements(
         &mut self,
         snapshot: &Snapshot,
@@ -362,7 +366,7 @@ impl SwitchConnections {
             kill_client_connections(connection).await
         };
 
-        match timeout(READ_ONLY_DELAY + CATCH_UP_TIMEOUT, making_read_only).await {
+        match timeout(MAX_READ_ONLY_DELAY + CATCH_UP_TIMEOUT, making_read_only).await {
             Ok(result) => result,
             Err(_) => Err(ChangeFailure::OutcomeUnknown(
                 "no response to `SET GLOBAL read_only = ON`".to_owned(),
@@ -370,8 +374,8 @@ impl SwitchConnections {
         }
     }
 
-    /// The last transactions in the old primary's binary log. `None`: they are unknown, or the
-    /// server could not continue from there as a replica.
+    /// Reads the GTID position at the end of the old primary's binary log. Returns `None` if it
+    /// cannot be read, or if the server could not start replicating from that position.
     async fn old_primary_position(&mut self) -> Option<GtidList> {
         let rows = self
             .connections
@@ -471,8 +475,8 @@ impl SwitchConnections {
             .ok()
     }
 
-    /// Whether no replica has received more than the new primary, except for accepted losses.
-    /// `None`: a server did not respond.
+    /// Whether the new primary has received at least as much as every replica. Replicas whose data
+    /// loss the user has accepted are ignored. Returns `None` if a server did not respond.
     async fn is_new_primary_most_advanced(
         &mut self,
         snapshot: &Snapshot,
@@ -489,7 +493,7 @@ impl SwitchConnections {
             );
         let is_compared = |ordinal: &Ordinal| {
             *ordinal != primary_move.to
-                && !primary_move.forfeited_replicas.contains(ordinal)
+                && !primary_move.replicas_with_accepted_loss.contains(ordinal)
                 && upstream_channel(snapshot, *ordinal).is_some()
         };
 
@@ -573,9 +577,9 @@ impl SwitchConnections {
         )
     }
 
-    /// Closes the client connections to the old primary, which would otherwise stay on a read-only
-    /// server. This is repeated, because some clients reconnect to it until every node knows the
-    /// new endpoint of the Service.
+    /// Closes the client connections to the old primary, so that clients do not stay on a read-only
+    /// server. It does this several times, because clients may reconnect there until every node
+    /// knows the Service's new endpoint.
     async fn disconnect_old_clients(mut self) {
         for round in 0..DISCONNECT_ROUNDS {
             if round > 0 {

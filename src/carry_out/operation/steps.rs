@@ -50,21 +50,21 @@ impl From<OperationEnd> for StepError {
 impl OperationRunner<'_> {
     pub(super) async fn run_step(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         state: &mut OperationLoopState,
         snapshot: &Snapshot,
         plan: &Plan,
         step: &Step,
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
-        let uninterrupted_move = held
+        let uninterrupted_move = handle
             .journal
             .current
             .as_ref()
-            .and_then(|operation| operation.uninterrupted_primary_move(snapshot, plan, step))
+            .and_then(|operation| operation.primary_move_if_outage_begins(snapshot, plan, step))
             .cloned();
         if !self
-            .begin_steps(held, state, snapshot, (plan, 1), report_progress)
+            .begin_steps(handle, state, snapshot, (plan, 1), report_progress)
             .await?
         {
             return Ok(());
@@ -73,7 +73,7 @@ impl OperationRunner<'_> {
         let outcome = match uninterrupted_move {
             Some(primary_move) if matches!(step.action, Action::MakeReadOnly { .. }) => {
                 Box::pin(self.run_switchover_steps(
-                    held,
+                    handle,
                     snapshot,
                     plan,
                     &primary_move,
@@ -83,7 +83,7 @@ impl OperationRunner<'_> {
             }
             Some(primary_move) => {
                 Box::pin(self.run_failover_steps(
-                    held,
+                    handle,
                     snapshot,
                     plan,
                     &primary_move,
@@ -92,7 +92,7 @@ impl OperationRunner<'_> {
                 .await
             }
             None => {
-                let executor = self.step_executor(held);
+                let executor = self.step_executor(handle);
                 let interruptible_action = async {
                     tokio::select! {
                         outcome = executor.execute(&step.action, snapshot, false) => Some(outcome),
@@ -100,17 +100,19 @@ impl OperationRunner<'_> {
                     }
                 };
                 match self
-                    .run_with_heartbeat(held, Box::pin(interruptible_action))
+                    .run_with_heartbeat(handle, Box::pin(interruptible_action))
                     .await?
                 {
                     Some(outcome) => outcome.map_err(StepError::Change),
                     None if self.is_past_deadline() => {
-                        return Err(self.end_with_timeout(held, &step.description).await);
+                        return Err(self.end_with_timeout(handle, &step.description).await);
                     }
                     None => {
-                        return Err(
-                            release_lock(held, OperationEnd::Stopped { after_step: None }).await,
-                        );
+                        return Err(release_lock(
+                            handle,
+                            OperationEnd::Stopped { after_step: None },
+                        )
+                        .await);
                     }
                 }
             }
@@ -122,11 +124,10 @@ impl OperationRunner<'_> {
         };
         state.last_step_at = Instant::now();
 
-        let accepts_unread = held
-            .journal
-            .current
-            .as_ref()
-            .is_some_and(|operation| operation.can_skip_unreadable(state.step_attempts.1));
+        let accepts_unread =
+            handle.journal.current.as_ref().is_some_and(|operation| {
+                operation.can_skip_unreadable_files(state.step_attempts.1)
+            });
         let outcome = if accepts_unread {
             outcome
         } else {
@@ -135,11 +136,11 @@ impl OperationRunner<'_> {
 
         match outcome {
             Ok(results) => {
-                self.record_step_result(held, snapshot, step, &results)
+                self.record_step_result(handle, snapshot, step, &results)
                     .await
             }
             Err(error) => {
-                self.handle_step_error(held, state, step, error, report_progress)
+                self.handle_step_error(handle, state, step, error, report_progress)
                     .await
             }
         }
@@ -156,7 +157,7 @@ impl OperationRunner<'_> {
     /// they must not be carried out now.
     pub(super) async fn begin_steps(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         state: &mut OperationLoopState,
         snapshot: &Snapshot,
         (plan, count): (&Plan, usize),
@@ -164,7 +165,7 @@ impl OperationRunner<'_> {
     ) -> Result<bool, OperationEnd> {
         let steps = &plan.steps[..count];
         if state.record_attempt(&steps[0].id) {
-            let total = held
+            let total = handle
                 .journal
                 .current
                 .as_ref()
@@ -172,7 +173,7 @@ impl OperationRunner<'_> {
                 .max(plan.steps.len());
             // A correction is planned alone, but keeps the number that it had when it was
             // confirmed.
-            let mut confirmed_steps = held
+            let mut confirmed_steps = handle
                 .journal
                 .current
                 .iter()
@@ -192,13 +193,14 @@ impl OperationRunner<'_> {
         }
 
         let at = snapshot.taken_at;
-        held.write(|journal| {
-            steps
-                .iter()
-                .for_each(|step| record_step_start(journal, step, at));
-        })
-        .await
-        .map_err(end_for_journal_error)?;
+        handle
+            .write(|journal| {
+                steps
+                    .iter()
+                    .for_each(|step| record_step_start(journal, step, at));
+            })
+            .await
+            .map_err(journal_error_to_operation_end)?;
 
         state.has_waited_for_joiner &= steps
             .iter()
@@ -208,19 +210,19 @@ impl OperationRunner<'_> {
 
         // If the process was suspended since the write, another client may have taken over (safety
         // E1).
-        Ok(held.journal.current.as_ref().is_some_and(|operation| {
-            held.time_since_write() <= operation.lease_duration(self.pace.silence)
+        Ok(handle.journal.current.as_ref().is_some_and(|operation| {
+            handle.time_since_write() <= operation.lease_duration(self.pace.silence)
         }))
     }
 
-    pub(super) fn step_executor(&self, held: &JournalHandle<'_>) -> StepExecutor<'_> {
-        let original_spec_form = held
+    pub(super) fn step_executor(&self, handle: &JournalHandle<'_>) -> StepExecutor<'_> {
+        let original_spec_form = handle
             .journal
             .current
             .as_ref()
             .map(|operation| operation.memo.original_spec_form.clone())
             .unwrap_or_default();
-        let bootstraps = held
+        let bootstraps = handle
             .journal
             .current
             .as_ref()
@@ -228,12 +230,12 @@ impl OperationRunner<'_> {
 
         StepExecutor {
             api: self.api,
-            clock: self.depth.clock,
+            clock: self.observe_options.clock,
             check_interval: self.pace.check,
             set_json: self.set_json,
             original_spec: original_spec_form,
             can_overlap_helpers: bootstraps,
-            task: held
+            task: handle
                 .current_or_last_operation()
                 .map(|operation| operation.task.clone()),
         }
@@ -243,7 +245,7 @@ impl OperationRunner<'_> {
     /// taken over (safety E1).
     pub(super) async fn run_with_heartbeat<T>(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         work: impl Future<Output = T>,
     ) -> Result<T, OperationEnd> {
         tokio::pin!(work);
@@ -251,7 +253,7 @@ impl OperationRunner<'_> {
             tokio::select! {
                 // A process that was suspended checks first whether it still holds the operation.
                 biased;
-                () = tokio::time::sleep(self.pace.beat) => held.write(|_| {}).await.map_err(end_for_journal_error)?,
+                () = tokio::time::sleep(self.pace.beat) => handle.write(|_| {}).await.map_err(journal_error_to_operation_end)?,
                 output = &mut work => return Ok(output),
             }
         }
@@ -260,22 +262,24 @@ impl OperationRunner<'_> {
     /// Records the results of a step that was carried out.
     pub(super) async fn record_step_result(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         snapshot: &Snapshot,
         step: &Step,
         results: &ActionResults,
     ) -> Result<(), OperationEnd> {
-        let user_at_host = held.holder().user_at_host.clone();
+        let user_at_host = handle.holder().user_at_host.clone();
         if !step.action.properties().has_result_to_store {
             // The result is saved with the next write to the journal.
-            held.journal
+            handle
+                .journal
                 .record_result(&user_at_host, step, results, snapshot);
             return Ok(());
         }
 
-        held.write(|journal| journal.record_result(&user_at_host, step, results, snapshot))
+        handle
+            .write(|journal| journal.record_result(&user_at_host, step, results, snapshot))
             .await
-            .map_err(end_for_journal_error)?;
+            .map_err(journal_error_to_operation_end)?;
 
         match step.action {
             Action::PauseForDataCheck { ordinal } => {
@@ -286,7 +290,7 @@ impl OperationRunner<'_> {
                     .server_container
                     .clone();
                 Err(release_lock(
-                    held,
+                    handle,
                     OperationEnd::PausedForDataCheck {
                         bootstrap_node: ordinal,
                         container,
@@ -302,7 +306,7 @@ impl OperationRunner<'_> {
     /// ends the loop.
     pub(super) async fn handle_step_error(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         state: &mut OperationLoopState,
         step: &Step,
         error: ChangeFailure,
@@ -338,7 +342,7 @@ impl OperationRunner<'_> {
         }
 
         let warning = self
-            .restore_writes(held)
+            .restore_writes(handle)
             .await?
             .map_or_else(String::new, |warning| format!("; {warning}"));
         let was_undone = matches!(error, ChangeFailure::NotRun(_));
@@ -354,7 +358,7 @@ impl OperationRunner<'_> {
 
         // If nothing was changed, there is nothing to complete, and other operations do not have to
         // wait.
-        let started_steps = held
+        let started_steps = handle
             .journal
             .current
             .iter()
@@ -362,22 +366,23 @@ impl OperationRunner<'_> {
         if !started_steps.clone().all(|started| {
             !started.action.properties().counts_as_change || (was_undone && started.id == step.id)
         }) {
-            return Err(release_lock(held, OperationEnd::Failed(failure)).await);
+            return Err(release_lock(handle, OperationEnd::Failed(failure)).await);
         }
-        held.end_operation(Outcome::Refused)
+        handle
+            .end_operation(Outcome::Refused)
             .await
-            .map_err(end_for_journal_error)?;
+            .map_err(journal_error_to_operation_end)?;
         Err(OperationEnd::Failed(failure))
     }
 
     /// Finishes an operation whose goal is reached, or whose abort is complete.
     pub(super) async fn finish_operation(
         &self,
-        held: &mut JournalHandle<'_>,
+        handle: &mut JournalHandle<'_>,
         was_aborted: bool,
         snapshot: Snapshot,
     ) -> OperationEnd {
-        if held
+        if handle
             .journal
             .current
             .as_ref()
@@ -386,21 +391,21 @@ impl OperationRunner<'_> {
             let helpers = HelperRunner::new(
                 self.api,
                 &self.target.namespace,
-                self.depth.clock,
+                self.observe_options.clock,
                 self.pace.check,
             );
-            helpers.wait_until_all_gone(&self.target.name).await;
+            helpers.wait_until_helper_pods_gone(&self.target.name).await;
         }
 
-        let failure = held
+        let failure = handle
             .current_or_last_operation()
             .and_then(|operation| operation.task.failure_message());
         if let Some(message) = failure.filter(|_| !was_aborted) {
-            return match held.end_operation(Outcome::Refused).await {
+            return match handle.end_operation(Outcome::Refused).await {
                 Ok(()) => OperationEnd::Failed(Failure::new(FailureKind::Other, message).hint(
                     "correct the cause and run the command again, or restore other parts with -D or --table",
                 )),
-                Err(why) => end_for_journal_error(why),
+                Err(why) => journal_error_to_operation_end(why),
             };
         }
 
@@ -409,22 +414,22 @@ impl OperationRunner<'_> {
         } else {
             Outcome::Done
         };
-        let remarks = held
+        let remarks = handle
             .journal
             .current
             .as_ref()
             .map_or_else(Vec::new, |operation| operation.final_remarks(&snapshot));
-        match held.end_operation(outcome).await {
+        match handle.end_operation(outcome).await {
             Ok(()) => OperationEnd::Done {
                 snapshot: Box::new(snapshot),
                 remarks,
             },
-            Err(why) => end_for_journal_error(why),
+            Err(why) => journal_error_to_operation_end(why),
         }
     }
 }
 
-/// Turns results that contain an unreadable file into an error.
+/// Returns `results` unchanged, or an error if the state files of any member could not be read.
 fn require_all_files_read(results: ActionResults) -> Result<ActionResults, ChangeFailure> {
     match results.unreadable_directories.iter().next() {
         None => Ok(results),
@@ -444,8 +449,11 @@ pub(super) fn record_step_start(journal: &mut Journal, step: &Step, at: Timestam
 }
 
 /// Releases the operation, so that any client can resume it at once.
-pub(super) async fn release_lock(held: &mut JournalHandle<'_>, end: OperationEnd) -> OperationEnd {
-    let write = held.write(|journal| {
+pub(super) async fn release_lock(
+    handle: &mut JournalHandle<'_>,
+    end: OperationEnd,
+) -> OperationEnd {
+    let write = handle.write(|journal| {
         if let Some(operation) = &mut journal.current {
             operation.holder = None;
             operation.is_stop_requested = false;
@@ -461,7 +469,7 @@ pub(super) async fn release_lock(held: &mut JournalHandle<'_>, end: OperationEnd
     }
 }
 
-pub(super) fn end_for_journal_error(why: JournalWriteError) -> OperationEnd {
+pub(super) fn journal_error_to_operation_end(why: JournalWriteError) -> OperationEnd {
     match why {
         JournalWriteError::TakenOver(_) => OperationEnd::TakenOver,
         JournalWriteError::Failed(failure) => OperationEnd::Failed(failure),

@@ -57,7 +57,7 @@ impl RelayError {
         }
     }
 
-    /// Whether a script was stopped only because its output was not read any more.
+    /// Whether a script failed only because this program stopped reading its output.
     pub(in crate::carry_out) const fn has_receiver_ended(&self) -> bool {
         matches!(
             self,

@@ -17,7 +17,8 @@ use crate::api::transfer::find_reported_value;
 use crate::api::{Api, PodRef};
 use crate::decide::helper::HelperKind;
 use crate::decide::route::{
-    CopyRoute, MemberTraffic, PortProbe, choose_route, connect_address, listen_address,
+    CopyRoute, MemberTrafficEncryption, PortProbeResult, choose_copy_route, connect_address,
+    listen_address,
 };
 use crate::model::fact::Why;
 
@@ -27,7 +28,8 @@ pub use error::{MissingPodIp, RelayError};
 
 const RELAY_SHELL_FUNCTIONS: &str = include_str!("relay.sh");
 
-/// If one side of a direct copy fails, the other one ends within this time, and may know why.
+/// After one pod of a direct pod-to-pod copy has failed, how long to wait for the other pod to
+/// exit. Its error message may explain the failure.
 const PEER_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -39,18 +41,18 @@ pub(super) struct RelayEndpoint<'a> {
     pub script: String,
 }
 
-/// Copies data by running both scripts, and returns what the sender and the receiver have printed.
-/// The receiver must be a helper pod, because it may listen on the port of Galera's state
-/// transfers.
+/// Copies data from one pod to another by running a script in each. Returns the sender's output and
+/// the receiver's output. The receiver must be a helper pod, because it may listen on Galera's SST
+/// port.
 pub(super) async fn relay_between_pods(
     api: &Api,
-    traffic: MemberTraffic,
+    traffic: MemberTrafficEncryption,
     sender: &RelayEndpoint<'_>,
     receiver: &RelayEndpoint<'_>,
 ) -> Result<(String, String), RelayError> {
     let mut probe = None;
     let route = loop {
-        match choose_route(traffic, probe) {
+        match choose_copy_route(traffic, probe) {
             Some(route) => break route,
             None => probe = Some(Box::pin(probe_port(api, sender, receiver)).await?),
         }
@@ -58,8 +60,8 @@ pub(super) async fn relay_between_pods(
 
     match route {
         CopyRoute::Direct => Box::pin(relay_directly(api, sender, receiver)).await,
-        CopyRoute::Exec(reason) => {
-            api.notify(&format!(
+        CopyRoute::ThroughApiServer(reason) => {
+            api.log_notice(&format!(
                 "copying from {} to {} through the API server and this machine, because {reason}",
                 sender.pod.name, receiver.pod.name
             ));
@@ -68,7 +70,8 @@ pub(super) async fn relay_between_pods(
     }
 }
 
-/// Runs a script that reads `chunks` from `receive_from_peer`, and returns what it has printed.
+/// Runs a script in a pod and returns its output. The script receives `chunks` by calling the shell
+/// function `receive_from_peer`.
 pub(super) async fn run_receiving_script(
     api: &Api,
     pod: &PodRef,
@@ -81,7 +84,8 @@ pub(super) async fn run_receiving_script(
         .map_err(|error| RelayError::from_transfer(pod, error))
 }
 
-/// Runs a script that pipes data into `send_to_peer`, and returns what else it has printed.
+/// Runs a script in a pod. The data that it pipes into the shell function `send_to_peer` goes to
+/// `writer`, and its other output is returned.
 pub(super) async fn run_sending_script(
     api: &Api,
     pod: &PodRef,
@@ -104,7 +108,7 @@ async fn probe_port(
     api: &Api,
     sender: &RelayEndpoint<'_>,
     receiver: &RelayEndpoint<'_>,
-) -> Result<PortProbe, PodScriptError> {
+) -> Result<PortProbeResult, PodScriptError> {
     let run = async |pod, address: String, call| {
         let script =
             relay_preamble("direct", &address) + &in_pod::build_plain_script(&[], &[], call);
@@ -117,9 +121,9 @@ async fn probe_port(
     .await?;
 
     Ok(match find_reported_value(&(sent + &accepted), "probe") {
-        Some("connected") => PortProbe::Connected,
-        Some("without socat") => PortProbe::NoSocat,
-        _ => PortProbe::Blocked,
+        Some("connected") => PortProbeResult::Connected,
+        Some("without socat") => PortProbeResult::NoSocat,
+        _ => PortProbeResult::Blocked,
     })
 }
 

@@ -12,7 +12,7 @@ use crate::api::volumes::{
 };
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::helper::HelperRunner;
-use crate::carry_out::prepare::unknown_fact_failure;
+use crate::carry_out::prepare::missing_information_failure;
 use crate::carry_out::{Consent, RunMode};
 use crate::decide::helper::{Helper, HelperBuilder};
 use crate::decide::missing_facts;
@@ -24,7 +24,7 @@ use crate::model::names::Target;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::model::volumes::PvcDetails;
-use crate::observe::{self, ObserveOptions, fact_within};
+use crate::observe::{self, ObserveOptions, unknown_on_timeout};
 
 use super::{plan_volume_inspections, run_inspections};
 
@@ -33,7 +33,7 @@ pub struct VolumeLister<'a> {
     pub scope: NamespaceScope<'a>,
     pub cluster_filter: Option<&'a TargetName>,
     pub should_inspect: bool,
-    pub depth: ObserveOptions,
+    pub observe_options: ObserveOptions,
     pub mode: RunMode,
     pub helpers: &'a HelperRunner<'a>,
 }
@@ -48,14 +48,15 @@ impl VolumeLister<'_> {
         &self,
         confirm: &mut impl AsyncFnMut(&Target, &[Helper]) -> Consent,
     ) -> Result<VolumeInventory, Failure> {
-        let limit = self.depth.pod_timeout;
+        let limit = self.observe_options.pod_timeout;
         let volumes = list_volumes_by_namespace(self.api, self.scope)
             .await
             .known()
             .cloned()
             .map_err(pvc_list_failure)?;
-        let mounts = fact_within(limit, list_mounts_by_namespace(self.api, self.scope)).await;
-        let sets = fact_within(limit, list_stateful_set_names(self.api, self.scope)).await;
+        let mounts =
+            unknown_on_timeout(limit, list_mounts_by_namespace(self.api, self.scope)).await;
+        let sets = unknown_on_timeout(limit, list_stateful_set_names(self.api, self.scope)).await;
         let clusters = self.observe_clusters(&volumes).await?;
 
         let mut inspected = BTreeMap::new();
@@ -66,7 +67,7 @@ impl VolumeLister<'_> {
                 let volumes = volumes
                     .get(&cluster.target.namespace)
                     .map_or(&[][..], Vec::as_slice);
-                let mounts = for_namespace(&mounts, &cluster.target.namespace);
+                let mounts = value_for_namespace(&mounts, &cluster.target.namespace);
                 let unused = find_leftovers(cluster, volumes, &mounts)
                     .into_iter()
                     .filter(|leftover| leftover.is_unused());
@@ -103,13 +104,13 @@ impl VolumeLister<'_> {
             }
         }
 
-        let reclaim = fact_within(limit, self.read_reclaim_policies(&volumes)).await;
+        let reclaim = unknown_on_timeout(limit, self.read_reclaim_policies(&volumes)).await;
         let cluster_name = self.cluster_filter.map(TargetName::name);
         let entries: Vec<ClaimEntry> = volumes
             .iter()
             .flat_map(|(namespace, volumes)| {
-                let mounts = for_namespace(&mounts, namespace);
-                let sets = for_namespace(&sets, namespace);
+                let mounts = value_for_namespace(&mounts, namespace);
+                let sets = value_for_namespace(&sets, namespace);
                 let mut by_namespace =
                     clusters.chunk_by(|a, b| a.target.namespace == b.target.namespace);
                 let clusters = by_namespace
@@ -119,9 +120,9 @@ impl VolumeLister<'_> {
                     &NamespaceVolumes {
                         namespace,
                         clusters,
-                        inspected: &inspected,
+                        leftover_files: &inspected,
                         volumes,
-                        mounts: &mounts,
+                        pods_by_pvc: &mounts,
                         stateful_set_names: &sets,
                         reclaim_policies: &reclaim,
                     },
@@ -154,23 +155,23 @@ impl VolumeLister<'_> {
             ("statefulsets", sets.known().err()),
             ("persistentvolumes", reclaim.known().err()),
         ];
-        let unknown_facts = optional_facts
+        let read_failures = optional_facts
             .into_iter()
             .filter_map(|(resource, why)| Some((resource, why?.clone())))
             .collect();
 
-        let taken_at = self.depth.clock.now();
+        let taken_at = self.observe_options.clock.now();
         let namespace = self.scope.namespace().map(str::to_owned);
         Ok(VolumeInventory {
             taken_at,
             namespace,
             entries,
             skip_reasons,
-            unknown_facts,
+            read_failures,
             exit: worst_exit(
                 exits
                     .into_iter()
-                    .chain(clusters.iter().map(exit_for_unknown_facts)),
+                    .chain(clusters.iter().map(exit_code_for_missing_information)),
             ),
         })
     }
@@ -185,12 +186,18 @@ impl VolumeLister<'_> {
             return Box::pin(observe::observe_clusters(
                 self.api,
                 self.scope,
-                self.depth,
+                self.observe_options,
                 |_| true,
             ))
             .await;
         };
-        match Box::pin(observe::observe_named_cluster(self.api, name, self.depth)).await {
+        match Box::pin(observe::observe_named_cluster(
+            self.api,
+            name,
+            self.observe_options,
+        ))
+        .await
+        {
             Ok(snapshot) => Ok(vec![snapshot]),
             Err(failure) if failure.kind == FailureKind::NotFound => {
                 let name_infix = format!("-{}-", name.name());
@@ -225,8 +232,8 @@ impl VolumeLister<'_> {
         get_reclaim_policies(self.api, names).await
     }
 
-    /// Checks the helper pods by a dry run, then calls `confirm`. Returns why they must not be
-    /// created, with the exit code for that; `None` if they may be.
+    /// Validates the helper pods by a dry run, and then asks the user through `confirm`. Returns
+    /// `None` if they may be created, and otherwise the reason and the exit code.
     async fn reason_to_skip_helpers(
         &self,
         target: &Target,
@@ -237,7 +244,7 @@ impl VolumeLister<'_> {
         let denied = if self.mode == RunMode::ClientDryRun {
             BTreeMap::new()
         } else {
-            self.helpers.find_rejected(helpers).await
+            self.helpers.find_rejected_helpers(helpers).await
         };
 
         if !denied.is_empty() {
@@ -286,7 +293,7 @@ impl VolumeLister<'_> {
 }
 
 /// Selects the value for one namespace.
-fn for_namespace<T: Clone + Default>(
+fn value_for_namespace<T: Clone + Default>(
     found: &Fact<BTreeMap<String, T>>,
     namespace: &str,
 ) -> Fact<T> {
@@ -295,8 +302,9 @@ fn for_namespace<T: Clone + Default>(
         .map(|mut found| found.remove(namespace).unwrap_or_default())
 }
 
-/// The exit code if a required fact about the members is unknown.
-fn exit_for_unknown_facts(snapshot: &Snapshot) -> Exit {
+/// Returns the exit code for required information about the members that could not be read;
+/// `Exit::Ok` if nothing is missing.
+fn exit_code_for_missing_information(snapshot: &Snapshot) -> Exit {
     let needed = missing_facts(snapshot).required;
     match needed
         .iter()
@@ -328,6 +336,6 @@ fn pvc_list_failure(why: &Why) -> Failure {
             Failure::new(FailureKind::Forbidden, "listing PVCs is forbidden")
                 .hint(format!("you need the permission to {permission}"))
         }
-        why => unknown_fact_failure(why.clone()),
+        why => missing_information_failure(why.clone()),
     }
 }

@@ -9,9 +9,9 @@ use serde_json::json;
 
 use crate::api::Api;
 use crate::api::writes::{ChangeFailure, ResourceKind, apply_json_patch};
-use crate::decide::helper::{HelperBuilder, HelperPlan, plan_inspections_for};
+use crate::decide::helper::{HelperBuilder, HelperPlan, plan_inspections_of_ordinals};
 use crate::decide::operation::plan::action_results::ActionResults;
-use crate::model::disk::Disk;
+use crate::model::disk::DataDirState;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -20,8 +20,8 @@ use crate::observe;
 use super::executor::StepExecutor;
 use super::helper::HelperRunner;
 
-/// The time limit for finding the nodes of the volumes. Without them, a helper pod for a dead node
-/// is waited for in vain.
+/// The time limit for looking up which node each volume is on. The lookup avoids waiting for a
+/// helper pod that cannot start because its node is down.
 const NODE_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl StepExecutor<'_> {
@@ -33,7 +33,7 @@ impl StepExecutor<'_> {
     ) -> Result<ActionResults, ChangeFailure> {
         let set = &snapshot.objects.stateful_set;
         let plan =
-            plan_volume_inspections(self.api, snapshot, self.helper_template(set), ordinals).await;
+            plan_volume_inspections(self.api, snapshot, self.helper_builder(set), ordinals).await;
         let runner = match self.prepare_helpers(set, &plan.helpers, dry_run).await {
             Ok(Some(runner)) => runner,
             // `get jobs` is optional here: without it, the Jobs of an earlier run are not waited
@@ -46,13 +46,13 @@ impl StepExecutor<'_> {
 
         Ok(ActionResults {
             leftover_volumes: run_inspections(&runner, plan).await,
-            undeleted_jobs: runner.remove_all().await,
+            leftover_helper_jobs: runner.remove_all_jobs().await,
             ..ActionResults::default()
         })
     }
 
-    /// Requests a new size for a PVC, if it still requests the old one, so that no change by
-    /// another client is overwritten (safety E4).
+    /// Changes the requested size of a PVC from `from` to `to`. The change only applies if the PVC
+    /// still requests `from`, so that a change by another client is not overwritten (safety E4).
     pub(super) async fn expand_claim(
         &self,
         namespace: &str,
@@ -92,14 +92,14 @@ async fn plan_volume_inspections(
         NODE_LOOKUP_TIMEOUT,
     ))
     .await;
-    plan_inspections_for(snapshot, template, ordinals, &volume_nodes)
+    plan_inspections_of_ordinals(snapshot, template, ordinals, &volume_nodes)
 }
 
 /// Runs the plan, and returns the state files of each of its ordinals, or why they are unknown.
 async fn run_inspections(
     runner: &HelperRunner<'_>,
     plan: HelperPlan,
-) -> BTreeMap<Ordinal, Fact<Disk>> {
+) -> BTreeMap<Ordinal, Fact<DataDirState>> {
     let mut files = Box::pin(runner.inspect_volumes(&plan.helpers)).await;
     files.extend(
         plan.obstacles

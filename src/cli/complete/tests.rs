@@ -6,7 +6,7 @@ fn context_at_end(line: &str) -> CursorContext {
 
 fn suggested_words(line: &str) -> Vec<String> {
     match context_at_end(line).expected {
-        ExpectedWord::Words(words) => words.into_iter().map(|candidate| candidate.word).collect(),
+        ExpectedWord::OneOf(words) => words.into_iter().map(|candidate| candidate.word).collect(),
         other => panic!("{line}: {other:?}"),
     }
 }
@@ -53,7 +53,7 @@ fn positionals_are_names() {
     }
     assert_eq!(
         context_at_end("explain M").expected,
-        ExpectedWord::Names(NameKind::Codes)
+        ExpectedWord::Names(NameKind::ExplainCodes)
     );
     assert_eq!(context_at_end("status d").prefix, "d");
     assert_eq!(

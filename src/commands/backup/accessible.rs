@@ -12,9 +12,9 @@ use super::storages::{LocalBackup, StorageOpener};
 /// A backup that a temporary server can read: on a volume that a helper pod can mount, or in a
 /// local file. A local copy is deleted when this is dropped.
 pub(in crate::commands) struct AccessibleBackup {
-    pub readable_place: BackupLocation,
+    pub readable_location: BackupLocation,
     /// Where the backup is stored permanently.
-    pub original_place: BackupLocation,
+    pub original_location: BackupLocation,
     local: Option<LocalBackup>,
 }
 
@@ -25,8 +25,8 @@ impl AccessibleBackup {
         Some(&backup.origin.as_ref()?.name)
     }
 
-    /// Makes a backup accessible: one in a bucket is copied to the current folder, and a local one
-    /// is verified.
+    /// Makes a backup readable for a temporary server. A backup in a bucket is downloaded to the
+    /// current folder, and a local backup has its checksum verified.
     pub(in crate::commands) async fn prepare(
         place: &BackupLocation,
         storages: &StorageOpener<'_>,
@@ -35,8 +35,8 @@ impl AccessibleBackup {
         let place = &storages.resolve_backup(place).await?;
         if matches!(place, BackupLocation::Pvc(_) | BackupLocation::Snapshot(_)) {
             return Ok(Self {
-                readable_place: place.clone(),
-                original_place: place.clone(),
+                readable_location: place.clone(),
+                original_location: place.clone(),
                 local: None,
             });
         }
@@ -45,8 +45,8 @@ impl AccessibleBackup {
             .fetch_local_backup(place, Path::new(""), printer)
             .await?;
         Ok(Self {
-            readable_place: BackupLocation::Local(local.path.clone()),
-            original_place: place.clone(),
+            readable_location: BackupLocation::Local(local.path.clone()),
+            original_location: place.clone(),
             local: Some(local),
         })
     }

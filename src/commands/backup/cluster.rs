@@ -59,8 +59,8 @@ pub(in crate::commands) struct ClusterHandle<'a> {
 }
 
 impl<'a> ClusterHandle<'a> {
-    /// Connects, and finds the cluster. `origin_name` is the cluster that a backup was made of,
-    /// which is preferred if the user has named none.
+    /// Connects to the API server, and finds the cluster. If the user has named no cluster,
+    /// `origin_name` is preferred: the cluster from which the backup was taken.
     pub(in crate::commands) async fn find(
         request: &CommandLine,
         requested_name: Option<&TargetName>,
@@ -101,7 +101,7 @@ impl<'a> ClusterHandle<'a> {
         })
     }
 
-    fn helper_template(&self) -> HelperBuilder<'_> {
+    fn helper_builder(&self) -> HelperBuilder<'_> {
         HelperBuilder {
             set: &self.stateful_set,
             pod_template: &self.stateful_set_json["spec"]["template"],
@@ -114,7 +114,7 @@ impl<'a> ClusterHandle<'a> {
         claim: &str,
         is_writable: bool,
     ) -> Result<Helper, BackupHelperError> {
-        self.helper_template()
+        self.helper_builder()
             .backup_storage_helper(&helper_name_suffix(self.process), claim, is_writable)
             .map_err(BackupHelperError::Template)
     }
@@ -144,7 +144,7 @@ impl<'a> ClusterHandle<'a> {
             }
         };
 
-        self.helper_template()
+        self.helper_builder()
             .temporary_server_helper(
                 &helper_name_suffix(self.process),
                 &volume,
@@ -158,8 +158,8 @@ impl<'a> ClusterHandle<'a> {
             .map_err(BackupHelperError::Template)
     }
 
-    /// Returns the spec of a member's largest PVC, which holds its data. The PVC may have been
-    /// expanded since it was created from its template.
+    /// Returns the spec of a member's data PVC, which is taken to be its largest. The actual PVC is
+    /// read because it may have been expanded beyond the size in the claim template.
     async fn data_pvc_spec(&self) -> Option<Value> {
         let templates = self.stateful_set_json["spec"]["volumeClaimTemplates"]
             .as_array()
@@ -209,7 +209,7 @@ impl<'a> ClusterHandle<'a> {
 
     /// Observes the cluster as `status` does, including the record of its last backup.
     pub(super) async fn observe(&self, pod_timeout: Duration) -> Result<Snapshot, Failure> {
-        let depth = ObserveOptions {
+        let observe_options = ObserveOptions {
             should_exec: true,
             pod_timeout,
             clock: self.process.clock,
@@ -217,7 +217,7 @@ impl<'a> ClusterHandle<'a> {
         Box::pin(observe::observe_with_journal(
             &self.api,
             &self.target,
-            depth,
+            observe_options,
         ))
         .await
     }
@@ -228,7 +228,7 @@ impl<'a> ClusterHandle<'a> {
         pod_timeout: Duration,
     ) -> Result<Snapshot, Failure> {
         let mut snapshot = self.observe(pod_timeout).await?;
-        let depth = ObserveOptions {
+        let observe_options = ObserveOptions {
             should_exec: true,
             pod_timeout,
             clock: self.process.clock,
@@ -236,7 +236,7 @@ impl<'a> ClusterHandle<'a> {
         Box::pin(observe::add_all_binlog_starts(
             &self.api,
             &mut snapshot,
-            depth,
+            observe_options,
         ))
         .await;
         Ok(snapshot)

@@ -13,7 +13,7 @@ use crate::carry_out::backup::{BackupTask, read_enabled_events, read_server_cont
 use crate::cli::CommandLine;
 use crate::cli::backup::{BackupCreateArgs, BackupMethod, HelperPodArgs};
 use crate::decide::backup::databases::select_databases;
-use crate::decide::backup::request::{BackupRequest, choose_backup_place};
+use crate::decide::backup::request::{BackupRequest, choose_backup_location};
 use crate::decide::backup::saved_accounts::AccountScope;
 use crate::decide::backup::source::{catch_up_target, choose_backup_source};
 use crate::failure::{Exit, Failure, FailureKind};
@@ -93,13 +93,13 @@ async fn create_and_record_backup(
         Some(NewBackupDestination::BackupLocation(place)) => Some(place.clone()),
         _ => None,
     };
-    let place = choose_backup_place(
+    let place = choose_backup_location(
         requested_place,
         method,
         &cluster.target.name,
         process.clock.now(),
     );
-    ensure_can_create(&place)?;
+    ensure_can_create_backup(&place)?;
     if place.is_stream() && method == BackupCreationMethod::Physical && process.terminal.stdout_is {
         let failure = Failure::new(
             FailureKind::Usage,
@@ -134,10 +134,10 @@ async fn await_or_cancel<T>(
         with_time_limit(limit, "no backup was made", work),
     )
     .await;
-    result.map_err(note_no_backup)
+    result.map_err(add_no_backup_note)
 }
 
-fn note_no_backup(failure: Failure) -> Failure {
+fn add_no_backup_note(failure: Failure) -> Failure {
     if failure.kind == FailureKind::Interrupted {
         failure.with_detail("no backup was made")
     } else {
@@ -220,7 +220,8 @@ fn run_operator_backup(
     }
 }
 
-/// Builds the backup task for a member, after it has applied what clients have committed so far.
+/// Builds the backup task for a member. It first waits until the member has applied all
+/// transactions committed so far.
 async fn prepare_backup_task<'a>(
     cluster: &'a ClusterHandle<'_>,
     snapshot: &Snapshot,
@@ -297,7 +298,7 @@ async fn create_backup_at(
         .and_then(|last| last.size_bytes);
     let expected_size = previous_size.map_or(
         ExpectedSize::Uncompressed(task.contents.data_bytes()),
-        ExpectedSize::About,
+        ExpectedSize::Approximate,
     );
     let explain = |failure: Failure| Failure {
         message: format!("the backup failed: {}", failure.message),
@@ -359,13 +360,14 @@ async fn create_backup_at(
             storages
                 .with_storage(place, StorageAccess::Write, work_in_progress)
                 .await
-                .map_err(note_no_backup)
+                .map_err(add_no_backup_note)
         }
     }
 }
 
-/// Checks what can be checked about a new backup's place without opening its storage.
-pub(super) fn ensure_can_create(place: &BackupLocation) -> Result<(), Failure> {
+/// Checks that a new backup can be created at `place`, as far as that is possible without opening
+/// the storage.
+pub(super) fn ensure_can_create_backup(place: &BackupLocation) -> Result<(), Failure> {
     match place {
         BackupLocation::Snapshot(_) => Ok(()),
         _ if place.is_stream() => Ok(()),

@@ -5,10 +5,10 @@ use std::path::Path;
 
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::errant::save_errant_transactions;
-use crate::carry_out::prepare::unknown_fact_failure;
+use crate::carry_out::prepare::missing_information_failure;
 use crate::cli::CommandLine;
 use crate::cli::backup::BackupErrantArgs;
-use crate::commands::cluster::{fail_invalid_pod_name, parse_pod_name};
+use crate::commands::cluster::{parse_pod_name, report_invalid_pod_name};
 use crate::decide::errant::{self, primary_to_compare_with};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::names::Ordinal;
@@ -31,23 +31,24 @@ pub fn run_backup_errant(
 ) -> Exit {
     let pod = &args.pod.0;
     let Some((cluster_name, ordinal)) = parse_pod_name(pod) else {
-        return fail_invalid_pod_name(pod, printer);
+        return report_invalid_pod_name(pod, printer);
     };
 
     let work = async {
         let cluster = ClusterHandle::find(
             request,
-            Some(&TargetName::Any(cluster_name.to_owned())),
+            Some(&TargetName::AnyKind(cluster_name.to_owned())),
             None,
             process,
         )
         .await?;
-        let depth = ObserveOptions {
+        let observe_options = ObserveOptions {
             should_exec: true,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
         };
-        let mut snapshot = observe::observe_cluster(&cluster.api, &cluster.target, depth).await?;
+        let mut snapshot =
+            observe::observe_cluster(&cluster.api, &cluster.target, observe_options).await?;
 
         let roles_hint =
             format!("`kubectl mariadb status {cluster_name}` shows the pods and their roles");
@@ -62,7 +63,7 @@ pub fn run_backup_errant(
         member
             .server
             .known()
-            .map_err(|why| unknown_fact_failure(why.clone()))?;
+            .map_err(|why| missing_information_failure(why.clone()))?;
         let primary = primary_to_compare_with(&snapshot, ordinal).ok_or_else(|| {
             Failure::new(
                 FailureKind::Refused,
@@ -71,10 +72,10 @@ pub fn run_backup_errant(
             .hint(roles_hint)
         })?;
 
-        Box::pin(save_errant(
+        Box::pin(save_errant_to_file(
             &cluster.api,
             &mut snapshot,
-            depth,
+            observe_options,
             (ordinal, primary),
             &args.to,
         ))
@@ -89,15 +90,15 @@ pub fn run_backup_errant(
 
 /// Saves the transactions that the server of `ordinal` has and `primary` lacks. If there are none,
 /// no file is created.
-pub(in crate::commands) async fn save_errant(
+pub(in crate::commands) async fn save_errant_to_file(
     api: &Api,
     snapshot: &mut Snapshot,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
     (ordinal, primary): (Ordinal, Ordinal),
     file: &Path,
 ) -> Result<SavedTransactions, Failure> {
     ensure_can_create_file(file)?;
-    observe::add_binlog_starts(api, snapshot, depth).await;
+    observe::add_binlog_starts(api, snapshot, observe_options).await;
 
     let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
     let not_saved_error = |kind, cause: &dyn Display| {

@@ -15,7 +15,7 @@ use crate::cli::backup::{BackupExtractArgs, HelperPodArgs};
 use crate::decide::backup::databases::select_databases;
 use crate::decide::backup::logs::scope::BackupScope;
 use crate::decide::backup::saved_accounts::AccountScope;
-use crate::decide::route::MemberTraffic;
+use crate::decide::route::MemberTrafficEncryption;
 use crate::failure::{Exit, Failure};
 use crate::model::backup::place::BackupLocation;
 use crate::model::backup::{BackupCreationMethod, BackupDescription, join_database_names};
@@ -25,8 +25,8 @@ use crate::process::{Process, run_async};
 
 use super::accessible::AccessibleBackup;
 use super::cluster::ClusterHandle;
-use super::create::ensure_can_create;
-use super::list_and_verify::TrialRestore;
+use super::create::ensure_can_create_backup;
+use super::list_and_verify::TemporaryServerRestore;
 use super::storages::StorageOpener;
 
 /// Runs `backup extract`.
@@ -37,7 +37,7 @@ pub fn run_backup_extract(
     printer: &mut Printer,
 ) -> Exit {
     let work = async {
-        ensure_can_create(&BackupLocation::Local(args.to.clone()))?;
+        ensure_can_create_backup(&BackupLocation::Local(args.to.clone()))?;
         let storages = StorageOpener::new(request, &args.helper_pod, process);
         let source = AccessibleBackup::prepare(&args.file, &storages, printer).await?;
         let cluster = ClusterHandle::find(
@@ -85,7 +85,7 @@ impl DumpExtraction<'_> {
             Some(until) => Some((
                 until,
                 Box::pin(cluster.changes_until(
-                    &self.source.original_place,
+                    &self.source.original_location,
                     until,
                     helper_args,
                     pod_timeout,
@@ -136,7 +136,7 @@ impl DumpExtraction<'_> {
                     api: server.api(),
                     pod: server.pod.clone(),
                     ip: None,
-                    member_traffic: MemberTraffic::Unknown,
+                    member_traffic: MemberTrafficEncryption::Unknown,
                     method: BackupCreationMethod::Logical,
                     has_binlog: false,
                     contents,
@@ -151,7 +151,7 @@ impl DumpExtraction<'_> {
                     },
                     origin: backup.origin.clone(),
                     galera_position: backup.galera_position,
-                    frozen_at: Some(as_of),
+                    data_time_and_gtid: Some(as_of),
                     clock: cluster.process.clock,
                 };
 
@@ -163,7 +163,7 @@ impl DumpExtraction<'_> {
                     .map_err(|error| error.to_failure())
             };
 
-        let (_, _, extracted_backup) = TrialRestore {
+        let (_, _, extracted_backup) = TemporaryServerRestore {
             source: self.source,
             should_start_server: true,
             default_database: self.databases.first().map(String::as_str),
@@ -175,7 +175,8 @@ impl DumpExtraction<'_> {
     }
 }
 
-/// Applies the changes since the backup, and returns the GTID position that was reached.
+/// Applies transactions from binary logs to the temporary server, and returns the GTID position
+/// that it has reached.
 async fn apply_changes(
     server: &TemporaryServer,
     changes: &BinlogChanges,

@@ -38,7 +38,7 @@ pub(super) async fn with_helper_pod<T, F: Future<Output = Result<T, Failure>>>(
     let result = until_interrupted(process.signals, working).await;
 
     // Remove the pod even after Ctrl-C. After a second Ctrl-C, the pod ends at its own deadline.
-    let removing = async { Ok(Box::pin(helpers.remove_all()).await) };
+    let removing = async { Ok(Box::pin(helpers.remove_all_jobs()).await) };
     let remaining_pods = until_interrupted(process.signals, removing).await;
     let remaining_pods = remaining_pods.unwrap_or_else(|_| vec![helper.name.clone()]);
 
@@ -61,7 +61,7 @@ async fn first_accepted_helper<'h>(
     let mut denial = ChangeFailure::NotFound;
     for helper in candidates {
         match helpers
-            .find_rejected(std::slice::from_ref(helper))
+            .find_rejected_helpers(std::slice::from_ref(helper))
             .await
             .pop_first()
         {
@@ -70,7 +70,7 @@ async fn first_accepted_helper<'h>(
         }
     }
 
-    Err(explain_denial(denial))
+    Err(helper_pod_rejected_failure(denial))
 }
 
 /// Fails if a PVC of the helper does not exist, because its pod would keep waiting for it.
@@ -89,7 +89,7 @@ async fn ensure_pvcs_exist(api: &Api, helper: &Helper) -> Result<(), Failure> {
     Ok(())
 }
 
-fn explain_denial(denied: ChangeFailure) -> Failure {
+fn helper_pod_rejected_failure(denied: ChangeFailure) -> Failure {
     match denied {
         ChangeFailure::Forbidden(permission) => Failure::new(
             FailureKind::Forbidden,

@@ -93,7 +93,7 @@ async fn verify_checksum(
     let checking = async |storage: &dyn Storage| {
         let file = storage.require_file(&path).await?;
         let mut report_bytes =
-            printer.transfer_progress_reporter(ExpectedSize::About(file.size_bytes));
+            printer.transfer_progress_reporter(ExpectedSize::Approximate(file.size_bytes));
         let backup = storage.verify_backup(&path, &mut report_bytes).await?;
         let is_complete = backup.file.sha256.is_some()
             || backup.method == BackupCreationMethod::Logical
@@ -156,7 +156,7 @@ async fn verify_by_restoring(
         )))
     };
 
-    let (backup, seconds, check_result) = TrialRestore {
+    let (backup, seconds, check_result) = TemporaryServerRestore {
         source: &source,
         should_start_server,
         default_database: None,
@@ -192,9 +192,10 @@ async fn verify_by_restoring(
 }
 
 /// A restore of a backup on a temporary server in a helper pod.
-pub(super) struct TrialRestore<'a> {
+pub(super) struct TemporaryServerRestore<'a> {
     pub source: &'a AccessibleBackup,
-    /// Whether the server is started. Otherwise the backup is only prepared.
+    /// Whether to start a server on the restored files. If not, the backup is only unpacked and
+    /// prepared.
     pub should_start_server: bool,
     /// The database for a dump that names none.
     pub default_database: Option<&'a str>,
@@ -202,9 +203,9 @@ pub(super) struct TrialRestore<'a> {
     pub validate: &'a dyn Fn(&BackupDescription) -> Result<(), Failure>,
 }
 
-impl TrialRestore<'_> {
-    /// Restores the backup, and runs `work` with the server. Returns the description, the seconds
-    /// that the restore took, and the result of `work`.
+impl TemporaryServerRestore<'_> {
+    /// Restores the backup on a temporary server, and runs `work` with that server. Returns the
+    /// backup's description, the duration of the restore in seconds, and the result of `work`.
     pub(super) async fn run<T>(
         self,
         cluster: &ClusterHandle<'_>,
@@ -212,7 +213,7 @@ impl TrialRestore<'_> {
         printer: &mut Printer,
         work: impl AsyncFnOnce(&TemporaryServer, &BackupDescription, &mut Printer) -> Result<T, Failure>,
     ) -> Result<(BackupDescription, u64, T), Failure> {
-        let place = &self.source.readable_place;
+        let place = &self.source.readable_location;
         let backup = cluster.describe_backup(place).await?;
         (self.validate)(&backup)?;
 
@@ -284,9 +285,9 @@ fn explain_restore_error(
     ))
 }
 
-/// Returns a sentence about a database that the backup should contain and does not. Tables are not
-/// compared, because clients may have created and dropped some meanwhile. A database that an
-/// earlier release listed without tables may be a plain folder, and is ignored.
+/// Returns an error message if a database in `expected` is missing from `actual`. Tables are not
+/// compared, because clients may have created or dropped some during the backup. Databases without
+/// tables are ignored, because older plugin releases also listed plain folders as databases.
 fn describe_missing_database(expected: &BackupContents, actual: &BackupContents) -> Option<String> {
     let is_present = |database: &&Database| {
         actual

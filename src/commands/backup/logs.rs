@@ -52,7 +52,7 @@ pub fn run_backup_logs(
             let origin_name = backup
                 .origin
                 .as_ref()
-                .map(|origin| TargetName::Any(origin.name.clone()));
+                .map(|origin| TargetName::AnyKind(origin.name.clone()));
             let cluster = ClusterHandle::find(request, origin_name.as_ref(), None, process).await?;
             let snapshot = cluster
                 .observe_with_binary_logs(request.pod_timeout)
@@ -116,7 +116,8 @@ pub(super) async fn read_backup_and_stored_logs(
 }
 
 impl ClusterHandle<'_> {
-    /// Collects the changes from the backup at `place` up to and including the second `until`.
+    /// Collects from the binary logs the transactions between the backup at `place` and the time
+    /// `until`, including that whole second.
     pub(in crate::commands) async fn changes_until(
         &self,
         place: &BackupLocation,
@@ -155,26 +156,26 @@ impl ClusterHandle<'_> {
 }
 
 impl AccessibleBackup {
-    /// If the backup was copied to this machine, copies its stored binary logs too, so that an
-    /// operation finds them.
+    /// If the backup was downloaded to this machine, downloads the binary logs that are stored with
+    /// it, too. The restore operation looks for them next to the local copy.
     pub(in crate::commands) async fn download_stored_logs(
         &self,
         storages: &StorageOpener<'_>,
     ) -> Result<(), Failure> {
-        if self.readable_place == self.original_place {
+        if self.readable_location == self.original_location {
             return Ok(());
         }
 
         let copying = async |storage: &dyn Storage| {
-            let copy = StoredBinlogs::for_backup(&LocalStorage, &self.readable_place.path());
+            let copy = StoredBinlogs::for_backup(&LocalStorage, &self.readable_location.path());
             Ok(
-                StoredBinlogs::for_backup(storage, &self.original_place.path())
+                StoredBinlogs::for_backup(storage, &self.original_location.path())
                     .copy_to(&copy)
                     .await?,
             )
         };
         storages
-            .with_storage(&self.original_place, StorageAccess::Read, copying)
+            .with_storage(&self.original_location, StorageAccess::Read, copying)
             .await
     }
 }

@@ -22,7 +22,7 @@ pub(super) use cluster::ClusterHandle;
 pub(super) use create::ensure_can_create_file;
 pub use create::run_backup_create;
 pub use errant::run_backup_errant;
-pub(super) use errant::save_errant;
+pub(super) use errant::save_errant_to_file;
 pub(super) use extract::DumpExtraction;
 pub use extract::run_backup_extract;
 pub use list_and_verify::{run_backup_list, run_backup_verify};

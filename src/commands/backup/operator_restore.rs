@@ -16,7 +16,7 @@ use crate::cli::write::DryRun;
 use crate::commands::cluster::select_target_to_change;
 use crate::decide::backup::operator_restore::{
     DumpedTables, OperatorRestoreError, build_restore_object, decompressed_copy_path,
-    superseded_runs,
+    restore_runs_to_replace,
 };
 use crate::decide::restore::scope::RestoreSelection;
 use crate::decide::schedules::object_reference;
@@ -79,7 +79,7 @@ async fn run_restore(
     let runs = list_restores(api, &snapshot)
         .await
         .map_err(JobError::from)?;
-    let superseded = superseded_runs(&runs)?;
+    let superseded = restore_runs_to_replace(&runs)?;
 
     let (file, dumped_tables) = Box::pin(verify_newest_dump(&cluster, &args.from, printer)).await?;
     let read_object = async |resource, name: &str| {
@@ -160,7 +160,8 @@ fn requested_backup_object(args: &RestoreArgs) -> Result<OperatorBackupName, Ope
         .ok_or(OperatorRestoreError::UnsupportedRequest)
 }
 
-/// Reads the newest complete dump of a `Backup` object to its end.
+/// Verifies the newest complete dump of a `Backup` object by reading all of it. Returns the dump's
+/// location and its tables.
 async fn verify_newest_dump(
     cluster: &ClusterHandle<'_>,
     object: &BackupLocation,

@@ -74,8 +74,8 @@ async fn prune_folder(
     Ok(report)
 }
 
-/// Plans which backups to delete, and plans again whenever a backup that the plan keeps turns out
-/// to be damaged.
+/// Plans which backups to delete. If a backup that would be kept turns out to be damaged, the plan
+/// is recomputed.
 async fn plan_prune(
     storage: &dyn Storage,
     args: &BackupPruneArgs,
@@ -93,7 +93,7 @@ async fn plan_prune(
     loop {
         let plan = PrunePlan::new(&files, &damaged, args.keep, now);
         let unverified = plan
-            .required_backups()
+            .backups_to_verify()
             .find(|it| !verified.contains(&it.name));
         let Some(backup) = unverified.filter(|_| !args.no_verify).cloned() else {
             return Ok(plan);
@@ -102,7 +102,7 @@ async fn plan_prune(
         let place = args.folder.join(&backup.name);
         printer.print_progress(&format!("verifying {place}"));
         let mut report_bytes =
-            printer.transfer_progress_reporter(ExpectedSize::About(backup.size_bytes));
+            printer.transfer_progress_reporter(ExpectedSize::Approximate(backup.size_bytes));
         match storage
             .verify_backup(&place.path(), &mut report_bytes)
             .await
@@ -121,7 +121,7 @@ async fn delete_planned_backups(
     printer: &mut Printer,
 ) -> Result<(), Failure> {
     // The confirmation prompt may have been open for a long time.
-    for backup in plan.required_backups() {
+    for backup in plan.backups_to_verify() {
         let place = args.folder.join(&backup.name);
         if storage.find_file(&place.path()).await?.is_none() {
             let message = format!("{place} was deleted in the meantime; nothing else was deleted");

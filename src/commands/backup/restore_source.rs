@@ -8,8 +8,9 @@ use crate::process::{Process, run_async};
 
 use super::storages::StorageOpener;
 
-/// Returns `args` with the newest complete file in place of an object of mariadb-operator. The file
-/// is chosen once, so that a Job that ends meanwhile does not change what is restored.
+/// If `args` names a mariadb-operator backup object as the source, replaces it with that object's
+/// newest complete file. The file is chosen once, so that a backup Job that finishes later cannot
+/// change what is restored.
 ///
 /// # Errors
 /// If the object cannot be read, or has no complete backup.

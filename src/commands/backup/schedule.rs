@@ -115,12 +115,12 @@ async fn observe_cluster(
         select_target_to_change(&api, args.target.as_ref(), args.write.yes, process.terminal);
     let target = target.await?;
 
-    let depth = ObserveOptions {
+    let observe_options = ObserveOptions {
         should_exec: !args.remove,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
     };
-    let snapshot = observe::observe_cluster(&api, &target, depth).await?;
+    let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
     Ok((api, snapshot))
 }
 
@@ -187,7 +187,10 @@ async fn plan_schedule(
 
     let mut wanted = wanted_manifests(objects, snapshot, &request, scheduler).await?;
     let mut changes = plan_changes(name, target, &existing, &wanted.objects)?;
-    for change in changes.iter().filter(|change| change.resumes()) {
+    for change in changes
+        .iter()
+        .filter(|change| change.resumes_suspended_object())
+    {
         let object = object_reference(change.object());
         let note = format!("{object} is suspended now, and runs again after this change");
         wanted.notes.push(note);
@@ -204,7 +207,7 @@ async fn plan_schedule(
     }
 
     Ok(SchedulePlan {
-        wanted: Some((request, wanted)),
+        requested_schedule: Some((request, wanted)),
         pvc_manifest,
         changes,
     })

@@ -65,8 +65,9 @@ pub fn run_backup_show(
     }
 }
 
-/// Finds the restore window of the backup in `--from`, or else of the last recorded backup, whose
-/// storage is not read.
+/// Finds the period to which a backup can be restored. The backup is the one in `--from`. Without
+/// that flag it is the last backup in the cluster's journal, and binary logs stored with it are not
+/// considered.
 async fn find_restore_window(
     cluster: &ClusterHandle<'_>,
     snapshot: &Snapshot,

@@ -35,8 +35,9 @@ pub(in crate::commands) enum StorageAccess {
     Write,
 }
 
-/// Opens the storage of any place for a command. It handles Ctrl-C and `--timeout` itself, so that
-/// it can clean up; use it inside `run_async(false, …)`.
+/// Opens the storage behind any backup location: a local disk, a PVC, a bucket or snapshots. It
+/// handles Ctrl-C and `--timeout` itself so that it can clean up, and must therefore be used inside
+/// `run_async(false, …)`.
 pub(in crate::commands) struct StorageOpener<'a> {
     cluster: ClusterAccess<'a>,
     process: &'a Process,
@@ -44,7 +45,7 @@ pub(in crate::commands) struct StorageOpener<'a> {
 }
 
 enum ClusterAccess<'a> {
-    Known(&'a ClusterHandle<'a>),
+    Connected(&'a ClusterHandle<'a>),
     /// Connects to Kubernetes on first use, because local files and buckets do not require it.
     OnDemand(&'a CommandLine, Box<OnceCell<Api>>),
 }
@@ -52,8 +53,8 @@ enum ClusterAccess<'a> {
 /// A backup in a local file. If it is a temporary copy, it is deleted when this is dropped.
 pub(in crate::commands) struct LocalBackup {
     pub path: PathBuf,
-    /// The description of the backup, if it has one. The file's checksum was then verified against
-    /// it.
+    /// The description of the backup, if it has one. If this is set, the file's checksum has been
+    /// verified against it.
     pub description: Option<BackupDescription>,
     is_temporary: bool,
 }
@@ -80,7 +81,7 @@ impl ClusterHandle<'_> {
         helper_args: &'a HelperPodArgs,
     ) -> StorageOpener<'a> {
         StorageOpener {
-            cluster: ClusterAccess::Known(self),
+            cluster: ClusterAccess::Connected(self),
             process: self.process,
             helper_args,
         }
@@ -101,8 +102,8 @@ impl<'a> StorageOpener<'a> {
         }
     }
 
-    /// Runs `work` with the storage of `place`, where the backup has the path `place.path()`. A PVC
-    /// is mounted by one helper pod for all of the work.
+    /// Opens the storage that contains `place`, and runs `work` with it. Within that storage, the
+    /// backup's path is `place.path()`. For a PVC, one helper pod mounts it until `work` ends.
     pub(in crate::commands) async fn with_storage<T>(
         &self,
         place: &BackupLocation,
@@ -140,8 +141,8 @@ impl<'a> StorageOpener<'a> {
         }
     }
 
-    /// Resolves `backup/NAME` or `physicalbackup/NAME` to the object's folder. Any other place is
-    /// returned unchanged.
+    /// Resolves `backup/NAME` or `physicalbackup/NAME` to the folder in which that object stores
+    /// its backups. Any other location is returned unchanged.
     pub(in crate::commands) async fn resolve_folder(
         &self,
         place: &BackupLocation,
@@ -154,8 +155,8 @@ impl<'a> StorageOpener<'a> {
         }
     }
 
-    /// Resolves `backup/NAME` or `physicalbackup/NAME` to the object's newest complete backup. Any
-    /// other place is returned unchanged.
+    /// Resolves `backup/NAME` or `physicalbackup/NAME` to that object's newest complete backup. Any
+    /// other location is returned unchanged.
     pub(in crate::commands) async fn resolve_backup(
         &self,
         place: &BackupLocation,
@@ -171,7 +172,7 @@ impl<'a> StorageOpener<'a> {
         let listing = async |storage: &dyn Storage| Ok(storage.list_files(&folder.path()).await?);
         let files = Box::pin(self.with_storage(&folder, StorageAccess::Read, listing)).await?;
         let newest = operator.newest_complete_backup(&folder, &files).await?;
-        api.notify(&format!(
+        api.log_notice(&format!(
             "the newest complete backup of {object} is {newest}"
         ));
         Ok(newest)
@@ -215,7 +216,7 @@ impl<'a> StorageOpener<'a> {
 
         let reading = async |storage: &dyn Storage| {
             let stored = storage.require_file(&path).await?;
-            let expected_size = ExpectedSize::About(stored.size_bytes);
+            let expected_size = ExpectedSize::Approximate(stored.size_bytes);
             match &copy {
                 Some(copy) => {
                     printer.print_progress(&format!("copying {place} to {}", copy.display()));
@@ -278,7 +279,7 @@ impl<'a> StorageOpener<'a> {
     ) -> Result<Vec<Helper>, Failure> {
         let api = self.api().await?;
         let helper = match &self.cluster {
-            ClusterAccess::Known(handle) => handle.pvc_helper(claim, is_writable),
+            ClusterAccess::Connected(handle) => handle.pvc_helper(claim, is_writable),
             ClusterAccess::OnDemand(..) => {
                 match (self.find_any_cluster().await?, &self.helper_args.image) {
                     (Some(target), _) => {
@@ -331,7 +332,7 @@ impl<'a> StorageOpener<'a> {
 
     async fn api(&self) -> Result<&Api, Failure> {
         match &self.cluster {
-            ClusterAccess::Known(handle) => Ok(&handle.api),
+            ClusterAccess::Connected(handle) => Ok(&handle.api),
             ClusterAccess::OnDemand(request, api) => {
                 let connecting = || Box::pin(connect_to_api(request, self.process));
                 api.get_or_try_init(connecting).await
@@ -348,7 +349,8 @@ impl<'a> StorageOpener<'a> {
     }
 }
 
-/// Returns the object of mariadb-operator that a path refers to, unless a local file has that path.
+/// Parses a location such as `backup/NAME` as the name of a mariadb-operator object. Returns `None`
+/// if a local file with that path exists.
 fn parse_operator_object(place: &BackupLocation) -> Option<OperatorBackupName> {
     match place {
         BackupLocation::Local(path) if !path.exists() => OperatorBackupName::parse(path.to_str()?),

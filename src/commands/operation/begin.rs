@@ -17,7 +17,7 @@ use crate::cli::operation::{
 use crate::cli::pod_name::PodName;
 use crate::cli::pvc::{PvcExpandArgs, PvcPruneArgs};
 use crate::cli::write::{ChangeFlags, DryRun};
-use crate::commands::cluster::{fail_invalid_pod_name, parse_pod_name};
+use crate::commands::cluster::{parse_pod_name, report_invalid_pod_name};
 use crate::decide::loss_token::LossToken;
 use crate::decide::operation::galera::chosen_bootstrap_node;
 use crate::decide::operation::galera::progress::BootstrapChoice;
@@ -50,15 +50,17 @@ pub fn run_change_command(
     printer: &mut Printer,
 ) -> Exit {
     match verb {
-        ChangeVerb::Stop(args) => begin_for_cluster(&Intent::Stop, request, args, process, printer),
+        ChangeVerb::Stop(args) => {
+            begin_cluster_operation(&Intent::Stop, request, args, process, printer)
+        }
         ChangeVerb::Start(args) => {
-            begin_for_cluster(&Intent::Start, request, args, process, printer)
+            begin_cluster_operation(&Intent::Start, request, args, process, printer)
         }
         ChangeVerb::Suspend(args) => {
-            begin_for_cluster(&Intent::Suspend, request, args, process, printer)
+            begin_cluster_operation(&Intent::Suspend, request, args, process, printer)
         }
         ChangeVerb::Unsuspend(args) => {
-            begin_for_cluster(&Intent::Unsuspend, request, args, process, printer)
+            begin_cluster_operation(&Intent::Unsuspend, request, args, process, printer)
         }
         ChangeVerb::Upgrade(args) => run_upgrade(request, args, process, printer),
         ChangeVerb::Restart(args) => run_restart(request, args, process, printer),
@@ -77,7 +79,7 @@ pub fn run_galera_recover(
     printer: &mut Printer,
 ) -> Exit {
     let intent = Intent::Recover(recovery_request(args.flags, None));
-    begin_for_cluster(&intent, request, &args.cluster_change, process, printer)
+    begin_cluster_operation(&intent, request, &args.cluster_change, process, printer)
 }
 
 fn run_scale(
@@ -99,7 +101,7 @@ fn run_scale(
         accepted_loss,
     };
 
-    begin_for_cluster(
+    begin_cluster_operation(
         &Intent::Scale(scale_request),
         request,
         &args.cluster_change,
@@ -122,7 +124,7 @@ fn run_rebuild(
             accepted_loss,
         })
     };
-    begin_for_pod(intent, request, &args.pod_change, process, printer)
+    begin_pod_operation(intent, request, &args.pod_change, process, printer)
 }
 
 fn run_upgrade(
@@ -145,7 +147,7 @@ fn run_upgrade(
         gitops_paused: args.cluster_change.gitops_paused || args.follow,
         ..args.cluster_change.clone()
     };
-    begin_for_cluster(&intent, request, &cluster_args, process, printer)
+    begin_cluster_operation(&intent, request, &cluster_args, process, printer)
 }
 
 fn run_restart(
@@ -155,7 +157,7 @@ fn run_restart(
     printer: &mut Printer,
 ) -> Exit {
     let Some(pod) = &args.pod else {
-        return begin_for_cluster(
+        return begin_cluster_operation(
             &Intent::Restart(None),
             request,
             &args.cluster_change,
@@ -165,7 +167,7 @@ fn run_restart(
     };
 
     let Some((set_name, ordinal)) = parse_pod_name(&pod.0) else {
-        return fail_invalid_pod_name(&pod.0, printer);
+        return report_invalid_pod_name(&pod.0, printer);
     };
     if let Some(other_name) = args
         .cluster_change
@@ -180,8 +182,8 @@ fn run_restart(
         ));
     }
 
-    let target = Some(TargetName::Any(set_name.to_owned()));
-    begin_for_cluster(
+    let target = Some(TargetName::AnyKind(set_name.to_owned()));
+    begin_cluster_operation(
         &Intent::Restart(Some(ordinal)),
         request,
         &ClusterChangeArgs {
@@ -249,10 +251,10 @@ fn begin_promotion(
     let cluster_of_pod = to
         .as_deref()
         .and_then(parse_pod_name)
-        .map(|(set_name, _)| TargetName::Any(set_name.to_owned()));
+        .map(|(set_name, _)| TargetName::AnyKind(set_name.to_owned()));
     let target = args.target.clone().or(cluster_of_pod);
 
-    begin_for_cluster(
+    begin_cluster_operation(
         intent,
         request,
         &ClusterChangeArgs {
@@ -281,7 +283,7 @@ pub fn run_galera_bootstrap(
             }),
         ))
     };
-    begin_for_pod(intent, request, &args.pod_change, process, printer)
+    begin_pod_operation(intent, request, &args.pod_change, process, printer)
 }
 
 const fn recovery_request(
@@ -296,7 +298,7 @@ const fn recovery_request(
 }
 
 /// Begins an operation that targets one pod.
-fn begin_for_pod(
+fn begin_pod_operation(
     intent: impl FnOnce(Ordinal) -> Intent,
     request: &CommandLine,
     args: &PodChangeArgs,
@@ -304,16 +306,16 @@ fn begin_for_pod(
     printer: &mut Printer,
 ) -> Exit {
     let Some((set_name, ordinal)) = parse_pod_name(&args.pod.0) else {
-        return fail_invalid_pod_name(&args.pod.0, printer);
+        return report_invalid_pod_name(&args.pod.0, printer);
     };
 
-    let target = Some(TargetName::Any(set_name.to_owned()));
+    let target = Some(TargetName::AnyKind(set_name.to_owned()));
     let args = ClusterChangeArgs {
         target,
         gitops_paused: args.gitops_paused,
         write: args.write,
     };
-    begin_for_cluster(&intent(ordinal), request, &args, process, printer)
+    begin_cluster_operation(&intent(ordinal), request, &args, process, printer)
 }
 
 /// Runs `pvc prune`.
@@ -323,7 +325,7 @@ pub fn run_pvc_prune(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    begin_for_pvcs(
+    begin_pvc_operation(
         &Intent::PrunePvcs(parse_accepted_loss(&args.accept_data_loss)),
         request,
         (args.target.as_ref(), args.write),
@@ -339,7 +341,7 @@ pub fn run_pvc_expand(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    begin_for_pvcs(
+    begin_pvc_operation(
         &Intent::ExpandPvcs(args.size.clone()),
         request,
         (args.target.as_ref(), args.write),
@@ -348,9 +350,9 @@ pub fn run_pvc_expand(
     )
 }
 
-/// Begins an operation on PVCs, after checking that `mariadb/NAME` names a cluster of
-/// mariadb-operator.
-fn begin_for_pvcs(
+/// Begins an operation on a cluster's PVCs. If the user wrote `mariadb/NAME`, it first checks that
+/// mariadb-operator manages that cluster.
+fn begin_pvc_operation(
     intent: &Intent,
     request: &CommandLine,
     (target_name, write): (Option<&TargetName>, ChangeFlags),
@@ -369,7 +371,7 @@ fn begin_for_pvcs(
                     name,
                     ObserveOptions {
                         should_exec: false,
-                        ..context.depth
+                        ..context.observe_options
                     },
                 ))
                 .await?;
@@ -385,7 +387,7 @@ fn parse_accepted_loss(losses: &[String]) -> Option<LossToken> {
     (!losses.is_empty()).then(|| LossToken(losses.join("+")))
 }
 
-pub(super) fn begin_for_cluster(
+pub(super) fn begin_cluster_operation(
     intent: &Intent,
     request: &CommandLine,
     args: &ClusterChangeArgs,
@@ -403,9 +405,9 @@ pub(super) fn begin_for_cluster(
     )
 }
 
-/// The maximum number of times that a plan is validated while its objects keep changing. An
-/// operator that has just detected an outage writes its own object several times a second (seen
-/// with 25.10.4).
+/// The maximum number of attempts to validate a plan whose Kubernetes objects keep changing.
+/// Several may be needed: right after an outage, mariadb-operator updates its `MariaDB` object
+/// several times a second (seen with 25.10.4).
 const MAX_VALIDATION_ATTEMPTS: u32 = 3;
 
 /// Prepares a new operation, asks for confirmation, and carries it out.
@@ -423,10 +425,10 @@ pub async fn begin_operation(
         api,
         target,
         intent,
-        depth: context.depth,
+        observe_options: context.observe_options,
         pace,
         is_gitops_paused,
-        has_waited: false,
+        has_wait_timed_out: false,
     };
 
     let signals = context.process.signals;
@@ -436,10 +438,10 @@ pub async fn begin_operation(
     let prepare_and_validate = async {
         loop {
             let set_json = read_stateful_set_json(api, target).await?;
-            let mut held =
+            let mut handle =
                 JournalHandle::read(api, target, context.holder.clone(), clock, pace.patience)
                     .await?;
-            let prepared = match prepare_when_ready(context, &mut preparation, &set_json, &held)
+            let prepared = match prepare_when_ready(context, &mut preparation, &set_json, &handle)
                 .await?
             {
                 OperationPreview::Wait { why, limit, .. } if is_dry_run => {
@@ -454,7 +456,7 @@ pub async fn begin_operation(
                     ends_current_operation,
                 } => {
                     if ends_current_operation && !is_dry_run {
-                        held.abort_if_yielding().await;
+                        handle.abort_if_preemptible().await;
                     }
                     return Ok(Err(messages.with_task(&task).goal_already_reached()));
                 }
@@ -478,7 +480,7 @@ pub async fn begin_operation(
                 )
             });
             if validation_count == MAX_VALIDATION_ATTEMPTS || !have_objects_changed {
-                return Ok(Ok((set_json, held, prepared, dry_run_results)));
+                return Ok(Ok((set_json, handle, prepared, dry_run_results)));
             }
         }
     };
@@ -523,7 +525,7 @@ async fn prepare_when_ready(
     context: &mut OperationContext<'_>,
     preparation: &mut OperationPreparer<'_>,
     set_json: &Value,
-    held: &JournalHandle<'_>,
+    handle: &JournalHandle<'_>,
 ) -> Result<OperationPreview, Failure> {
     let began = Instant::now();
     let mut wait_times = WaitTimes::default();
@@ -531,15 +533,15 @@ async fn prepare_when_ready(
     let mut transient_refusal_since: Option<Instant> = None;
 
     loop {
-        let preview = Box::pin(preparation.prepare(set_json, &held.journal)).await?;
-        let (why, limit, begins_after_limit) = match preview {
+        let preview = Box::pin(preparation.prepare(set_json, &handle.journal)).await?;
+        let (why, limit, begins_after_timeout) = match preview {
             OperationPreview::Wait {
                 why,
                 limit,
-                begins_after_limit,
+                begins_after_timeout,
             } => {
                 transient_refusal_since = None;
-                (why, limit, begins_after_limit)
+                (why, limit, begins_after_timeout)
             }
             OperationPreview::Refused(refusal)
                 if refusal.may_be_transient && context.write_options.dry_run == DryRun::None =>
@@ -561,8 +563,8 @@ async fn prepare_when_ready(
             .is_some_and(|deadline| Instant::now() >= deadline);
         let spent = wait_times.record_check(limit, began.elapsed());
         let has_waited_long_enough = spent >= limit.min(context.process.pace.reform);
-        if begins_after_limit && has_waited_long_enough && !is_past_deadline {
-            preparation.has_waited = true;
+        if begins_after_timeout && has_waited_long_enough && !is_past_deadline {
+            preparation.has_wait_timed_out = true;
         } else if context.write_options.dry_run != DryRun::None
             || is_past_deadline
             || spent >= limit
@@ -570,7 +572,7 @@ async fn prepare_when_ready(
             return Ok(OperationPreview::Wait {
                 why,
                 limit,
-                begins_after_limit,
+                begins_after_timeout,
             });
         }
 

@@ -14,7 +14,7 @@ use crate::carry_out::journal::JournalHandle;
 use crate::carry_out::operation::{OperationRunner, check_cluster};
 use crate::cli::CommandLine;
 use crate::cli::write::ChangeFlags;
-use crate::commands::backup::save_errant;
+use crate::commands::backup::save_errant_to_file;
 use crate::commands::cluster::select_target_to_change;
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::lifecycle::journal::{LockHolder, Operation};
@@ -40,7 +40,7 @@ pub struct OperationContext<'a> {
     pub prompter: Prompter,
     pub flags: InheritedFlags,
     pub write_options: ChangeFlags,
-    pub depth: ObserveOptions,
+    pub observe_options: ObserveOptions,
     pub holder: LockHolder,
     pub deadline: Option<Instant>,
     pub interrupt_count: &'a Cell<u32>,
@@ -60,7 +60,7 @@ pub fn run_with_context(
         prompter: Prompter::new(process),
         flags: InheritedFlags::new(&request.connection, request.password_from.as_ref(), false),
         write_options,
-        depth: ObserveOptions {
+        observe_options: ObserveOptions {
             should_exec: true,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
@@ -183,19 +183,19 @@ pub async fn confirm_plan(
     Ok((confirmation != prompt::Confirmation::Yes).then(|| messages.declined_output()))
 }
 
-/// Runs the operation loop until it ends, asking again if the plan changes after volumes were read.
-/// Returns the output to print.
+/// Runs the operation loop until it ends, and returns the output to print. If reading the volumes
+/// changes the plan, the user is asked to confirm the new plan.
 pub async fn run_confirmed_operation(
     context: &mut OperationContext<'_>,
     api: &Api,
     messages: &OperationMessages<'_>,
     set_json: &Value,
-    held: &mut JournalHandle<'_>,
+    handle: &mut JournalHandle<'_>,
 ) -> Result<OperationOutput, Failure> {
     let runner = OperationRunner {
         api,
         target: messages.target,
-        depth: context.depth,
+        observe_options: context.observe_options,
         pace: context.process.pace,
         set_json,
         interrupt_count: context.interrupt_count,
@@ -211,34 +211,35 @@ pub async fn run_confirmed_operation(
             wait_indicator.unhide();
         };
         match wait_indicator
-            .show_during(Box::pin(runner.run_operation(held, &mut report_progress)))
+            .show_during(Box::pin(runner.run_operation(handle, &mut report_progress)))
             .await
         {
             // The files that were read decide how the operation continues, so the new plan must be
             // confirmed as well.
             OperationEnd::PlanChanged(plan)
-                if held
+                if handle
                     .current_or_last_operation()
                     .is_some_and(|operation| operation.goal.plans_after_reading_volumes()) =>
             {
-                let messages = &messages.with_task_of(held.current_or_last_operation());
+                let messages = &messages.with_task_of(handle.current_or_last_operation());
                 if let Some(output) = confirm_plan(context, messages, &plan).await.transpose() {
-                    held.abort_if_yielding().await;
+                    handle.abort_if_preemptible().await;
                     if output.is_err() || messages.goal.is_preemptible() {
                         return output;
                     }
-                    let started_step_ids = held
+                    let started_step_ids = handle
                         .journal
                         .current
                         .iter()
                         .flat_map(|operation| &operation.started_steps)
                         .map(|step| step.id.clone());
-                    return Ok(messages
-                        .second_question_declined_output(&started_step_ids.collect::<Vec<_>>()));
+                    return Ok(
+                        messages.declined_midway_output(&started_step_ids.collect::<Vec<_>>())
+                    );
                 }
 
                 let holder = context.holder.clone();
-                let lock_write = held.write(|journal| {
+                let lock_write = handle.write(|journal| {
                     if let Some(operation) = &mut journal.current {
                         operation.holder = Some(holder.clone());
                         operation.confirmed_plan.clone_from(&plan);
@@ -253,20 +254,20 @@ pub async fn run_confirmed_operation(
     };
 
     if matches!(end, OperationEnd::Refused(_)) {
-        held.abort_if_yielding().await;
+        handle.abort_if_preemptible().await;
     }
-    let Some(operation) = held.current_or_last_operation() else {
+    let Some(operation) = handle.current_or_last_operation() else {
         return Ok(OperationMessages::nothing_to_resume(messages.target));
     };
 
     if let (OperationEnd::Done { snapshot, remarks }, Task::Switchover(switchover)) =
         (&mut end, &operation.task)
-        && switchover.has_diverged(snapshot)
+        && switchover.has_old_primary_diverged(snapshot)
         && !operation.is_aborting
     {
         remarks.push(
             Box::pin(save_errant_transactions(
-                context.depth,
+                context.observe_options,
                 api,
                 snapshot,
                 (switchover.from, switchover.to),
@@ -276,8 +277,8 @@ pub async fn run_confirmed_operation(
     }
 
     if let Some(output) = messages
-        .with_task_of(held.current_or_last_operation())
-        .end_volumes_output(&end)
+        .with_task_of(handle.current_or_last_operation())
+        .ended_volumes_output(&end)
         .filter(|_| !operation.is_aborting)
     {
         return output;
@@ -285,24 +286,24 @@ pub async fn run_confirmed_operation(
 
     let writers = Box::pin(check_writable_servers(&runner, operation, &end)).await;
     let has_reverted_itself =
-        held.journal.current.is_none() && operation.task.failure_message().is_some();
+        handle.journal.current.is_none() && operation.task.failure_message().is_some();
     match end {
         OperationEnd::Failed(failure) if has_reverted_itself => Err(failure),
         OperationEnd::Failed(failure) => {
-            let failure = messages.add_recovery_hint(failure, held.journal.current.as_ref());
+            let failure = messages.add_recovery_hint(failure, handle.journal.current.as_ref());
             Err(match writers {
                 Some(writers) => failure.with_detail(&writers.replacen("No ", "no ", 1)),
                 None => failure,
             })
         }
         end => Ok(messages
-            .end_output(end, operation, &held.journal)
-            .with_state(writers.as_deref())),
+            .end_output(end, operation, &handle.journal)
+            .with_final_state_note(writers.as_deref())),
     }
 }
 
-/// Describes which server accepts writes at the end of an operation that moves the primary, as the
-/// servers report it.
+/// After an operation that moves the primary, returns a sentence that says which server accepts
+/// writes. Returns `None` for other operations.
 async fn check_writable_servers(
     runner: &OperationRunner<'_>,
     operation: &Operation,
@@ -315,7 +316,7 @@ async fn check_writable_servers(
         return describe_writable_servers(snapshot);
     }
 
-    match check_cluster(runner.api, runner.target, runner.depth, None).await {
+    match check_cluster(runner.api, runner.target, runner.observe_options, None).await {
         Ok(snapshot) => describe_writable_servers(&snapshot),
         Err(_) => {
             Some("No server could be queried, so it is unknown which one accepts writes".to_owned())
@@ -323,10 +324,10 @@ async fn check_writable_servers(
     }
 }
 
-/// Saves the transactions that only the former primary has, and returns the remark about them. The
-/// failover has succeeded even if this fails.
+/// After a failover, saves the transactions that only the old primary has, and returns a remark for
+/// the user. An error only changes the remark, because the failover itself has succeeded.
 async fn save_errant_transactions(
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
     api: &Api,
     snapshot: &mut Snapshot,
     old_and_new_primary: (Ordinal, Ordinal),
@@ -334,10 +335,18 @@ async fn save_errant_transactions(
     let pod = snapshot.pod_name(old_and_new_primary.0);
     let file = format!(
         "{pod}-errant-{}.sql",
-        depth.clock.now().strftime("%Y%m%dT%H%M%SZ")
+        observe_options.clock.now().strftime("%Y%m%dT%H%M%SZ")
     );
 
-    match save_errant(api, snapshot, depth, old_and_new_primary, Path::new(&file)).await {
+    match save_errant_to_file(
+        api,
+        snapshot,
+        observe_options,
+        old_and_new_primary,
+        Path::new(&file),
+    )
+    .await
+    {
         Ok(saved) => saved.summary(),
         Err(failure) => format!(
             "Run `kubectl mariadb backup errant {pod} --to {file}` before the rebuild: {}.",

@@ -74,7 +74,12 @@ async fn give_up_operation(
         .map(|node| node.ordinal);
     let snapshot = until_interrupted(
         context.process.signals,
-        Box::pin(check_cluster(api, target, context.depth, bootstrap_node)),
+        Box::pin(check_cluster(
+            api,
+            target,
+            context.observe_options,
+            bootstrap_node,
+        )),
     )
     .await
     .map_err(add_nothing_changed_note)?;
@@ -98,7 +103,7 @@ async fn give_up_operation(
     }
 
     stored_journal
-        .give_up(
+        .abandon_operation(
             api,
             target,
             &context.holder.user_at_host,
@@ -109,7 +114,7 @@ async fn give_up_operation(
         .filter(|_| operation.is_some_and(Operation::moves_primary));
     Ok(messages
         .given_up_output(manual_completion, false)
-        .with_state(writers.as_deref()))
+        .with_final_state_note(writers.as_deref()))
 }
 
 /// Whether the stored operation stays unchanged for the whole heartbeat timeout (safety E1).

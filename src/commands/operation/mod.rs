@@ -9,11 +9,11 @@ mod restore;
 use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::objects::get_stateful_set;
-use crate::api::other_writers::read_other_writers;
+use crate::api::other_writers::find_other_controllers;
 use crate::carry_out::journal::{JournalHandle, list_operation_journals};
 use crate::carry_out::operation::check_cluster_for_goal;
 use crate::carry_out::prepare::{
-    read_stateful_set_json, unknown_fact_failure, wait_for_stale_heartbeat,
+    missing_information_failure, read_stateful_set_json, wait_for_stale_heartbeat,
 };
 use crate::cli::CommandLine;
 use crate::cli::operation::{OperationVerb, ResumeArgs, TargetArgs};
@@ -95,14 +95,14 @@ async fn resume_operation(
     let clock = context.process.clock;
     let pace = context.process.pace;
     let set_json = read_stateful_set_json(api, target).await?;
-    let mut held =
+    let mut handle =
         JournalHandle::read(api, target, context.holder.clone(), clock, pace.patience).await?;
-    let Some(current) = held.journal.current.clone() else {
+    let Some(current) = handle.journal.current.clone() else {
         let is_same_set =
-            held.journal.set_uid == set_json["metadata"]["uid"].as_str().unwrap_or_default();
+            handle.journal.set_uid == set_json["metadata"]["uid"].as_str().unwrap_or_default();
         if !should_abort
             && is_same_set
-            && held.journal.is_upgrade_paused_at_partition(
+            && handle.journal.is_upgrade_paused_at_partition(
                 &get_stateful_set(api, &target.namespace, &target.name).await?,
             )
         {
@@ -121,7 +121,7 @@ async fn resume_operation(
     };
 
     let messages = OperationMessages::from_operation(target, &current, context.flags.clone());
-    if held.journal.set_uid != set_json["metadata"]["uid"].as_str().unwrap_or_default() {
+    if handle.journal.set_uid != set_json["metadata"]["uid"].as_str().unwrap_or_default() {
         return Ok(messages.orphaned_operation_output());
     }
     // As in `restore` itself, there is no default time limit: it may take hours, and clients wait
@@ -131,10 +131,10 @@ async fn resume_operation(
         context.deadline = None;
     }
 
-    if let Some(output) = refuse_if_still_held(context, &messages, &mut held).await? {
+    if let Some(output) = refuse_if_running_elsewhere(context, &messages, &mut handle).await? {
         return Ok(output);
     }
-    let Some(mut operation) = held.journal.current.clone() else {
+    let Some(mut operation) = handle.journal.current.clone() else {
         return Ok(OperationMessages::nothing_to_resume(target));
     };
     if (operation.started_at, operation.goal.is_preemptible())
@@ -147,7 +147,7 @@ async fn resume_operation(
         operation.goal,
         api,
         target,
-        context.depth,
+        context.observe_options,
         operation.task.bootstrap_node().map(|node| node.ordinal),
     );
     let snapshot = until_interrupted(context.process.signals, Box::pin(checking))
@@ -156,12 +156,14 @@ async fn resume_operation(
 
     let mut remaining_plan = match operation.prepare_resume(&snapshot, should_abort) {
         Ok(plan) => Ok(plan),
-        Err(failure) => Err(failure.into_refusal().map_err(unknown_fact_failure)?),
+        Err(failure) => Err(failure
+            .into_refusal()
+            .map_err(missing_information_failure)?),
     };
     if operation.goal == Goal::PrunePvcs && !operation.is_aborting {
         remaining_plan = autoscaler_refusal(
             &target.name,
-            &read_other_writers(api, &target.namespace, &set_json).await,
+            &find_other_controllers(api, &target.namespace, &set_json).await,
         )
         .map_or(remaining_plan, Err);
     }
@@ -169,12 +171,12 @@ async fn resume_operation(
         Ok(plan) => plan,
         Err(refusal) => {
             if context.write_options.dry_run == DryRun::None {
-                held.abort_if_yielding().await;
+                handle.abort_if_preemptible().await;
             }
             let writers =
                 describe_writable_servers(&snapshot).filter(|_| operation.moves_primary());
-            let refused = messages.refusal_output(&refusal, held.journal.current.is_some());
-            return Ok(refused.with_state(writers.as_deref()));
+            let refused = messages.refusal_output(&refusal, handle.journal.current.is_some());
+            return Ok(refused.with_final_state_note(writers.as_deref()));
         }
     };
 
@@ -193,7 +195,7 @@ async fn resume_operation(
 
     operation.holder = Some(context.holder.clone());
     operation.confirmed_plan = plan;
-    if let Err(why) = held
+    if let Err(why) = handle
         .write(|journal| {
             journal.current = Some(Operation {
                 heartbeat: last_heartbeat(journal),
@@ -206,20 +208,25 @@ async fn resume_operation(
     }
 
     Box::pin(run_confirmed_operation(
-        context, api, &messages, &set_json, &mut held,
+        context,
+        api,
+        &messages,
+        &set_json,
+        &mut handle,
     ))
     .await
 }
 
 /// Watches the heartbeat, and returns a refusal if another client is still carrying out the
 /// operation.
-async fn refuse_if_still_held(
+async fn refuse_if_running_elsewhere(
     context: &mut OperationContext<'_>,
     messages: &OperationMessages<'_>,
-    held: &mut JournalHandle<'_>,
+    handle: &mut JournalHandle<'_>,
 ) -> Result<Option<OperationOutput>, Failure> {
-    let current_holder = |held: &JournalHandle<'_>| held.journal.current.as_ref()?.holder.clone();
-    let (Some(previous_holder), pace) = (current_holder(held), context.process.pace) else {
+    let current_holder =
+        |handle: &JournalHandle<'_>| handle.journal.current.as_ref()?.holder.clone();
+    let (Some(previous_holder), pace) = (current_holder(handle), context.process.pace) else {
         return Ok(None);
     };
 
@@ -228,19 +235,20 @@ async fn refuse_if_still_held(
     });
     let is_heartbeat_stopped = until_interrupted(
         context.process.signals,
-        wait_for_stale_heartbeat(held, pace),
+        wait_for_stale_heartbeat(handle, pace),
     )
     .await
     .map_err(add_nothing_changed_note)?;
     Ok((!is_heartbeat_stopped).then(|| {
         messages.refusal_output(
-            &lock_held_refusal(messages.target, current_holder(held).as_ref()),
+            &lock_held_refusal(messages.target, current_holder(handle).as_ref()),
             true,
         )
     }))
 }
 
-/// The last value of the heartbeat, from which a new holder continues.
+/// Returns the heartbeat counter of the current operation, or 0 if there is none. A client that
+/// takes over continues counting from it.
 fn last_heartbeat(journal: &crate::decide::operation::lifecycle::journal::Journal) -> u64 {
     journal
         .current
@@ -287,7 +295,7 @@ fn show_operation(
         .await?;
         let target =
             select_target_to_change(&api, args.target.as_ref(), false, process.terminal).await?;
-        let held = JournalHandle::read(
+        let handle = JournalHandle::read(
             &api,
             &target,
             holder_without_session(process),
@@ -295,7 +303,7 @@ fn show_operation(
             process.pace.patience,
         )
         .await?;
-        Ok(JournalStatus::new(&target, &held.journal, &flags))
+        Ok(JournalStatus::new(&target, &handle.journal, &flags))
     };
 
     match run_async(process.signals, work) {
@@ -320,7 +328,7 @@ fn request_stop(
         .await?;
         let target =
             select_target_to_change(&api, args.target.as_ref(), false, process.terminal).await?;
-        let mut held = JournalHandle::read(
+        let mut handle = JournalHandle::read(
             &api,
             &target,
             holder_without_session(process),
@@ -329,7 +337,7 @@ fn request_stop(
         )
         .await?;
 
-        let Some(current) = held.journal.current.clone() else {
+        let Some(current) = handle.journal.current.clone() else {
             return Ok(OperationMessages::nothing_to_resume(&target));
         };
         let messages = OperationMessages::from_operation(&target, &current, flags.clone());
@@ -337,7 +345,7 @@ fn request_stop(
             return Ok(messages.not_running_output());
         };
 
-        match held.request_stop().await {
+        match handle.request_stop().await {
             Ok(()) => Ok(messages.stop_requested_output(holder)),
             Err(JournalWriteError::TakenOver(_)) => Ok(messages.not_running_output()),
             Err(JournalWriteError::Failed(failure)) => Err(failure),
@@ -347,7 +355,8 @@ fn request_stop(
     print_operation_output(run_async(process.signals, work), printer)
 }
 
-/// A holder without a session, for commands that only read the journal or request a stop.
+/// Returns a lock holder with an empty session id. It is for commands that never take the lock,
+/// because they only read the journal or request a stop.
 fn holder_without_session(process: &Process) -> LockHolder {
     LockHolder {
         user_at_host: process.who.clone(),

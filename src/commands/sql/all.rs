@@ -7,7 +7,7 @@ use super::input::CheckedInput;
 use super::run::{ResultSink, StatementRunner, connect_failure, load_context};
 use crate::api::sql::client::SqlSessionError;
 use crate::cli::{self, CommandLine};
-use crate::decide::sql::{ChosenRole, SqlEffect, ensure_has_members};
+use crate::decide::sql::{ChosenServerRole, SqlEffect, ensure_has_members};
 use crate::failure::{Exit, Failure};
 use crate::model::sql::{Quoting, SplitStatement};
 use crate::output::Printer;
@@ -76,7 +76,7 @@ async fn query_server(
     let mut output = ResultSink::buffering();
     let server = SqlServer {
         pod: context.pod_ref(pod.clone()),
-        role: ChosenRole::Named,
+        role: ChosenServerRole::NamedByUser,
         effect: SqlEffect::ReadsOnly,
     };
 

@@ -5,7 +5,7 @@ use crate::api::sql::client::SqlLogin;
 use crate::api::{Api, PodRef, secret};
 use crate::cli::{self, CommandLine};
 use crate::commands::missing_password;
-use crate::decide::sql::{ChosenRole, ServerSelector, SqlEffect, choose_server};
+use crate::decide::sql::{ChosenServerRole, ServerSelector, SqlEffect, choose_server};
 use crate::failure::{Failure, FailureKind};
 use crate::model::names::stateful_set_of_pod;
 use crate::model::snapshot::Snapshot;
@@ -26,7 +26,7 @@ pub struct SqlContext {
 /// The server that runs the statements.
 pub struct SqlServer {
     pub pod: PodRef,
-    pub role: ChosenRole,
+    pub role: ChosenServerRole,
     /// What the statements may change on this server.
     pub effect: SqlEffect,
 }
@@ -53,12 +53,12 @@ impl SqlContext {
 
         // A pod that the user names is queried whatever its role is, unless statements may write.
         let should_query_servers = args.write || !matches!(args.on, ServerSelector::Pod(_));
-        let depth = ObserveOptions {
+        let observe_options = ObserveOptions {
             should_exec: should_query_servers,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
         };
-        let snapshot = observe::observe_cluster(&api, &target, depth).await?;
+        let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
 
         if login.user.is_some() {
             return Ok(Self {
@@ -82,7 +82,7 @@ impl SqlContext {
             ..login
         };
         let api = api.with_password(password);
-        let snapshot = observe::observe_cluster(&api, &target, depth).await?;
+        let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
         Ok(Self {
             api,
             login,
@@ -140,9 +140,9 @@ fn cluster_name(args: &cli::SqlArgs) -> Option<String> {
         .or_else(cluster_of_pod)
 }
 
-/// The account and password for the statements (safety G5: a password never comes from argv). With
-/// `--db-user`, the given password belongs to that account, and the check of the cluster uses the
-/// account of the container.
+/// Determines the account and password for the user's statements. A password never comes from argv
+/// (safety G5). With `--db-user`, the user's password is only used for that account, and the
+/// cluster is checked with the container's own account.
 async fn resolve_login(
     api: Api,
     request: &CommandLine,

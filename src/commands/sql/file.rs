@@ -103,7 +103,8 @@ impl SqlFile {
         Ok(summary)
     }
 
-    /// Iterates over the statements, and checks each one again, because the file may have changed.
+    /// Iterates over the statements of the file. Each one is validated as it is read, because the
+    /// file may have changed after the initial validation.
     pub fn statements(
         &self,
         quoting: Quoting,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::cli;
-use crate::decide::sql::{SqlEffect, split_and_check};
+use crate::decide::sql::{SqlEffect, split_and_check_statements};
 use crate::failure::Failure;
 use crate::model::dump::DumpLocation;
 use crate::model::sql::{Quoting, SplitStatement, is_server_local};
@@ -17,7 +17,7 @@ const LARGE_INPUT_STATEMENTS: u64 = 100;
 const LARGE_INPUT_BYTES: u64 = 1 << 20;
 
 pub enum SqlInput {
-    /// The texts of `-e`; each begins at its own line 1.
+    /// The SQL texts given with `-e`. Line numbers start at 1 in each text.
     Arguments(Vec<String>),
     File(SqlFile),
 }
@@ -54,7 +54,7 @@ type StatementStream = Box<dyn Iterator<Item = Result<InputStatement, Failure>>>
 /// The statements of a checked input, of which only the current one is in memory.
 pub struct InputStatements {
     stream: StatementStream,
-    pub has_several: bool,
+    pub has_multiple_statements: bool,
 }
 
 impl Iterator for InputStatements {
@@ -93,8 +93,8 @@ impl SqlInput {
         Ok(Some(Self::File(file)))
     }
 
-    /// Checks the statements before any server is queried. They may still be refused later, because
-    /// the quoting rules of the server are not known yet.
+    /// Validates the statements before any server is queried. The server's quoting rules are not
+    /// known yet, so the input passes if it is valid under any of them.
     ///
     /// # Errors
     /// If the input is malformed or requires `--write` under all quoting rules.
@@ -121,7 +121,8 @@ impl SqlInput {
     ) -> Result<InputSummary, Failure> {
         match self {
             Self::Arguments(texts) => {
-                let statement_count = split_and_check(texts, quoting, allow_write)?.len() as u64;
+                let statement_count =
+                    split_and_check_statements(texts, quoting, allow_write)?.len() as u64;
                 Ok(InputSummary {
                     statement_count,
                     ..InputSummary::default()
@@ -138,7 +139,8 @@ impl SqlInput {
     ) -> Result<StatementStream, Failure> {
         match self {
             Self::Arguments(texts) => {
-                let statements = split_and_check(texts, quoting, allow_write)?.into_iter();
+                let statements =
+                    split_and_check_statements(texts, quoting, allow_write)?.into_iter();
                 Ok(Box::new(statements.map(move |displayed| {
                     Ok(InputStatement {
                         displayed,
@@ -153,7 +155,7 @@ impl SqlInput {
     }
 }
 
-/// An input that a server with `quoting` accepts.
+/// SQL input that has been validated under the quoting rules in `quoting`.
 pub struct CheckedInput {
     input: SqlInput,
     allow_write: bool,
@@ -206,7 +208,7 @@ impl CheckedInput {
 
         Ok(InputStatements {
             stream: self.input.statement_stream(quoting, self.allow_write)?,
-            has_several: summary.statement_count > 1,
+            has_multiple_statements: summary.statement_count > 1,
         })
     }
 }

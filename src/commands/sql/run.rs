@@ -12,7 +12,7 @@ use crate::api::sql::client::{
     kill_connection, kill_query,
 };
 use crate::cli::{self, CommandLine};
-use crate::decide::sql::{ChosenRole, ServerSelector, SqlEffect};
+use crate::decide::sql::{ChosenServerRole, ServerSelector, SqlEffect};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::sql::SplitStatement;
 use crate::output::Printer;
@@ -21,7 +21,8 @@ use crate::output::sql::buffered::BufferedResults;
 use crate::output::sql::{SqlOutputBuffer, SqlResultWriter};
 use crate::process::{Process, SignalListener, run_async};
 
-/// Rows that are buffered for their table are printed when no further row arrives for this long.
+/// Result rows are buffered to lay out a table. If no new row arrives for this long, the buffered
+/// rows are printed.
 const IDLE_FLUSH_DELAY: Duration = Duration::from_millis(100);
 /// Output is written in chunks of about this many bytes.
 const OUTPUT_CHUNK_BYTES: usize = 32 << 10;
@@ -104,20 +105,20 @@ pub async fn load_context(
 pub fn print_chosen_server(server: &SqlServer, printer: &mut Printer) {
     if matches!(
         server.role,
-        ChosenRole::Synced | ChosenRole::Replica | ChosenRole::Primary
+        ChosenServerRole::Synced | ChosenServerRole::Replica | ChosenServerRole::Primary
     ) {
         printer.print_remark(&format!("on {}, {}", server.pod.name, server.role));
     }
 }
 
-/// A session on one server, and what it takes to stop its statements.
+/// Runs statements in a session on one server, and can kill them.
 pub struct StatementRunner<'a> {
     context: &'a SqlContext,
     pub server: SqlServer,
     session: ClientSession,
     pub session_status: SessionStatus,
-    /// How many statements that were sent ahead have ended before a kill took effect.
-    ended_before_kill: usize,
+    /// The number of pipelined statements that finished while a kill was being carried out.
+    statements_ended_before_kill: usize,
 }
 
 /// The destination of statement results: the terminal, or a buffer.
@@ -168,7 +169,7 @@ impl<'p> ResultSink<'p> {
         None
     }
 
-    fn exceeded_limit(&self) -> Option<String> {
+    fn size_limit_error(&self) -> Option<String> {
         if let SqlResultWriter::Buffered(buffered) = &self.writer {
             buffered.size_limit_error()
         } else {
@@ -228,7 +229,7 @@ impl<'a> StatementRunner<'a> {
             server,
             session,
             session_status,
-            ended_before_kill: 0,
+            statements_ended_before_kill: 0,
         })
     }
 
@@ -265,7 +266,7 @@ impl<'a> StatementRunner<'a> {
                 StatementEnd::Done(StatementOutcome {
                     error: Some(error), ..
                 }) => {
-                    let location_suffix = if statements.has_several {
+                    let location_suffix = if statements.has_multiple_statements {
                         format!(" (statement in {})", statement.location())
                     } else {
                         String::new()
@@ -294,7 +295,8 @@ impl<'a> StatementRunner<'a> {
         Ok(())
     }
 
-    /// Sends the next statement or, in a pipelined session, as many as may be in flight.
+    /// Sends the next statement. In a pipelined session, it sends as many statements as the limits
+    /// on unfinished statements allow.
     fn send_ahead(
         &mut self,
         statements: &mut InputStatements,
@@ -379,7 +381,7 @@ impl<'a> StatementRunner<'a> {
                 return Ok(StatementEnd::Done(done));
             }
 
-            if let Some(problem) = output.exceeded_limit() {
+            if let Some(problem) = output.size_limit_error() {
                 let _ = self.kill_statement().await;
                 return Err(Failure::new(
                     FailureKind::Other,
@@ -439,7 +441,7 @@ impl<'a> StatementRunner<'a> {
         };
 
         let failure = Failure::new(FailureKind::Interrupted, message);
-        match self.ended_before_kill {
+        match self.statements_ended_before_kill {
             0 => failure,
             count => failure.with_detail(&format!(
                 "before that, {count} more had ended than are shown"
@@ -447,8 +449,9 @@ impl<'a> StatementRunner<'a> {
         }
     }
 
-    /// Kills the statement over a second connection, and discards its output meanwhile: a server
-    /// that waits for its client does not notice the kill.
+    /// Kills the running statement over a second connection. The statement's output is read and
+    /// discarded during the kill, because a server that is blocked on sending output would not
+    /// notice it.
     async fn kill_statement(&mut self) -> Result<(), SqlSessionError> {
         let SqlContext { api, login, .. } = self.context;
         let pod = &self.server.pod;
@@ -464,7 +467,7 @@ impl<'a> StatementRunner<'a> {
         };
 
         let session = &mut self.session;
-        let ended_count = &mut self.ended_before_kill;
+        let ended_count = &mut self.statements_ended_before_kill;
         let draining = async {
             while let Ok(received) = session.next_output().await {
                 match received {

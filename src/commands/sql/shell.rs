@@ -7,7 +7,7 @@ use super::run::{ResultSink, StatementEnd, StatementRunner, load_context, print_
 use crate::cli::global::OutputFormat;
 use crate::cli::{self, CommandLine};
 use crate::decide::sql::{
-    ChosenRole, ServerSelector, SqlEffect, ensure_no_data_change, ensure_only_reads,
+    ChosenServerRole, ServerSelector, SqlEffect, ensure_no_data_change, ensure_only_reads,
 };
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::sql::shell::{ShellInput, parse_shell_line};
@@ -292,7 +292,7 @@ impl<'a> SqlShell<'a> {
     async fn reconnect(&self) -> Result<StatementRunner<'a>, Failure> {
         let server = SqlServer {
             pod: self.context.pod_ref(self.pod.clone()),
-            role: ChosenRole::Named,
+            role: ChosenServerRole::NamedByUser,
             effect: self.effect,
         };
         StatementRunner::open(self.context, server, self.args, self.request.pod_timeout).await

@@ -1,7 +1,7 @@
 //! How a server is dumped, and what the dump cannot keep.
 
 use crate::model::backup::catalog::{
-    Catalog, CatalogTable, ColumnKind, MemberLocalTable, QualifiedName, TableKind,
+    CatalogTable, ColumnKind, DumpCatalog, MyisamOrAriaTable, QualifiedName, TableKind,
 };
 use crate::model::dump::quote_name;
 
@@ -16,27 +16,28 @@ pub struct DumpPlan {
     /// Views that cannot be read, and would make the dump fail.
     pub ignored_views: Vec<QualifiedName>,
     pub includes_history: bool,
-    pub event_pass: EventPass,
-    /// Tables whose rows are dumped after the others, with a query that keeps FLOAT values exact.
-    /// All triggers follow these rows.
+    pub event_dump_mode: EventDumpMode,
+    /// The tables with FLOAT columns, each with a query that reads their values without rounding.
+    /// Their rows are dumped after those of the other tables, and before all triggers.
     pub exact_float_queries: Vec<(QualifiedName, String)>,
     pub omissions: Vec<String>,
 }
 
-/// When the scheduled events are dumped.
+/// Whether and when the scheduled events are written to a dump.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum EventPass {
+pub enum EventDumpMode {
     #[default]
     Omitted,
     WithTables,
-    /// After the rows, through a filter that enables the events that run on another server.
-    Separate,
+    /// The events are dumped after the table rows. A filter enables those that are disabled here
+    /// because they run on another server.
+    AfterRows,
 }
 
-/// Plans the dump of a server. `is_write_free` means that no client writes to the databases, so
-/// they can be read in several passes.
+/// Plans what the dump of a server contains. Set `is_write_free` if no client writes to the
+/// databases: they then stay consistent even if they are read in several runs.
 #[must_use]
-pub fn plan_dump(catalog: &Catalog, is_write_free: bool) -> DumpPlan {
+pub fn plan_dump(catalog: &DumpCatalog, is_write_free: bool) -> DumpPlan {
     let tables_of_kind = |kind| {
         catalog
             .tables
@@ -45,7 +46,7 @@ pub fn plan_dump(catalog: &Catalog, is_write_free: bool) -> DumpPlan {
     };
     let mut plan = DumpPlan::default();
 
-    for folder in &catalog.copied_folders {
+    for folder in &catalog.non_database_folders {
         plan.omissions
             .push(format!("the folder {folder}, which is not a database"));
     }
@@ -57,7 +58,7 @@ pub fn plan_dump(catalog: &Catalog, is_write_free: bool) -> DumpPlan {
 
     // mariadb-dump rejects `--dump-history` if any table is versioned by transaction.
     let mut by_transaction = tables_of_kind(TableKind::VersionedByTransaction).peekable();
-    if catalog.can_dump_history && by_transaction.peek().is_none() {
+    if catalog.can_dump_row_history && by_transaction.peek().is_none() {
         plan.includes_history = tables_of_kind(TableKind::VersionedByTime).next().is_some();
     } else {
         let versioned = tables_of_kind(TableKind::VersionedByTime).chain(by_transaction);
@@ -73,9 +74,9 @@ pub fn plan_dump(catalog: &Catalog, is_write_free: bool) -> DumpPlan {
             ));
         }
     } else if catalog.events.iter().any(|event| event.is_replicated) {
-        plan.event_pass = EventPass::Separate;
+        plan.event_dump_mode = EventDumpMode::AfterRows;
     } else if !catalog.events.is_empty() {
-        plan.event_pass = EventPass::WithTables;
+        plan.event_dump_mode = EventDumpMode::WithTables;
     }
 
     if is_write_free {
@@ -91,7 +92,8 @@ pub fn plan_dump(catalog: &Catalog, is_write_free: bool) -> DumpPlan {
             })
             .collect();
     } else {
-        plan.omissions.extend(live_dump_omissions(catalog));
+        plan.omissions
+            .extend(omissions_with_concurrent_writes(catalog));
     }
 
     plan
@@ -132,7 +134,7 @@ fn exact_float_query(table: &CatalogTable, includes_history: bool) -> String {
     format!("SELECT {} FROM {source}", columns.join(", "))
 }
 
-fn live_dump_omissions(catalog: &Catalog) -> impl Iterator<Item = String> {
+fn omissions_with_concurrent_writes(catalog: &DumpCatalog) -> impl Iterator<Item = String> {
     let float_note = format_name_list(catalog.tables.iter().flat_map(float_column_names)).map(|names| {
         format!(
             "all but 6 significant digits of the FLOAT values in {names} (--method physical keeps them)"
@@ -168,15 +170,16 @@ pub(super) fn format_name_list(names: impl Iterator<Item = String>) -> Option<St
     }
 }
 
-/// Returns a note for each unreplicated table whose rows on another member are missing from a
-/// backup of the Galera member `source`. Each member is given as its pod name and its tables.
+/// Returns a note for each MyISAM or Aria table that has other rows on another Galera member.
+/// Galera does not replicate such a table, so a backup of the member `source` lacks those rows.
+/// Each member is given as its pod name and its tables.
 #[must_use]
 pub fn describe_unreplicated_rows(
-    (source, own_tables): &(String, Vec<MemberLocalTable>),
-    others: &[(String, Vec<MemberLocalTable>)],
+    (source, own_tables): &(String, Vec<MyisamOrAriaTable>),
+    others: &[(String, Vec<MyisamOrAriaTable>)],
 ) -> Vec<String> {
-    let describe = |own: &MemberLocalTable| {
-        let differs = |other: &MemberLocalTable| {
+    let describe = |own: &MyisamOrAriaTable| {
+        let differs = |other: &MyisamOrAriaTable| {
             let checksums = own.checksum.as_ref().zip(other.checksum.as_ref());
             other.row_count != own.row_count || checksums.is_some_and(|(own, other)| own != other)
         };

@@ -17,7 +17,7 @@ use crate::model::dump::{DumpError, DumpReader};
 use crate::model::job::{JobOutcome, is_owned_by};
 
 /// The label that marks the `Restore` objects of this plugin. Its value is the name of the cluster.
-pub const RESTORE_OF_LABEL: &str = "kubectl-mariadb/restore-of";
+pub const RESTORED_CLUSTER_LABEL: &str = "kubectl-mariadb/restore-of";
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OperatorRestoreError {
@@ -28,7 +28,7 @@ pub enum OperatorRestoreError {
     )]
     UnsupportedRequest,
     #[error("mariadb-operator selects a file by the time in its name, and {0} has none")]
-    NoTimeInName(String),
+    NoTimeInFileName(String),
     #[error("{0} has not ended")]
     AlreadyRunning(String),
     #[error("the operation `{goal}` on {cluster} is not finished")]
@@ -43,7 +43,7 @@ impl From<OperatorRestoreError> for Failure {
     fn from(error: OperatorRestoreError) -> Self {
         use OperatorRestoreError as E;
         let (kind, hint) = match error {
-            E::NoOperator(_) | E::UnsupportedRequest | E::NoTimeInName(_) => {
+            E::NoOperator(_) | E::UnsupportedRequest | E::NoTimeInFileName(_) => {
                 (FailureKind::Usage, "leave out --method operator")
             }
             E::AlreadyRunning(_) => (FailureKind::Refused, "wait for its end, or delete it"),
@@ -130,9 +130,9 @@ impl DumpedTables {
 
 /// Builds the `Restore` object that loads `file` of the `Backup` object `backup` into `mariadb`.
 ///
-/// It refers to the storage and not to the `Backup`, which would have to be `Complete`. It also
-/// gives the time from the file name, because the operator otherwise takes the newest file, even an
-/// incomplete one.
+/// The object names the storage directly, because a reference to the `Backup` works only while that
+/// is `Complete`. It also sets the time from the file name. Without a time, the operator takes the
+/// newest file, even an incomplete one.
 ///
 /// # Errors
 /// If the file is not named like a dump of the operator.
@@ -146,7 +146,7 @@ pub fn build_restore_object(
         .strip_prefix("backup.")
         .and_then(|rest| rest.split('.').next());
     let time: Option<Timestamp> = time.and_then(|time| time.parse().ok());
-    let time = time.ok_or_else(|| OperatorRestoreError::NoTimeInName(file.to_owned()))?;
+    let time = time.ok_or_else(|| OperatorRestoreError::NoTimeInFileName(file.to_owned()))?;
 
     let mut spec = common_job_spec(mariadb);
     let mut storage = backup["spec"]["storage"].clone();
@@ -183,7 +183,7 @@ pub fn build_restore_object(
         "kind": "Restore",
         "metadata": {
             "name": name_with_suffix(cluster, &format!("restore-{timestamp}"), MAX_OBJECT_NAME_LENGTH),
-            "labels": {RESTORE_OF_LABEL: cluster},
+            "labels": {RESTORED_CLUSTER_LABEL: cluster},
         },
         "spec": spec,
     }))
@@ -199,8 +199,8 @@ pub fn decompressed_copy_path(file: &BackupLocation) -> Option<String> {
     (matches!(file, BackupLocation::Pvc(_)) && copy != *path).then_some(copy)
 }
 
-/// The state of a `Restore` object, taken from its Job, because its condition `Complete` is also
-/// true after a failure.
+/// The state of a `Restore` object of mariadb-operator. The state is read from the Job, because the
+/// object's condition `Complete` is true even after a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestoreRun {
     pub name: String,
@@ -241,7 +241,7 @@ pub fn parse_restore_runs(cluster: &str, restores: &[Value], jobs: &[Value]) -> 
             created_at: metadata["creationTimestamp"]
                 .as_str()
                 .and_then(|it| it.parse().ok()),
-            is_from_plugin: metadata["labels"][RESTORE_OF_LABEL] == cluster,
+            is_from_plugin: metadata["labels"][RESTORED_CLUSTER_LABEL] == cluster,
             state,
         })
     };
@@ -258,7 +258,9 @@ pub fn parse_restore_runs(cluster: &str, restores: &[Value], jobs: &[Value]) -> 
 ///
 /// # Errors
 /// If a restore is still running, because two would then write at once.
-pub fn superseded_runs(runs: &[RestoreRun]) -> Result<Vec<&RestoreRun>, OperatorRestoreError> {
+pub fn restore_runs_to_replace(
+    runs: &[RestoreRun],
+) -> Result<Vec<&RestoreRun>, OperatorRestoreError> {
     let will_write = |run: &&RestoreRun| match run.state {
         RestoreState::Running => true,
         // The operator may create its Job at any time. An own object is deleted first.

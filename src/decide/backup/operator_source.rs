@@ -14,8 +14,8 @@ use crate::model::secret_key::SecretKey;
 /// The clocks of the storage and of Kubernetes may differ by this much.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_secs(2);
 
-/// The bucket fields that refer to a key of a Secret, each with the equivalent environment
-/// variable.
+/// The S3 settings of a backup object that refer to a key of a Secret. Each entry pairs the field
+/// with the equivalent environment variable.
 const SECRET_FIELDS: [(&str, &str); 5] = [
     ("/accessKeyIdSecretKeyRef", "AWS_ACCESS_KEY_ID"),
     ("/secretAccessKeySecretKeyRef", "AWS_SECRET_ACCESS_KEY"),
@@ -31,8 +31,8 @@ const SECRET_FIELDS: [(&str, &str); 5] = [
 #[error("{0} stores its files on a volume that is no PVC, and they cannot be read from there")]
 pub struct UnsupportedStorageError(OperatorBackupName);
 
-/// The settings for the bucket of a backup object, expressed as the variables that a user would
-/// set.
+/// The S3 settings of a mariadb-operator backup object, converted to the environment variables that
+/// a user would set to reach the same bucket.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct OperatorBucketSettings {
     pub variables: Vec<(&'static str, String)>,
@@ -142,14 +142,14 @@ pub fn parse_bucket_settings(spec: &Value) -> OperatorBucketSettings {
 pub struct BackupRunHistory<'a> {
     pub object: &'a OperatorBackupName,
     pub runs: &'a [BackupRun],
-    /// For an object without a schedule: when its only run succeeded. Later files in the same
-    /// folder belong to other objects.
+    /// When the only run of an unscheduled backup object succeeded. Newer files in the same folder
+    /// were therefore written by other backup objects.
     pub single_run_succeeded_at: Option<Timestamp>,
 }
 
 impl BackupRunHistory<'_> {
-    /// Returns the newest complete backup among `files`. A name proves nothing: the operator writes
-    /// directly to the final name, and a failed Job leaves a partial file there.
+    /// Returns the newest complete backup among `files`. The file name does not show completeness:
+    /// the operator writes directly to the final name, so a failed Job leaves a partial file there.
     #[must_use]
     pub fn newest_complete_file<'f>(
         &self,

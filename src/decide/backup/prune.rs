@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use crate::model::backup::{BackupCreationMethod, BackupDescription, StoredBackupFile};
 use crate::model::retention::Retention;
 
-/// What happens to a backup, and why.
+/// Whether pruning keeps or deletes a backup, and why.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PruneVerdict {
     /// Kept as the newest intact backup of its cluster.
@@ -16,8 +16,8 @@ pub enum PruneVerdict {
     /// Kept because no newer intact backup has tables of this database.
     LastOfDatabase(String),
     Retained,
-    /// Damaged, so it does not count towards the retention. It is kept because an intact backup in
-    /// its place would be kept too.
+    /// The backup is damaged, and does not count towards the retention. It is kept only where an
+    /// intact backup of the same age would be kept.
     Damaged,
     Delete,
 }
@@ -67,7 +67,7 @@ impl PrunePlan {
 
         let backups: Vec<BackupWithVerdict> = clusters
             .into_values()
-            .flat_map(|backups| judge_backups_of_cluster(backups, damaged, retention, now))
+            .flat_map(|backups| decide_prune_verdicts(backups, damaged, retention, now))
             .collect();
         Self {
             other_file_count: files.len() - backups.len(),
@@ -81,8 +81,9 @@ impl PrunePlan {
             .filter(|it| it.verdict == PruneVerdict::Delete)
     }
 
-    /// Returns the backups that must be intact, because older ones are deleted in their favour.
-    pub fn required_backups(&self) -> impl Iterator<Item = &BackupWithVerdict> {
+    /// Returns the kept backups that must be intact before older backups of the same cluster are
+    /// deleted.
+    pub fn backups_to_verify(&self) -> impl Iterator<Item = &BackupWithVerdict> {
         self.backups.iter().filter(|backup| {
             matches!(
                 backup.verdict,
@@ -94,16 +95,18 @@ impl PrunePlan {
     }
 }
 
-/// Whether pruning considers a backup. Files of other programs, which have no origin, are excluded.
-/// So is what a restore has saved, including the archive of a stopped server: it is the only copy
-/// of the replaced data, and no substitute for a backup.
+/// Whether pruning may delete a backup.
+///
+/// Files that other programs wrote are never pruned. Neither is the data that a restore saved
+/// before replacing it, including the archive of a stopped server. Such a file is the only copy of
+/// that data, and does not count as a regular backup.
 fn is_prunable(backup: &BackupDescription) -> bool {
     backup.origin.is_some()
         && backup.method != BackupCreationMethod::Offline
-        && !backup.contents.is_replaced_data
+        && !backup.contents.has_only_replaced_tables
 }
 
-fn judge_backups_of_cluster(
+fn decide_prune_verdicts(
     mut backups: Vec<(&StoredBackupFile, &BackupDescription)>,
     damaged: &BTreeSet<String>,
     retention: Retention,

@@ -21,7 +21,7 @@ pub enum BackupFlagConflict {
     #[error(
         "the object of mariadb-operator describes the backup: leave out --method, --from and -D"
     )]
-    DescribedByObject,
+    FlagsWithOperatorObject,
     #[error(
         "--method snapshot and --to volumesnapshot/NAME belong together: leave out one of the flags"
     )]
@@ -63,7 +63,7 @@ impl BackupRequest<'_> {
             Some(NewBackupDestination::OperatorObject(..))
         ) && describes_backup
         {
-            Err(BackupFlagConflict::DescribedByObject)
+            Err(BackupFlagConflict::FlagsWithOperatorObject)
         } else if self.destination.is_some()
             && is_to_snapshot != (method == BackupCreationMethod::Snapshot)
         {
@@ -86,10 +86,10 @@ impl BackupRequest<'_> {
     }
 }
 
-/// Returns the place for a new backup. Unless `requested` names a file, the name is made from the
-/// cluster and the time.
+/// Returns the location of a new backup. If `requested` names a file, that is used. Otherwise the
+/// file name is built from the cluster name and the time.
 #[must_use]
-pub fn choose_backup_place(
+pub fn choose_backup_location(
     requested: Option<BackupLocation>,
     method: BackupCreationMethod,
     cluster: &str,

@@ -27,18 +27,18 @@ pub enum AccountScope {
     None,
     All,
     /// The accounts that can use the dumped databases, or that define objects in them.
-    OfDatabases,
+    RelatedToDatabases,
 }
 
 impl AccountScope {
-    /// Returns the scope for the `databases` that the user has named: all accounts if there are
-    /// none.
+    /// Chooses which accounts to dump: those related to `databases`, or all accounts if the user
+    /// named no database.
     #[must_use]
     pub const fn for_databases(databases: &[String]) -> Self {
         if databases.is_empty() {
             Self::All
         } else {
-            Self::OfDatabases
+            Self::RelatedToDatabases
         }
     }
 }
@@ -75,7 +75,7 @@ impl AccountSelection<'_> {
         let mut chosen = match scope {
             AccountScope::None => BTreeSet::new(),
             AccountScope::All => existing.clone(),
-            AccountScope::OfDatabases => self.related_grantees(),
+            AccountScope::RelatedToDatabases => self.grantees_related_to_databases(),
         };
         chosen.retain(|grantee| existing.contains(grantee));
         chosen
@@ -109,7 +109,7 @@ impl AccountSelection<'_> {
         }
     }
 
-    fn related_grantees(&self) -> BTreeSet<Grantee> {
+    fn grantees_related_to_databases(&self) -> BTreeSet<Grantee> {
         let role = |name: &String| Grantee {
             user: name.clone(),
             host: String::new(),
@@ -139,9 +139,9 @@ impl AccountSelection<'_> {
         chosen
     }
 
-    /// Returns the SQL that creates `grantees`, and notes about what it omits. `definitions` is
-    /// their output of SHOW CREATE USER and SHOW GRANTS. `tables` are the tables and views of the
-    /// dump.
+    /// Returns the SQL that creates the accounts and roles in `grantees`, and notes about the
+    /// grants that it leaves out. `definitions` is the output of SHOW CREATE USER and SHOW GRANTS
+    /// for them. `tables` are the tables and views of the dump.
     #[must_use]
     pub fn build_statements(
         &self,
@@ -149,7 +149,7 @@ impl AccountSelection<'_> {
         definitions: &[String],
         tables: &BTreeSet<QualifiedName>,
     ) -> (String, Vec<String>) {
-        let absent = self.absent_objects(grantees, tables);
+        let absent = self.granted_objects_not_in_dump(grantees, tables);
         let targets: Vec<String> = absent
             .iter()
             .map(|object| format!(" {} TO ", object.to_sql()))
@@ -189,7 +189,7 @@ impl AccountSelection<'_> {
 
     /// Returns the tables and routines that `grantees` have grants on, but that the dump lacks.
     /// Such a grant would make a load fail.
-    fn absent_objects(
+    fn granted_objects_not_in_dump(
         &self,
         grantees: &BTreeSet<Grantee>,
         tables: &BTreeSet<QualifiedName>,
@@ -216,7 +216,8 @@ impl AccountSelection<'_> {
     }
 }
 
-/// Adds to `chosen` every grantee that can be reached from it through `links`.
+/// Extends `chosen` transitively: for each pair in `links` whose first grantee is chosen, the
+/// second one is added.
 fn add_reachable_grantees<'a>(
     chosen: &mut BTreeSet<Grantee>,
     links: impl Iterator<Item = (&'a Grantee, &'a Grantee)> + Clone,

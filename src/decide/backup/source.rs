@@ -6,15 +6,15 @@ use crate::model::names::Ordinal;
 use crate::model::replica::ReplicationChannel;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 use crate::decide::sql::{
-    ChosenRole, ServerChoice, ServerSelector, SqlEffect, choose_server, synced_members,
+    ChosenServerRole, ServerChoice, ServerSelector, SqlEffect, choose_server, synced_members,
 };
 
-/// Chooses the server to back up: a replica if there is one, to spare the primary. In a Galera
-/// cluster it is the last Synced member, because Services that select a single member usually
-/// select the first.
+/// Chooses the server to back up. A replica is preferred, to keep the load off the primary. In a
+/// Galera cluster, the last Synced member is chosen, because clients are usually routed to the
+/// first.
 ///
 /// # Errors
 /// If no server can be backed up.
@@ -44,12 +44,12 @@ pub fn choose_backup_source(
         .filter(|_| Topology::from_snapshot(snapshot) == Topology::Galera);
     Ok(last_synced.map_or(choice, |ordinal| ServerChoice {
         ordinal,
-        role: ChosenRole::Synced,
+        role: ChosenServerRole::Synced,
     }))
 }
 
-/// Returns the most current replica that has every row of its primary. A replica's position says
-/// nothing about rows that a filter or a setting has skipped.
+/// Returns the most up-to-date replica among those that replicate every row. Replicas that filter
+/// or skip rows are excluded, because their GTID position does not show what they lack.
 fn most_current_full_replica(snapshot: &Snapshot) -> Option<ServerChoice> {
     let lag = |server: &Server| {
         server
@@ -69,7 +69,7 @@ fn most_current_full_replica(snapshot: &Snapshot) -> Option<ServerChoice> {
     let (ordinal, _) = full_replicas.min_by_key(|(ordinal, server)| (lag(server), *ordinal))?;
     Some(ServerChoice {
         ordinal,
-        role: ChosenRole::Replica,
+        role: ChosenServerRole::Replica,
     })
 }
 
@@ -84,8 +84,8 @@ pub enum CatchUpTarget {
     PrimaryPosition(GtidList),
 }
 
-/// Returns what a server must apply before it is dumped. That is nothing if its replication has
-/// stopped, because the user then wants the data as it is.
+/// Returns what a server must apply before it is dumped. A replica whose replication has stopped
+/// waits for nothing: the user then wants its data as it is.
 #[must_use]
 pub fn catch_up_target(snapshot: &Snapshot, ordinal: Ordinal) -> CatchUpTarget {
     let server = snapshot
@@ -95,7 +95,7 @@ pub fn catch_up_target(snapshot: &Snapshot, ordinal: Ordinal) -> CatchUpTarget {
     match Topology::from_snapshot(snapshot) {
         Topology::Galera => CatchUpTarget::GaleraCommits,
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } if server.is_some_and(|server| {
             !server.channels.is_empty()
                 && server.channels.iter().all(ReplicationChannel::is_running)

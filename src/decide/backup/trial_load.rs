@@ -34,9 +34,9 @@ pub struct DumpedView {
 
 /// Translates the statements of one dump, in order, for a temporary server.
 #[derive(Debug, Default)]
-pub struct TrialLoadTranslator {
+pub struct TemporaryServerDumpTranslator {
     default_database: String,
-    /// Whether the server's timestamps reach to 2106 instead of 2038.
+    /// Whether the server supports `TIMESTAMP` values up to the year 2106, instead of 2038.
     has_extended_timestamps: bool,
     current_database: Option<String>,
     existing_databases: BTreeSet<String>,
@@ -47,7 +47,7 @@ pub struct TrialLoadTranslator {
     pub uses_default_database: bool,
 }
 
-impl TrialLoadTranslator {
+impl TemporaryServerDumpTranslator {
     #[must_use]
     pub fn new(default_database: &str, has_extended_timestamps: bool) -> Self {
         Self {
@@ -57,8 +57,8 @@ impl TrialLoadTranslator {
         }
     }
 
-    /// Returns the statements to run before the dump. Strict mode is turned off, because the tables
-    /// may be older than its limits.
+    /// Returns the statements to run before the dump. They turn strict mode off, because it may
+    /// reject table definitions that an older server accepted.
     pub fn prologue() -> impl Iterator<Item = OutgoingStatement> + Send {
         let plugins = ["auth_ed25519", "auth_parsec"].map(|plugin| {
             ignoring_errors(ANY_SQL_ERROR, format!("INSTALL SONAME '{plugin}'").into())
@@ -85,7 +85,8 @@ impl TrialLoadTranslator {
         })
     }
 
-    /// Whether the dump drops each of its databases first, and so has all of their objects.
+    /// Whether the dump drops each of its databases before creating it. Such a dump contains all
+    /// objects of those databases.
     #[must_use]
     pub fn drops_databases(&self) -> bool {
         self.existing_databases.is_subset(&self.dropped_databases)
@@ -212,8 +213,8 @@ impl TrialLoadTranslator {
     }
 }
 
-/// Whether `name` is a system database, or a plain folder that an earlier release has dumped as a
-/// database.
+/// Whether `name` is not a user database: either a system database, or a plain folder of the data
+/// directory that an earlier release dumped as a database.
 fn is_system_database(name: &str) -> bool {
     is_builtin_database(name) || !is_database_name(name)
 }
@@ -244,9 +245,11 @@ fn translate_settings(
     }
 }
 
-/// Returns a statement that defines a time zone if the image lacks it. Its offset does not matter:
-/// no event runs on a temporary server, and the times of an event are stored and printed in the
-/// same zone.
+/// Returns a statement that defines the time zone `literal` if the server does not know it, so that
+/// scheduled events in that zone can be loaded.
+///
+/// The zone gets the offset of UTC. That is harmless: no event runs on a temporary server, and an
+/// event's times are stored and printed in the same zone.
 fn define_missing_zone(literal: &str) -> OutgoingStatement {
     OutgoingStatement::from(format!(
         "IF {literal} NOT IN (SELECT Name FROM mysql.time_zone_name) THEN \

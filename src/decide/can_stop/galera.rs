@@ -15,20 +15,22 @@ use super::{
     server_availability,
 };
 
-/// Queued write sets that are tolerated in a quiet cluster: as many as clients commit at one
-/// moment.
+/// The longest receive queue, in write sets, that is tolerated in a quiet cluster. It allows for
+/// the transactions that clients commit at the same moment.
 const QUIET_QUEUE_LIMIT: u64 = 4;
-/// Queued write sets that are tolerated under full load; a chosen value. With the default limit,
-/// flow control lets 28 wait on each of three members, and then stops the writers. Some thirty
-/// checks of three real members under full load mostly found a handful or none, a few found 27 or
-/// 28, and one found 137.
+/// The longest receive queue, in write sets, that is tolerated under full load.
+///
+/// The value is based on measurements. With three members and the default `gcs.fc_limit`, flow
+/// control pauses writes at 28 queued write sets. About thirty samples under full load mostly
+/// showed a handful or none; a few showed 27 or 28, and one showed 137.
 const BURST_QUEUE_LIMIT: u64 = 64;
 
-/// A placeholder ordinal that stands for the votes of all members that could not be queried.
-const UNQUERIED_VOTERS: Ordinal = Ordinal(u32::MAX);
+/// A fake ordinal for the quorum calculation. It carries the combined votes of all members that
+/// could not be queried.
+const UNQUERIED_MEMBERS_PLACEHOLDER: Ordinal = Ordinal(u32::MAX);
 
 pub(super) fn add_galera_reasons(context: &StopContext, decision: &mut StopDecision) {
-    let primaries: Vec<&Component> = context.groups.primary_components().collect();
+    let primaries: Vec<&Component> = context.components.primary_components().collect();
     let component = match primaries[..] {
         [component] => component,
         [] => {
@@ -51,7 +53,7 @@ pub(super) fn add_galera_reasons(context: &StopContext, decision: &mut StopDecis
         .extend(check_unresponsive_members(context));
 
     let stopping_members: BTreeSet<Ordinal> = context
-        .running
+        .running_ordinals
         .iter()
         .copied()
         .filter(|ordinal| is_in_component(component, *ordinal))
@@ -82,7 +84,7 @@ pub(super) fn add_galera_reasons(context: &StopContext, decision: &mut StopDecis
         reasons.extend(check_state_transfer(context, *ordinal));
     }
     for ordinal in context
-        .running
+        .running_ordinals
         .iter()
         .filter(|ordinal| !stopping_members.contains(ordinal))
     {
@@ -126,8 +128,8 @@ fn is_in_component(component: &Component, ordinal: Ordinal) -> bool {
             .any(|other| other.kind == OtherMemberKind::Unresponsive(ordinal))
 }
 
-/// Reasons against the stop if the component has a zero UUID, or its membership is being
-/// negotiated.
+/// Returns reasons against stopping a pod if the Galera component has a zero state UUID, or is
+/// negotiating its membership.
 fn check_component_stable(context: &StopContext, component: &Component) -> Vec<StopReason> {
     let mut reasons = Vec::new();
     if component.state_uuid.is_nil() {
@@ -152,7 +154,8 @@ fn check_component_stable(context: &StopContext, component: &Component) -> Vec<S
     reasons
 }
 
-/// Reasons for members that run but hang or could not be queried: they may be in any state.
+/// Returns a reason for each member whose server hangs or could not be queried. Such a member may
+/// be in any state, so a stop cannot be called safe.
 fn check_unresponsive_members(context: &StopContext) -> Vec<StopReason> {
     let reason_for = |ordinal: &Ordinal| {
         let name = context.pod_name(*ordinal);
@@ -174,8 +177,8 @@ fn check_unresponsive_members(context: &StopContext) -> Vec<StopReason> {
         .collect()
 }
 
-/// Checks that the remaining members keep a strict majority, even if a member ends without a
-/// graceful shutdown.
+/// Checks that the remaining members keep a strict majority, even if a stopping member is killed
+/// instead of shutting down gracefully.
 fn check_quorum(
     context: &StopContext,
     component: &Component,
@@ -217,7 +220,7 @@ fn check_quorum(
         ));
     }
 
-    lost_members.insert(UNQUERIED_VOTERS);
+    lost_members.insert(UNQUERIED_MEMBERS_PLACEHOLDER);
     if context.scope.leave_mode == LeaveMode::Graceful || quorum.survives_loss(lost_members) {
         return None;
     }
@@ -336,9 +339,12 @@ fn check_remaining_members(
     reasons
 }
 
-/// A reason against the stop if a member has too much left to apply (safety D7): more than 1 % of
-/// the flow control limit, and more than a handful. With the default limit of 16, 1 % would be
-/// nothing at all, which a cluster under load never reaches.
+/// Returns a reason against stopping a pod if the member `ordinal` has too many write sets left to
+/// apply (safety D7).
+///
+/// The threshold is 1 % of the flow control limit, but at least a fixed number for the tolerated
+/// load. That minimum is needed because 1 % of the default limit of 16 would require an empty
+/// queue.
 fn check_apply_queue(
     context: &StopContext,
     ordinal: Ordinal,
@@ -381,7 +387,12 @@ fn check_state_transfer(context: &StopContext, ordinal: Ordinal) -> Option<StopR
             server_availability(context.snapshot, ordinal) == ServerAvailability::NotAcceptingSql
         })
     };
-    if context.groups.joiners(context.snapshot).contains(&ordinal) || transfer_marker().is_some() {
+    if context
+        .components
+        .joiners(context.snapshot)
+        .contains(&ordinal)
+        || transfer_marker().is_some()
+    {
         return Some(StopReason::against(
             "it is a joiner: its copy would remain incomplete",
         ));
@@ -389,8 +400,8 @@ fn check_state_transfer(context: &StopContext, ordinal: Ordinal) -> Option<StopR
     None
 }
 
-/// Notes on how each member would rejoin, from two checks: by IST while the donors still have the
-/// write sets that it lacks, else by SST.
+/// Returns notes on how each stopped member would rejoin, estimated from two snapshots. It can use
+/// IST as long as the donors still have the write sets that it lacks, and needs an SST after that.
 pub(super) fn rejoin_notes(
     first: &Snapshot,
     second: &Snapshot,

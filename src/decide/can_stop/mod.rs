@@ -20,7 +20,7 @@ use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::Topology;
 
 use super::exit::{ServerAvailability, server_availability};
-use super::stability::compare_checks;
+use super::stability::compare_snapshots;
 
 /// The pods of one cluster that are to be stopped, and the conditions of the stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,88 +36,92 @@ pub struct StopScope {
 /// How a member leaves its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaveMode {
-    /// With or without a graceful shutdown: the others must keep the majority either way.
+    /// The member may be killed without a graceful shutdown, so the others must keep the majority
+    /// even then.
     PossiblyAbrupt,
-    /// By a graceful shutdown, without which the others would lose the majority. This lets a member
-    /// of a cluster of two leave.
+    /// The member shuts down gracefully, so its vote no longer counts for the quorum. This lets one
+    /// member of a two-member cluster leave.
     Graceful,
-    /// The member is restarted and returns at once, so servers that replicate from it continue.
-    /// Irrelevant to a Galera cluster.
+    /// The member is restarted and returns at once, so its replicas are only briefly interrupted.
+    /// This makes no difference in a Galera cluster.
     Restart,
 }
 
-/// How busy the remaining members may be (safety D7). No acknowledged row depends on this: a queued
-/// write set has already been delivered.
+/// How much load the remaining members may have when a pod is stopped (safety D7). This choice
+/// cannot lose committed rows, because a queued write set has already reached the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ToleratedLoad {
-    /// Almost no queued write sets. For a caller that can choose another moment.
+    /// Almost no write sets may be queued. Use this if the stop can be postponed.
     Quiet,
-    /// As busy as a cluster under full load always is.
+    /// As many write sets may be queued as is normal under full load.
     Burst,
-    /// Any load is accepted, because it is too late to choose another moment.
+    /// Any load is accepted. Use this if the stop can no longer be postponed.
     Any,
 }
 
-/// Optional information about the pods. Without it there are fewer notes, but the answer is the
-/// same.
+/// The PodDisruptionBudgets and local volumes of the pods to stop. They only add notes, and never
+/// change whether a stop is safe.
 #[derive(Clone, Debug, PartialEq)]
-pub struct PodContext {
+pub struct OptionalPodInfo {
     pub budgets: Fact<Vec<DisruptionBudget>>,
     /// The local volumes behind the PVCs of the pods that are to stop.
     pub local_volumes: Fact<Vec<LocalVolume>>,
 }
 
-/// From harmless to serious.
+/// Whether pods can be stopped safely. The variants are ordered from harmless to serious.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "Answer"))]
 pub enum StopAnswer {
     Yes,
-    /// A required fact is unknown.
+    /// Information that is required for the answer could not be read.
     Unknown,
     No,
 }
 
-/// From harmless to serious.
+/// How a reason affects the answer to whether a pod can be stopped. The variants are ordered from
+/// harmless to serious.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "Weight"))]
-pub enum ReasonWeight {
-    /// A note.
+pub enum StopReasonKind {
+    /// The reason is only information, and does not affect the answer.
     Note,
-    /// Required for a yes, and unknown.
-    Unknown,
-    /// A reason against the stop.
-    Against,
+    /// Information that is required to allow the stop could not be read.
+    #[serde(rename = "unknown")]
+    MissingInformation,
+    /// The reason makes the stop unsafe.
+    #[serde(rename = "against")]
+    ForbidsStop,
 }
 
-/// A sentence that bears on whether a pod can be stopped, with its weight.
+/// One sentence about whether a pod can be stopped, and how it affects the answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StopReason {
-    pub weight: ReasonWeight,
+    pub kind: StopReasonKind,
     pub text: String,
 }
 
 impl StopReason {
     fn against(text: impl Into<String>) -> Self {
         Self {
-            weight: ReasonWeight::Against,
+            kind: StopReasonKind::ForbidsStop,
             text: text.into(),
         }
     }
 
     fn unknown(text: impl Into<String>) -> Self {
         Self {
-            weight: ReasonWeight::Unknown,
+            kind: StopReasonKind::MissingInformation,
             text: text.into(),
         }
     }
 
     fn note(text: impl Into<String>) -> Self {
         Self {
-            weight: ReasonWeight::Note,
+            kind: StopReasonKind::Note,
             text: text.into(),
         }
     }
@@ -156,20 +160,20 @@ impl StopDecision {
 }
 
 fn answer_from_reasons<'a>(reasons: impl Iterator<Item = &'a StopReason>) -> StopAnswer {
-    match reasons.map(|reason| reason.weight).max() {
-        Some(ReasonWeight::Against) => StopAnswer::No,
-        Some(ReasonWeight::Unknown) => StopAnswer::Unknown,
-        Some(ReasonWeight::Note) | None => StopAnswer::Yes,
+    match reasons.map(|reason| reason.kind).max() {
+        Some(StopReasonKind::ForbidsStop) => StopAnswer::No,
+        Some(StopReasonKind::MissingInformation) => StopAnswer::Unknown,
+        Some(StopReasonKind::Note) | None => StopAnswer::Yes,
     }
 }
 
-/// Decides from one check whether the pods can be stopped. A yes requires a second check: see
-/// [`can_stop_confirmed`].
+/// Decides from one snapshot whether the pods can be stopped. Do not act on a yes before
+/// [`can_stop_confirmed`] has confirmed it with a second snapshot.
 #[must_use]
 pub fn decide_stop(
     snapshot: &Snapshot,
     scope: &StopScope,
-    pod_context: &PodContext,
+    pod_context: &OptionalPodInfo,
 ) -> StopDecision {
     let context = StopContext::new(snapshot, scope);
     let mut decision = StopDecision {
@@ -181,7 +185,7 @@ pub fn decide_stop(
             .collect(),
     };
 
-    if context.running.is_empty() {
+    if context.running_ordinals.is_empty() {
         for (ordinal, reasons) in &mut decision.pod_reasons {
             reasons.push(StopReason::note(
                 "it is already down: stopping it changes nothing",
@@ -215,13 +219,13 @@ pub fn decide_stop(
     }
 
     for (ordinal, reasons) in &mut decision.pod_reasons {
-        if !context.running.contains(ordinal) {
+        if !context.running_ordinals.contains(ordinal) {
             reasons.push(StopReason::note(
                 "it is already down: stopping it changes nothing",
             ));
         } else {
             reasons.extend(check_storage(&context, *ordinal, pod_context));
-            reasons.extend(check_bootstrap_switches(snapshot, *ordinal));
+            reasons.extend(check_bootstrap_settings(snapshot, *ordinal));
             reasons.extend(check_disruption_budgets(snapshot, *ordinal, pod_context));
         }
         reasons.extend(check_terminating_claim(snapshot, *ordinal));
@@ -230,18 +234,18 @@ pub fn decide_stop(
     decision
 }
 
-/// Decides from two checks at least eight seconds apart (safety G1, D7): both must allow the stop,
-/// and nothing may have changed.
+/// Decides whether the pods can be stopped, from two snapshots taken at least eight seconds apart
+/// (safety G1, D7). Both must allow the stop, and the cluster must not have changed between them.
 #[must_use]
 pub fn can_stop_confirmed(
     first: &Snapshot,
     second: &Snapshot,
     scope: &StopScope,
-    pod_context: &PodContext,
+    pod_context: &OptionalPodInfo,
 ) -> StopDecision {
     let mut decision = decide_stop(second, scope, pod_context);
     let first_decision = decide_stop(first, scope, pod_context);
-    let is_against = |reason: &StopReason| reason.weight == ReasonWeight::Against;
+    let is_against = |reason: &StopReason| reason.kind == StopReasonKind::ForbidsStop;
     decision.cluster_reasons.extend(
         first_decision
             .cluster_reasons
@@ -250,10 +254,10 @@ pub fn can_stop_confirmed(
             .filter(is_against),
     );
 
-    let comparison = compare_checks(first, second);
+    let comparison = compare_snapshots(first, second);
     decision
         .cluster_reasons
-        .extend(comparison.short_interval.map(StopReason::unknown));
+        .extend(comparison.short_interval_message.map(StopReason::unknown));
     decision.cluster_reasons.extend(
         comparison
             .changes
@@ -271,19 +275,20 @@ pub fn can_stop_confirmed(
     decision
 }
 
-/// A snapshot and the requested stop, with the facts that all checks derive from them.
+/// The input of all checks on whether pods can be stopped: a snapshot, the requested stop, and
+/// values derived from them.
 struct StopContext<'a> {
     snapshot: &'a Snapshot,
     scope: &'a StopScope,
     topology: Topology,
-    groups: GaleraComponents,
+    components: GaleraComponents,
     /// The pods to stop in which a server runs, or may run.
-    running: BTreeSet<Ordinal>,
+    running_ordinals: BTreeSet<Ordinal>,
 }
 
 impl<'a> StopContext<'a> {
     fn new(snapshot: &'a Snapshot, scope: &'a StopScope) -> Self {
-        let running = scope
+        let running_ordinals = scope
             .ordinals
             .iter()
             .copied()
@@ -293,8 +298,8 @@ impl<'a> StopContext<'a> {
             snapshot,
             scope,
             topology: Topology::from_snapshot(snapshot),
-            groups: GaleraComponents::from_snapshot(snapshot),
-            running,
+            components: GaleraComponents::from_snapshot(snapshot),
+            running_ordinals,
         }
     }
 
@@ -310,8 +315,8 @@ impl<'a> StopContext<'a> {
         self.member(ordinal)?.pod.as_ref()
     }
 
-    /// The other members: every ordinal that the StatefulSet has, or that has a pod, and that is
-    /// not to stop.
+    /// The members that are not being stopped. This includes ordinals that the StatefulSet requires
+    /// but that have no pod.
     fn remaining_members(&self) -> BTreeSet<Ordinal> {
         let all = self
             .snapshot
@@ -324,8 +329,8 @@ impl<'a> StopContext<'a> {
     }
 }
 
-/// A reason against the stop if the StatefulSet controller may stop pods itself: the next one may
-/// be a remaining member.
+/// Returns a reason against stopping a pod if the StatefulSet controller may delete pods itself, as
+/// in a rolling update. It could then take down a second member at the same time.
 fn check_rollout(snapshot: &Snapshot) -> Option<StopReason> {
     let set = &snapshot.objects.stateful_set;
     if set.deletion_timestamp.is_some() {
@@ -362,12 +367,12 @@ fn check_rollout(snapshot: &Snapshot) -> Option<StopReason> {
     })
 }
 
-/// The reasons that follow from where the pod stores its data: ephemeral storage, a local volume, a
-/// cordoned node.
+/// Returns the reasons that the pod's storage adds to the decision to stop it: ephemeral storage, a
+/// local volume, or a cordoned node.
 fn check_storage(
     context: &StopContext,
     ordinal: Ordinal,
-    pod_context: &PodContext,
+    pod_context: &OptionalPodInfo,
 ) -> Vec<StopReason> {
     let snapshot = context.snapshot;
     let mut reasons = Vec::new();
@@ -445,7 +450,7 @@ fn check_terminating_claim(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Stop
 
 /// A reason against the stop if a setting makes the next start of this pod bootstrap a cluster of
 /// its own.
-fn check_bootstrap_switches(snapshot: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
+fn check_bootstrap_settings(snapshot: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
     let files = snapshot.members.get(&ordinal)?.files.known().ok();
     // A flag of the running server was chosen by its start script for that start only. Files and
     // the pod template decide the next start.
@@ -466,7 +471,7 @@ fn check_bootstrap_switches(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Sto
 fn check_disruption_budgets(
     snapshot: &Snapshot,
     ordinal: Ordinal,
-    pod_context: &PodContext,
+    pod_context: &OptionalPodInfo,
 ) -> Vec<StopReason> {
     let name = snapshot.pod_name(ordinal);
     let budgets = match &pod_context.budgets {

@@ -8,7 +8,7 @@ use crate::model::replication_source::{
     ReplicationSource, external_replica_count, resolve_channel_source,
 };
 use crate::model::server::Server;
-use crate::model::topology::Primary;
+use crate::model::topology::ReplicationPrimary;
 
 use super::{
     LeaveMode, ServerAvailability, StopContext, StopDecision, StopReason, server_availability,
@@ -19,22 +19,22 @@ const MAY_BE_PRIMARY_MESSAGE: &str =
 
 pub(super) fn add_replication_reasons(
     context: &StopContext,
-    primary: &Primary,
+    primary: &ReplicationPrimary,
     decision: &mut StopDecision,
 ) {
     let primary = match primary {
-        Primary::Pod(primary) => Some(*primary),
-        Primary::Outside { host, port } => {
+        ReplicationPrimary::Pod(primary) => Some(*primary),
+        ReplicationPrimary::OutsideStatefulSet { host, port } => {
             decision.cluster_reasons.push(StopReason::note(format!(
                 "the primary is {host}:{port}, outside of this StatefulSet"
             )));
             None
         }
-        Primary::Ambiguous(_) | Primary::Unclear => {
+        ReplicationPrimary::Ambiguous(_) | ReplicationPrimary::Unidentified => {
             decision.cluster_reasons.push(StopReason::unknown(
                 "it is unknown which server is the primary",
             ));
-            for ordinal in &context.running {
+            for ordinal in &context.running_ordinals {
                 let reasons = decision.pod_reasons.entry(*ordinal).or_default();
                 reasons.extend(check_dependent_replicas(context, *ordinal));
                 if responding_server(context.snapshot, *ordinal)
@@ -84,14 +84,14 @@ pub(super) fn add_replication_reasons(
         )
     });
     let stopping_replica_count = context
-        .running
+        .running_ordinals
         .iter()
         .filter(|ordinal| {
             responding_server(context.snapshot, **ordinal).is_some_and(is_replicating)
         })
         .count();
 
-    for ordinal in &context.running {
+    for ordinal in &context.running_ordinals {
         let reasons = decision.pod_reasons.entry(*ordinal).or_default();
         if Some(*ordinal) == primary {
             reasons.push(StopReason::against(
@@ -143,7 +143,8 @@ pub(super) fn add_replication_reasons(
     }
 }
 
-/// Reasons for the servers that replicate from this one, in this StatefulSet and elsewhere.
+/// Returns the reasons that concern the replicas of the server `ordinal` if it is stopped, whether
+/// they are in this StatefulSet or elsewhere.
 fn check_dependent_replicas(context: &StopContext, ordinal: Ordinal) -> Vec<StopReason> {
     let replicates_from_it = |other: Ordinal, server: &Server| {
         server.channels.iter().any(|channel| {

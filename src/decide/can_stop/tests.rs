@@ -22,14 +22,14 @@ fn scope_of(ordinals: &[u32]) -> StopScope {
     }
 }
 
-fn empty_context() -> PodContext {
-    PodContext {
+fn empty_context() -> OptionalPodInfo {
+    OptionalPodInfo {
         budgets: Fact::Known(Vec::new()),
         local_volumes: Fact::Known(Vec::new()),
     }
 }
 
-fn context_with_budget(disruptions_allowed: u32) -> PodContext {
+fn context_with_budget(disruptions_allowed: u32) -> OptionalPodInfo {
     let pods = (0..3).map(|ordinal| format!("db-{ordinal}")).collect();
     let budget = DisruptionBudget {
         name: "db".into(),
@@ -38,7 +38,7 @@ fn context_with_budget(disruptions_allowed: u32) -> PodContext {
         is_current: true,
         pods,
     };
-    PodContext {
+    OptionalPodInfo {
         budgets: Fact::Known(vec![budget]),
         ..empty_context()
     }
@@ -48,20 +48,20 @@ fn context_with_budget(disruptions_allowed: u32) -> PodContext {
 fn answer_and_reasons(
     snapshot: &Snapshot,
     scope: &StopScope,
-    pod_context: &PodContext,
+    pod_context: &OptionalPodInfo,
 ) -> (StopAnswer, String) {
     let decision = decide_stop(snapshot, scope, pod_context);
     let weight = match decision.answer() {
-        StopAnswer::Yes => ReasonWeight::Note,
-        StopAnswer::Unknown => ReasonWeight::Unknown,
-        StopAnswer::No => ReasonWeight::Against,
+        StopAnswer::Yes => StopReasonKind::Note,
+        StopAnswer::Unknown => StopReasonKind::MissingInformation,
+        StopAnswer::No => StopReasonKind::ForbidsStop,
     };
     let all = decision
         .cluster_reasons
         .iter()
         .chain(decision.pod_reasons.values().flatten());
     let texts: Vec<&str> = all
-        .filter(|reason| reason.weight == weight)
+        .filter(|reason| reason.kind == weight)
         .map(|reason| reason.text.as_str())
         .collect();
     (decision.answer(), texts.join("; "))
@@ -260,7 +260,7 @@ fn a_missing_fact_prevents_a_yes_unless_it_is_optional() {
     );
 
     let why = || Why::Forbidden("list poddisruptionbudgets.policy in namespace shop".into());
-    let pod_context = PodContext {
+    let pod_context = OptionalPodInfo {
         budgets: Fact::Unknown(why()),
         local_volumes: Fact::Unknown(why()),
     };
@@ -383,7 +383,7 @@ fn a_local_volume_is_reported_and_may_be_lost_with_its_node() {
         kind: "local".into(),
         nodes: Vec::new(),
     }]);
-    let pod_context = PodContext {
+    let pod_context = OptionalPodInfo {
         local_volumes,
         ..context_with_budget(1)
     };

@@ -11,8 +11,8 @@ use super::manifest::remove_service_account_token;
 use super::variables::array_items;
 use super::{Helper, HelperBuilder, HelperKind, PodTemplateError};
 
-/// The script that keeps a helper pod running. It exits some time after the last exec, because the
-/// plugin may have died.
+/// The script that keeps a helper pod running. It exits when no exec has arrived for a while, so
+/// that the pod ends even if the plugin has crashed.
 const IDLE_SCRIPT: &str = include_str!("stand.sh");
 
 /// Where the PVC with backups is mounted.
@@ -22,8 +22,8 @@ pub const TEMPORARY_SERVER_PATH: &str = "/kubectl-mariadb/server";
 /// The account of a temporary server. The scripts read it from `MARIADB_ROOT_USER`.
 const TEMPORARY_SERVER_ACCOUNT: &str = "kubectl-mariadb";
 
-/// Prefixes of the server options that describe the data. A temporary server inherits these
-/// options.
+/// Prefixes of the server options that must match the data files. A temporary server inherits these
+/// options from the cluster.
 const DATA_OPTION_PREFIXES: [&str; 9] = [
     "--relay",
     "--character",
@@ -57,8 +57,8 @@ pub fn requested_claim_size(spec: &Value) -> Option<u64> {
         .ok()
 }
 
-/// The spec of a new PVC with the access modes, size, class and volume mode of `spec`. `snapshot`
-/// is the name and size of a VolumeSnapshot to fill it from.
+/// Builds the spec of a new PVC with the access modes, size, class and volume mode of `spec`. If
+/// `snapshot` is given, as the name and size of a VolumeSnapshot, the PVC is filled from it.
 #[must_use]
 pub fn clone_claim_spec(spec: &Value, snapshot: Option<(&str, u64)>) -> Value {
     let fields = ["accessModes", "resources", "storageClassName", "volumeMode"]
@@ -99,9 +99,9 @@ impl HelperBuilder<'_> {
         self.with_server_limits(helper)
     }
 
-    /// Builds a helper that mounts the data directory of an ordinal, and the PVC `claim` for an
-    /// archive of it. `pod` is the pod of that ordinal.
-    pub fn archive_helper(
+    /// Builds a helper that mounts the data directory of the member `ordinal`, and the PVC `claim`
+    /// that holds an archive file of that directory. `pod` is the member's pod.
+    pub fn datadir_archive_helper(
         &self,
         ordinal: Ordinal,
         pod: Option<&Pod>,
@@ -194,8 +194,8 @@ impl HelperBuilder<'_> {
         self.with_server_limits(helper)
     }
 
-    /// Gives a helper the resource limits of the database container instead of the small default
-    /// ones. Removes its priority class, because it must not preempt other pods.
+    /// Gives a helper the resource limits of the database container instead of the small defaults.
+    /// Also removes the helper's priority class, so that it cannot preempt other pods.
     fn with_server_limits(&self, mut helper: Helper) -> Result<Helper, PodTemplateError> {
         let spec = &mut helper.job_manifest["spec"]["template"]["spec"];
         let limits = &self.database_container()?["resources"]["limits"];

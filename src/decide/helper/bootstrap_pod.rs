@@ -9,7 +9,8 @@ use crate::decide::helper::variables::set_pod_name_variables;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Ordinal;
 
-/// The name of the bootstrap pod of an ordinal. No StatefulSet adopts a pod with such a name.
+/// Returns the name of the temporary pod that bootstraps the cluster from the volume of `ordinal`.
+/// The name is chosen so that no StatefulSet adopts the pod.
 #[must_use]
 pub fn bootstrap_pod_name(set_name: &str, ordinal: Ordinal) -> String {
     format!("{}-bootstrap", ordinal.pod_name(set_name))
@@ -17,7 +18,7 @@ pub fn bootstrap_pod_name(set_name: &str, ordinal: Ordinal) -> String {
 
 /// A readiness gate that is never satisfied, so the pod is never Ready. Only Services that publish
 /// unready addresses route to it.
-const HOLD_TRAFFIC_GATE: &str = "kubectl-mariadb/traffic";
+const NEVER_READY_GATE: &str = "kubectl-mariadb/traffic";
 /// The label that marks a bootstrap pod. Its value is the name of the StatefulSet.
 pub const BOOTSTRAP_POD_LABEL: &str = "kubectl-mariadb/bootstrap";
 
@@ -32,7 +33,7 @@ pub fn build_bootstrap_pod(
     holds_traffic: bool,
     server_option: ServerOption,
 ) -> Result<Value, PodTemplateError> {
-    build_bootstrap_pod_as_host(
+    build_bootstrap_pod_with_host_name(
         set,
         template,
         (ordinal, ordinal),
@@ -43,7 +44,7 @@ pub fn build_bootstrap_pod(
 
 /// Like [`build_bootstrap_pod`], but with the volumes of `ordinal` and the host name and labels of
 /// `host`.
-pub fn build_bootstrap_pod_as_host(
+pub fn build_bootstrap_pod_with_host_name(
     set: &StatefulSet,
     template: &Value,
     (ordinal, host): (Ordinal, Ordinal),
@@ -80,7 +81,7 @@ pub fn build_bootstrap_pod_as_host(
             .flatten()
             .cloned();
         spec["readinessGates"] = gates
-            .chain([json!({"conditionType": HOLD_TRAFFIC_GATE})])
+            .chain([json!({"conditionType": NEVER_READY_GATE})])
             .collect();
     }
 

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use super::manifest::HELPER_CONTAINER;
 use super::variables::array_items;
 
-/// The script that recovers a position with the server options of the StatefulSet. It checks the
-/// data directory again, which may have changed since it was read.
+/// The script that runs `--wsrep-recover` with the server options of the StatefulSet. It first
+/// checks the data directory, which may have changed after the plugin read it.
 const RECOVER_SCRIPT: &str = concat!(include_str!("folders.sh"), include_str!("recover.sh"));
 
 /// Builds a container with small resource limits and the security context of the database

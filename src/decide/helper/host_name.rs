@@ -8,10 +8,11 @@ use crate::model::snapshot::Snapshot;
 use super::Helper;
 
 impl Helper {
-    /// A copy of this helper with the host name of the lowest ordinal. `None` if it already has
-    /// that name, or if the host name selects the data directory on the volume.
+    /// Returns a copy of this helper that has the host name of the StatefulSet's first pod. `None`
+    /// if the helper already has that name. Also `None` if each pod has its own subpath on the
+    /// volume, because another name would select other data.
     #[must_use]
-    pub fn with_first_host_name(&self, snapshot: &Snapshot) -> Option<Self> {
+    pub fn with_host_name_of_first_pod(&self, snapshot: &Snapshot) -> Option<Self> {
         // `ordinals.start` may be shifted by an earlier bootstrap of the same recovery.
         let set = &snapshot.objects.stateful_set;
         let claims = snapshot.objects.claims.known().into_iter().flatten();

@@ -60,7 +60,7 @@ pub fn confirm_gvwstate_written(log: &str) -> Result<(), HelperLogError> {
 /// The path of the Galera library that the image lacks, according to the log of a `CheckImage`
 /// helper.
 #[must_use]
-pub fn missing_provider(log: &str) -> Option<&str> {
+pub fn missing_galera_library(log: &str) -> Option<&str> {
     log.lines()
         .find_map(|line| line.strip_prefix("kubectl-mariadb: missing: "))
 }
@@ -105,7 +105,8 @@ pub fn confirm_grastate_written(log: &str, change: &GrastateChange) -> Result<()
     }
 }
 
-/// Checks that the log of a seed or reseed helper confirms that it has finished.
+/// Checks in the log of a helper that it has finished receiving, installing or deleting a copy of
+/// another server's data.
 pub fn confirm_seed_finished(log: &str) -> Result<(), HelperLogError> {
     if let Some(why) = find_script_refusal(log) {
         return Err(HelperLogError::ScriptRefused(why));

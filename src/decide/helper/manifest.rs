@@ -32,8 +32,8 @@ pub(super) const SCRATCH_VOLUME: &str = "kubectl-mariadb-scratch";
 /// The script that keeps a pod running for exec. It exits at once on SIGTERM.
 const SLEEP_SCRIPT: &str = "trap 'exit 0' TERM INT; sleep \"$1\" & wait";
 
-/// The script that writes `grastate.dat` if it still has the expected contents, and prints the new
-/// ones.
+/// The script that rewrites `grastate.dat` and prints the result. It refuses if the file does not
+/// have the expected old contents.
 const WRITE_GRASTATE_SCRIPT: &str = include_str!("write.sh");
 
 const WRITE_GVWSTATE_SCRIPT: &str = include_str!("form.sh");
@@ -41,8 +41,8 @@ const WRITE_GVWSTATE_SCRIPT: &str = include_str!("form.sh");
 /// The script that marks a data directory as invalid, even while a server runs on it.
 const RESET_POSITION_SCRIPT: &str = include_str!("reset.sh");
 
-/// The script that prints the version of the server in an image. `$1` is the required Galera
-/// library, or empty.
+/// The script that prints the server version of an image. `$1` is the path of a Galera library that
+/// the image must contain, or empty if none is required.
 const CHECK_IMAGE_SCRIPT: &str = "[ -z \"$1\" ] || [ -e \"$1\" ] || echo \"kubectl-mariadb: missing: $1\"; for server in mariadbd mysqld /usr/sbin/mariadbd /opt/bitnami/mariadb/sbin/mariadbd /opt/bitnami/mariadb/sbin/mysqld; do \
                    command -v \"$server\" >/dev/null 2>&1 && exec \"$server\" --no-defaults --version; done; echo 'no server program is in the usual places'";
 
@@ -77,8 +77,9 @@ pub struct HelperBuilder<'a> {
 }
 
 impl HelperBuilder<'_> {
-    /// Builds a helper that reads the volume of one ordinal, or recovers its position. `pod` is the
-    /// pod of that ordinal, if any. `datadir` is the data directory that an earlier helper found.
+    /// Builds a helper that reads the volume of the member `ordinal`, or recovers its Galera
+    /// position, depending on `kind`. `pod` is the member's pod, if any. `datadir` is the path of
+    /// the data directory, if already known.
     pub fn volume_helper(
         &self,
         ordinal: Ordinal,
@@ -226,7 +227,7 @@ impl HelperBuilder<'_> {
             .filter_map(|container| container["name"].as_str())
             .map(str::to_owned)
             .collect();
-        let job_manifest = self.owned_job(&name, kind, &spec);
+        let job_manifest = self.job_owned_by_stateful_set(&name, kind, &spec);
         let image = image.to_owned();
 
         Helper {
@@ -268,7 +269,7 @@ impl HelperBuilder<'_> {
         let keys = self
             .configuration_mounts()
             .into_iter()
-            .filter(|_| kind == HelperKind::Seed)
+            .filter(|_| kind == HelperKind::ReceiveCopy)
             .map(|(mount, _)| mount);
         let mounts = data.chain(keys).collect();
 
@@ -411,7 +412,7 @@ impl HelperBuilder<'_> {
         let node = pod.and_then(|pod| pod.node.clone());
         let image = image.to_owned();
         Ok(Helper {
-            job_manifest: self.owned_job(&name, kind, &spec),
+            job_manifest: self.job_owned_by_stateful_set(&name, kind, &spec),
             name,
             ordinal,
             kind,
@@ -423,7 +424,7 @@ impl HelperBuilder<'_> {
         })
     }
 
-    fn owned_job(&self, name: &str, kind: HelperKind, spec: &Value) -> Value {
+    fn job_owned_by_stateful_set(&self, name: &str, kind: HelperKind, spec: &Value) -> Value {
         let mut spec = spec.clone();
         // A trial start must fail where the start of a member would.
         if kind != HelperKind::TrialStart {
@@ -445,8 +446,8 @@ impl HelperBuilder<'_> {
         job
     }
 
-    /// The pod spec that every helper starts from. It inherits where the pod may run and as which
-    /// user, but no pod affinity and no probes.
+    /// The pod spec that every helper starts from. It inherits the node placement and the user from
+    /// the pod template, but neither pod affinity nor probes.
     pub(in crate::decide) fn base_pod_spec(&self, pod: Option<&Pod>) -> Value {
         const INHERITED_FIELDS: [&str; 8] = [
             "nodeSelector",
@@ -489,8 +490,9 @@ impl HelperBuilder<'_> {
         spec
     }
 
-    /// The image that the member's container actually ran, if its digest is known, because a tag
-    /// may have moved since. Otherwise the image of the pod template.
+    /// Returns the image for a member's helper. The digest that the member's container ran is
+    /// preferred, because a tag may now point to another image. The fallback is the image of the
+    /// pod template.
     pub(super) fn member_image(&self, database: &Value, pod: Option<&Pod>) -> String {
         let container = pod.and_then(|pod| {
             pod.containers
@@ -541,11 +543,11 @@ impl HelperBuilder<'_> {
         from_claim_templates.chain(from_pod_template).collect()
     }
 
-    /// The init containers that prepare files for the database container in an `emptyDir`, such as
-    /// a rendered configuration. They may write there, but not to any PVC.
+    /// Returns the init containers that a helper needs: those that prepare files for the database
+    /// container in an `emptyDir`, such as a rendered configuration. They cannot write to any PVC.
     ///
-    /// They get an empty directory instead of the `data` volume: many of them change its owner,
-    /// which must neither fail nor affect the real data.
+    /// Their `data` volume is replaced by an empty directory. Many init containers change the owner
+    /// of that volume, and this lets them succeed without touching the real data.
     pub(super) fn required_init_containers(
         &self,
         database: &Value,
@@ -618,8 +620,8 @@ pub fn metadata_without_sidecars(mut labels: Value, mut annotations: Value) -> V
     json!({"labels": labels, "annotations": annotations})
 }
 
-/// Mounts an empty volume at `/tmp` of the helper container, unless it has one. The container
-/// inherits `readOnlyRootFilesystem`, and InnoDB does not start without temporary files.
+/// Mounts an empty volume at `/tmp` of the helper container, unless something is mounted there.
+/// InnoDB needs temporary files, and the container may have inherited `readOnlyRootFilesystem`.
 fn add_temporary_folder(spec: &mut Value) {
     const VOLUME: &str = "kubectl-mariadb-tmp";
     let mounts = &mut spec["containers"][0]["volumeMounts"];
@@ -678,8 +680,8 @@ pub(super) fn is_claim_volume(volume: &Value) -> bool {
     !volume["persistentVolumeClaim"].is_null()
 }
 
-/// The name of a helper's Job. It is stable, so that a second run finds the Job of the first, and
-/// never matches a StatefulSet pod (`SET-N`).
+/// Returns the name of a helper's Job. The name is deterministic, so that a repeated command finds
+/// the existing Job. It never looks like the name of a StatefulSet pod (`SET-N`).
 fn helper_name(set: &str, ordinal: Ordinal, kind: HelperKind) -> String {
     format!(
         "{}-{}",

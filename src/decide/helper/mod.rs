@@ -32,23 +32,24 @@ pub use backups::{
 };
 pub use log::{
     HelperLogError, confirm_grastate_written, confirm_gvwstate_written, confirm_seed_finished,
-    missing_provider, parse_server_version,
+    missing_galera_library, parse_server_version,
 };
 pub use manifest::{
     HELPER_CONTAINER, HELPER_LABEL, HelperBuilder, STATEFUL_SET_LABEL, helper_selector,
     metadata_without_sidecars,
 };
 pub use plan::{
-    HelperPlan, exclusive_mount_conflict, plan_inspections, plan_inspections_for, plan_recoveries,
-    unread_ordinals,
+    HelperPlan, exclusive_mount_conflict, ordinals_needing_helper, plan_inspections,
+    plan_inspections_of_ordinals, plan_recoveries,
 };
 pub use seeder::ReseedTask;
 pub use standalone::standalone_storage_helpers;
 pub use template_error::PodTemplateError;
-pub use trial::TrialResult;
+pub use trial::BootstrapTestResult;
 
-/// Shell functions that distinguish databases from other folders, and find a chart's option file.
-pub const FOLDER_FUNCTIONS: &str = include_str!("folders.sh");
+/// Shell functions for helper scripts. They distinguish databases from other folders, and find the
+/// option file of a Helm chart.
+pub const SHARED_SHELL_FUNCTIONS: &str = include_str!("folders.sh");
 
 /// What a helper pod is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -64,10 +65,12 @@ pub enum HelperKind {
     /// Starts an image to print the version of its server. Mounts no data.
     CheckImage,
     /// Receives a copy of another server's data.
-    Seed,
-    /// Replaces the old data by the copy that a `Seed` helper received, or deletes that copy.
+    ReceiveCopy,
+    /// Replaces a member's old data by the copy that a `ReceiveCopy` helper stored beside it, or
+    /// deletes that copy.
     InstallCopy,
-    /// Runs the start program of the StatefulSet once, without its data.
+    /// Tests whether a bootstrap option would reach the server, by starting the database container
+    /// once without its data.
     TrialStart,
     /// Mounts a PVC with backups.
     BackupStorage,
@@ -84,7 +87,7 @@ impl HelperKind {
             Self::WriteStateFile => "write",
             Self::ResetPosition => "reset",
             Self::CheckImage => "try",
-            Self::Seed => "seed",
+            Self::ReceiveCopy => "seed",
             Self::InstallCopy => "place",
             Self::TrialStart => "trial",
             Self::BackupStorage => "store",
@@ -92,8 +95,8 @@ impl HelperKind {
         }
     }
 
-    /// The lifetime of a helper pod: after it, the Job controller ends the pod, even if this
-    /// program has died.
+    /// The maximum lifetime of a helper pod. Kubernetes ends the pod after this time, even if the
+    /// plugin has crashed.
     #[must_use]
     pub const fn lifetime(self) -> Duration {
         match self {
@@ -109,7 +112,7 @@ impl HelperKind {
             Self::RecoverPosition => Duration::from_secs(2 * 3600),
             // A terabyte at 50 MB a second. Without a connection from the donor, a copy ends within
             // two minutes.
-            Self::Seed => Duration::from_secs(6 * 3600),
+            Self::ReceiveCopy => Duration::from_secs(6 * 3600),
             // Compression may be slower than that. These pods exit a minute after their last
             // command.
             Self::BackupStorage | Self::TemporaryServer => Duration::from_secs(24 * 3600),
@@ -162,7 +165,8 @@ pub struct Helper {
     pub mount_paths: Vec<String>,
     /// The image of the helper container.
     pub image: String,
-    /// The names of the requested containers. Any other container in the pod was injected.
+    /// The names of the containers in the helper's manifest. Any other container in the running pod
+    /// was injected by an admission controller.
     pub container_names: Vec<String>,
     /// The manifest of the Job, without a namespace.
     pub job_manifest: Value,
@@ -191,9 +195,9 @@ pub enum HarmfulAdmission {
     WritableVolume,
 }
 
-/// Checks that admission controllers did not alter the `stored` pod in a harmful way. An injected
-/// container would keep it running, and a read-only helper must not get a writable volume (safety
-/// C3).
+/// Checks that admission controllers have not made a helper pod unsafe (safety C3). `stored` is the
+/// pod as the API server returned it. It must have no injected container, which would keep it
+/// running, and no writable volume that should be read-only.
 pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> Result<(), HarmfulAdmission> {
     let spec_items = |field: &str| stored["spec"][field].as_array().into_iter().flatten();
 

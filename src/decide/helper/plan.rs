@@ -19,7 +19,7 @@ pub struct HelperPlan {
 
 /// The ordinals whose files only a helper pod can read, because they have no pod or their container
 /// does not run.
-pub fn unread_ordinals(snapshot: &Snapshot) -> impl Iterator<Item = Ordinal> {
+pub fn ordinals_needing_helper(snapshot: &Snapshot) -> impl Iterator<Item = Ordinal> {
     let unread = snapshot
         .members
         .iter()
@@ -27,8 +27,8 @@ pub fn unread_ordinals(snapshot: &Snapshot) -> impl Iterator<Item = Ordinal> {
     unread.map(|(ordinal, _)| *ordinal)
 }
 
-/// Plans a read-only helper for each of [`unread_ordinals`]. `claim_nodes` maps a PVC to the only
-/// node that can mount it, if known.
+/// Plans a read-only helper pod for each member whose files cannot be read in its own pod.
+/// `claim_nodes` maps a PVC to the only node that can mount it, if known.
 #[must_use]
 pub fn plan_inspections(
     snapshot: &Snapshot,
@@ -39,14 +39,15 @@ pub fn plan_inspections(
         snapshot,
         builder,
         HelperKind::Inspect,
-        unread_ordinals(snapshot),
+        ordinals_needing_helper(snapshot),
         claim_nodes,
     )
 }
 
-/// Plans a read-only helper for the volume of each of these ordinals, which need not be members.
+/// Plans a read-only helper pod for the volume of each of `ordinals`. These may include ordinals
+/// that the StatefulSet no longer has.
 #[must_use]
-pub fn plan_inspections_for(
+pub fn plan_inspections_of_ordinals(
     snapshot: &Snapshot,
     builder: HelperBuilder<'_>,
     ordinals: &[Ordinal],
@@ -61,8 +62,8 @@ pub fn plan_inspections_for(
     )
 }
 
-/// Plans a helper that recovers the position of each of `ordinals`. Their files must already be
-/// known.
+/// Plans a helper pod that recovers the Galera position for each of `ordinals`. The snapshot must
+/// already contain the files of these members.
 #[must_use]
 pub fn plan_recoveries(
     snapshot: &Snapshot,
@@ -108,8 +109,9 @@ fn plan_helpers(
     plan
 }
 
-/// Explains why no helper can mount the volume of an ordinal now, if its PVC is `ReadWriteOncePod`
-/// and the member's pod uses it. An unscheduled or terminated pod does not use it.
+/// Returns an explanation if a helper pod cannot mount a member's volume, because the PVC is
+/// `ReadWriteOncePod` and in use by the member's pod. An unscheduled or terminated pod does not
+/// count as using it.
 #[must_use]
 pub fn exclusive_mount_conflict(snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
     let pod = snapshot.members.get(&ordinal)?.pod.as_ref()?;

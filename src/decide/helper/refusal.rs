@@ -12,8 +12,8 @@ const ERROR_KEYWORDS: [&str; 6] = [
     "can't ",
 ];
 
-/// The refusal in a helper's log: what the script could not do, followed by the line of program
-/// output that shows why. `None` if the script did not give up.
+/// Finds the reason why a helper script gave up, in its log. The result says what the script could
+/// not do, followed by the output line that shows the cause. `None` if the script did not give up.
 pub(super) fn find_script_refusal(log: &str) -> Option<String> {
     let (earlier, rest) = log.rsplit_once(REFUSAL_PREFIX)?;
     let refusal = rest.lines().next().unwrap_or_default().trim_end();

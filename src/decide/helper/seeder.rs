@@ -7,11 +7,12 @@ use crate::model::names::Ordinal;
 
 use super::{Helper, HelperBuilder, HelperKind, PodTemplateError};
 
-/// The script that receives a copy, prepares it, and moves it into place when it is complete.
+/// The script that receives a physical copy of another server's data, prepares it, and moves it
+/// into place when it is complete.
 const SEED_SCRIPT: &str = concat!(include_str!("folders.sh"), include_str!("seed.sh"));
 
-/// A task of a helper that replaces the data of a replica by a copy. `operation_id` identifies the
-/// operation that the copy belongs to.
+/// A step that a helper pod performs to replace a replica's data by a copy from another server.
+/// `operation_id` identifies the operation that the copy belongs to.
 #[derive(Clone, Copy, Debug)]
 pub enum ReseedTask<'a> {
     /// Receives a copy from another pod, and stores it beside the old data.
@@ -26,7 +27,8 @@ pub enum ReseedTask<'a> {
 }
 
 impl HelperBuilder<'_> {
-    /// Builds a helper that receives a copy in the data directory of a new ordinal.
+    /// Builds a helper that fills the data directory of a new member with a copy from another
+    /// server.
     pub fn seed_helper(&self, ordinal: Ordinal, datadir: &str) -> Result<Helper, PodTemplateError> {
         let mut helper = self.copy_receiving_helper(ordinal, None, datadir, &["new"])?;
 
@@ -93,8 +95,13 @@ impl HelperBuilder<'_> {
         task: &[&str],
     ) -> Result<Helper, PodTemplateError> {
         let command = [&["sh", "-c", SEED_SCRIPT, "seed", datadir], task].concat();
-        let mut helper =
-            self.data_writing_helper(ordinal, HelperKind::Seed, pod, datadir, &json!(command))?;
+        let mut helper = self.data_writing_helper(
+            ordinal,
+            HelperKind::ReceiveCopy,
+            pod,
+            datadir,
+            &json!(command),
+        )?;
 
         let database = self.database_container()?;
         // Preparing a copy is a crash recovery, so it gets the resources of the server.

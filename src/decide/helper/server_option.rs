@@ -7,7 +7,7 @@
 
 use serde_json::{Value, json};
 
-use super::{PodTemplateError, TrialResult};
+use super::{BootstrapTestResult, PodTemplateError};
 use crate::model::kubernetes::{ControllerRef, StatefulSet};
 
 use super::variables::push_item;
@@ -17,23 +17,24 @@ use super::variables::push_item;
 pub enum ServerOption {
     /// Makes the server bootstrap the cluster.
     Bootstrap,
-    /// An invalid value. The server exits while it reads its options, before it opens data or joins
-    /// a cluster, and names the value (10.11, 11.8).
-    Trial,
+    /// A deliberately invalid option, which tests whether injected options reach the server. The
+    /// server then exits with an error that names the value, before it opens data or joins a
+    /// cluster (seen on 10.11 and 11.8).
+    InvalidTestValue,
 }
 
 impl ServerOption {
     const fn as_config_line(self) -> &'static str {
         match self {
             Self::Bootstrap => "wsrep_new_cluster=ON",
-            Self::Trial => "binlog_format=kubectl-mariadb-trial",
+            Self::InvalidTestValue => "binlog_format=kubectl-mariadb-trial",
         }
     }
 
     const fn as_argument(self) -> &'static str {
         match self {
             Self::Bootstrap => "--wsrep-new-cluster",
-            Self::Trial => "--binlog-format=kubectl-mariadb-trial",
+            Self::InvalidTestValue => "--binlog-format=kubectl-mariadb-trial",
         }
     }
 }
@@ -44,8 +45,8 @@ const CONFIG_VOLUME: &str = "kubectl-mariadb-option";
 const CONFIG_MOUNT_PATH: &str = "/kubectl-mariadb";
 /// The server reads `my.cnf` in the directory named by the first of these variables that is set.
 const HOME_VARIABLES: [&str; 2] = ["MARIADB_HOME", "MYSQL_HOME"];
-/// The Bitnami images bootstrap if this variable is `yes`. Their server reads only one
-/// configuration file.
+/// The environment variable that makes a Bitnami image bootstrap, if set to `yes`. These images
+/// ignore an injected `my.cnf`, because their server reads only one configuration file.
 const BITNAMI_BOOTSTRAP_VARIABLE: &str = "MARIADB_GALERA_CLUSTER_BOOTSTRAP";
 /// With one of these options, a server ignores the injected `my.cnf`.
 const DEFAULTS_OVERRIDE_OPTIONS: [&str; 2] = ["--defaults-file", "--no-defaults"];
@@ -99,7 +100,7 @@ pub fn inject_server_option(
         return add_argument(database, option.as_argument());
     }
 
-    let include_line = configured_home(database)?.map_or_else(String::new, |home| {
+    let include_line = configured_mariadb_home(database)?.map_or_else(String::new, |home| {
         format!("!include {}/my.cnf\n", home.trim_end_matches('/'))
     });
     for home in HOME_VARIABLES {
@@ -124,8 +125,9 @@ pub fn inject_server_option(
     Ok(())
 }
 
-/// The directory whose `my.cnf` the server already reads.
-fn configured_home(database: &Value) -> Result<Option<&str>, PodTemplateError> {
+/// Returns the directory that `MARIADB_HOME` or `MYSQL_HOME` names in the database container, if
+/// any. The server reads a `my.cnf` there.
+fn configured_mariadb_home(database: &Value) -> Result<Option<&str>, PodTemplateError> {
     let variables = || database["env"].as_array().into_iter().flatten();
     let Some(variable) = HOME_VARIABLES
         .iter()
@@ -180,17 +182,17 @@ fn set_variable(container: &mut Value, name: &str, value: &str) {
 /// The result of a trial start according to its log. `None` if the log does not show yet whether
 /// the option reached the server.
 #[must_use]
-pub fn trial_result_from_log(log: &str) -> Option<TrialResult> {
+pub fn trial_result_from_log(log: &str) -> Option<BootstrapTestResult> {
     let names_trial_value =
         |line: &str| line.contains("rror while setting value 'kubectl-mariadb-trial'");
     if log.lines().any(names_trial_value) {
-        return Some(TrialResult::OptionRead);
+        return Some(BootstrapTestResult::OptionRead);
     }
 
     // `[Note] Starting MariaDB 11.8.9-MariaDB … as process 1`; before 10.11: `mariadbd (server …)
     // starting as process 1 …`.
     let start_line = log.lines().find(|line| line.contains(" as process "))?;
-    Some(TrialResult::OptionNotRead(format!(
+    Some(BootstrapTestResult::OptionNotRead(format!(
         "the server started without it: {}",
         start_line.trim()
     )))

@@ -12,9 +12,9 @@ use super::{Helper, HelperKind};
 /// The UID of the user `mysql` in the official image.
 const MYSQL_UID: u32 = 999;
 
-/// Two helpers that mount the PVC `claim`, in order of preference. The first runs as the image's
-/// user, usually root, and can read the files of any owner. A namespace with the restricted Pod
-/// Security Standard accepts only the second.
+/// Builds two alternative helpers that mount the PVC `claim`. The first is preferred: it runs as
+/// the image's user, usually root, and can read the files of any owner. The second is the fallback
+/// for namespaces with the restricted Pod Security Standard.
 #[must_use]
 pub fn standalone_storage_helpers(
     name_suffix: &str,

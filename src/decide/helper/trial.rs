@@ -18,31 +18,34 @@ use super::server_option::ServerOption;
 use super::variables::{array_items, copy_sub_path_variables, set_pod_name_variables};
 use super::{Helper, HelperBuilder, HelperKind, PodTemplateError};
 
-/// The result of a trial start.
+/// The result of starting a member's container without its data, to test whether the bootstrap
+/// option would reach the server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum TrialResult {
-    /// The server read the option.
+pub enum BootstrapTestResult {
+    /// The server read the injected test option, so it would read the bootstrap option too.
     #[serde(rename = "reached")]
     OptionRead,
-    /// The server did not read the option, or its pod cannot be started. A bootstrap pod would fail
-    /// the same way.
+    /// The server did not read the injected test option, or the test pod could not be started. A
+    /// bootstrap pod would fail in the same way.
     #[serde(rename = "missed")]
     OptionNotRead(String),
-    /// No server was started, perhaps because the start program waits for something that a trial
+    /// The test started no server. The entrypoint may be waiting for something that the test pod
     /// lacks.
     #[serde(rename = "unclear")]
     Inconclusive(String),
-    /// An init container failed, perhaps for lack of something that only a real pod has.
+    /// An init container of the test pod failed. It may need something that only a real member pod
+    /// has.
     InitFailed(String),
 }
 
-/// The script that makes an empty volume look like the data of a stopped member, so that the start
-/// program behaves as at a restart.
+/// The script that makes an empty volume look like the data directory of a stopped member. The
+/// container's entrypoint then behaves as it does at a restart.
 const FAKE_DATADIR_SCRIPT: &str = "mkdir -p \"$1/mysql\" && printf 'version: 2.1\\nuuid: 6b3cf7a1-0000-11f1-8000-000000000001\\nseqno: 1\\nsafe_to_bootstrap: 1\\n' \
                        >\"$1/grastate.dat\"";
 
-/// Fields of the database container that a trial start does not require.
+/// The fields of the database container that are left out of the pod that tests the bootstrap
+/// option.
 const OMITTED_CONTAINER_FIELDS: [&str; 6] = [
     "livenessProbe",
     "readinessProbe",
@@ -53,12 +56,13 @@ const OMITTED_CONTAINER_FIELDS: [&str; 6] = [
 ];
 
 impl HelperBuilder<'_> {
-    /// Builds the helper for the trial start of one ordinal. `pod` is the pod of that ordinal, if
-    /// it is scheduled.
+    /// Builds a helper that starts the container of the member `ordinal` without its data, to test
+    /// whether the bootstrap option would reach the server. `pod` is the member's pod, if it is
+    /// scheduled.
     ///
     /// # Errors
     /// If the cluster cannot be bootstrapped from this pod template.
-    pub fn trial_start_helper(
+    pub fn bootstrap_test_helper(
         &self,
         ordinal: Ordinal,
         pod: Option<&Pod>,
@@ -69,7 +73,7 @@ impl HelperBuilder<'_> {
             self.pod_template,
             ordinal,
             false,
-            ServerOption::Trial,
+            ServerOption::InvalidTestValue,
         )?;
         let name = self.set.layout.server_container.as_str();
         let database = array_items(&bootstrap_pod["spec"]["containers"])
@@ -106,7 +110,7 @@ impl HelperBuilder<'_> {
         let mut spec = self.base_pod_spec(pod);
         let scratch = json!({"name": SCRATCH_VOLUME, "emptyDir": {}});
         let volumes = array_items(&bootstrap_pod["spec"]["volumes"])
-            .map(|volume| trial_volume(volume, data.as_ref()));
+            .map(|volume| bootstrap_test_volume(volume, data.as_ref()));
         spec["volumes"] = volumes.chain([scratch]).collect();
         for container in init_containers.iter_mut().chain([&mut database]) {
             protect_shared_mounts(container, &spec["volumes"], data.as_ref());
@@ -151,9 +155,9 @@ impl HelperBuilder<'_> {
     }
 }
 
-/// The volume to use in a trial start: an `emptyDir` if `volume` may contain data, otherwise a copy
-/// in which a PVC is read-only.
-fn trial_volume(volume: &Value, data: Option<&Value>) -> Value {
+/// Converts a volume of the pod template for the pod that tests the bootstrap option. A volume that
+/// may hold the database becomes an `emptyDir`, and any other PVC becomes read-only.
+fn bootstrap_test_volume(volume: &Value, data: Option<&Value>) -> Value {
     const DATALESS_VOLUME_KINDS: [&str; 5] = [
         "configMap",
         "secret",

@@ -2,8 +2,9 @@
 
 use serde_json::{Value, json};
 
-/// Sets every variable that refers to `metadata.name` to `pod`, the name of the member's pod. Start
-/// scripts and paths depend on that name, and the stand-in pod has another one.
+/// Sets every environment variable that refers to `metadata.name` to `pod`, the name of the
+/// member's own pod. A helper or bootstrap pod has another name, but start scripts and paths expect
+/// the member's.
 pub fn set_pod_name_variables(container: &mut Value, pod: &str) {
     for variable in container
         .get_mut("env")

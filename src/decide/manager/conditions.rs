@@ -1,10 +1,10 @@
 //! Whether mariadb-operator is idle, as the conditions and the status of the `MariaDB` object show.
 
-use crate::model::operator::{Condition, OperatorView};
+use crate::model::operator::{Condition, MariaDbObject};
 use crate::model::snapshot::Snapshot;
 
-/// Conditions of the `MariaDB` object that are False while something is in progress or has failed.
-/// A missing condition was never needed.
+/// The conditions of the `MariaDB` object that are False while a task of the operator is running or
+/// has failed. An absent condition is fine: its task never had to run.
 const REPLICATION_IDLE_CONDITIONS: [&str; 6] = [
     "Initialized",
     "BackupRestored",
@@ -14,9 +14,10 @@ const REPLICATION_IDLE_CONDITIONS: [&str; 6] = [
     "ReplicaRecovered",
 ];
 
-/// Everything that makes scaling unsafe while the operator creates a replica. Each text follows
-/// "waiting: ". The readiness of pods is not checked, because it counts only before that.
-pub fn scale_blockers(snapshot: &Snapshot, view: &OperatorView) -> Vec<String> {
+/// Lists what makes it unsafe to continue scaling while the operator creates a replica, as texts
+/// for a "waiting: …" progress message. Pod readiness is not checked, because it matters only
+/// before the scaling begins.
+pub fn scale_blockers(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<String> {
     let mut blockers = Vec::new();
     let status = &view.status;
 
@@ -39,17 +40,17 @@ pub fn scale_blockers(snapshot: &Snapshot, view: &OperatorView) -> Vec<String> {
     blockers.extend(
         ["Updated", "ReplicationConfigured"]
             .into_iter()
-            .filter_map(|name| describe_unless_true(view, name)),
+            .filter_map(|name| describe_condition_unless_true(view, name)),
     );
     blockers
 }
 
-/// Everything that shows that the operator is not idle, and so keeps a change from beginning. Each
-/// text follows "waiting: ".
-pub fn operator_busy_reasons(snapshot: &Snapshot, view: &OperatorView) -> Vec<String> {
+/// Lists the signs that mariadb-operator is still busy, as texts for a "waiting: …" progress
+/// message. A change must not begin until the list is empty.
+pub fn operator_busy_reasons(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<String> {
     let mut reasons = scale_blockers(snapshot, view);
     reasons.extend(unmet_conditions(view, &["ScaledOut"]));
-    reasons.extend(describe_unless_true(view, "Ready"));
+    reasons.extend(describe_condition_unless_true(view, "Ready"));
     if let Some(initial_index) = view.status.scale_out_from {
         reasons.push(format!(
             "status.scaleOutInitialIndex of MariaDB {}: {}",
@@ -59,9 +60,9 @@ pub fn operator_busy_reasons(snapshot: &Snapshot, view: &OperatorView) -> Vec<St
     reasons
 }
 
-/// Describes each of the named conditions that exists and is not True. Each text follows "waiting:
-/// ".
-pub fn unmet_conditions(view: &OperatorView, names: &[&str]) -> impl Iterator<Item = String> {
+/// Describes each condition in `names` that the `MariaDB` object has and that is not True, as text
+/// for a "waiting: …" progress message.
+pub fn unmet_conditions(view: &MariaDbObject, names: &[&str]) -> impl Iterator<Item = String> {
     let unmet = names
         .iter()
         .filter_map(|name| view.status.condition(name))
@@ -69,14 +70,14 @@ pub fn unmet_conditions(view: &OperatorView, names: &[&str]) -> impl Iterator<It
     unmet.map(|condition| describe_condition(view, condition))
 }
 
-pub fn describe_condition(view: &OperatorView, condition: &Condition) -> String {
+pub fn describe_condition(view: &MariaDbObject, condition: &Condition) -> String {
     format!(
         "condition {} of MariaDB {}: {condition}",
         condition.name, view.name
     )
 }
 
-fn describe_unless_true(view: &OperatorView, name: &str) -> Option<String> {
+fn describe_condition_unless_true(view: &MariaDbObject, name: &str) -> Option<String> {
     match view.status.condition(name) {
         Some(condition) if condition.status == Some(true) => None,
         Some(condition) => Some(describe_condition(view, condition)),

@@ -7,12 +7,12 @@ pub mod refusals;
 pub mod replica_backup;
 pub mod rollout;
 
-use crate::model::manager::Operator;
-use crate::model::operator::{ClusterMode, OperatorControls, OperatorView};
+use crate::model::manager::OperatorObjects;
+use crate::model::operator::{ClusterMode, MariaDbObject, OperatorControls};
 use crate::model::snapshot::Snapshot;
 
 /// The operator whose `MariaDB` object owns the StatefulSet.
-fn owning_operator(snapshot: &Snapshot) -> Option<&Operator> {
+fn owning_operator(snapshot: &Snapshot) -> Option<&OperatorObjects> {
     snapshot
         .objects
         .manager
@@ -22,27 +22,27 @@ fn owning_operator(snapshot: &Snapshot) -> Option<&Operator> {
 
 /// Spec and status of the `MariaDB` object that owns the StatefulSet. `None`: there is none, or it
 /// could not be read.
-pub fn mariadb_object(snapshot: &Snapshot) -> Option<&OperatorView> {
+pub fn mariadb_object(snapshot: &Snapshot) -> Option<&MariaDbObject> {
     owning_operator(snapshot)?.view.known().ok()
 }
 
-/// Whether mariadb-operator sets `read_only`, the sources of replicas and the selectors of
-/// Services. Otherwise the operation does.
+/// Whether mariadb-operator manages the replication roles: `read_only`, the sources of replicas and
+/// the selectors of Services. If not, the plugin has to set them.
 #[must_use]
-pub fn manager_sets_roles(snapshot: &Snapshot) -> bool {
+pub fn operator_manages_roles(snapshot: &Snapshot) -> bool {
     mariadb_object(snapshot).is_some()
 }
 
 /// Whether mariadb-operator may write the role labels of pods.
 #[must_use]
-pub fn manager_sets_labels(snapshot: &Snapshot) -> bool {
+pub fn operator_manages_role_labels(snapshot: &Snapshot) -> bool {
     snapshot.objects.manager.operator().is_some()
 }
 
-/// Whether mariadb-operator bootstraps this cluster itself. If so, its start program supports a
-/// bootstrap, and it restores `replicas` afterwards.
+/// Whether mariadb-operator bootstraps this cluster itself. If so, the pods' entrypoint is known to
+/// support a bootstrap, and the operator restores `replicas` afterwards.
 #[must_use]
-pub fn manager_bootstraps(snapshot: &Snapshot) -> bool {
+pub fn operator_handles_bootstrap(snapshot: &Snapshot) -> bool {
     snapshot.objects.manager.operator_view().is_some()
 }
 
@@ -60,7 +60,7 @@ pub fn operator_settings(snapshot: &Snapshot) -> Option<OperatorControls> {
 /// The number of members in the `MariaDB` object, which is known even while the StatefulSet is
 /// scaled to 0.
 #[must_use]
-pub fn declared_members(snapshot: &Snapshot) -> Option<u32> {
+pub fn declared_member_count(snapshot: &Snapshot) -> Option<u32> {
     mariadb_object(snapshot).map(|view| view.spec.replicas)
 }
 
@@ -85,9 +85,10 @@ pub fn grace_period_field(snapshot: &Snapshot) -> String {
     }
 }
 
-/// The primary cluster, if mariadb-operator runs this cluster as its standby.
+/// The name of the primary cluster, if mariadb-operator runs this cluster as a standby of another
+/// one.
 #[must_use]
-pub fn primary_cluster(snapshot: &Snapshot) -> Option<&str> {
+pub fn primary_cluster_of_standby(snapshot: &Snapshot) -> Option<&str> {
     let view = mariadb_object(snapshot)?;
     view.spec
         .primary_cluster
@@ -97,7 +98,7 @@ pub fn primary_cluster(snapshot: &Snapshot) -> Option<&str> {
 
 /// The `PointInTimeRecovery` object with which mariadb-operator archives the binary logs.
 #[must_use]
-pub fn binary_log_archive(snapshot: &Snapshot) -> Option<&str> {
+pub fn point_in_time_recovery_name(snapshot: &Snapshot) -> Option<&str> {
     mariadb_object(snapshot)?.spec.binary_log_archive.as_deref()
 }
 

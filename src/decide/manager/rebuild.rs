@@ -1,7 +1,7 @@
 //! The rebuild of a replica that mariadb-operator manages.
 
 use crate::decide::finding::NextCommand;
-use crate::decide::manager::replica_backup::missing_template_refusal;
+use crate::decide::manager::replica_backup::missing_backup_template_refusal;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::CANNOT_REBUILD_REPLICA;
 use crate::model::names::Ordinal;
@@ -35,11 +35,13 @@ pub fn operator_rebuild_refusal(
             view.name
         );
         let summary = format!("mariadb-operator creates new volumes for replicas of {name} itself");
-        return Some(missing_template_refusal(snapshot, view).unwrap_or_else(|| {
-            refuse(summary)
-                .with_evidence([because])
-                .suggest_kubectl(&patch)
-        }));
+        return Some(
+            missing_backup_template_refusal(snapshot, view).unwrap_or_else(|| {
+                refuse(summary)
+                    .with_evidence([because])
+                    .suggest_kubectl(&patch)
+            }),
+        );
     }
 
     if view.spec.is_suspended {

@@ -6,17 +6,18 @@ use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::{DESIRED_MEMBERS_NOT_RUNNING, SIZE_OF_OPERATOR};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
-use crate::model::operator::{ClusterMode, OperatorView};
+use crate::model::operator::{ClusterMode, MariaDbObject};
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::quantity::Quantity;
 use crate::model::snapshot::Snapshot;
 
 use super::{mariadb_object, owning_operator};
 
-/// Refuses to scale a cluster of mariadb-operator that cannot be scaled one member at a time
-/// (safety F5). The printed command patches the `MariaDB` object, because its scale subresource
-/// skips the operator's checks (F4a). A replication cluster can be scaled one replica at a time:
-/// see [`crate::decide::operation::operator::scale`].
+/// Refuses to scale a cluster if mariadb-operator would not scale it one member at a time (safety
+/// F5). Replication clusters are allowed: see [`crate::decide::operation::operator::scale`].
+///
+/// The refusal suggests patching the `MariaDB` object, because its scale subresource would skip the
+/// operator's checks (F4a).
 pub fn operator_scale_refusal(
     snapshot: &Snapshot,
     current: OrdinalRange,
@@ -61,10 +62,10 @@ pub fn operator_scale_refusal(
     )))
 }
 
-/// The number of replicas to request from the operator, and whether an even number must be allowed.
-/// `None`: the operator would refuse.
+/// Returns the value for `spec.replicas` of the `MariaDB` object, and whether
+/// `replicasAllowEvenNumber` must be set with it. `None` if the operator would refuse the change.
 fn replicas_to_request(
-    view: &OperatorView,
+    view: &MariaDbObject,
     current: OrdinalRange,
     replicas: u32,
 ) -> Option<(u32, bool)> {
@@ -86,7 +87,7 @@ fn replicas_to_request(
 
 fn scale_obstacles(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     current: OrdinalRange,
     replicas: u32,
 ) -> Vec<String> {

@@ -4,11 +4,12 @@ use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Claim;
-use crate::model::operator::{BackupKind, OperatorBackup, OperatorView};
+use crate::model::operator::{BackupKind, MariaDbObject, OperatorBackup};
 use crate::model::snapshot::Snapshot;
 
-/// The name of the backup that the operator takes for new replicas, and of the PVC that it leaves.
-pub fn scale_out_backup_name(view: &OperatorView) -> String {
+/// The name of the backup that mariadb-operator takes to create new replicas. The PVC of that
+/// backup has the same name.
+pub fn scale_out_backup_name(view: &MariaDbObject) -> String {
     format!("{}-pb-scaleout", view.name)
 }
 
@@ -18,7 +19,7 @@ pub fn scale_out_backup_name(view: &OperatorView) -> String {
 /// The backups could not be read.
 pub fn scale_out_backup<'a>(
     snapshot: &'a Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
 ) -> Result<Option<&'a OperatorBackup>, Why> {
     let Some(operator) = snapshot.objects.manager.operator() else {
         return Ok(None);
@@ -35,14 +36,14 @@ pub fn scale_out_backup<'a>(
         .find(is_scale_out_backup))
 }
 
-/// The PVC of the backup that the operator takes for new replicas. On a local disk, it ties the
-/// next backup to the same node forever (operator-run 3.4).
+/// Returns the PVC of the backup that the operator takes for new replicas. If that PVC is on a
+/// local disk, all later backups of this kind must run on the same node (operator-run 3.4).
 ///
 /// # Errors
-/// The PVCs could not be read.
+/// If the PVCs could not be read.
 pub fn scale_out_backup_claim<'a>(
     snapshot: &'a Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
 ) -> Result<Option<&'a Claim>, Why> {
     let name = scale_out_backup_name(view);
     Ok(snapshot
@@ -56,7 +57,10 @@ pub fn scale_out_backup_claim<'a>(
 
 /// The refusal if the operator has no backup from which it could create the data of a replica.
 #[must_use]
-pub fn missing_template_refusal(snapshot: &Snapshot, view: &OperatorView) -> Option<Refusal> {
+pub fn missing_backup_template_refusal(
+    snapshot: &Snapshot,
+    view: &MariaDbObject,
+) -> Option<Refusal> {
     view.spec.replica_bootstrap_backup.is_none().then(|| {
         let summary = format!(
             "mariadb-operator has no backup template for a new replica of {}",

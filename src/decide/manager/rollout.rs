@@ -7,7 +7,7 @@ use crate::decide::age::format_age;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::kubernetes::{Pod, UpdateStrategy};
-use crate::model::operator::OperatorView;
+use crate::model::operator::MariaDbObject;
 use crate::model::snapshot::Snapshot;
 
 use super::{mariadb_object, owning_operator};
@@ -44,7 +44,8 @@ impl RolloutSettings {
         })
     }
 
-    /// A copy in which pods below the index `partition` keep their revision.
+    /// Returns these settings with another `partition`. A rolling update leaves the pods below that
+    /// index unchanged.
     #[must_use]
     pub fn with_partition(&self, partition: u32) -> Self {
         let operator_strategy = self
@@ -73,15 +74,15 @@ impl RolloutSettings {
     }
 }
 
-fn operator_update_strategy(view: &OperatorView) -> &str {
+fn operator_update_strategy(view: &MariaDbObject) -> &str {
     view.spec
         .update_strategy
         .as_deref()
         .unwrap_or("ReplicasFirstPrimaryLast")
 }
 
-/// Describes a change that the operator has not applied to the StatefulSet yet. The text follows
-/// "waiting: ".
+/// Describes a change that the operator has not applied to the StatefulSet yet, as text for a
+/// "waiting: …" progress message.
 #[must_use]
 pub fn unapplied_rollout_change(snapshot: &Snapshot) -> Option<String> {
     let view = mariadb_object(snapshot)?;
@@ -173,7 +174,7 @@ pub fn ensure_partition_is_respected(snapshot: &Snapshot) -> Result<RolloutSetti
 
 /// Refuses if the operator would not apply a change of its `MariaDB` object, or if a MaxScale moves
 /// the primary.
-fn operator_rollout_refusal(snapshot: &Snapshot, view: &OperatorView) -> Option<Refusal> {
+fn operator_rollout_refusal(snapshot: &Snapshot, view: &MariaDbObject) -> Option<Refusal> {
     let name = &snapshot.target.name;
     let refuse = |summary: String| Some(Refusal::new(&rules::NO_PARTITION_CONTROL, summary));
 
@@ -207,9 +208,9 @@ fn operator_rollout_refusal(snapshot: &Snapshot, view: &OperatorView) -> Option<
     None
 }
 
-/// Whether a restarted pod would get another revision. If pods are replaced by hand or by an
-/// operator, the StatefulSet keeps its old revision in `status.currentRevision`, so the pods
-/// themselves are checked.
+/// Whether a rollout is unfinished, so that a restarted pod would get another revision. With
+/// `OnDelete`, the revisions of the pods are compared, because `status.currentRevision` of the
+/// StatefulSet is then not updated.
 pub fn is_rolling_out(snapshot: &Snapshot) -> bool {
     let set = &snapshot.objects.stateful_set;
     if set.update_strategy == UpdateStrategy::OnDelete {
@@ -225,8 +226,8 @@ pub fn is_rolling_out(snapshot: &Snapshot) -> bool {
     set.current_revision != set.update_revision
 }
 
-/// A sentence about the newest known backup. After an upgrade to a newer series, only a backup
-/// restores the old state.
+/// Returns a sentence about the newest known backup, to show before an upgrade. An upgrade to a
+/// newer release series can be undone only from a backup.
 pub fn backup_status_note(snapshot: &Snapshot) -> String {
     let name = &snapshot.target.name;
     let Some(operator) = owning_operator(snapshot) else {

@@ -45,8 +45,8 @@ use plan::memo::Memo;
 /// mariadb-operator.
 ///
 /// # Errors
-/// A required fact is not known. Before the first step this is a refusal, later a wait with a time
-/// limit.
+/// Required information about the cluster could not be read. The caller refuses if no step has run
+/// yet, and otherwise waits for a limited time.
 pub fn decide_operation(
     goal: Goal,
     task: &Task,

@@ -18,7 +18,7 @@ use super::plan::begin_decision::BeginDecision;
 use super::plan::memo::Memo;
 use super::plan::{Decision, Plan};
 use super::rebuild::GaleraRebuild;
-use super::rebuild::replica::RebuildReplica;
+use super::rebuild::replica::ReplicaRebuild;
 use super::restore::in_place::InPlaceRestore;
 use super::rolling::upgrade;
 use super::scale::Scale;
@@ -72,7 +72,7 @@ macro_rules! task {
 
 impl NewOperation {
     task!(rebuild, Task::Rebuild, GaleraRebuild);
-    task!(renewed, Task::RebuildReplica, RebuildReplica);
+    task!(renewed, Task::RebuildReplica, ReplicaRebuild);
     task!(scale, Task::Scale, Scale);
     task!(switchover, Task::Switchover, Switchover);
     task!(restoring, Task::InPlaceRestore, InPlaceRestore);
@@ -108,7 +108,7 @@ impl NewOperation {
             heartbeat: 0,
             is_stop_requested: false,
             started_at: noon(),
-            renewed_at: noon(),
+            lock_renewed_at: noon(),
             confirmed_plan: Plan::default(),
             memo: self.memo,
             task: self.task,

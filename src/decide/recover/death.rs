@@ -49,7 +49,8 @@ pub fn find_death_proof(snapshot: &Snapshot, ordinal: Ordinal) -> Option<DeathPr
     })
 }
 
-/// The only node on which an earlier pod of the same name can have run.
+/// The node that holds the local volume of `pod`. Any earlier pod of the same name must have run on
+/// that node.
 fn node_of_local_volume<'a>(snapshot: &'a Snapshot, pod: &Pod) -> Option<&'a String> {
     let claims = snapshot.objects.claims.known().ok()?;
     claims

@@ -6,33 +6,35 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use crate::decide::election::{Election, ElectionCandidate, SourcedPosition, elect_from_files};
+use crate::decide::bootstrap_election::{
+    Election, ElectionCandidate, SourcedPosition, elect_from_files,
+};
 use crate::decide::helper::GrastateChange;
-use crate::model::disk::{Disk, StateFile};
+use crate::model::disk::{DataDirState, StateFile};
 use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
 use crate::model::recovered::RecoveredPosition;
 use crate::model::snapshot::Snapshot;
 
-/// Holds the election among files that were read while no server ran. `files` has every ordinal
-/// that counts.
+/// Elects the bootstrap node from the data directories of stopped servers. `files` must contain
+/// every member that takes part.
 #[must_use]
-pub fn elect_at_rest(
+pub fn elect_among_stopped_members(
     snapshot: &Snapshot,
-    files: &BTreeMap<Ordinal, Disk>,
+    files: &BTreeMap<Ordinal, DataDirState>,
     recovered: &BTreeMap<Ordinal, RecoveredPosition>,
 ) -> Election {
     elect_from_files(snapshot, files, &BTreeMap::new(), recovered)
 }
 
-/// The members that are behind the bootstrap node, and were alone in a primary component when they
-/// ended. Either the others continued without them, or they were told to continue without the
-/// others. Write sets with the same seqnos may then differ (safety A9).
+/// Returns the members that are behind the bootstrap node, and were the only member of a primary
+/// component when they stopped. Such a member may have run separately from the others, so the same
+/// seqnos may stand for different write sets (safety A9).
 #[must_use]
 pub fn possibly_diverged_members(
     bootstrap_node: SourcedPosition,
     election: &Election,
-    files: &BTreeMap<Ordinal, Disk>,
+    files: &BTreeMap<Ordinal, DataDirState>,
 ) -> BTreeSet<Ordinal> {
     let is_behind = |ordinal: &Ordinal| {
         let position = election
@@ -50,20 +52,21 @@ pub fn possibly_diverged_members(
         .collect()
 }
 
-/// The changes to `grastate.dat` before the bootstrap node starts (safety A5).
+/// Plans the changes to each member's `grastate.dat` before the bootstrap node starts (safety A5).
 ///
-/// The bootstrap node gets its own position, so that the state UUID stays. The others with that
-/// state UUID get their recovered positions, so that they need no SST. A member loses its position,
-/// and so takes an SST, if it is ahead of the bootstrap node because the user chose so, or if it
-/// may have been Primary without it.
+/// Each member with the bootstrap node's state UUID gets its recovered position. The cluster thus
+/// keeps its state UUID, and the members join without an SST.
 ///
-/// Files that are already correct are not changed. Nor is a file with a zero UUID: its server was
-/// killed during DDL, which may have left its tables in another state.
+/// A member's position is erased instead, which forces an SST, in two cases: the user chose a
+/// bootstrap node that is behind it, or it may have been Primary without the bootstrap node.
+///
+/// Files that are already correct stay unchanged. So do files of joiners with a zero UUID: their
+/// server was killed during DDL, which may have left its tables in another state.
 #[must_use]
 pub fn plan_grastate_changes(
     bootstrap_node: Ordinal,
     election: &Election,
-    files: &BTreeMap<Ordinal, Disk>,
+    files: &BTreeMap<Ordinal, DataDirState>,
 ) -> BTreeMap<Ordinal, GrastateChange> {
     let Some(bootstrap_position) = election
         .candidates

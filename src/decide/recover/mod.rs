@@ -25,7 +25,7 @@ use super::rules::{galera, kubernetes};
 use super::verdict::compute_verdict;
 
 pub use death::find_death_proof;
-pub use files::{elect_at_rest, plan_grastate_changes, possibly_diverged_members};
+pub use files::{elect_among_stopped_members, plan_grastate_changes, possibly_diverged_members};
 
 /// How long to wait for members to find each other again, which takes seconds.
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(120);
@@ -34,31 +34,34 @@ const STATE_TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// How a Galera cluster is to be recovered, if at all.
 #[derive(Clone, Debug, PartialEq)]
-pub enum RecoveryRoute {
+pub enum RecoveryStrategy {
     /// Every member of the StatefulSet is Synced in the one primary component.
     NotNeeded,
-    /// The cluster recovers by itself: `reason` says what to wait for, and `timeout` how long that
-    /// may take. If `bootstrap_after_timeout` is set, the cluster cannot recover by itself after
-    /// that time, and a bootstrap is correct; it lists the members that run without a quorum.
+    /// The cluster is expected to recover by itself. `reason` says what to wait for, and `timeout`
+    /// how long.
+    ///
+    /// If `bootstrap_after_timeout` is set, the cluster must be bootstrapped once the timeout has
+    /// passed. The set holds the members that run without a quorum.
     Wait {
         reason: String,
         timeout: Duration,
         bootstrap_after_timeout: Option<BTreeSet<Ordinal>>,
     },
-    /// The cluster serves without these members. The cause does not go away by itself: each needs
-    /// an SST.
+    /// The cluster serves clients, but these members cannot rejoin by themselves. Each needs an
+    /// SST.
     Rebuild(BTreeMap<Ordinal, String>),
-    /// There is no primary component, and none will form by itself: one member must bootstrap the
-    /// cluster from its files. The members in `running_members` run without a quorum.
-    /// `pc.bootstrap` is not used on them (safety A9): the dead ones may have been a majority that
-    /// continued without them, which only their files show.
+    /// No primary component exists or will form by itself, so one member must bootstrap the cluster
+    /// from its files. `running_members` are the members that run without a quorum.
+    ///
+    /// They are not promoted with `pc.bootstrap` (safety A9). The members that are down may have
+    /// been a majority with later writes, and only their files show that.
     Bootstrap { running_members: BTreeSet<Ordinal> },
     /// No automatic recovery would be correct, because of this finding.
     Refused(Box<Finding>),
 }
 
-/// Findings that forbid a recovery, such as two primary components or different data in them: only
-/// a person can decide which rows count.
+/// The codes of the findings that forbid an automatic recovery, such as a split brain. A person
+/// must decide which data to keep in these cases.
 const BLOCKING_CODES: &[&str] = &[
     galera::SPLIT_BRAIN.code,
     galera::TWO_CLUSTERS.code,
@@ -84,7 +87,8 @@ const NEEDS_SST_CODES: &[&str] = &[
 /// Findings about a running server that never rejoins by itself.
 const NEVER_REJOINS_CODES: &[&str] = &[galera::DISCONNECTED.code, galera::INCONSISTENT.code];
 
-/// Findings that go away by themselves, or do not matter here.
+/// The codes of the findings that a recovery can ignore, because they go away by themselves or do
+/// not affect it.
 const TRANSIENT_CODES: &[&str] = &[
     galera::PARTITIONED.code,
     galera::JOINING.code,
@@ -101,22 +105,23 @@ const TRANSIENT_CODES: &[&str] = &[
     kubernetes::TERMINATING.code,
 ];
 
-/// Chooses the route from one check. Before the first step, two checks must agree on it.
+/// Chooses how to recover a Galera cluster, from one snapshot. A second snapshot must give the same
+/// result before the recovery begins.
 #[must_use]
-pub fn choose_recovery_route(snapshot: &Snapshot) -> RecoveryRoute {
+pub fn choose_recovery_strategy(snapshot: &Snapshot) -> RecoveryStrategy {
     let findings = compute_verdict(snapshot).findings;
     if let Some(blocking) = findings
         .iter()
         .find(|finding| BLOCKING_CODES.contains(&finding.rule.code))
     {
-        return RecoveryRoute::Refused(Box::new(blocking.clone()));
+        return RecoveryStrategy::Refused(Box::new(blocking.clone()));
     }
 
     if let Some(renegotiating) = findings
         .iter()
         .find(|finding| finding.rule.code == galera::RENEGOTIATING.code)
     {
-        return RecoveryRoute::Wait {
+        return RecoveryStrategy::Wait {
             reason: renegotiating.summary.clone(),
             timeout: REJOIN_TIMEOUT,
             bootstrap_after_timeout: None,
@@ -131,23 +136,23 @@ pub fn choose_recovery_route(snapshot: &Snapshot) -> RecoveryRoute {
             &galera::WITHOUT_GALERA,
             format!("{} is no Galera cluster", snapshot.target.name),
         );
-        return RecoveryRoute::Refused(Box::new(finding));
+        return RecoveryStrategy::Refused(Box::new(finding));
     }
 
     let groups = GaleraComponents::from_snapshot(snapshot);
     if groups.primary_components().next().is_some() {
-        return route_with_primary_component(snapshot, &findings);
+        return strategy_with_primary_component(snapshot, &findings);
     }
 
     let unresponsive: Vec<Ordinal> = unresponsive_members(snapshot).collect();
     if !unresponsive.is_empty() {
-        return refuse_for_unresponsive(snapshot, &unresponsive, &findings);
+        return refuse_for_unresponsive_members(snapshot, &unresponsive, &findings);
     }
 
     if groups.components.is_empty() {
-        route_when_all_down(&findings)
+        strategy_when_all_down(&findings)
     } else {
-        route_without_quorum(snapshot, &groups, &findings)
+        strategy_without_quorum(snapshot, &groups, &findings)
     }
 }
 
@@ -178,16 +183,16 @@ fn has_code_in(codes: &'static [&'static str]) -> impl Fn(&Finding) -> bool {
     |finding| codes.contains(&finding.rule.code)
 }
 
-/// The route for a cluster that has a primary component: what to do about members that are not
-/// Synced in it.
-fn route_with_primary_component(snapshot: &Snapshot, findings: &[Finding]) -> RecoveryRoute {
+/// Chooses the recovery for a cluster that still has a primary component. Only the members that are
+/// not Synced in it need attention.
+fn strategy_with_primary_component(snapshot: &Snapshot, findings: &[Finding]) -> RecoveryStrategy {
     let wanted = snapshot.objects.stateful_set.desired_ordinals();
     let not_synced: Vec<(Ordinal, String)> = wanted
         .filter(|ordinal| !is_synced(snapshot, *ordinal))
         .map(|ordinal| (ordinal, snapshot.pod_name(ordinal)))
         .collect();
     if not_synced.is_empty() {
-        return RecoveryRoute::NotNeeded;
+        return RecoveryStrategy::NotNeeded;
     }
 
     let to_rebuild: BTreeMap<Ordinal, String> = not_synced
@@ -202,7 +207,7 @@ fn route_with_primary_component(snapshot: &Snapshot, findings: &[Finding]) -> Re
         })
         .collect();
     if !to_rebuild.is_empty() {
-        return RecoveryRoute::Rebuild(to_rebuild);
+        return RecoveryStrategy::Rebuild(to_rebuild);
     }
 
     let is_lasting_error = |finding: &Finding| {
@@ -212,7 +217,7 @@ fn route_with_primary_component(snapshot: &Snapshot, findings: &[Finding]) -> Re
         .iter()
         .find_map(|(_, pod)| find_pod_finding(findings, pod, is_lasting_error))
     {
-        return RecoveryRoute::Refused(Box::new(blocking.clone()));
+        return RecoveryStrategy::Refused(Box::new(blocking.clone()));
     }
 
     let summaries = not_synced.iter().map(|(_, pod)| {
@@ -224,7 +229,7 @@ fn route_with_primary_component(snapshot: &Snapshot, findings: &[Finding]) -> Re
     let mut summaries: Vec<String> = summaries.collect();
     summaries.dedup();
 
-    RecoveryRoute::Wait {
+    RecoveryStrategy::Wait {
         reason: summaries.join("; "),
         timeout: STATE_TRANSFER_TIMEOUT,
         bootstrap_after_timeout: None,
@@ -232,7 +237,8 @@ fn route_with_primary_component(snapshot: &Snapshot, findings: &[Finding]) -> Re
 }
 
 /// Whether every pod of the StatefulSet is Synced in one primary component with a valid state UUID.
-/// Unlike [`RecoveryRoute::NotNeeded`], this ignores findings about the next start.
+/// Unlike [`RecoveryStrategy::NotNeeded`], this ignores problems that would only affect a member's
+/// next start.
 #[must_use]
 pub fn are_all_members_synced(snapshot: &Snapshot) -> bool {
     let groups = GaleraComponents::from_snapshot(snapshot);
@@ -253,11 +259,11 @@ fn is_synced(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
         .is_some_and(|galera| galera.status.is_serving())
 }
 
-fn refuse_for_unresponsive(
+fn refuse_for_unresponsive_members(
     snapshot: &Snapshot,
     unresponsive: &[Ordinal],
     findings: &[Finding],
-) -> RecoveryRoute {
+) -> RecoveryStrategy {
     let names: Vec<String> = unresponsive
         .iter()
         .map(|ordinal| snapshot.pod_name(*ordinal))
@@ -277,12 +283,12 @@ fn refuse_for_unresponsive(
         finding.evidence.clone_from(&cause.evidence);
         finding.next_commands.clone_from(&cause.next_commands);
     }
-    RecoveryRoute::Refused(Box::new(finding))
+    RecoveryStrategy::Refused(Box::new(finding))
 }
 
-/// The route if no server responds and none can be running unnoticed: the cluster starts for the
-/// first time, or all members have ended.
-fn route_when_all_down(findings: &[Finding]) -> RecoveryRoute {
+/// Chooses the recovery if it is certain that no server accepts SQL. It bootstraps if all members
+/// have stopped, and waits if the cluster is starting for the first time.
+fn strategy_when_all_down(findings: &[Finding]) -> RecoveryStrategy {
     let all_down_codes = [
         galera::ALL_DOWN.code,
         kubernetes::NO_SERVER_RUNS.code,
@@ -292,7 +298,7 @@ fn route_when_all_down(findings: &[Finding]) -> RecoveryRoute {
         .iter()
         .any(|finding| all_down_codes.contains(&finding.rule.code))
     {
-        return RecoveryRoute::Bootstrap {
+        return RecoveryStrategy::Bootstrap {
             running_members: BTreeSet::new(),
         };
     }
@@ -301,15 +307,15 @@ fn route_when_all_down(findings: &[Finding]) -> RecoveryRoute {
         || "the servers are starting".to_owned(),
         |finding| finding.summary.clone(),
     );
-    RecoveryRoute::Wait {
+    RecoveryStrategy::Wait {
         reason,
         timeout: REJOIN_TIMEOUT,
         bootstrap_after_timeout: None,
     }
 }
 
-/// Whether the StatefulSet does not create this pod, because it waits for a lower one that is not
-/// Ready. Waiting cannot bring it back. As after a total outage, its volume shows whether a server
+/// Whether the pod `ordinal` is missing because the StatefulSet (`OrderedReady`) waits for a lower
+/// pod to become Ready. Waiting will not bring such a pod back. Its volume shows whether a server
 /// still runs on it.
 fn is_blocked_by_lower_pod(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     let pod_of = |ordinal: &Ordinal| snapshot.members.get(ordinal)?.pod.as_ref();
@@ -320,13 +326,14 @@ fn is_blocked_by_lower_pod(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
         && lower.any(|other| pod_of(other).is_some_and(|pod| !pod.is_ready))
 }
 
-/// The route if servers respond but none is Primary. They become Primary by themselves when the
-/// others return, unless those are proven dead.
-fn route_without_quorum(
+/// Chooses the recovery if servers respond but none is Primary. They regain the quorum by
+/// themselves when the missing members return, so a bootstrap is chosen only if those are proven
+/// dead.
+fn strategy_without_quorum(
     snapshot: &Snapshot,
     groups: &GaleraComponents,
     findings: &[Finding],
-) -> RecoveryRoute {
+) -> RecoveryStrategy {
     let component = &groups.components[0];
     let missing: BTreeSet<Ordinal> = snapshot
         .members
@@ -349,7 +356,7 @@ fn route_without_quorum(
         && dead.len() == missing.len()
         && (!missing.is_empty() || is_alone)
     {
-        return RecoveryRoute::Bootstrap {
+        return RecoveryStrategy::Bootstrap {
             running_members: component.ordinals.clone(),
         };
     }
@@ -394,7 +401,7 @@ fn route_without_quorum(
         )
     };
 
-    RecoveryRoute::Wait {
+    RecoveryStrategy::Wait {
         reason,
         timeout: REJOIN_TIMEOUT,
         bootstrap_after_timeout,

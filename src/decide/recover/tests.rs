@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::decide::election::ElectionOutcome;
+use crate::decide::bootstrap_election::ElectionOutcome;
 use crate::decide::operation::galera::progress::BootstrapChoice;
 use crate::decide::operation::plan::Decision;
 use crate::decide::operation::testing::NewOperation;
@@ -12,7 +12,7 @@ use crate::decide::verdict::tests::galera::{
     make_inconsistent, make_non_primary, remove_from_views, restart_after_kill, start_sst,
     wait_for_unscheduled_member,
 };
-use crate::model::disk::{Disk, ServerProcess, StateFile};
+use crate::model::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::grastate::Grastate;
 use crate::model::gvwstate::Gvwstate;
@@ -30,7 +30,7 @@ use super::*;
 const STATE_UUID: Uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
 
 /// A data directory after a clean stop at `seqno`, or after a kill if that is `None`.
-fn data_directory(seqno: Option<u64>) -> Disk {
+fn data_directory(seqno: Option<u64>) -> DataDirState {
     let snapshot = healthy_galera();
     let Fact::Known(mut disk) = snapshot.members[&Ordinal(0)].files.clone() else {
         panic!("files")
@@ -64,10 +64,10 @@ fn recovered_at(seqno: u64) -> RecoveredPosition {
 #[test]
 fn all_members_keep_the_state_uuid_and_their_recovered_positions() {
     let snapshot = healthy_galera();
-    let files: BTreeMap<Ordinal, Disk> = (0..3)
+    let files: BTreeMap<Ordinal, DataDirState> = (0..3)
         .map(|ordinal| (Ordinal(ordinal), data_directory(None)))
         .collect();
-    let unrecovered = elect_at_rest(&snapshot, &files, &BTreeMap::new());
+    let unrecovered = elect_among_stopped_members(&snapshot, &files, &BTreeMap::new());
     assert_eq!(unrecovered.members_needing_recovery().len(), 3);
     assert_eq!(
         plan_grastate_changes(Ordinal(1), &unrecovered, &files),
@@ -78,7 +78,7 @@ fn all_members_keep_the_state_uuid_and_their_recovered_positions() {
     let positions: BTreeMap<Ordinal, RecoveredPosition> = [(0, 57), (1, 60), (2, 58)]
         .map(|(ordinal, seqno)| (Ordinal(ordinal), recovered_at(seqno)))
         .into();
-    let election = elect_at_rest(&snapshot, &files, &positions);
+    let election = elect_among_stopped_members(&snapshot, &files, &positions);
     assert!(
         matches!(
             election.outcome,
@@ -116,10 +116,10 @@ fn all_members_keep_the_state_uuid_and_their_recovered_positions() {
 #[test]
 fn after_a_clean_stop_only_safe_to_bootstrap_is_written() {
     let snapshot = healthy_galera();
-    let mut files: BTreeMap<Ordinal, Disk> = [(0, 58), (1, 57), (2, 56)]
+    let mut files: BTreeMap<Ordinal, DataDirState> = [(0, 58), (1, 57), (2, 56)]
         .map(|(ordinal, seqno)| (Ordinal(ordinal), data_directory(Some(seqno))))
         .into();
-    let election = elect_at_rest(&snapshot, &files, &BTreeMap::new());
+    let election = elect_among_stopped_members(&snapshot, &files, &BTreeMap::new());
     assert_eq!(
         plan_grastate_changes(Ordinal(0), &election, &files)
             .into_keys()
@@ -131,7 +131,7 @@ fn after_a_clean_stop_only_safe_to_bootstrap_is_written() {
         panic!("parsed")
     };
     state.safe_to_bootstrap = Some(true);
-    let election = elect_at_rest(&snapshot, &files, &BTreeMap::new());
+    let election = elect_among_stopped_members(&snapshot, &files, &BTreeMap::new());
     assert_eq!(
         plan_grastate_changes(Ordinal(0), &election, &files),
         BTreeMap::new()
@@ -142,10 +142,10 @@ fn after_a_clean_stop_only_safe_to_bootstrap_is_written() {
 #[test]
 fn a_member_ahead_of_the_chosen_bootstrap_node_takes_an_sst() {
     let snapshot = healthy_galera();
-    let files: BTreeMap<Ordinal, Disk> = [(0, 58), (1, 57), (2, 57)]
+    let files: BTreeMap<Ordinal, DataDirState> = [(0, 58), (1, 57), (2, 57)]
         .map(|(ordinal, seqno)| (Ordinal(ordinal), data_directory(Some(seqno))))
         .into();
-    let election = elect_at_rest(&snapshot, &files, &BTreeMap::new());
+    let election = elect_among_stopped_members(&snapshot, &files, &BTreeMap::new());
     let written: Vec<(u32, Uuid, Option<u64>)> =
         plan_grastate_changes(Ordinal(1), &election, &files)
             .into_iter()
@@ -160,7 +160,7 @@ fn a_member_ahead_of_the_chosen_bootstrap_node_takes_an_sst() {
 #[test]
 fn a_member_that_was_primary_apart_from_the_bootstrap_node_takes_an_sst() {
     let snapshot = healthy_galera();
-    let mut files: BTreeMap<Ordinal, Disk> = [(0, 58), (1, 58), (2, 56)]
+    let mut files: BTreeMap<Ordinal, DataDirState> = [(0, 58), (1, 58), (2, 56)]
         .map(|(ordinal, seqno)| (Ordinal(ordinal), data_directory(Some(seqno))))
         .into();
     let StateFile::Parsed(state) = &mut files.get_mut(&Ordinal(2)).unwrap().grastate else {
@@ -168,7 +168,7 @@ fn a_member_that_was_primary_apart_from_the_bootstrap_node_takes_an_sst() {
     };
     state.safe_to_bootstrap = Some(true);
 
-    let election = elect_at_rest(&snapshot, &files, &BTreeMap::new());
+    let election = elect_among_stopped_members(&snapshot, &files, &BTreeMap::new());
     assert!(
         matches!(
             election.outcome,
@@ -191,7 +191,7 @@ fn a_member_that_was_primary_apart_from_the_bootstrap_node_takes_an_sst() {
 
     // Another member that is behind may have been in the same component.
     files.insert(Ordinal(1), data_directory(Some(57)));
-    let election = elect_at_rest(&snapshot, &files, &BTreeMap::new());
+    let election = elect_among_stopped_members(&snapshot, &files, &BTreeMap::new());
     assert_eq!(
         plan_grastate_changes(Ordinal(0), &election, &files)[&Ordinal(1)]
             .after
@@ -241,7 +241,7 @@ fn a_member_that_was_primary_apart_from_the_bootstrap_node_takes_an_sst() {
 #[test]
 fn untrusted_directories_are_not_written_to() {
     let snapshot = healthy_galera();
-    let mut files: BTreeMap<Ordinal, Disk> = [(0, 58), (1, 57), (2, 56)]
+    let mut files: BTreeMap<Ordinal, DataDirState> = [(0, 58), (1, 57), (2, 56)]
         .map(|(ordinal, seqno)| (Ordinal(ordinal), data_directory(Some(seqno))))
         .into();
     files.get_mut(&Ordinal(2)).unwrap().transfer_markers = vec!["sst_in_progress".to_owned()];
@@ -250,7 +250,7 @@ fn untrusted_directories_are_not_written_to() {
         .map(|(ordinal, seqno)| (Ordinal(ordinal), recovered_at(seqno)))
         .into();
 
-    let election = elect_at_rest(&snapshot, &files, &positions);
+    let election = elect_among_stopped_members(&snapshot, &files, &positions);
     assert!(
         matches!(
             election.outcome,
@@ -270,22 +270,22 @@ fn untrusted_directories_are_not_written_to() {
     );
 }
 
-fn bootstrap_route(alive: &[u32]) -> RecoveryRoute {
-    RecoveryRoute::Bootstrap {
+fn bootstrap_route(alive: &[u32]) -> RecoveryStrategy {
+    RecoveryStrategy::Bootstrap {
         running_members: alive.iter().copied().map(Ordinal).collect(),
     }
 }
 
 fn refusal_code(snapshot: &Snapshot) -> &'static str {
-    match choose_recovery_route(snapshot) {
-        RecoveryRoute::Refused(finding) => finding.rule.code,
+    match choose_recovery_strategy(snapshot) {
+        RecoveryStrategy::Refused(finding) => finding.rule.code,
         other => panic!("{other:?}"),
     }
 }
 
 fn wait_reason(snapshot: &Snapshot) -> String {
-    match choose_recovery_route(snapshot) {
-        RecoveryRoute::Wait { reason, .. } => reason,
+    match choose_recovery_strategy(snapshot) {
+        RecoveryStrategy::Wait { reason, .. } => reason,
         other => panic!("{other:?}"),
     }
 }
@@ -308,8 +308,8 @@ fn terminate_container(snapshot: &mut Snapshot, ordinal: u32) {
 #[test]
 fn a_healthy_cluster_needs_no_recovery() {
     assert_eq!(
-        choose_recovery_route(&healthy_galera()),
-        RecoveryRoute::NotNeeded
+        choose_recovery_strategy(&healthy_galera()),
+        RecoveryStrategy::NotNeeded
     );
 }
 
@@ -339,15 +339,15 @@ fn a_member_that_can_return_by_itself_is_waited_for() {
 fn a_member_that_has_left_for_good_needs_an_sst() {
     let mut snapshot = healthy_galera();
     make_disconnected(&mut snapshot, 2);
-    let RecoveryRoute::Rebuild(members) = choose_recovery_route(&snapshot) else {
-        panic!("{:?}", choose_recovery_route(&snapshot))
+    let RecoveryStrategy::Rebuild(members) = choose_recovery_strategy(&snapshot) else {
+        panic!("{:?}", choose_recovery_strategy(&snapshot))
     };
     assert_eq!(members.keys().copied().collect::<Vec<_>>(), [Ordinal(2)]);
 
     let mut snapshot = healthy_galera();
     make_inconsistent(&mut snapshot, 1);
     assert!(
-        matches!(choose_recovery_route(&snapshot), RecoveryRoute::Rebuild(members) if members[&Ordinal(1)].contains("voted out"))
+        matches!(choose_recovery_strategy(&snapshot), RecoveryStrategy::Rebuild(members) if members[&Ordinal(1)].contains("voted out"))
     );
 }
 
@@ -362,17 +362,17 @@ fn a_crash_loop_that_the_data_does_not_explain_is_refused() {
 fn a_cluster_without_a_running_member_is_bootstrapped_from_the_files() {
     let mut snapshot = healthy_galera();
     crash_all_members(&mut snapshot);
-    assert_eq!(choose_recovery_route(&snapshot), bootstrap_route(&[]));
+    assert_eq!(choose_recovery_strategy(&snapshot), bootstrap_route(&[]));
 
     // With saved views they may form a component by themselves, with a zero UUID and rows that were
     // never compared.
     let mut snapshot = healthy_galera();
     (0..3).for_each(|ordinal| restart_after_kill(&mut snapshot, ordinal));
-    assert_eq!(choose_recovery_route(&snapshot), bootstrap_route(&[]));
+    assert_eq!(choose_recovery_strategy(&snapshot), bootstrap_route(&[]));
 
     let mut snapshot = healthy_galera();
     wait_for_unscheduled_member(&mut snapshot);
-    assert_eq!(choose_recovery_route(&snapshot), bootstrap_route(&[]));
+    assert_eq!(choose_recovery_strategy(&snapshot), bootstrap_route(&[]));
 }
 
 #[test]
@@ -414,7 +414,7 @@ fn a_component_without_quorum_is_bootstrapped_only_if_the_others_are_proven_dead
 
     let snapshot = alone();
     assert_eq!(
-        choose_recovery_route(&snapshot),
+        choose_recovery_strategy(&snapshot),
         bootstrap_route(&[2]),
         "the dead members may have continued without it"
     );
@@ -437,7 +437,7 @@ fn a_component_without_quorum_is_bootstrapped_only_if_the_others_are_proven_dead
     nodes.remove(1);
     assert_eq!(
         (
-            choose_recovery_route(&gone),
+            choose_recovery_strategy(&gone),
             find_death_proof(&gone, Ordinal(1))
         ),
         (
@@ -477,7 +477,7 @@ fn a_component_without_quorum_is_bootstrapped_only_if_the_others_are_proven_dead
         .push("node.kubernetes.io/out-of-service=nodeshutdown:NoExecute".to_owned());
     assert_eq!(
         (
-            choose_recovery_route(&marked),
+            choose_recovery_strategy(&marked),
             find_death_proof(&marked, Ordinal(1))
         ),
         (
@@ -521,12 +521,12 @@ fn members_that_wait_for_each_other_are_waited_for_only_for_a_limited_time() {
         .incoming_addresses
         .truncate(1);
 
-    let RecoveryRoute::Wait {
+    let RecoveryStrategy::Wait {
         bootstrap_after_timeout,
         ..
-    } = choose_recovery_route(&snapshot)
+    } = choose_recovery_strategy(&snapshot)
     else {
-        panic!("{:?}", choose_recovery_route(&snapshot))
+        panic!("{:?}", choose_recovery_strategy(&snapshot))
     };
     assert_eq!(bootstrap_after_timeout, Some(BTreeSet::from([Ordinal(2)])));
 
@@ -559,9 +559,12 @@ fn two_components_without_quorum_wait_for_each_other() {
     let mut snapshot = recorded_galera(["cut-10s-n1", "cut-10s-n2", "cut-10s-n3"]);
     (0..3).for_each(|ordinal| make_non_primary(&mut snapshot, ordinal));
     assert!(
-        matches!(choose_recovery_route(&snapshot), RecoveryRoute::Wait { .. }),
+        matches!(
+            choose_recovery_strategy(&snapshot),
+            RecoveryStrategy::Wait { .. }
+        ),
         "{:?}",
-        choose_recovery_route(&snapshot)
+        choose_recovery_strategy(&snapshot)
     );
 }
 
@@ -600,8 +603,8 @@ fn a_bootstrap_is_never_the_route_beside_a_server_that_is_or_may_be_primary() {
             }
         }
 
-        match choose_recovery_route(&snapshot) {
-            RecoveryRoute::Bootstrap { running_members } => {
+        match choose_recovery_strategy(&snapshot) {
+            RecoveryStrategy::Bootstrap { running_members } => {
                 assert!(
                     !states.iter().any(|state| matches!(state, 0 | 5)),
                     "{states:?}"
@@ -612,10 +615,10 @@ fn a_bootstrap_is_never_the_route_beside_a_server_that_is_or_may_be_primary() {
                     "{states:?}"
                 );
             }
-            RecoveryRoute::NotNeeded => assert_eq!(states, [0; 3]),
-            RecoveryRoute::Wait { reason, .. } => assert!(!reason.is_empty(), "{states:?}"),
-            RecoveryRoute::Rebuild(members) => assert!(!members.is_empty()),
-            RecoveryRoute::Refused(finding) => assert!(!finding.summary.is_empty()),
+            RecoveryStrategy::NotNeeded => assert_eq!(states, [0; 3]),
+            RecoveryStrategy::Wait { reason, .. } => assert!(!reason.is_empty(), "{states:?}"),
+            RecoveryStrategy::Rebuild(members) => assert!(!members.is_empty()),
+            RecoveryStrategy::Refused(finding) => assert!(!finding.summary.is_empty()),
         }
     }
 }

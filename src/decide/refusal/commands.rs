@@ -5,7 +5,8 @@ use crate::decide::refusal::Refusal;
 use crate::decide::rules::{operations, restore, volumes};
 
 impl Refusal {
-    /// The commands to print for the cluster `name`. At least one of them is not `explain`.
+    /// The commands to suggest with this refusal for the cluster `name`. They always include a
+    /// command other than `explain`.
     #[must_use]
     pub fn next_commands(&self, name: &str) -> Vec<NextCommand> {
         let mut commands = self.suggested_commands.clone();

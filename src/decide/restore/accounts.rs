@@ -36,7 +36,7 @@ fn with_target_database(statement: &DumpStatement, job: &RestoreJob) -> String {
     let mut rewrite = StatementRewrite::new(statement);
     if let Some(name) = tokens.next()
         && let Some(database) = job.scope.find_database(&name.unquoted().replace('\\', ""))
-        && database.source != database.target
+        && database.name_in_dump != database.target
     {
         rewrite = rewrite.replace(name.span(), quote_name(&database.target));
     }
@@ -44,10 +44,12 @@ fn with_target_database(statement: &DumpStatement, job: &RestoreJob) -> String {
     decode_text(&rewrite.finish().text)
 }
 
-/// Builds the query that reads the rows to restore into a table of `mysql` from its copy in the
-/// control database. Each row comes as a list of literals, because the server does not let `INSERT
-/// … SELECT` write there. `columns` are those that both versions of the table have. Returns `None`
+/// Builds the query that selects the rows to restore into the system table `mysql.<table>`, from
+/// the dump's copy of that table. `columns` are the columns that both tables have. Returns `None`
 /// if there is nothing to restore.
+///
+/// The query returns each row as SQL literals, because the server does not allow `INSERT … SELECT`
+/// into system tables.
 #[must_use]
 pub fn system_rows_query(
     job: &RestoreJob,
@@ -58,7 +60,7 @@ pub fn system_rows_query(
     let (key, values): (&str, Vec<String>) = if table == "proc" {
         let databases = job.scope.databases.iter();
         let whole_databases =
-            databases.filter(|it| it.selected_tables.is_empty() && it.source == it.target);
+            databases.filter(|it| it.selected_tables.is_empty() && it.name_in_dump == it.target);
         (
             "db",
             whole_databases.map(|it| quote_string(&it.target)).collect(),

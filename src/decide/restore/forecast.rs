@@ -5,13 +5,13 @@ use crate::model::dump::inventory::{DumpInventory, DumpedDatabase, ObjectKey};
 
 use super::scope::RestoreSelection;
 
-/// Stands for the databases of a backup whose description lists none.
+/// The text that a dry run shows in place of database names if the backup's description lists none.
 const UNLISTED_DATABASES_PLACEHOLDER: &str = "every database of the backup";
 
-/// Predicts the inventory of the dump that would be made. It replaces each of its databases, and is
-/// assumed to have the tables that the user names.
+/// Predicts, for a dry run, the contents of a dump that would be made from `backup`. It assumes
+/// that the dump replaces each of its databases, and contains the tables that the user has named.
 #[must_use]
-pub fn forecast_inventory(
+pub fn predict_dump_inventory(
     backup: &BackupDescription,
     selection: &RestoreSelection,
 ) -> DumpInventory {
@@ -29,7 +29,7 @@ pub fn forecast_inventory(
     }
 
     let mut inventory = DumpInventory {
-        is_forecast: true,
+        is_predicted: true,
         ..DumpInventory::default()
     };
     for name in names {

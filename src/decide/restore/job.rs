@@ -14,16 +14,17 @@ use crate::model::snapshot::Snapshot;
 use crate::model::transfer::ByteSize;
 
 use super::scope::{RestoreScope, RestoreSelection};
-use super::survey::ClusterSurvey;
+use super::survey::PreRestoreState;
 
 /// The largest possible value of `max_allowed_packet`.
 const MAX_PACKET_LIMIT: usize = 1 << 30;
-/// Extra packet size to allow for, because translated names make a statement longer.
+/// The bytes to add to the required `max_allowed_packet`, because rewriting database names can make
+/// a statement longer.
 const PACKET_HEADROOM: usize = 64 << 10;
-/// The variable that allows creating functions that are unsafe for the binary log. Replicas check
-/// it again when they apply `CREATE FUNCTION`.
+/// The server variable that allows creating functions that are unsafe for the binary log. It is
+/// needed on replicas too, because they check it when they apply `CREATE FUNCTION`.
 const TRUST_FUNCTIONS_VARIABLE: &str = "log_bin_trust_function_creators";
-/// The engines whose rows Galera replicates only on request.
+/// The storage engines whose tables Galera does not replicate by default.
 const UNREPLICATED_ENGINES: [&str; 2] = ["myisam", "aria"];
 
 /// The parameters of one logical restore, as stored in the journal.
@@ -31,7 +32,8 @@ const UNREPLICATED_ENGINES: [&str; 2] = ["myisam", "aria"];
 #[serde(rename_all = "camelCase")]
 pub struct RestoreJob {
     /// The path of the local dump.
-    pub file: String,
+    #[serde(rename = "file")]
+    pub dump_path: String,
     pub dump: BackupFileInfo,
     pub read_options: DumpReadOptions,
     pub scope: RestoreScope,
@@ -40,12 +42,13 @@ pub struct RestoreJob {
     /// Whether missing accounts or routines are copied from the dump's tables of the `mysql`
     /// database.
     pub copies_system_tables: bool,
-    /// Whether the server's timestamps reach to 2106.
+    /// Whether the server supports `TIMESTAMP` values up to the year 2106, instead of 2038.
     pub has_extended_timestamps: bool,
     /// The global variables that are changed for the duration of the restore.
     #[serde(rename = "settings")]
     pub temporary_settings: Vec<TemporarySetting>,
-    /// The contents of the dump. `None` after a resume, when the file must be read again.
+    /// The list of what the dump contains. It is not stored in the journal, so it is `None` in a
+    /// resumed operation until the file has been scanned.
     #[serde(skip)]
     pub inventory: Option<Arc<DumpInventory>>,
 }
@@ -62,14 +65,14 @@ pub struct TemporarySetting {
     pub temporary_value: String,
 }
 
-/// Why a dump cannot be staged, and must be loaded into the live databases while clients cannot
-/// write.
+/// Why a dump cannot be loaded into staging databases first. It must then be loaded directly into
+/// the live databases, while clients cannot write.
 #[derive(Debug, thiserror::Error)]
 pub enum StagingObstacle {
     #[error("the statement in {0} may change any database")]
-    UnconfinedStatement(DumpLocation),
+    StatementMayChangeAnyDatabase(DumpLocation),
     #[error("the file changes the table {0} of the cluster instead of replacing it")]
-    ChangesTable(String),
+    ModifiesExistingTable(String),
     #[error("the file drops the database {0} for good")]
     DropsDatabase(String),
     #[error("replication filters databases by name")]
@@ -84,12 +87,12 @@ pub enum StagingObstacle {
 
 /// A dump that was scanned, and what is known about the cluster that it is restored into.
 #[derive(Clone, Debug)]
-pub struct RestoreSituation {
-    pub file: String,
+pub struct RestoreInputs {
+    pub dump_path: String,
     pub dump: BackupFileInfo,
     pub read_options: DumpReadOptions,
     pub inventory: Arc<DumpInventory>,
-    pub survey: ClusterSurvey,
+    pub survey: PreRestoreState,
     pub selection: RestoreSelection,
     pub scope: RestoreScope,
 }
@@ -97,8 +100,8 @@ pub struct RestoreSituation {
 impl RestoreJob {
     /// Creates the job for loading the dump into the member `server`.
     #[must_use]
-    pub fn new(situation: &RestoreSituation, snapshot: &Snapshot, server: Ordinal) -> Self {
-        let RestoreSituation {
+    pub fn new(situation: &RestoreInputs, snapshot: &Snapshot, server: Ordinal) -> Self {
+        let RestoreInputs {
             inventory,
             survey,
             selection,
@@ -120,7 +123,7 @@ impl RestoreJob {
             .map(|server| &server.version);
 
         let mut job = Self {
-            file: situation.file.clone(),
+            dump_path: situation.dump_path.clone(),
             dump: situation.dump.clone(),
             read_options: situation.read_options.clone(),
             scope: scope.clone(),
@@ -137,9 +140,10 @@ impl RestoreJob {
         job
     }
 
-    /// Whether every server must temporarily trust the functions of the dump.
+    /// Whether `log_bin_trust_function_creators` must be turned on temporarily on every server, to
+    /// create the functions of the dump.
     #[must_use]
-    pub fn needs_function_trust(&self) -> bool {
+    pub fn needs_trust_function_creators(&self) -> bool {
         self.temporary_settings
             .iter()
             .any(|setting| setting.name == TRUST_FUNCTIONS_VARIABLE)
@@ -169,7 +173,7 @@ impl RestoreJob {
         staged.map(|(_, object)| object.rows.insert_bytes).sum()
     }
 
-    /// Whether the file adds rows to tables that the cluster keeps.
+    /// Whether the dump inserts rows into existing tables without replacing those tables.
     #[must_use]
     pub fn appends_rows(&self, inventory: &DumpInventory) -> bool {
         self.scope
@@ -181,16 +185,16 @@ impl RestoreJob {
     fn required_settings(
         &self,
         inventory: &DumpInventory,
-        survey: &ClusterSurvey,
+        survey: &PreRestoreState,
         server: Ordinal,
     ) -> Vec<TemporarySetting> {
         // An abort creates the replaced functions again.
         let replaces_untrusted = self.scope.databases.iter().any(|database| {
             survey.databases.get(&database.target).is_some_and(|live| {
                 database
-                    .outgoing_objects(inventory, live)
+                    .objects_to_replace_or_drop(inventory, live)
                     .iter()
-                    .any(|key| live[key].needs_function_trust)
+                    .any(|key| live[key].needs_trust_function_creators)
             })
         });
         let needs_trust = replaces_untrusted
@@ -246,7 +250,7 @@ impl RestoreJob {
     }
 }
 
-impl RestoreSituation {
+impl RestoreInputs {
     /// Returns why the dump cannot go through staging databases, or `None` if it can.
     #[must_use]
     pub fn obstacle_to_staging(
@@ -271,18 +275,18 @@ impl RestoreSituation {
             .all(|it| !it.selected_tables.is_empty());
         let unconfined = self
             .inventory
-            .first_unconfined_statement
+            .first_unredirectable_statement
             .clone()
             .filter(|_| !is_tables_only);
         unconfined
-            .map(StagingObstacle::UnconfinedStatement)
+            .map(StagingObstacle::StatementMayChangeAnyDatabase)
             .or_else(|| self.find_change_to_live_data())
             .or_else(|| find_member_without_space(snapshot, required_bytes))
     }
 
     fn find_change_to_live_data(&self) -> Option<StagingObstacle> {
         self.scope.databases.iter().find_map(|database| {
-            let dumped = &self.inventory.databases[&database.source];
+            let dumped = &self.inventory.databases[&database.name_in_dump];
             if database.is_replaced && dumped.is_dropped && !dumped.is_created {
                 return Some(StagingObstacle::DropsDatabase(database.target.clone()));
             }
@@ -305,7 +309,7 @@ impl RestoreSituation {
                     .any(|it| it.trigger_table.as_ref() == Some(&key.name));
                 rows.is_modified || (rows.insert_bytes > 0 && (!is_innodb || has_trigger))
             })?;
-            Some(StagingObstacle::ChangesTable(format!(
+            Some(StagingObstacle::ModifiesExistingTable(format!(
                 "{}.{}",
                 database.target, changed.name
             )))

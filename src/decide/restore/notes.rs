@@ -6,15 +6,16 @@ use crate::model::dump::inventory::{AccountForm, ObjectKey};
 use crate::model::dump::meaning::{Account, ObjectKind, StatementMeaning};
 use crate::model::dump::tokens::decode_text;
 
-use super::job::{RestoreJob, RestoreSituation};
+use super::job::{RestoreInputs, RestoreJob};
 use super::rewrite::is_server_setting;
 use super::scope::RestoredDatabase;
 use super::survey::LiveDatabaseObjects;
 
-/// How many names of one list are shown, and how many databases are described.
+/// The maximum number of names in one list of the restore plan, and of databases that the plan
+/// describes.
 const MAX_LISTED_NAMES: usize = 12;
 
-impl RestoreSituation {
+impl RestoreInputs {
     /// Returns one sentence for each database, followed by those about accounts and settings.
     #[must_use]
     pub fn plan_notes(&self, job: &RestoreJob) -> Vec<String> {
@@ -55,32 +56,32 @@ impl RestoreSituation {
         self.scope
             .databases
             .iter()
-            .any(|database| !self.outgoing_objects(database).is_empty())
+            .any(|database| !self.objects_to_replace_or_drop(database).is_empty())
     }
 
-    fn outgoing_objects(&self, database: &RestoredDatabase) -> BTreeSet<ObjectKey> {
+    fn objects_to_replace_or_drop(&self, database: &RestoredDatabase) -> BTreeSet<ObjectKey> {
         let empty = LiveDatabaseObjects::new();
         let live = self
             .survey
             .databases
             .get(&database.target)
             .unwrap_or(&empty);
-        database.outgoing_objects(&self.inventory, live)
+        database.objects_to_replace_or_drop(&self.inventory, live)
     }
 
     fn describe_database(&self, database: &RestoredDatabase) -> String {
         let mut subject = database.target.clone();
-        if database.source != database.target {
-            subject = format!("{subject} ({} in the backup)", database.source);
+        if database.name_in_dump != database.target {
+            subject = format!("{subject} ({} in the backup)", database.name_in_dump);
         }
-        if self.inventory.is_forecast && database.is_replaced {
+        if self.inventory.is_predicted && database.is_replaced {
             return format!(
                 "The restore replaces {subject} as a whole, and drops there what the backup lacks."
             );
         }
 
-        let incoming = database.incoming_objects(&self.inventory);
-        let outgoing = self.outgoing_objects(database);
+        let incoming = database.objects_to_create(&self.inventory);
+        let outgoing = self.objects_to_replace_or_drop(database);
         let parts = [
             (
                 "replaces",
@@ -153,7 +154,11 @@ impl RestoreSituation {
             })
             .map(|(definer, _)| definer)
             .collect();
-        let is_renamed = self.scope.databases.iter().any(|it| it.source != it.target);
+        let is_renamed = self
+            .scope
+            .databases
+            .iter()
+            .any(|it| it.name_in_dump != it.target);
 
         [
             list_sentence("Accounts that are created", &job.accounts),

@@ -12,11 +12,11 @@ use crate::model::dump::{
 use super::rewrite::{DatabaseNameMap, StatementRewrite, use_database};
 use super::scope::{RestoreScope, RestoredDatabase};
 use super::script::LOAD_SESSION_SETUP_SQL;
-use super::survey::ClusterSurvey;
+use super::survey::PreRestoreState;
 
-pub use super::rewrite::RestoreSide;
+pub use super::rewrite::RestoreDestination;
 
-/// The settings of a session that a server stores with a program.
+/// The session variables that a server stores with each view, routine, trigger or event.
 const PROGRAM_SESSION_SETTINGS: [&str; 4] = [
     "sql_mode",
     "time_zone",
@@ -24,10 +24,12 @@ const PROGRAM_SESSION_SETTINGS: [&str; 4] = [
     "collation_connection",
 ];
 
-/// The statements that create the programs of a dump, all for one session. The swap runs after
-/// `preparation`, which does as much as possible beforehand to keep the swap short.
+/// The statements that create the views, routines, triggers and events of a dump. All must run in
+/// one session. `preparation` runs before the restored tables are swapped in, to keep the swap
+/// short.
 pub struct ProgramScript {
-    /// Replays the settings of the dump, and saves those of each program in user variables.
+    /// Statements that replay the dump's `SET` statements, and save in user variables the settings
+    /// that each view, routine, trigger or event needs.
     pub preparation: Vec<OutgoingStatement>,
     pub triggers: Vec<OutgoingStatement>,
     pub other_programs: Vec<OutgoingStatement>,
@@ -38,23 +40,23 @@ struct DumpedProgram<'a> {
     statement: &'a DumpStatement,
     creation: &'a CreateStatement,
     database: &'a RestoredDatabase,
-    /// The position of the definition in the dump, which makes the names of its user variables
-    /// unique.
+    /// The index of this definition in the dump. It makes the names of the user variables that hold
+    /// its session settings unique.
     position: usize,
-    /// The last `ALTER DATABASE` before the definition. A routine keeps the collation that its
-    /// database had at that time.
+    /// The last `ALTER DATABASE` before this definition in the dump. It is needed because a routine
+    /// keeps the collation that its database had when the routine was created.
     database_options: Option<&'a DumpStatement>,
 }
 
 impl ProgramScript {
-    /// Builds the script for one side. `survey` has the objects that exist outside of the staging
-    /// databases.
+    /// Builds the script for either the staging or the live databases, as `side` selects. `survey`
+    /// lists the objects that already exist on the cluster.
     #[must_use]
     pub fn new(
         scope: &RestoreScope,
         inventory: &DumpInventory,
-        survey: &ClusterSurvey,
-        side: RestoreSide,
+        survey: &PreRestoreState,
+        side: RestoreDestination,
     ) -> Self {
         let names = DatabaseNameMap {
             scope,
@@ -110,8 +112,8 @@ impl ProgramScript {
             preparation.truncate(1);
         }
         let mut programs = sort_for_creation(programs.into_values().collect());
-        if side == RestoreSide::Staging {
-            programs = without_outside_dependencies(programs, inventory, survey);
+        if side == RestoreDestination::Staging {
+            programs = without_dependents_of_live_objects(programs, inventory, survey);
         }
 
         let (triggers, other_programs): (Vec<_>, Vec<_>) = programs
@@ -121,7 +123,7 @@ impl ProgramScript {
             let scripts = programs.into_iter().map(|program| {
                 program.create_statements(
                     names,
-                    options.get(program.database.source.as_str()).copied(),
+                    options.get(program.database.name_in_dump.as_str()).copied(),
                 )
             });
             scripts.flatten().collect()
@@ -151,8 +153,8 @@ impl DumpedProgram<'_> {
         format!("SET {}", assignments.join(", ")).into()
     }
 
-    /// Returns the statements that create the program. `final_options` is the last `ALTER DATABASE`
-    /// of its database in the dump.
+    /// Returns the statements that create this view, routine, trigger or event. `final_options` is
+    /// the last `ALTER DATABASE` for its database in the dump.
     fn create_statements(
         &self,
         names: DatabaseNameMap<'_>,
@@ -163,7 +165,7 @@ impl DumpedProgram<'_> {
             creation,
             ..
         } = self;
-        let Some(database) = names.map_database(&self.database.source) else {
+        let Some(database) = names.map_database(&self.database.name_in_dump) else {
             return Vec::new();
         };
 
@@ -199,7 +201,7 @@ impl DumpedProgram<'_> {
         }
 
         let mut rewrite = StatementRewrite::new(statement).translate_names(names);
-        if names.side == RestoreSide::Staging {
+        if names.side == RestoreDestination::Staging {
             rewrite = rewrite.remove_definer(creation);
         }
         rewrite = match creation.kind {
@@ -209,11 +211,11 @@ impl DumpedProgram<'_> {
                 script.extend(with_utf8_charset(format!("DROP TRIGGER IF EXISTS {name}")));
                 rewrite
             }
-            ObjectKind::Event if names.side == RestoreSide::Staging => {
-                rewrite.disable_event(creation).add_or_replace(creation)
-            }
+            ObjectKind::Event if names.side == RestoreDestination::Staging => rewrite
+                .disable_event(creation)
+                .with_or_replace_clause(creation),
             // Unlike DROP and CREATE, this keeps the grants of a routine.
-            _ => rewrite.add_or_replace(creation),
+            _ => rewrite.with_or_replace_clause(creation),
         };
         script.push(rewrite.finish());
         if let Some(alteration) = own_options.and(final_options).and_then(alter) {
@@ -253,9 +255,9 @@ pub(super) struct ViewReferences {
 }
 
 impl ViewReferences {
-    /// Finds the sources of a view. A source follows `FROM`, `JOIN`, a comma or a parenthesis,
-    /// perhaps with its database. A column with the name of another view rarely does, and in a dump
-    /// it is always qualified with its table.
+    /// Finds the tables and views that a view may read: every name after `FROM`, `JOIN`, a comma or
+    /// an opening parenthesis there. Columns are rarely mistaken for views, because a dump always
+    /// qualifies a column with its table.
     pub(super) fn new(name: &str, mut tokens: Tokens<'_>) -> Self {
         let mut sources = BTreeSet::new();
         tokens.skip_past(&["FROM"]);
@@ -319,12 +321,12 @@ pub(super) fn sort_views_by_dependency<T>(
         .collect()
 }
 
-/// Removes the programs that cannot be tested in a staging database, because they need an object
-/// that the cluster has and the dump does not.
-fn without_outside_dependencies<'a>(
+/// Removes the views and triggers that cannot be created in a staging database, because they depend
+/// on an object that exists only in the live database.
+fn without_dependents_of_live_objects<'a>(
     programs: Vec<DumpedProgram<'a>>,
     inventory: &DumpInventory,
-    survey: &ClusterSurvey,
+    survey: &PreRestoreState,
 ) -> Vec<DumpedProgram<'a>> {
     let mut outside_names: BTreeSet<String> = BTreeSet::new();
     let databases: BTreeMap<&str, &RestoredDatabase> = programs

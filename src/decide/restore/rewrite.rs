@@ -27,7 +27,7 @@ const REPLICATION_SETTINGS: [&str; 9] = [
 
 /// Whether the objects of a dump are created in the staging databases or in the live ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RestoreSide {
+pub enum RestoreDestination {
     Staging,
     Live,
 }
@@ -37,17 +37,17 @@ pub enum RestoreSide {
 pub(super) struct DatabaseNameMap<'a> {
     pub scope: &'a RestoreScope,
     pub inventory: &'a DumpInventory,
-    pub side: RestoreSide,
+    pub side: RestoreDestination,
 }
 
 impl DatabaseNameMap<'_> {
-    /// Returns the database on the cluster in which unqualified names of the dump's database
-    /// `source` resolve, or `None` if that is not restored.
+    /// Returns the name on the cluster for the dump's database `source`, as needed for `USE`.
+    /// `None` if that database is not restored.
     pub(super) fn map_database(&self, source: &str) -> Option<String> {
         let database = self.scope.find_database(source)?;
         Some(match self.side {
-            RestoreSide::Staging => self.scope.staging_database(database),
-            RestoreSide::Live => database.target.clone(),
+            RestoreDestination::Staging => self.scope.staging_database_name(database),
+            RestoreDestination::Live => database.target.clone(),
         })
     }
 
@@ -131,9 +131,9 @@ impl<'a> StatementRewrite<'a> {
         self
     }
 
-    /// Qualifies references to parent tables and sequences that are not staged, so that a staged
-    /// table still finds them.
-    pub(super) fn qualify_outside_references(
+    /// Adds the name of the live database to references to parent tables and sequences that the
+    /// restore does not replace. Otherwise a table in a staging database would not find them.
+    pub(super) fn qualify_live_references(
         mut self,
         table: &ObjectName,
         names: DatabaseNameMap<'_>,
@@ -171,7 +171,7 @@ impl<'a> StatementRewrite<'a> {
     }
 
     /// Makes a `CREATE` replace an object of the same name.
-    pub(super) fn add_or_replace(mut self, creation: &CreateStatement) -> Self {
+    pub(super) fn with_or_replace_clause(mut self, creation: &CreateStatement) -> Self {
         let head = self
             .statement
             .tokens()
@@ -207,8 +207,8 @@ impl<'a> StatementRewrite<'a> {
         }
     }
 
-    /// Neutralises the assignments to global and replication settings, and to the session variables
-    /// in `extra_variables`.
+    /// Turns assignments in a `SET` statement into no-ops if they change a global variable, a
+    /// replication setting, or a session variable in `extra_variables`.
     pub(super) fn neutralise_server_settings(
         mut self,
         assignments: &[Assignment],
@@ -246,7 +246,7 @@ impl<'a> StatementRewrite<'a> {
     }
 }
 
-/// Whether an assignment would change more than how this session loads data.
+/// Whether `variable` is a global or replication setting, which a dump must not change.
 pub(super) fn is_server_setting(variable: &AssignedVariable) -> bool {
     match variable {
         AssignedVariable::Global(_) => true,

@@ -6,29 +6,30 @@ use crate::model::dump::meaning::StatementMeaning;
 use crate::model::dump::{DumpStatement, quote_name};
 
 use super::scope::RestoreScope;
-use super::swap::{SwapRecord, recreate_program_scripts, with_quoted_target_names};
+use super::swap::{DatabaseSwapRecord, recreate_program_scripts, with_quoted_target_names};
 
 pub const SAVED_DUMP_HEADER: &[u8] =
     b"-- MariaDB dump of tables that kubectl mariadb has taken out of use\n";
 const SAVED_DUMP_TRAILER: &[u8] = b"-- Dump completed\n";
 const PROGRAM_DELIMITER: &str = "$$end$$";
 
-/// Translates a dump of scratch databases so that it restores their tables under the real names.
-pub struct SavedDumpTranslator {
+/// Rewrites a dump of a restore's scratch databases, so that loading it puts the tables into the
+/// databases with the original names.
+pub struct ScratchDumpTranslator {
     scope: RestoreScope,
-    records: Vec<SwapRecord>,
+    swap_records: Vec<DatabaseSwapRecord>,
     /// The databases that were already created in the output. A dump may switch back to a database.
     opened_databases: BTreeSet<String>,
 }
 
-impl SavedDumpTranslator {
-    /// `records` provide the programs. Their `is_replaced` says whether the file should replace the
-    /// whole database.
+impl ScratchDumpTranslator {
+    /// Creates the translator. `swap_records` provide the views, routines, triggers and events to
+    /// append, and say for each database whether the output drops it first.
     #[must_use]
-    pub const fn new(scope: RestoreScope, records: Vec<SwapRecord>) -> Self {
+    pub const fn new(scope: RestoreScope, swap_records: Vec<DatabaseSwapRecord>) -> Self {
         Self {
             scope,
-            records,
+            swap_records,
             opened_databases: BTreeSet::new(),
         }
     }
@@ -50,7 +51,7 @@ impl SavedDumpTranslator {
     fn open_database(&mut self, scratch: &str) -> String {
         let target = self.scope.with_target_names(scratch);
         let record = self
-            .records
+            .swap_records
             .iter()
             .find(|record| record.database.target == target);
         let name = quote_name(&target);
@@ -71,23 +72,24 @@ impl SavedDumpTranslator {
         format!("\n{drop_statement}CREATE DATABASE IF NOT EXISTS {name} {options};\nUSE {name};\n")
     }
 
-    /// Returns the end of the file: the programs, and the closing line.
+    /// Returns the end of the output: the views, routines, triggers and events, and the line that
+    /// marks the dump as complete.
     #[must_use]
     pub fn epilogue(&self) -> Vec<u8> {
         let mut text =
             format!("\nSET NAMES utf8mb4;\nDELIMITER {PROGRAM_DELIMITER}\n").into_bytes();
 
         let programs = || {
-            self.records
+            self.swap_records
                 .iter()
-                .flat_map(|record| record.outgoing_programs.iter().map(move |it| (record, it)))
+                .flat_map(|record| record.replaced_programs.iter().map(move |it| (record, it)))
         };
         let is_readable = |database: &str, key: &_| {
             !programs().any(|(record, it)| {
                 it.is_broken_view && record.database.target == database && it.key == *key
             })
         };
-        for sql in recreate_program_scripts(&self.records, is_readable).concat() {
+        for sql in recreate_program_scripts(&self.swap_records, is_readable).concat() {
             text.extend(sql.text);
             text.extend(format!("\n{PROGRAM_DELIMITER}\n").bytes());
         }

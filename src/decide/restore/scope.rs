@@ -9,7 +9,7 @@ use crate::model::database_name::SCRATCH_DATABASE_PREFIX;
 use crate::model::dump::inventory::{DumpInventory, DumpedObject, ObjectKey, is_user_database};
 use crate::model::dump::meaning::ObjectKind;
 
-use super::survey::{ClusterSurvey, LiveDatabaseObjects};
+use super::survey::{LiveDatabaseObjects, PreRestoreState};
 
 /// The parts of a dump that the user wants to restore, and how.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -97,13 +97,13 @@ pub enum RestoreSelectionError {
     ReservedName(String),
 }
 
-/// The databases that a restore changes. This is small enough for a journal, because the objects
-/// themselves are known from the dump's inventory.
+/// The databases that a restore changes. The individual objects are not listed, which keeps this
+/// small enough to store in the journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreScope {
-    /// The name of the control database, which holds the state of the restore. It is the prefix of
-    /// the other scratch databases.
+    /// The name of the temporary database that holds the state of the restore. The names of the
+    /// restore's other temporary databases start with this name.
     #[serde(rename = "control")]
     pub control_database: String,
     pub databases: Vec<RestoredDatabase>,
@@ -116,10 +116,12 @@ pub struct RestoreScope {
 #[serde(rename_all = "camelCase")]
 pub struct RestoredDatabase {
     /// The name of the database in the dump.
-    pub source: String,
+    #[serde(rename = "source")]
+    pub name_in_dump: String,
     /// The name of the database on the cluster.
     pub target: String,
-    /// The number at the end of the names of its scratch databases.
+    /// The number that ends the names of the temporary databases that the restore uses for this
+    /// database.
     #[serde(rename = "number")]
     scratch_number: usize,
     /// Whether the cluster already has the database.
@@ -130,8 +132,8 @@ pub struct RestoredDatabase {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "tables")]
     pub selected_tables: BTreeSet<String>,
-    /// The objects of the cluster that are kept, because the dump only changes them, or creates
-    /// them only if they are missing.
+    /// The existing objects that the restore does not replace, because the dump only modifies them
+    /// or creates them with `IF NOT EXISTS`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "kept")]
     pub kept_objects: BTreeSet<ObjectKey>,
@@ -147,7 +149,7 @@ impl RestoreScope {
         id: &str,
         selection: &RestoreSelection,
         inventory: &DumpInventory,
-        survey: &ClusterSurvey,
+        survey: &PreRestoreState,
     ) -> Result<Self, RestoreSelectionError> {
         let sources = select_source_databases(selection, inventory, survey)?;
         let new_name = selection.target_database.as_ref().filter(|into| {
@@ -181,19 +183,20 @@ impl RestoreScope {
     pub fn find_database(&self, source: &str) -> Option<&RestoredDatabase> {
         let found = self
             .databases
-            .binary_search_by(|it| it.source.as_str().cmp(source));
+            .binary_search_by(|it| it.name_in_dump.as_str().cmp(source));
         found.ok().map(|index| &self.databases[index])
     }
 
     /// Returns the name of the staging database, which holds the dump's tables before the swap.
     #[must_use]
-    pub fn staging_database(&self, database: &RestoredDatabase) -> String {
+    pub fn staging_database_name(&self, database: &RestoredDatabase) -> String {
         format!("{}_new{}_", self.control_database, database.scratch_number)
     }
 
-    /// Returns the name of the database that holds the replaced tables after the swap.
+    /// Returns the name of the temporary database to which the old tables are moved when the
+    /// restored ones replace them.
     #[must_use]
-    pub fn retired_database(&self, database: &RestoredDatabase) -> String {
+    pub fn replaced_tables_database_name(&self, database: &RestoredDatabase) -> String {
         format!("{}_old{}_", self.control_database, database.scratch_number)
     }
 
@@ -208,8 +211,11 @@ impl RestoreScope {
         self.databases
             .iter()
             .fold(text.to_owned(), |text, database| {
-                text.replace(&self.staging_database(database), &database.target)
-                    .replace(&self.retired_database(database), &database.target)
+                text.replace(&self.staging_database_name(database), &database.target)
+                    .replace(
+                        &self.replaced_tables_database_name(database),
+                        &database.target,
+                    )
             })
     }
 
@@ -224,7 +230,7 @@ impl RestoreScope {
 fn select_source_databases<'a>(
     selection: &'a RestoreSelection,
     inventory: &'a DumpInventory,
-    survey: &ClusterSurvey,
+    survey: &PreRestoreState,
 ) -> Result<Vec<&'a str>, RestoreSelectionError> {
     if inventory.databases.contains_key("") {
         return Err(RestoreSelectionError::NoDatabase);
@@ -233,7 +239,7 @@ fn select_source_databases<'a>(
     let present: Vec<&str> = inventory
         .databases
         .iter()
-        .filter(|(name, it)| !it.objects.is_empty() || !survey.foreign_folders.contains(name))
+        .filter(|(name, it)| !it.objects.is_empty() || !survey.non_database_folders.contains(name))
         .map(|(name, _)| name.as_str())
         .collect();
     if present.is_empty() {
@@ -257,7 +263,7 @@ impl RestoredDatabase {
         (source, target): (&str, &str),
         selection: &RestoreSelection,
         inventory: &DumpInventory,
-        survey: &ClusterSurvey,
+        survey: &PreRestoreState,
     ) -> Result<Self, RestoreSelectionError> {
         let dumped = &inventory.databases[source];
         let is_whole = selection.databases.iter().any(|name| name == source);
@@ -279,7 +285,7 @@ impl RestoredDatabase {
         }
 
         let mut database = Self {
-            source: source.to_owned(),
+            name_in_dump: source.to_owned(),
             target: target.to_owned(),
             scratch_number,
             exists: survey.databases.contains_key(target),
@@ -312,10 +318,10 @@ impl RestoredDatabase {
             }
     }
 
-    /// Whether the dump's version of this object, or its absence, replaces the cluster's.
+    /// Whether the restore replaces or drops the cluster's object `key`.
     #[must_use]
     pub fn replaces_object(&self, key: &ObjectKey, inventory: &DumpInventory) -> bool {
-        let object = inventory.object(&self.source, key);
+        let object = inventory.object(&self.name_in_dump, key);
         object.is_some_and(|object| self.is_selected(key, object))
             && !self.kept_objects.contains(key)
     }
@@ -325,7 +331,7 @@ impl RestoredDatabase {
         &self,
         inventory: &'a DumpInventory,
     ) -> impl Iterator<Item = (&'a ObjectKey, &'a DumpedObject)> {
-        let dumped = inventory.databases.get(&self.source).into_iter();
+        let dumped = inventory.databases.get(&self.name_in_dump).into_iter();
         dumped
             .flat_map(|dumped| &dumped.objects)
             .filter(|(key, object)| self.is_selected(key, object))
@@ -333,7 +339,7 @@ impl RestoredDatabase {
 
     /// Returns the objects that the restore creates from the dump.
     #[must_use]
-    pub fn incoming_objects(&self, inventory: &DumpInventory) -> BTreeSet<ObjectKey> {
+    pub fn objects_to_create(&self, inventory: &DumpInventory) -> BTreeSet<ObjectKey> {
         self.selected_objects(inventory)
             .filter(|(key, object)| object.is_created && !self.kept_objects.contains(key))
             .filter(|(key, _)| !self.is_view_placeholder(key, inventory))
@@ -341,15 +347,15 @@ impl RestoredDatabase {
             .collect()
     }
 
-    /// Returns the objects of the cluster that are replaced or dropped. The triggers of a table go
-    /// with it.
+    /// Returns the existing objects that the restore replaces or drops, including the triggers of
+    /// such tables.
     #[must_use]
-    pub fn outgoing_objects(
+    pub fn objects_to_replace_or_drop(
         &self,
         inventory: &DumpInventory,
         live: &LiveDatabaseObjects,
     ) -> BTreeSet<ObjectKey> {
-        let incoming = self.incoming_objects(inventory);
+        let incoming = self.objects_to_create(inventory);
         let is_outgoing = |key: &ObjectKey| {
             let has_its_name = |kind| incoming.contains(&ObjectKey::new(kind, &key.name));
             self.is_replaced
@@ -376,7 +382,7 @@ impl RestoredDatabase {
         inventory: &'a DumpInventory,
     ) -> impl Iterator<Item = &'a ObjectKey> {
         self.kept_objects.iter().filter(|key| {
-            let object = inventory.object(&self.source, key);
+            let object = inventory.object(&self.name_in_dump, key);
             object.is_some_and(|object| object.rows.insert_bytes > 0)
         })
     }
@@ -384,7 +390,7 @@ impl RestoredDatabase {
     /// Whether `key` is a table that is only a placeholder for a view until that is created.
     #[must_use]
     pub fn is_view_placeholder(&self, key: &ObjectKey, inventory: &DumpInventory) -> bool {
-        let dumped = inventory.databases.get(&self.source);
+        let dumped = inventory.databases.get(&self.name_in_dump);
         key.kind == ObjectKind::Table && dumped.is_some_and(|dumped| dumped.has_view(&key.name))
     }
 }

@@ -15,46 +15,48 @@ use crate::model::dump::{
 };
 
 use super::job::RestoreJob;
-use super::rewrite::{DatabaseNameMap, RestoreSide, StatementRewrite, use_database};
+use super::rewrite::{DatabaseNameMap, RestoreDestination, StatementRewrite, use_database};
 
-/// The session settings for loading a dump. Tables may be older than the limits of strict mode, a
-/// client that uses a table must not delay the load for a day, and the dump reader assumes the
-/// default quoting.
+/// The session settings for loading a dump. Strict mode is off, because it may reject old table
+/// definitions. The lock timeout is shortened, so that a client cannot block the load for a day.
+/// Backslash escapes are enabled, because the dump parser assumes them.
 pub(super) const LOAD_SESSION_SETUP_SQL: &str = "SET SESSION innodb_strict_mode = OFF, lock_wait_timeout = 60, \
     max_statement_time = 0, sql_mode = REPLACE(@@sql_mode, 'NO_BACKSLASH_ESCAPES', '')";
 
-/// The size of a transaction in a staging database: large enough to save the flushes of single
-/// rows, and far below the limit of a Galera write set.
+/// How many bytes are loaded into a staging database per transaction. This avoids a flush for every
+/// row, and stays far below the size limit of a Galera write set.
 const TRANSACTION_BYTES: usize = 8 << 20;
-/// An additional loading session pays off for about this many bytes of rows.
+/// A dump is loaded with about one parallel session for each this many bytes of rows.
 const BYTES_PER_SESSION: u64 = 8 << 20;
 const MAX_PARALLEL_SESSIONS: u64 = 4;
 
-/// The share of a dump's statements that one session runs.
+/// The part of a dump's statements that one SQL session runs during a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LoadPass {
+pub enum LoadTask {
     /// All statements for the staged tables, in the order of the dump.
-    Ordered,
+    AllInOrder,
     /// The definitions that precede the rows of each staged table.
     DefinitionsBeforeRows,
-    /// One of several equal parts of the rows.
+    /// The rows of the dump are split into `parts` equal parts, and this session loads the one with
+    /// the index `part`.
     Rows { part: u64, parts: u64 },
     /// The definitions that follow the rows, such as indexes.
     DefinitionsAfterRows,
-    /// The rows for tables that the cluster keeps, in one transaction that is left open.
+    /// The rows that the dump adds to existing tables. They are inserted in one transaction, which
+    /// is left uncommitted.
     Append,
     /// Everything that is selected, in the order of the dump, directly on the live databases.
     InPlace,
 }
 
-impl LoadPass {
-    /// Returns the passes that fill the staging databases, grouped into rounds. The passes of one
-    /// round run at the same time.
+impl LoadTask {
+    /// Returns the tasks that fill the staging databases, grouped into rounds. The tasks of one
+    /// round run in parallel.
     #[must_use]
     pub fn staging_rounds(job: &RestoreJob, inventory: &DumpInventory) -> Vec<Vec<Self>> {
         let parts = (job.staged_bytes(inventory) / BYTES_PER_SESSION).min(MAX_PARALLEL_SESSIONS);
         if inventory.depends_on_load_order || parts < 2 {
-            return vec![vec![Self::Ordered]];
+            return vec![vec![Self::AllInOrder]];
         }
 
         let rows = (0..parts).map(|part| Self::Rows { part, parts });
@@ -65,7 +67,8 @@ impl LoadPass {
         ]
     }
 
-    /// Whether the pass needs to read the dump file, and not only [`DumpInventory::definitions`].
+    /// Whether this task loads rows, and so must read the dump file. Other tasks need only
+    /// [`DumpInventory::definitions`].
     #[must_use]
     pub const fn reads_rows(self) -> bool {
         !matches!(
@@ -74,37 +77,38 @@ impl LoadPass {
         )
     }
 
-    const fn side(self) -> RestoreSide {
+    const fn destination(self) -> RestoreDestination {
         match self {
-            Self::Append | Self::InPlace => RestoreSide::Live,
-            _ => RestoreSide::Staging,
+            Self::Append | Self::InPlace => RestoreDestination::Live,
+            _ => RestoreDestination::Staging,
         }
     }
 }
 
-/// Translates the statements of a dump to those of one pass.
-pub struct LoadPassTranslator {
+/// Selects and rewrites the statements of a dump for one loading session.
+pub struct LoadTaskTranslator {
     job: RestoreJob,
     inventory: Arc<DumpInventory>,
-    pass: LoadPass,
+    task: LoadTask,
     /// The database of the last `USE` that was sent.
     current_database: Option<String>,
     created_databases: Vec<String>,
     uncommitted_bytes: usize,
     staged_bytes: u64,
     row_bytes_seen: u64,
-    /// For each table whose rows must stay in order, the part that loads all of them.
+    /// For each table whose rows cannot be split between parallel sessions, the index of the
+    /// session that loads them. The key is the database and table name.
     part_by_table: BTreeMap<(String, String), u64>,
 }
 
-impl LoadPassTranslator {
+impl LoadTaskTranslator {
     #[must_use]
-    pub fn new(job: &RestoreJob, inventory: &Arc<DumpInventory>, pass: LoadPass) -> Self {
+    pub fn new(job: &RestoreJob, inventory: &Arc<DumpInventory>, task: LoadTask) -> Self {
         Self {
             staged_bytes: job.staged_bytes(inventory),
             job: job.clone(),
             inventory: Arc::clone(inventory),
-            pass,
+            task,
             current_database: None,
             created_databases: Vec::new(),
             uncommitted_bytes: 0,
@@ -113,7 +117,7 @@ impl LoadPassTranslator {
         }
     }
 
-    /// Translates all statements of a dump for this pass.
+    /// Selects and rewrites the statements of a dump that this session runs.
     pub fn translate_file(
         mut self,
         statements: impl Iterator<Item = Result<DumpStatement, DumpError>>,
@@ -136,7 +140,8 @@ impl LoadPassTranslator {
             .chain(closing.map(Ok))
     }
 
-    /// Returns the script of a pass that reads no rows.
+    /// Returns the statements for a session that loads only definitions, without reading the dump
+    /// file.
     #[must_use]
     pub fn translate_definitions(mut self) -> Vec<OutgoingStatement> {
         let mut script = self.opening_statements();
@@ -159,14 +164,14 @@ impl LoadPassTranslator {
     }
 
     fn closing_statement(&self) -> Option<OutgoingStatement> {
-        (self.pass != LoadPass::Append).then(|| "COMMIT".to_owned().into())
+        (self.task != LoadTask::Append).then(|| "COMMIT".to_owned().into())
     }
 
     /// Returns the session variables that are kept at 0, whatever the dump sets.
     fn disabled_settings(&self) -> &'static [&'static str] {
-        match self.pass {
-            LoadPass::InPlace => &[],
-            _ if self.pass == LoadPass::Append || self.inventory.depends_on_load_order => {
+        match self.task {
+            LoadTask::InPlace => &[],
+            _ if self.task == LoadTask::Append || self.inventory.depends_on_load_order => {
                 &["autocommit"]
             }
             // A row may arrive before the one that it refers to.
@@ -178,7 +183,7 @@ impl LoadPassTranslator {
         DatabaseNameMap {
             scope: &self.job.scope,
             inventory: &self.inventory,
-            side: self.pass.side(),
+            side: self.task.destination(),
         }
     }
 
@@ -187,11 +192,11 @@ impl LoadPassTranslator {
         statement: &DumpStatement,
         follows_rows: bool,
     ) -> Vec<OutgoingStatement> {
-        let runs_definitions = match self.pass {
-            LoadPass::Ordered | LoadPass::InPlace => true,
-            LoadPass::DefinitionsBeforeRows => !follows_rows,
-            LoadPass::DefinitionsAfterRows => follows_rows,
-            LoadPass::Rows { .. } | LoadPass::Append => false,
+        let runs_definitions = match self.task {
+            LoadTask::AllInOrder | LoadTask::InPlace => true,
+            LoadTask::DefinitionsBeforeRows => !follows_rows,
+            LoadTask::DefinitionsAfterRows => follows_rows,
+            LoadTask::Rows { .. } | LoadTask::Append => false,
         };
 
         let translated = match &statement.meaning {
@@ -222,7 +227,7 @@ impl LoadPassTranslator {
                 vec![self.rewrite_table(statement, table).finish()]
             }
             StatementMeaning::TransactionControl
-                if self.pass == LoadPass::InPlace && self.job.scope.is_whole_file =>
+                if self.task == LoadTask::InPlace && self.job.scope.is_whole_file =>
             {
                 // The dump may lock system tables.
                 if is_user_database(&statement.database) {
@@ -254,18 +259,18 @@ impl LoadPassTranslator {
         script
     }
 
-    /// Whether this pass runs a statement that names no object.
+    /// Whether this session runs `statement`, which names no object.
     fn runs_unclassified_statement(&self, statement: &DumpStatement) -> bool {
         let is_selected = match self.job.scope.find_database(&statement.database) {
             Some(database) => database.selected_tables.is_empty(),
             None => statement.database.is_empty() && self.job.scope.is_whole_file,
         };
-        is_selected && (self.pass == LoadPass::InPlace || self.inventory.depends_on_load_order)
+        is_selected && (self.task == LoadTask::InPlace || self.inventory.depends_on_load_order)
     }
 
     fn switch_database(&mut self, statement: &DumpStatement) -> Vec<OutgoingStatement> {
         let wanted = match self.name_map().map_database(&statement.database) {
-            None if self.pass.side() == RestoreSide::Staging => {
+            None if self.task.destination() == RestoreDestination::Staging => {
                 Some(self.job.scope.control_database.clone())
             }
             wanted => wanted,
@@ -278,7 +283,7 @@ impl LoadPassTranslator {
         }
     }
 
-    /// Returns the inventory entry of an object, if this pass creates and fills it.
+    /// Returns what the dump contains of an object, if this session creates and fills that object.
     fn object_to_load(
         &self,
         statement: &DumpStatement,
@@ -290,9 +295,9 @@ impl LoadPassTranslator {
         let key = ObjectKey::new(kind, &name.name);
         let object = self.inventory.object(source, &key)?;
 
-        let is_loaded = match self.pass {
-            LoadPass::InPlace => database.is_selected(&key, object),
-            LoadPass::Append => database.kept_objects.contains(&key),
+        let is_loaded = match self.task {
+            LoadTask::InPlace => database.is_selected(&key, object),
+            LoadTask::Append => database.kept_objects.contains(&key),
             _ if !database.replaces_object(&key, &self.inventory) => false,
             _ => match kind {
                 ObjectKind::Table => !database.is_view_placeholder(&key, &self.inventory),
@@ -312,7 +317,7 @@ impl LoadPassTranslator {
     /// Whether `table` is a system table that is copied to the control database.
     fn is_staged_system_table(&self, statement: &DumpStatement, table: &ObjectName) -> bool {
         self.job.copies_system_tables
-            && self.pass != LoadPass::Append
+            && self.task != LoadTask::Append
             && statement.database_of(table) == "mysql"
             && SYSTEM_TABLES.contains(&table.name.as_str())
     }
@@ -334,9 +339,9 @@ impl LoadPassTranslator {
         table: &ObjectName,
     ) -> StatementRewrite<'a> {
         let rewrite = StatementRewrite::new(statement).translate_names(self.name_map());
-        match self.pass.side() {
-            RestoreSide::Staging => rewrite.qualify_outside_references(table, self.name_map()),
-            RestoreSide::Live => rewrite,
+        match self.task.destination() {
+            RestoreDestination::Staging => rewrite.qualify_live_references(table, self.name_map()),
+            RestoreDestination::Live => rewrite,
         }
     }
 
@@ -387,7 +392,7 @@ impl LoadPassTranslator {
                         .finish(),
                 ]
             }
-            StatementMeaning::DropDatabase(_) if is_whole && self.pass == LoadPass::InPlace => {
+            StatementMeaning::DropDatabase(_) if is_whole && self.task == LoadTask::InPlace => {
                 self.created_databases.retain(|created| created != source);
                 self.current_database = None;
                 drop_database()
@@ -413,12 +418,12 @@ impl LoadPassTranslator {
             return Vec::new();
         }
 
-        let rewrite = match (creation.kind, self.pass.side()) {
+        let rewrite = match (creation.kind, self.task.destination()) {
             (ObjectKind::Table, _) => self.rewrite_table(statement, &creation.name),
-            (_, RestoreSide::Staging) => StatementRewrite::new(statement)
+            (_, RestoreDestination::Staging) => StatementRewrite::new(statement)
                 .translate_names(self.name_map())
                 .remove_definer(creation),
-            (_, RestoreSide::Live) => {
+            (_, RestoreDestination::Live) => {
                 StatementRewrite::new(statement).translate_names(self.name_map())
             }
         };
@@ -428,7 +433,7 @@ impl LoadPassTranslator {
             .scope
             .find_database(statement.database_of(&creation.name));
         let key = ObjectKey::new(creation.kind, &creation.name.name);
-        let replaces_live = self.pass == LoadPass::InPlace
+        let replaces_live = self.task == LoadTask::InPlace
             && database.is_some_and(|it| !it.kept_objects.contains(&key));
 
         // The server would store `OR REPLACE` as a part of a trigger's definition.
@@ -439,7 +444,7 @@ impl LoadPassTranslator {
                 script.push(rewrite.finish());
                 script
             }
-            _ => vec![rewrite.add_or_replace(creation).finish()],
+            _ => vec![rewrite.with_or_replace_clause(creation).finish()],
         }
     }
 
@@ -475,8 +480,8 @@ impl LoadPassTranslator {
     ) -> Vec<OutgoingStatement> {
         if self.is_staged_system_table(statement, table) {
             let is_first_part = matches!(
-                self.pass,
-                LoadPass::Ordered | LoadPass::InPlace | LoadPass::Rows { part: 0, .. }
+                self.task,
+                LoadTask::AllInOrder | LoadTask::InPlace | LoadTask::Rows { part: 0, .. }
             );
             let is_wanted = is_first_part && change != RowChange::SwitchKeys;
             if !is_wanted {
@@ -492,7 +497,7 @@ impl LoadPassTranslator {
         let rows = &object.rows;
         let is_innodb = rows.engine.as_deref() == Some("innodb");
         // `ALTER TABLE … DISABLE KEYS` would commit the transaction, and InnoDB ignores it.
-        if change == RowChange::SwitchKeys && (is_innodb || self.pass == LoadPass::Append) {
+        if change == RowChange::SwitchKeys && (is_innodb || self.task == LoadTask::Append) {
             return Vec::new();
         }
 
@@ -501,7 +506,7 @@ impl LoadPassTranslator {
             && is_innodb
             && rows.has_primary_key
             && !rows.is_modified;
-        if !self.claim_rows(statement, table, can_split) {
+        if !self.assign_rows_to_session(statement, table, can_split) {
             return Vec::new();
         }
 
@@ -522,22 +527,25 @@ impl LoadPassTranslator {
         ];
 
         self.uncommitted_bytes += statement.text.len();
-        if self.uncommitted_bytes >= TRANSACTION_BYTES && self.pass.side() == RestoreSide::Staging {
+        if self.uncommitted_bytes >= TRANSACTION_BYTES
+            && self.task.destination() == RestoreDestination::Staging
+        {
             self.uncommitted_bytes = 0;
             script.push("COMMIT".to_owned().into());
         }
         script
     }
 
-    /// Assigns these rows to a part, and returns whether that is this pass. Each part is a
-    /// contiguous range of the dump, so that keys arrive in ascending order.
-    fn claim_rows(
+    /// Assigns an insert statement to one of the parallel sessions, and returns whether that is
+    /// this session. Each session gets a contiguous part of the dump, so that keys arrive in
+    /// ascending order.
+    fn assign_rows_to_session(
         &mut self,
         statement: &DumpStatement,
         table: &ObjectName,
         can_split: bool,
     ) -> bool {
-        let LoadPass::Rows { part, parts } = self.pass else {
+        let LoadTask::Rows { part, parts } = self.task else {
             return true;
         };
 

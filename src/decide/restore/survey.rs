@@ -8,14 +8,14 @@ use crate::model::names::Ordinal;
 
 /// The databases, accounts and settings of a cluster before a restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ClusterSurvey {
+pub struct PreRestoreState {
     /// The user databases on the server that a dump is loaded into. Objects are listed only for
     /// those that may be restored.
     pub databases: BTreeMap<String, LiveDatabaseObjects>,
     /// Whether any user database has a table.
     pub has_tables: bool,
     /// Plain folders in the data directory that the server reports as databases.
-    pub foreign_folders: Vec<String>,
+    pub non_database_folders: Vec<String>,
     pub accounts: BTreeSet<Account>,
     /// Whether the server's binary log filters databases by name.
     pub filters_binary_log: bool,
@@ -34,7 +34,7 @@ pub struct LiveObject {
     pub is_innodb: bool,
     /// Whether this is a function that can be recreated only with
     /// `log_bin_trust_function_creators`.
-    pub needs_function_trust: bool,
+    pub needs_trust_function_creators: bool,
 }
 
 /// The settings that may make a server reject a valid dump.
@@ -48,7 +48,7 @@ pub struct RestoreServerSettings {
     pub wsrep_mode: Option<String>,
 }
 
-impl ClusterSurvey {
+impl PreRestoreState {
     /// Whether the cluster has this account. A user that a statement names without a host means
     /// `user@%`.
     #[must_use]

@@ -18,16 +18,16 @@ use super::rewrite::use_database;
 use super::scope::{RestoreScope, RestoredDatabase};
 use super::survey::LiveDatabaseObjects;
 
-/// Makes the swap give up quickly on a locked table, because writers queue behind a waiting
-/// statement.
+/// Sets a short lock timeout for the `RENAME TABLE` that swaps in the restored tables. While that
+/// statement waits for a lock, it blocks all writers.
 const SHORT_LOCK_WAIT_SQL: &str = "SET SESSION lock_wait_timeout = 1, foreign_key_checks = 0";
-/// Lets the statements after the swap wait longer for locks, because a missing program does more
-/// harm than a wait.
+/// Sets a longer lock timeout for creating views, routines, triggers and events after the tables
+/// are swapped. Waiting does less harm than leaving one of them missing.
 const LONG_LOCK_WAIT_SQL: &str = "SET SESSION lock_wait_timeout = 60";
 
-/// How far a restore has progressed on a server, recorded as the name of a table in the control
-/// database. That table is renamed together with the others, so it is correct even after a crash or
-/// a failover.
+/// How far a restore has progressed on a server. The state is stored as the name of a marker table.
+/// That table is renamed in the same statement as the restored tables, so it is correct even after
+/// a crash or a failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoreMarker {
     Staged,
@@ -48,22 +48,23 @@ impl RestoreMarker {
     }
 }
 
-/// What the swap changes in one database. The record is stored in the control database first, so
-/// that an abort requires no local file.
+/// What a restore changes in one database when it swaps in the new tables. This is stored on the
+/// server beforehand, so that the restore can be aborted without the dump file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct SwapRecord {
+pub struct DatabaseSwapRecord {
     pub database: RestoredDatabase,
     /// The options of the database before the swap, or `None` if it did not exist.
     #[serde(rename = "options")]
     pub previous_options: Option<String>,
     #[serde(rename = "incoming")]
-    pub incoming_objects: BTreeSet<ObjectKey>,
+    pub restored_objects: BTreeSet<ObjectKey>,
     #[serde(rename = "outgoing")]
-    pub outgoing_objects: BTreeSet<ObjectKey>,
-    /// The definitions of the outgoing objects that are not tables.
+    pub replaced_objects: BTreeSet<ObjectKey>,
+    /// The definitions of the views, routines, triggers and events that the restore replaces or
+    /// drops.
     #[serde(rename = "programs")]
-    pub outgoing_programs: Vec<StoredProgram>,
+    pub replaced_programs: Vec<StoredProgram>,
 }
 
 /// A view, routine, trigger or event, as `SHOW CREATE` prints it.
@@ -132,35 +133,37 @@ pub fn sort_for_creation<T>(
     })
 }
 
-/// The swap in one database, in one direction.
+/// The table renames and drops in one database that either put the restored tables in place or
+/// revert that.
 pub struct TableSwap<'a> {
     database: &'a str,
     /// The tables that move into the database, and the scratch database that they come from.
-    arriving: (Vec<&'a str>, String),
+    tables_moving_in: (Vec<&'a str>, String),
     /// The tables that move out of the database, and the scratch database that they go to.
-    leaving: (Vec<&'a str>, String),
+    tables_moving_out: (Vec<&'a str>, String),
     /// The triggers and views that must be dropped before the rename.
     blocking_programs: Vec<&'a ObjectKey>,
-    /// The other programs that are dropped and not replaced.
+    /// The views, routines and events that are dropped without a replacement.
     obsolete_programs: Vec<&'a ObjectKey>,
 }
 
-impl SwapRecord {
+impl DatabaseSwapRecord {
     #[must_use]
     pub fn forward_swap<'a>(&'a self, scope: &RestoreScope) -> TableSwap<'a> {
         let scratch_databases = (
-            scope.staging_database(&self.database),
-            scope.retired_database(&self.database),
+            scope.staging_database_name(&self.database),
+            scope.replaced_tables_database_name(&self.database),
         );
         TableSwap::new(
             &self.database.target,
-            &self.incoming_objects,
-            self.outgoing_objects.iter().collect(),
+            &self.restored_objects,
+            self.replaced_objects.iter().collect(),
             scratch_databases,
         )
     }
 
-    /// Returns the swap that reverts this record. `live` is what the database contains now.
+    /// Returns the renames and drops that put the original tables back. `live` is what the database
+    /// contains now.
     #[must_use]
     pub fn reverse_swap<'a>(
         &'a self,
@@ -169,7 +172,7 @@ impl SwapRecord {
     ) -> TableSwap<'a> {
         // A client may have created a table with the name of one that is moved back.
         let is_restored = |key: &ObjectKey| {
-            self.incoming_objects.contains(key) || self.outgoing_objects.contains(key)
+            self.restored_objects.contains(key) || self.replaced_objects.contains(key)
         };
         let leaving = live.iter().filter(|(key, object)| {
             is_restored(key)
@@ -180,12 +183,12 @@ impl SwapRecord {
         });
 
         let scratch_databases = (
-            scope.retired_database(&self.database),
-            scope.staging_database(&self.database),
+            scope.replaced_tables_database_name(&self.database),
+            scope.staging_database_name(&self.database),
         );
         TableSwap::new(
             &self.database.target,
-            &self.outgoing_objects,
+            &self.replaced_objects,
             leaving.map(|(key, _)| key).collect(),
             scratch_databases,
         )
@@ -212,8 +215,8 @@ impl<'a> TableSwap<'a> {
 
         Self {
             database,
-            arriving: (arriving.iter().filter_map(table_name).collect(), from),
-            leaving: (leaving.into_iter().filter_map(table_name).collect(), to),
+            tables_moving_in: (arriving.iter().filter_map(table_name).collect(), from),
+            tables_moving_out: (leaving.into_iter().filter_map(table_name).collect(), to),
             blocking_programs,
             obsolete_programs: others.into_iter().filter(is_obsolete).collect(),
         }
@@ -240,21 +243,21 @@ impl<'a> TableSwap<'a> {
         };
 
         let leaving = self
-            .leaving
+            .tables_moving_out
             .0
             .iter()
-            .map(move |it| rename(self.database, &self.leaving.1, it));
+            .map(move |it| rename(self.database, &self.tables_moving_out.1, it));
         let arriving = self
-            .arriving
+            .tables_moving_in
             .0
             .iter()
-            .map(move |it| rename(&self.arriving.1, self.database, it));
+            .map(move |it| rename(&self.tables_moving_in.1, self.database, it));
         leaving.chain(arriving)
     }
 }
 
-/// Returns the script that swaps the tables of all databases, and the marker, in one atomic
-/// statement.
+/// Returns the script that swaps the tables of all databases in one atomic `RENAME TABLE`. The same
+/// statement renames the progress marker table from `from` to `to`.
 #[must_use]
 pub fn swap_tables_script(
     scope: &RestoreScope,
@@ -289,7 +292,8 @@ pub fn swap_tables_script(
     script
 }
 
-/// Returns the statements that drop the programs that a swap does not replace.
+/// Returns the statements that drop the views, routines and events for which a swap has no
+/// replacement.
 #[must_use]
 pub fn drop_obsolete_programs_script(swaps: &[TableSwap<'_>]) -> Vec<OutgoingStatement> {
     swaps
@@ -298,17 +302,18 @@ pub fn drop_obsolete_programs_script(swaps: &[TableSwap<'_>]) -> Vec<OutgoingSta
         .collect()
 }
 
-/// Returns one script for each replaced program that recreates it. The location of each statement
-/// names its program.
+/// Returns one script for each replaced view, routine, trigger or event, which recreates its
+/// original definition. Each statement carries the object's name as its location, for error
+/// messages.
 #[must_use]
 pub fn recreate_program_scripts(
-    records: &[SwapRecord],
+    records: &[DatabaseSwapRecord],
     is_wanted: impl Fn(&str, &ObjectKey) -> bool,
 ) -> Vec<Vec<OutgoingStatement>> {
     let programs = records.iter().flat_map(|record| {
         let database = record.database.target.as_str();
         record
-            .outgoing_programs
+            .replaced_programs
             .iter()
             .map(move |program| (database, program))
     });
@@ -331,9 +336,9 @@ pub fn recreate_program_scripts(
         .collect()
 }
 
-/// A foreign key whose parent table is in a scratch database after a rename, because it followed
-/// the parent there or stayed there.
-pub struct StrayForeignKey {
+/// A foreign key that refers to a table in one of the restore's temporary databases after the
+/// tables were swapped. It must be redirected to the live database.
+pub struct MisdirectedForeignKey {
     pub table: (String, String),
     pub name: String,
     pub parent: (String, String),
@@ -345,8 +350,9 @@ pub struct StrayForeignKey {
     pub on_delete: String,
 }
 
-impl StrayForeignKey {
-    /// Returns the repair as one statement, which the server completes even if the client dies.
+impl MisdirectedForeignKey {
+    /// Returns the SQL that redirects the foreign key to the live parent table. It is one compound
+    /// statement, which the server completes even if the client dies.
     #[must_use]
     pub fn repair_statement(&self, scope: &RestoreScope) -> String {
         let table = quote_qualified_name(&self.table.0, &self.table.1);

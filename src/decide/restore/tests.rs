@@ -8,18 +8,18 @@ use crate::model::names::Ordinal;
 use crate::model::testing::{healthy_replication, server_report_mut};
 
 use super::accounts::account_statements;
-use super::job::{RestoreJob, RestoreSituation};
-use super::programs::{ProgramScript, RestoreSide};
+use super::job::{RestoreInputs, RestoreJob};
+use super::programs::{ProgramScript, RestoreDestination};
 use super::scope::{RestoreScope, RestoreSelection, RestoreSelectionError};
-use super::script::{LoadPass, LoadPassTranslator};
-use super::survey::{ClusterSurvey, LiveObject, RestoreServerSettings};
+use super::script::{LoadTask, LoadTaskTranslator};
+use super::survey::{LiveObject, PreRestoreState, RestoreServerSettings};
 
 const DUMP_HEADER: &str = "-- MariaDB dump 10.19\n-- Host: db    Database: shop\n";
 const DUMP_TRAILER: &str = "\n-- Dump completed";
 pub(crate) const ONE_TABLE_DUMP: &str = "USE shop; DROP TABLE IF EXISTS orders; CREATE TABLE orders (id INT); INSERT INTO orders VALUES (1);";
 
 /// A cluster with two tables, a trigger and a procedure in `shop`, and the account `app`.
-fn shop_survey() -> ClusterSurvey {
+fn shop_survey() -> PreRestoreState {
     let table = LiveObject {
         is_innodb: true,
         ..LiveObject::default()
@@ -47,19 +47,19 @@ fn shop_survey() -> ClusterSurvey {
         host: "%".to_owned(),
     };
 
-    ClusterSurvey {
+    PreRestoreState {
         databases: [("shop".to_owned(), objects.into())].into(),
         has_tables: true,
         accounts: [app].into(),
         server_settings: (0..3).map(|it| (Ordinal(it), settings.clone())).collect(),
-        ..ClusterSurvey::default()
+        ..PreRestoreState::default()
     }
 }
 
 pub(crate) fn build_situation(
     file: &str,
     selection: RestoreSelection,
-) -> Result<RestoreSituation, RestoreSelectionError> {
+) -> Result<RestoreInputs, RestoreSelectionError> {
     let read_options = DumpReadOptions {
         default_database: selection.default_database().to_owned(),
         has_case_insensitive_names: false,
@@ -67,9 +67,9 @@ pub(crate) fn build_situation(
     let inventory =
         DumpInventory::scan(DumpReader::from_text(file).with_options(&read_options)).unwrap();
     let survey = shop_survey();
-    Ok(RestoreSituation {
+    Ok(RestoreInputs {
         scope: RestoreScope::new("x", &selection, &inventory, &survey)?,
-        file: "/dump.sql".to_owned(),
+        dump_path: "/dump.sql".to_owned(),
         dump: BackupFileInfo {
             compression: None,
             size_bytes: file.len() as u64,
@@ -82,7 +82,7 @@ pub(crate) fn build_situation(
     })
 }
 
-fn build_job(situation: &RestoreSituation) -> RestoreJob {
+fn build_job(situation: &RestoreInputs) -> RestoreJob {
     RestoreJob::new(situation, &healthy_replication(), Ordinal(0))
 }
 
@@ -103,11 +103,11 @@ fn readable_statements(script: impl IntoIterator<Item = OutgoingStatement>) -> V
         .collect()
 }
 
-fn translate_pass(file: &str, selection: RestoreSelection, pass: LoadPass) -> Vec<String> {
+fn translate_pass(file: &str, selection: RestoreSelection, pass: LoadTask) -> Vec<String> {
     let situation = build_situation(file, selection).unwrap();
     let mut job = build_job(&situation);
     job.has_extended_timestamps = true;
-    let translator = LoadPassTranslator::new(&job, &situation.inventory, pass);
+    let translator = LoadTaskTranslator::new(&job, &situation.inventory, pass);
     if !pass.reads_rows() {
         return readable_statements(translator.translate_definitions());
     }
@@ -179,7 +179,7 @@ fn staging_changes_names_and_never_values() {
         INSERT INTO shop.orders VALUES ('shop.orders', shop.orders);";
 
     assert_eq!(
-        translate_pass(file, RestoreSelection::default(), LoadPass::Ordered),
+        translate_pass(file, RestoreSelection::default(), LoadTask::AllInOrder),
         [
             "SET @skipped = 0, NAMES utf8",
             "SET @skipped = 0",
@@ -201,7 +201,7 @@ fn only_the_end_of_a_period_moves_from_2038() {
         INSERT INTO t (d, row_end) VALUES ('2038-01-19 03:14:07.999999','2038-01-19 03:14:07.999999');";
 
     assert_eq!(
-        translate_pass(file, RestoreSelection::default(), LoadPass::Ordered)[2],
+        translate_pass(file, RestoreSelection::default(), LoadTask::AllInOrder)[2],
         "INSERT INTO t (d, row_end) VALUES ('2038-01-19 03:14:07.999999','2106-02-07 06:28:15.999999')"
     );
 }
@@ -222,7 +222,7 @@ fn parallel_sessions_load_every_row_once() {
         let script = translate_pass(
             &file,
             RestoreSelection::default(),
-            LoadPass::Rows { part, parts: 4 },
+            LoadTask::Rows { part, parts: 4 },
         );
         let rows = script
             .iter()
@@ -240,7 +240,7 @@ fn parallel_sessions_load_every_row_once() {
         translate_pass(
             &file,
             RestoreSelection::default(),
-            LoadPass::DefinitionsBeforeRows
+            LoadTask::DefinitionsBeforeRows
         )
         .len(),
         4
@@ -249,7 +249,7 @@ fn parallel_sessions_load_every_row_once() {
         translate_pass(
             &file,
             RestoreSelection::default(),
-            LoadPass::DefinitionsAfterRows
+            LoadTask::DefinitionsAfterRows
         ),
         ["USE NEW", "ALTER TABLE b ADD KEY (id)", "COMMIT"]
     );
@@ -268,7 +268,7 @@ fn a_trigger_that_precedes_rows_fires_in_the_staging_database() {
             .depends_on_load_order
     );
     assert_eq!(
-        translate_pass(file, RestoreSelection::default(), LoadPass::Ordered)[3],
+        translate_pass(file, RestoreSelection::default(), LoadTask::AllInOrder)[3],
         "CREATE  TRIGGER r AFTER INSERT ON t FOR EACH ROW INSERT INTO NEW.log VALUES (1)"
     );
 }
@@ -277,7 +277,7 @@ fn a_trigger_that_precedes_rows_fires_in_the_staging_database() {
 fn programs_are_tested_without_effects_and_created_in_dependency_order() {
     let file = "USE shop; CREATE TABLE a (x INT); DROP TABLE a; CREATE VIEW a AS SELECT x FROM b; CREATE VIEW b AS SELECT 1 x;
         CREATE VIEW c AS SELECT * FROM customers; CREATE EVENT IF NOT EXISTS e ON SCHEDULE EVERY 1 DAY DO DELETE FROM shop.orders;";
-    let RestoreSituation {
+    let RestoreInputs {
         scope,
         inventory,
         survey,
@@ -294,14 +294,14 @@ fn programs_are_tested_without_effects_and_created_in_dependency_order() {
     };
 
     assert_eq!(
-        created(RestoreSide::Staging),
+        created(RestoreDestination::Staging),
         [
             "CREATE OR REPLACE VIEW b AS SELECT 1 x",
             "CREATE OR REPLACE VIEW a AS SELECT x FROM b",
             "CREATE OR REPLACE EVENT    e ON SCHEDULE EVERY 1 DAY DISABLE DO DELETE FROM shop.orders",
         ]
     );
-    let live = created(RestoreSide::Live);
+    let live = created(RestoreDestination::Live);
     assert_eq!(live.len(), 4);
     assert!(!live[3].contains("DISABLE"), "{live:?}");
 }

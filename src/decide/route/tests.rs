@@ -7,19 +7,19 @@ use crate::model::testing::{healthy_galera, healthy_replication, server_report_m
 fn tls_on_any_link_counts() {
     let mut replication = healthy_replication();
     assert_eq!(
-        MemberTraffic::from_snapshot(&replication),
-        MemberTraffic::Unencrypted
+        MemberTrafficEncryption::from_snapshot(&replication),
+        MemberTrafficEncryption::Unencrypted
     );
     server_report_mut(&mut replication, 2).channels[0].uses_tls = true;
     assert_eq!(
-        MemberTraffic::from_snapshot(&replication),
-        MemberTraffic::Encrypted
+        MemberTrafficEncryption::from_snapshot(&replication),
+        MemberTrafficEncryption::Encrypted
     );
 
     let mut galera = healthy_galera();
     assert_eq!(
-        MemberTraffic::from_snapshot(&galera),
-        MemberTraffic::Unencrypted
+        MemberTrafficEncryption::from_snapshot(&galera),
+        MemberTrafficEncryption::Unencrypted
     );
     let options = &mut server_report_mut(&mut galera, 1)
         .galera
@@ -28,32 +28,39 @@ fn tls_on_any_link_counts() {
         .options;
     options.insert("socket.ssl".to_owned(), "YES".to_owned());
     assert_eq!(
-        MemberTraffic::from_snapshot(&galera),
-        MemberTraffic::Encrypted
+        MemberTrafficEncryption::from_snapshot(&galera),
+        MemberTrafficEncryption::Encrypted
     );
 }
 
 #[test]
 fn a_primary_alone_does_not_show_how_its_replicas_connect() {
     let mut snapshot = healthy_replication();
-    for (ordinal, expected) in [(1, MemberTraffic::Unencrypted), (2, MemberTraffic::Unknown)] {
+    for (ordinal, expected) in [
+        (1, MemberTrafficEncryption::Unencrypted),
+        (2, MemberTrafficEncryption::Unknown),
+    ] {
         snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().server = Fact::Unknown(Why::NotAsked);
-        assert_eq!(MemberTraffic::from_snapshot(&snapshot), expected);
+        assert_eq!(MemberTrafficEncryption::from_snapshot(&snapshot), expected);
     }
 }
 
 #[test]
 fn only_an_unencrypted_cluster_with_an_open_port_copies_directly() {
-    use MemberTraffic::{Encrypted, Unencrypted, Unknown};
+    use MemberTrafficEncryption::{Encrypted, Unencrypted, Unknown};
     for traffic in [Unencrypted, Encrypted, Unknown] {
         assert_eq!(
-            choose_route(traffic, None).is_none(),
+            choose_copy_route(traffic, None).is_none(),
             traffic == Unencrypted
         );
-        for probe in [PortProbe::Connected, PortProbe::NoSocat, PortProbe::Blocked] {
+        for probe in [
+            PortProbeResult::Connected,
+            PortProbeResult::NoSocat,
+            PortProbeResult::Blocked,
+        ] {
             assert_eq!(
-                choose_route(traffic, Some(probe)) == Some(CopyRoute::Direct),
-                (traffic, probe) == (Unencrypted, PortProbe::Connected)
+                choose_copy_route(traffic, Some(probe)) == Some(CopyRoute::Direct),
+                (traffic, probe) == (Unencrypted, PortProbeResult::Connected)
             );
         }
     }

@@ -73,13 +73,14 @@ pub fn cron_job_manifests(
     })
 }
 
-/// Returns why binary logs cannot be copied, if every server that responds has such an obstacle.
+/// Returns why the binary logs cannot be copied, or `None` if at least one responding server has
+/// usable logs.
 fn find_binlog_obstacle(snapshot: &Snapshot) -> Option<BinlogObstacle> {
     let obstacle_of = |server: &Server| match &server.binlog {
         binlog if !binlog.is_enabled => Some(BinlogObstacle::Disabled),
-        binlog if binlog.is_in_innodb => Some(BinlogObstacle::InInnodb),
+        binlog if binlog.is_in_innodb => Some(BinlogObstacle::StoredInInnodb),
         binlog if server.galera.is_some() && !binlog.logs_replica_updates => {
-            Some(BinlogObstacle::OnlyOwnChanges)
+            Some(BinlogObstacle::NoLogSlaveUpdates)
         }
         _ => None,
     };
@@ -235,7 +236,7 @@ fn build_job_pod_spec(
     Ok(pod)
 }
 
-/// Copies those of `fields` that `from` has.
+/// Copies each of `fields` from the JSON object `from` to `to`, if it is present.
 pub(super) fn copy_fields(from: &Value, to: &mut Value, fields: &[&str]) {
     for field in fields {
         if let Some(value) = from.get(field) {

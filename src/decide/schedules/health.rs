@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use crate::model::operator::{BackupKind, OperatorBackup, OperatorView};
+use crate::model::operator::{BackupKind, MariaDbObject, OperatorBackup};
 use crate::model::schedule::{BackupCronJob, is_overdue};
 
 /// A Kubernetes object that makes backups, and its state.
@@ -35,7 +35,7 @@ impl BackupSchedule {
     #[must_use]
     pub fn from_operator_backup(
         backup: &OperatorBackup,
-        view: Option<&OperatorView>,
+        view: Option<&MariaDbObject>,
         now: Timestamp,
     ) -> Self {
         let is_waiting_for_ready = backup

@@ -19,9 +19,9 @@ const EMPTY_PASSWORD_VARIABLES: [&str; 3] = [
     "ALLOW_EMPTY_PASSWORD",
 ];
 
-/// The parts of a pod spec that give a backup Job its login.
+/// The parts of a pod spec that give a backup Job its database credentials.
 #[derive(Debug, Default)]
-pub(super) struct JobLogin {
+pub(super) struct BackupJobCredentials {
     pub env: Vec<Value>,
     pub env_from: Vec<Value>,
     /// The volume mount and the volume of a password file.
@@ -34,14 +34,14 @@ pub(super) fn build_job_login(
     cluster: &str,
     pod: &Value,
     server: &Value,
-) -> Result<JobLogin, ScheduleError> {
+) -> Result<BackupJobCredentials, ScheduleError> {
     let mut login = match &request.password_secret {
-        Some(secret) => JobLogin {
+        Some(secret) => BackupJobCredentials {
             env: vec![json!({
                 "name": PASSWORD_VARIABLES[0],
                 "valueFrom": {"secretKeyRef": {"name": secret.name, "key": secret.key}},
             })],
-            ..JobLogin::default()
+            ..BackupJobCredentials::default()
         },
         None => login_from_server_container(pod, server)
             .ok_or_else(|| ScheduleError::NoPasswordSecret(cluster.to_owned()))?,
@@ -67,15 +67,15 @@ fn find_env_variables<'a>(server: &'a Value, names: &[&str]) -> impl Iterator<It
         .filter_map(|name| array_items(&server["env"]).find(|variable| variable["name"] == *name))
 }
 
-fn login_from_server_container(pod: &Value, server: &Value) -> Option<JobLogin> {
+fn login_from_server_container(pod: &Value, server: &Value) -> Option<BackupJobCredentials> {
     let is_set = |variable: &&Value| {
         !variable["valueFrom"].is_null()
             || variable["value"].as_str().is_some_and(|it| !it.is_empty())
     };
     if let Some(variable) = find_env_variables(server, &PASSWORD_VARIABLES).find(is_set) {
-        return variable.get("valueFrom").map(|_| JobLogin {
+        return variable.get("valueFrom").map(|_| BackupJobCredentials {
             env: vec![variable.clone()],
-            ..JobLogin::default()
+            ..BackupJobCredentials::default()
         });
     }
 
@@ -84,18 +84,18 @@ fn login_from_server_container(pod: &Value, server: &Value) -> Option<JobLogin> 
     if let Some(path) =
         find_env_variables(server, &file_variables).find_map(|it| it["value"].as_str())
     {
-        return Some(JobLogin {
+        return Some(BackupJobCredentials {
             env: vec![literal_variable("PASSWORD_FILE", path)],
             password_mount: Some(find_secret_mount(pod, server, path)?),
-            ..JobLogin::default()
+            ..BackupJobCredentials::default()
         });
     }
 
     let env_from: Vec<Value> = array_items(&server["envFrom"]).cloned().collect();
     let allows_empty = find_env_variables(server, &EMPTY_PASSWORD_VARIABLES).any(|it| is_set(&it));
-    (allows_empty || !env_from.is_empty()).then(|| JobLogin {
+    (allows_empty || !env_from.is_empty()).then(|| BackupJobCredentials {
         env_from,
-        ..JobLogin::default()
+        ..BackupJobCredentials::default()
     })
 }
 

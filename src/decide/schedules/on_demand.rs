@@ -7,22 +7,23 @@ use super::operator::{build_backup_object, existing_pvc_storage_spec};
 use crate::model::operator::BackupKind;
 
 /// The label on a temporary copy of a backup object. Its value is the name of the original.
-pub const COPY_OF_LABEL: &str = "kubectl-mariadb/copy-of";
+pub const ORIGINAL_OBJECT_LABEL: &str = "kubectl-mariadb/copy-of";
 /// The annotation on a backup object that records when a temporary copy of it last made a backup.
 pub const COPY_SUCCESS_ANNOTATION: &str = "kubectl-mariadb/copy-succeeded";
 /// The label on a VolumeSnapshot that names the `PhysicalBackup` whose retention applies to it.
 pub const SNAPSHOT_OWNER_LABEL: &str = "physicalbackup.k8s.mariadb.com/name";
 
-/// The longest name for a backup object. The name of its Job has up to 63 characters, of which a
-/// timestamp takes 15.
+/// The maximum length of a backup object's name. Its Job's name adds a timestamp of 15 characters,
+/// and must fit into 63.
 pub const MAX_OBJECT_NAME_LENGTH: usize = 48;
 
 /// A way to make mariadb-operator run a backup object immediately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackupTrigger {
-    /// Create a Job from the CronJob, to which the operator delegates a scheduled dump.
+    /// Create a Job from the CronJob that the operator keeps for a scheduled logical backup.
     JobFromCronJob,
-    /// Delete the old Job. The operator runs an object without a schedule whenever it has no Job.
+    /// Delete the object's finished Job. For an object without a schedule, the operator then
+    /// creates a new one.
     DeleteJob,
     /// Set `spec.schedule.onDemand` if the operator supports it, or else use a temporary copy.
     OnDemand,
@@ -79,8 +80,9 @@ pub fn default_backup_object(kind: BackupKind, name: &str, mariadb: &Value) -> V
     build_backup_object(kind, json!({"name": name}), mariadb, storage)
 }
 
-/// Builds a copy of a backup object that has no schedule and writes to the same place. Also returns
-/// the PVC that the operator would create for the original.
+/// Builds an unscheduled copy of a backup object, which runs once and writes to the same storage.
+/// The second value is the manifest of the PVC that the operator would create for the original, if
+/// any.
 #[must_use]
 pub fn build_temporary_copy(object: &Value, timestamp: &str) -> (Value, Option<Value>) {
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
@@ -107,7 +109,7 @@ pub fn build_temporary_copy(object: &Value, timestamp: &str) -> (Value, Option<V
         "kind": object["kind"],
         "metadata": {
             "name": name_with_suffix(name, time_of_day, MAX_OBJECT_NAME_LENGTH),
-            "labels": {"app.kubernetes.io/managed-by": "kubectl-mariadb", COPY_OF_LABEL: name},
+            "labels": {"app.kubernetes.io/managed-by": "kubectl-mariadb", ORIGINAL_OBJECT_LABEL: name},
         },
         "spec": spec,
     });

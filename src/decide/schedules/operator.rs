@@ -23,7 +23,7 @@ pub fn operator_manifests(
     mariadb: &Value,
 ) -> Result<ScheduleManifests, ScheduleError> {
     let Retention::MaxAgeSeconds(retention_seconds) = request.retention else {
-        return Err(ScheduleError::CountWithOperator);
+        return Err(ScheduleError::RetentionCountWithOperator);
     };
     if matches!(request.log_schedule, Some(BinlogCopySchedule::OnCron(_))) {
         return Err(ScheduleError::UnsupportedByOperator("--logs-cron"));
@@ -46,7 +46,7 @@ pub fn operator_manifests(
     match (request.kind, &request.time_zone) {
         (BackupKind::Logical, Some(zone)) => spec["timeZone"] = json!(zone),
         (BackupKind::Logical, None) => {}
-        (BackupKind::Physical, Some(_)) => return Err(ScheduleError::PhysicalTimeZone),
+        (BackupKind::Physical, Some(_)) => return Err(ScheduleError::TimeZoneWithPhysicalBackup),
         (BackupKind::Physical, None) => spec["schedule"]["immediate"] = json!(false),
     }
 

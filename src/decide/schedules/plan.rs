@@ -21,7 +21,7 @@ pub struct ScheduleManifests {
 #[derive(Debug, Default)]
 pub struct SchedulePlan {
     /// The requested schedule and its objects, or `None` if the schedule is to be removed.
-    pub wanted: Option<(ScheduleRequest, ScheduleManifests)>,
+    pub requested_schedule: Option<(ScheduleRequest, ScheduleManifests)>,
     /// The manifest of the PVC, if the user has given a size. An existing PVC is never changed.
     pub pvc_manifest: Option<Value>,
     pub changes: Vec<ScheduleObjectChange>,
@@ -31,12 +31,15 @@ impl SchedulePlan {
     /// Returns all manifests that belong in a Git repository.
     #[must_use]
     pub fn manifests(&self) -> Vec<&Value> {
-        let objects = self.wanted.iter().flat_map(|(_, wanted)| &wanted.objects);
+        let objects = self
+            .requested_schedule
+            .iter()
+            .flat_map(|(_, wanted)| &wanted.objects);
         self.pvc_manifest.iter().chain(objects).collect()
     }
 
-    /// Returns the object with which to make a backup immediately. Unless `run_now` decides, that
-    /// is done only for a new object.
+    /// Returns the CronJob or backup object to run immediately, if any. `run_now` is the user's
+    /// choice; by default, only a newly created object is run.
     #[must_use]
     pub fn object_to_run(&self, run_now: Option<bool>) -> Option<&Value> {
         let makes_backups = |change: &&ScheduleObjectChange| {
@@ -76,7 +79,7 @@ impl ScheduleObjectChange {
 
     /// Whether the object is suspended now, and runs again after this change.
     #[must_use]
-    pub fn resumes(&self) -> bool {
+    pub fn resumes_suspended_object(&self) -> bool {
         let (Self::Update { existing, .. } | Self::Replace { existing, .. }) = self else {
             return false;
         };
@@ -158,9 +161,9 @@ pub fn plan_pvc(
     }
 }
 
-/// Plans the changes from the `existing` objects with the schedule's names to the `wanted` ones.
-/// Deletions come first, because the operator gives the CronJob of a `Backup` the same name as
-/// ours.
+/// Plans the changes that turn the `existing` objects of a schedule into the `wanted` ones.
+/// Deletions come first, because the operator's CronJob for a `Backup` has the same name as the
+/// plugin's own CronJob.
 ///
 /// # Errors
 /// If a wanted name belongs to an unrelated object, or there is nothing to remove.
@@ -222,8 +225,9 @@ pub fn plan_changes(
     Ok(changes)
 }
 
-/// Returns the JSON patch that gives `existing` the contents of `wanted`. It fails if another
-/// object has taken the name. Labels and annotations of other tools are kept.
+/// Returns the JSON patch that gives `existing` the contents of `wanted`, and keeps the labels and
+/// annotations of other tools. The patch fails if the object was replaced by another of the same
+/// name.
 #[must_use]
 pub fn build_update_patch(existing: &Value, wanted: &Value) -> Value {
     let mut updated = existing.clone();

@@ -10,8 +10,8 @@ use crate::model::quantity::Quantity;
 use crate::model::retention::Retention;
 use crate::model::secret_key::SecretKey;
 
-/// The longest name for a schedule. Kubernetes allows 52 characters for the name of a CronJob, and
-/// the one for logs adds five.
+/// The maximum length of a schedule's name. A CronJob's name may have 52 characters, and the
+/// CronJob that copies binary logs adds a suffix of five.
 const MAX_NAME_LENGTH: usize = 47;
 
 #[derive(Clone, Debug)]
@@ -26,8 +26,8 @@ pub struct ScheduleRequest {
     pub log_schedule: Option<BinlogCopySchedule>,
     /// The SQL account to use instead of root.
     pub sql_user: Option<String>,
-    /// The Secret key with the password. With `None`, the password comes from where the servers get
-    /// theirs.
+    /// The Secret key with the password. With `None`, the backup Job gets the password in the same
+    /// way as the database container.
     pub password_secret: Option<SecretKey>,
 }
 
@@ -47,8 +47,10 @@ pub enum ScheduleStorage {
 }
 
 impl ScheduleStorage {
+    /// Combines a storage address with the flags for a PVC or an S3 bucket.
+    ///
     /// # Errors
-    /// If flags are given that belong to the other kind of storage.
+    /// If PVC flags are given for a bucket, or bucket flags for a PVC.
     pub fn new(
         address: StorageAddress,
         new_pvc: Option<NewPvcSpec>,
@@ -228,11 +230,11 @@ pub enum ScheduleError {
     #[error("{0} is not managed by mariadb-operator")]
     NoOperator(String),
     #[error("mariadb-operator deletes backups by age, not by count")]
-    CountWithOperator,
+    RetentionCountWithOperator,
     #[error("the objects of mariadb-operator do not support {0}")]
     UnsupportedByOperator(&'static str),
     #[error("a PhysicalBackup has no time zone: it uses that of the operator")]
-    PhysicalTimeZone,
+    TimeZoneWithPhysicalBackup,
     #[error("the pod template of {0} does not take the root password from a Secret")]
     NoPasswordSecret(String),
     #[error("the pod template has no container {0}")]
@@ -253,15 +255,15 @@ pub enum ScheduleError {
     NoSchedule { cluster: String, name: String },
 }
 
-/// Why the binary logs of a cluster cannot continue its backups.
+/// Why the binary logs of a cluster cannot be copied for point-in-time recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BinlogObstacle {
     #[error("the servers write none (log_bin)")]
     Disabled,
     #[error("the Galera members log only their own changes (log_slave_updates)")]
-    OnlyOwnChanges,
+    NoLogSlaveUpdates,
     #[error("the servers keep them in InnoDB (binlog_storage_engine)")]
-    InInnodb,
+    StoredInInnodb,
 }
 
 impl ScheduleError {
@@ -284,9 +286,11 @@ impl ScheduleError {
             }
             Self::UnusedFlags(_) => "change --to, or leave out what does not belong to it",
             Self::NoOperator(_) => "leave out --by",
-            Self::CountWithOperator => "write an age, such as --keep 14d, or add --by cronjob",
+            Self::RetentionCountWithOperator => {
+                "write an age, such as --keep 14d, or add --by cronjob"
+            }
             Self::UnsupportedByOperator(_) => "leave it out, or add --by cronjob",
-            Self::PhysicalTimeZone => "leave out --time-zone",
+            Self::TimeZoneWithPhysicalBackup => "leave out --time-zone",
             Self::NoPasswordSecret(_) => {
                 "put the password into a Secret, and add --sql-password-from secret/NAME:KEY"
             }

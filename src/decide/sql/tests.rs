@@ -10,7 +10,7 @@ fn try_choose(
     snapshot: &Snapshot,
     on: &ServerSelector,
     write: bool,
-) -> Result<(u32, ChosenRole), (Exit, String)> {
+) -> Result<(u32, ChosenServerRole), (Exit, String)> {
     let effect = if write {
         SqlEffect::ChangesData
     } else {
@@ -33,7 +33,8 @@ fn one_statement_that_may_not_run_stops_all() {
             .map(|text| (*text).to_owned())
             .collect::<Vec<_>>()
     };
-    let run = |list: &[&str], write| split_and_check(&texts(list), Quoting::default(), write);
+    let run =
+        |list: &[&str], write| split_and_check_statements(&texts(list), Quoting::default(), write);
     let statements = run(&["select 1; select 2", "\n\nselect 3"], false).unwrap();
     let texts_and_lines: Vec<_> = statements
         .iter()
@@ -71,27 +72,27 @@ fn one_statement_that_may_not_run_stops_all() {
 fn healthy_clusters_have_a_server_for_every_selector() {
     assert_eq!(
         try_choose(&healthy_galera(), &ServerSelector::Primary, true),
-        Ok((0, ChosenRole::Synced))
+        Ok((0, ChosenServerRole::Synced))
     );
     assert_eq!(
         try_choose(&healthy_galera(), &on_pod(2), true),
-        Ok((2, ChosenRole::Named))
+        Ok((2, ChosenServerRole::NamedByUser))
     );
     assert_eq!(
         try_choose(&healthy_replication(), &ServerSelector::Primary, true),
-        Ok((0, ChosenRole::Primary))
+        Ok((0, ChosenServerRole::Primary))
     );
     assert_eq!(
         try_choose(&healthy_replication(), &ServerSelector::Replica, false),
-        Ok((1, ChosenRole::Replica))
+        Ok((1, ChosenServerRole::Replica))
     );
     assert_eq!(
         try_choose(&healthy_replication(), &on_pod(1), false),
-        Ok((1, ChosenRole::Named))
+        Ok((1, ChosenServerRole::NamedByUser))
     );
     assert_eq!(
         try_choose(&single_server_snapshot(), &ServerSelector::Primary, true),
-        Ok((0, ChosenRole::Single))
+        Ok((0, ChosenServerRole::Single))
     );
 }
 
@@ -115,7 +116,7 @@ fn a_write_goes_to_the_primary_only() {
     );
     assert_eq!(
         try_choose(&read_only_primary, &ServerSelector::Primary, false),
-        Ok((0, ChosenRole::Primary))
+        Ok((0, ChosenServerRole::Primary))
     );
 
     for on in [ServerSelector::All, ServerSelector::Replica] {
@@ -151,7 +152,7 @@ fn a_write_goes_to_the_primary_only() {
     );
     assert_eq!(
         try_choose(&desynced, &on_pod(1), false),
-        Ok((1, ChosenRole::Named))
+        Ok((1, ChosenServerRole::NamedByUser))
     );
 }
 
@@ -199,7 +200,7 @@ fn each_server_of_a_ring_may_be_written_when_it_is_named() {
     );
     assert_eq!(
         try_choose(&snapshot, &on_pod(2), true),
-        Ok((2, ChosenRole::Named))
+        Ok((2, ChosenServerRole::NamedByUser))
     );
 }
 
@@ -216,7 +217,7 @@ fn an_unresponsive_server_is_never_chosen() {
     }
     assert_eq!(
         try_choose(&snapshot, &ServerSelector::Replica, false),
-        Ok((1, ChosenRole::Replica))
+        Ok((1, ChosenServerRole::Replica))
     );
 
     make_unresponsive(&mut snapshot, 1);
@@ -232,7 +233,7 @@ fn an_unresponsive_server_is_never_chosen() {
     make_unresponsive(&mut galera, 0);
     assert_eq!(
         try_choose(&galera, &ServerSelector::Primary, true),
-        Ok((1, ChosenRole::Synced))
+        Ok((1, ChosenServerRole::Synced))
     );
 
     assert_eq!(

@@ -20,9 +20,9 @@ fn taken_later(snapshot: &Snapshot, seconds: i64) -> Snapshot {
 }
 
 fn describe_differences(first: &Snapshot, second: &Snapshot) -> String {
-    let comparison = compare_checks(first, second);
-    assert!(!comparison.is_settled());
-    [comparison.changes, comparison.unread_facts]
+    let comparison = compare_snapshots(first, second);
+    assert!(!comparison.is_stable());
+    [comparison.changes, comparison.read_failures]
         .concat()
         .join("; ")
 }
@@ -47,21 +47,24 @@ fn a_cluster_is_settled_although_positions_advance() {
                 }
             }
         }
-        assert_eq!(compare_checks(&first, &second), CheckComparison::default());
+        assert_eq!(
+            compare_snapshots(&first, &second),
+            SnapshotComparison::default()
+        );
     }
 }
 
 #[test]
 fn two_samples_must_be_eight_seconds_apart() {
     let first = healthy_galera();
-    let soon = compare_checks(&first, &taken_later(&first, 7));
-    assert!(soon.changes.is_empty() && !soon.is_settled());
+    let soon = compare_snapshots(&first, &taken_later(&first, 7));
+    assert!(soon.changes.is_empty() && !soon.is_stable());
     assert_eq!(
-        soon.short_interval.unwrap(),
+        soon.short_interval_message.unwrap(),
         "the checks of db-0 are 7.0 s apart; 8 s are required"
     );
     // A clock that was set back proves nothing.
-    assert!(!compare_checks(&taken_later(&first, 60), &first).is_settled());
+    assert!(!compare_snapshots(&taken_later(&first, 60), &first).is_stable());
 }
 
 #[test]
@@ -165,10 +168,10 @@ fn a_cluster_is_not_settled_if_a_server_does_not_respond() {
             .contains("db-1 does not respond any more: no response within 3s")
     );
     make_unresponsive(&mut first, 1);
-    let comparison = compare_checks(&first, &second);
+    let comparison = compare_snapshots(&first, &second);
     assert_eq!(comparison.changes, Vec::<String>::new());
     assert_eq!(
-        comparison.unread_facts,
+        comparison.read_failures,
         ["the server of db-1 could not be read: no response within 3s"]
     );
 }

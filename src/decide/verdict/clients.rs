@@ -6,7 +6,7 @@ use crate::decide::rules::kubernetes as rule;
 use crate::model::fact::{SqlObstacle, Why};
 use crate::model::names::Ordinal;
 use crate::model::server::Server;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 use crate::decide::exit::ServerAvailability;
 use crate::decide::verdict::context::VerdictContext;
@@ -31,8 +31,9 @@ impl VerdictContext<'_> {
     }
 }
 
-/// A server has few connections left if no more than this percentage of them is free.
-const FEW_CONNECTIONS_PERCENT: u32 = 5;
+/// The percentage of free connections at or below which a server is reported as running out of
+/// connections.
+const LOW_FREE_CONNECTIONS_PERCENT: u32 = 5;
 
 pub(super) fn client_findings(context: &VerdictContext) -> Vec<Finding> {
     let mut findings: Vec<Finding> = context
@@ -76,8 +77,8 @@ pub(super) fn client_findings(context: &VerdictContext) -> Vec<Finding> {
     findings
 }
 
-/// The finding that no Galera member accepts writes. One writable member is enough: the others may
-/// be read-only.
+/// Returns a finding if all Galera members are read-only. Read-only members are not reported as
+/// long as one member is writable.
 fn check_all_read_only(context: &VerdictContext) -> Option<Finding> {
     let mut members = context
         .responding_servers()
@@ -173,14 +174,14 @@ fn check_client_access(
         ));
     }
 
-    (free_connections * 100 <= limit * FEW_CONNECTIONS_PERCENT).then(|| {
+    (free_connections * 100 <= limit * LOW_FREE_CONNECTIONS_PERCENT).then(|| {
         let summary = format!("{name} has {free_connections} of {limit} connections left");
         with_connection_usage(Finding::new(&rule::FEW_CONNECTIONS_LEFT, summary))
     })
 }
 
-/// The setting that prevents connections from other pods, unless a proxy in the pod forwards them
-/// to the server.
+/// Returns the server setting that blocks connections from other pods, if any. It is ignored if a
+/// proxy in the pod forwards connections to the server.
 pub(super) fn network_blocking_setting(
     context: &VerdictContext,
     server: &Server,
@@ -207,11 +208,11 @@ pub(super) fn too_many_connections_error<'a>(
     }
 }
 
-/// Whether no server accepts writes of new clients, although one runs.
-pub(super) fn are_all_writers_refused(context: &VerdictContext) -> bool {
+/// Whether a server is running, but a new client cannot write to any server.
+pub(super) fn are_client_writes_blocked(context: &VerdictContext) -> bool {
     let writers: Vec<Ordinal> = match context.topology {
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } => vec![primary],
         _ => context.desired_ordinals().collect(),
     };

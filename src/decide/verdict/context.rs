@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 
 use crate::decide::exit::{ServerAvailability, database_container, server_availability};
-use crate::model::disk::{Disk, ServerProcess};
+use crate::model::disk::{DataDirState, ServerProcess};
 use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
 use crate::model::kubernetes::{Container, NodeReady, Pod};
 use crate::model::names::Ordinal;
-use crate::model::operator::{ClusterMode, OperatorView};
+use crate::model::operator::{ClusterMode, MariaDbObject};
 use crate::model::server::Server;
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::Topology;
 
-/// A snapshot, with the facts that all rules derive from it: server availability, Galera components
-/// and topology.
+/// The input of all diagnostic checks: a snapshot, and the server availability, Galera components
+/// and topology derived from it.
 pub(super) struct VerdictContext<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) availability_by_ordinal: BTreeMap<Ordinal, ServerAvailability<'a>>,
-    pub(super) groups: GaleraComponents,
+    pub(super) components: GaleraComponents,
     pub(super) topology: Topology,
 }
 
@@ -35,7 +35,7 @@ impl<'a> VerdictContext<'a> {
         Self {
             snapshot,
             availability_by_ordinal,
-            groups: GaleraComponents::from_snapshot(snapshot),
+            components: GaleraComponents::from_snapshot(snapshot),
             topology: Topology::from_snapshot(snapshot),
         }
     }
@@ -99,11 +99,11 @@ impl<'a> VerdictContext<'a> {
         self.member(ordinal)?.server.known().err()
     }
 
-    pub(super) fn files(&self, ordinal: Ordinal) -> Option<&'a Disk> {
+    pub(super) fn files(&self, ordinal: Ordinal) -> Option<&'a DataDirState> {
         self.member(ordinal)?.files.known().ok()
     }
 
-    /// Why the files of this ordinal are unknown, although its server could be queried.
+    /// Returns why the files of this member could not be read, but only if its server responds.
     pub(super) fn files_error(&self, ordinal: Ordinal) -> Option<&'a Why> {
         let why = self.member(ordinal)?.files.known().err()?;
         (self.availability(ordinal) == ServerAvailability::Responding
@@ -148,7 +148,7 @@ impl<'a> VerdictContext<'a> {
             .objects
             .manager
             .operator_view()
-            .and_then(OperatorView::active_maintenance);
+            .and_then(MariaDbObject::active_maintenance);
         maintenance.is_some_and(|maintenance| maintenance.read_only)
     }
 
@@ -164,7 +164,7 @@ impl<'a> VerdictContext<'a> {
         matches!(strategy, Some(None | Some("ReplicasFirstPrimaryLast")))
     }
 
-    /// Whether Kubernetes runs no server for this member.
+    /// Whether this member's pod or database container is not running.
     pub(super) fn is_down(&self, ordinal: Ordinal) -> bool {
         self.availability(ordinal) == ServerAvailability::Down
     }
@@ -194,7 +194,7 @@ pub(super) fn singular_or_plural<T>(
 }
 
 /// Describes the server process of a container, for evidence.
-pub(super) fn describe_process(disk: &Disk) -> String {
+pub(super) fn describe_process(disk: &DataDirState) -> String {
     match &disk.process {
         ServerProcess::NotRunning => "none runs".to_owned(),
         ServerProcess::Running {

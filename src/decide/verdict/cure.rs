@@ -32,7 +32,7 @@ pub(super) fn add_next_commands(context: &VerdictContext, findings: &mut [Findin
         .filter(|finding| finding.next_commands.is_empty())
     {
         if finding.rule.severity == Severity::Error {
-            finding.next_commands = commands_of_cause(finding, &with_own_commands)
+            finding.next_commands = commands_for_root_cause(finding, &with_own_commands)
                 .unwrap_or_else(|| vec![describe_command(context, finding)]);
         }
         let explain = NextCommand::plugin(&format!("explain {}", finding.rule.code));
@@ -116,18 +116,19 @@ fn affected_ordinals<'a>(
     pods.filter_map(|pod| Ordinal::from_pod_name(&context.snapshot.target.name, pod))
 }
 
-/// Whether another server has the data that the pods of this finding should have.
+/// Whether a healthy server exists from which the pods of this finding can be rebuilt.
 fn has_copy_source(context: &VerdictContext, finding: &Finding) -> bool {
     galera::has_primary_component(context)
-        || replication::running_primary(context).is_some_and(|primary| {
+        || replication::intact_running_primary(context).is_some_and(|primary| {
             affected_ordinals(context, finding).all(|ordinal| ordinal != primary)
         })
 }
 
-/// In a split brain, the command that rebuilds a single member which faces a larger component. That
-/// command names the loss, and refuses until the user accepts it.
+/// Returns the `rebuild` command for a split brain in which one side is a single member and the
+/// other side is larger. Suggesting it is safe, because `rebuild` refuses until the user accepts
+/// the data loss.
 fn rebuild_lone_member_command(context: &VerdictContext) -> Option<NextCommand> {
-    let mut sides = context.groups.split_brain_components();
+    let mut sides = context.components.split_brain_components();
     sides.sort_by_key(|side| side.ordinals.len());
     let [smaller, larger] = sides[..] else {
         return None;
@@ -138,13 +139,14 @@ fn rebuild_lone_member_command(context: &VerdictContext) -> Option<NextCommand> 
         .then(|| NextCommand::plugin(&format!("rebuild {pod}")))
 }
 
-/// Errors that follow from another error, or that cannot be repaired before it.
+/// The rules whose findings are only a consequence of another error, which must be repaired first.
 const CONSEQUENCE_RULES: &[&Rule] = &[&kubernetes::NO_SERVER_RUNS, &cluster::PRIMARY_UNCERTAIN];
 
-/// The commands of the error that has to be solved before this one, preferably on the same pod.
-fn commands_of_cause(finding: &Finding, findings: &[Finding]) -> Option<Vec<NextCommand>> {
+/// If `finding` depends on another error, returns the commands that repair that error. An error on
+/// the same pod is preferred.
+fn commands_for_root_cause(finding: &Finding, findings: &[Finding]) -> Option<Vec<NextCommand>> {
     if !CONSEQUENCE_RULES.contains(&finding.rule)
-        && !replication::may_need_other_server(finding.rule)
+        && !replication::repair_may_need_other_server(finding.rule)
     {
         return None;
     }
@@ -170,8 +172,8 @@ fn describe_command(context: &VerdictContext, finding: &Finding) -> NextCommand 
     ))
 }
 
-/// One and a half times the size of the largest data volume of these pods, in whole GiB. `None` if
-/// no claim template provides that volume.
+/// Suggests a new size for the data volumes of the finding's pods: 1.5 times the largest one,
+/// rounded up to whole GiB. `None` if the volumes do not come from a claim template.
 fn suggested_volume_size(context: &VerdictContext, finding: &Finding) -> Option<String> {
     let template = data_claim_template(context.snapshot)?;
     let claims = context.snapshot.objects.claims.known().ok()?;

@@ -39,11 +39,11 @@ pub(in crate::decide) use replication::gtids::transactions_lost_by_primary as lo
 pub enum ClusterState {
     /// Everything exists and is healthy.
     Healthy,
-    /// It serves clients, but with less redundancy than intended, or at a risk.
+    /// The cluster serves clients, but is at risk or has less redundancy than intended.
     Degraded,
     /// Clients cannot write, or acknowledged rows are in danger.
     Critical,
-    /// Required facts are unknown.
+    /// Information that is required to judge the cluster could not be read.
     Unknown,
 }
 
@@ -70,8 +70,8 @@ pub struct Verdict {
     pub findings: Vec<Finding>,
 }
 
-/// Computes the verdict from one check. It may be wrong: for about 6 s after a network partition
-/// begins, both sides still look healthy (safety G1).
+/// Computes the health and the findings of a cluster from one snapshot. One snapshot can mislead:
+/// for about 6 s after a network partition begins, both sides still look healthy (safety G1).
 #[must_use]
 pub fn compute_verdict(snapshot: &Snapshot) -> Verdict {
     let context = VerdictContext::new(snapshot);
@@ -252,7 +252,7 @@ fn cluster_state(context: &VerdictContext, findings: &[Finding]) -> ClusterState
         Some(FindingWeight::Critical) => ClusterState::Critical,
         Some(FindingWeight::Error)
             if (none_responds && !has_unqueried_server)
-                || clients::are_all_writers_refused(context) =>
+                || clients::are_client_writes_blocked(context) =>
         {
             ClusterState::Critical
         }

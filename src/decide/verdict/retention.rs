@@ -3,12 +3,12 @@
 use crate::decide::finding::Finding;
 use crate::decide::rules::storage as rule;
 use crate::model::kubernetes::Claim;
-use crate::model::operator::OperatorView;
+use crate::model::operator::MariaDbObject;
 
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
 
-/// The finding that the PVCs are about to be deleted with the StatefulSet or its owner, with the
-/// commands that still keep them.
+/// Returns a finding if the PVCs are about to be deleted together with the StatefulSet or its
+/// owner. It includes the commands that can still save them.
 pub(super) fn check_claim_retention(context: &VerdictContext) -> Option<Finding> {
     let set = &context.snapshot.objects.stateful_set;
     let manager = &context.snapshot.objects.manager;
@@ -16,7 +16,7 @@ pub(super) fn check_claim_retention(context: &VerdictContext) -> Option<Finding>
         .operator()
         .filter(|operator| operator.owns_stateful_set)
         .and_then(|_| manager.operator_view());
-    let owner_deleted_at = owner.and_then(|view: &OperatorView| view.deletion_timestamp);
+    let owner_deleted_at = owner.and_then(|view: &MariaDbObject| view.deletion_timestamp);
     let deleted_at = set
         .deletion_timestamp
         .or(owner_deleted_at)
@@ -69,8 +69,8 @@ pub(super) fn check_claim_retention(context: &VerdictContext) -> Option<Finding>
     )
 }
 
-/// The `kubectl` arguments that keep the data of a PVC. A PVC that is already marked for deletion
-/// cannot be kept, but its volume can.
+/// Returns the `kubectl` arguments that save the data of a PVC from deletion. If the PVC is already
+/// being deleted, they retain its PersistentVolume instead.
 fn retain_data_arguments(claim: &Claim) -> Option<String> {
     Some(match (claim.deletion_timestamp, &claim.volume_name) {
         (None, _) => format!(

@@ -11,8 +11,8 @@ use crate::model::wsrep::{ClusterStatus, LocalState};
 
 use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
-/// Findings for Services whose ready endpoints cannot serve clients. Headless Services are skipped:
-/// they are for the members.
+/// Returns findings for Services whose ready endpoints cannot serve clients. Headless Services are
+/// skipped, because the members use them to find each other.
 pub(super) fn service_findings(context: &VerdictContext) -> Vec<Finding> {
     let (Ok(services), Ok(slices)) = (
         context.snapshot.objects.services.known(),
@@ -86,8 +86,8 @@ pub(super) fn service_findings(context: &VerdictContext) -> Vec<Finding> {
     findings
 }
 
-/// The problem that clients of this server notice, as a phrase. A donor serves clients, and a
-/// server that may be starting is not reported.
+/// Describes the problem that clients of this server notice, if any. Neither a Galera donor nor a
+/// server that may be starting counts as a problem.
 fn describe_client_problem(context: &VerdictContext, ordinal: Ordinal) -> Option<String> {
     let Ok(server) = &context.member(ordinal)?.server.known() else {
         return (context.can_serve_clients(ordinal) == Some(false))
@@ -132,7 +132,7 @@ fn endpoints_by_split_side(
     context: &VerdictContext,
     ready_pods: &BTreeMap<Ordinal, &String>,
 ) -> Vec<String> {
-    let split = context.groups.split_brain_components();
+    let split = context.components.split_brain_components();
     let endpoints_in = |component: &&Component| {
         let endpoints: Vec<&String> = component
             .ordinals

@@ -17,9 +17,11 @@ const CONTAINER_ENDED_CODES: &[&str] = &[
 ];
 /// The findings that report a container that is starting.
 const CONTAINER_STARTING_CODES: &[&str] = &[kubernetes::STARTING.code, galera::JOINING.code];
-/// The longest failed run, in seconds, that is used to predict how long the next one lasts.
+/// An upper limit, in seconds, for the expected time until a restarted container crashes. The
+/// expected time is the duration of its previous, failed run.
 const MAX_PREDICTED_RUN_SECS: i64 = 60;
-/// Seconds by which a run may last longer than the failed run before it.
+/// How many seconds a restarted container must outlast its previous, failed run before it no longer
+/// counts as crash-looping.
 const RUN_TOLERANCE_SECS: i64 = 5;
 
 /// Adds the causes from the logs to the findings about containers that do not start.
@@ -52,9 +54,8 @@ pub(super) fn add_start_failure_causes(
     findings
 }
 
-/// The finding for a container that runs again, but not yet for longer than the run that failed.
-/// The cause is still there, so the verdict stays the same as before this start and after the next
-/// end.
+/// Returns a finding for a crash-looping container that happens to be running, and has not yet
+/// outlasted its previous, failed run. This keeps the verdict from flapping between crashes.
 fn finding_between_crashes(
     context: &VerdictContext,
     start: &FailingContainer,
@@ -199,7 +200,8 @@ fn failed_job_finding(job: &str, start: &FailingContainer) -> Finding {
     finding
 }
 
-/// Adds a failing Job to the finding about an object that has no StatefulSet because of it.
+/// Adds the failure of a Job to the finding about a `MariaDB` object whose StatefulSet was not
+/// created because of that Job.
 pub(super) fn add_failed_job(finding: &mut Finding, start: &FailingContainer) {
     let job = failed_job_finding(start.job.as_deref().unwrap_or(&start.pod), start);
     finding.summary = format!("{}. {}", finding.summary, job.summary);

@@ -93,8 +93,8 @@ fn check_claim_status(context: &VerdictContext, pod: &Pod) -> Option<Finding> {
     })
 }
 
-/// Whether the scheduler reports that the pod waits for its PVCs. A PVC that waits for its first
-/// consumer is Pending because the pod is not scheduled, not the other way round.
+/// Whether the scheduler reports that the pod waits for its PVCs. A Pending PVC alone does not show
+/// this: with `WaitForFirstConsumer`, the PVC waits for the pod.
 fn waits_for_claim(pod: &Pod) -> bool {
     pod.unscheduled_reason.as_ref().is_some_and(|reason| {
         let reason = reason.to_lowercase();
@@ -181,8 +181,8 @@ fn check_volume_usage(
     Some(finding.suggest_kubectl("get pvc").with_pods(names))
 }
 
-/// The finding for a database folder that is deleted together with its pod. One pod is enough,
-/// because all have the same template.
+/// Returns a finding if a database folder is on storage that is deleted with the pod. Checking one
+/// pod is enough, because all pods have the same template.
 fn check_ephemeral_data(context: &VerdictContext) -> Option<Finding> {
     let snapshot = context.snapshot;
     let was_read = |ordinal: &Ordinal| {

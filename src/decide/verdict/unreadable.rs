@@ -16,7 +16,7 @@ pub(super) fn unreadable_findings(context: &VerdictContext) -> Vec<Finding> {
         .snapshot
         .members
         .keys()
-        .filter(|ordinal| !is_explained(context, **ordinal))
+        .filter(|ordinal| !is_explained_by_other_finding(context, **ordinal))
         .filter_map(|ordinal| match context.availability(*ordinal) {
             ServerAvailability::Unknown(why) => Some((rule_for_error(why), *ordinal, why)),
             _ => context
@@ -37,13 +37,13 @@ pub(super) fn unreadable_findings(context: &VerdictContext) -> Vec<Finding> {
         }
     }
 
-    findings.extend(check_optional_facts(context));
+    findings.extend(check_missing_optional_information(context));
     findings
 }
 
-/// Whether another finding already gives the cause: a NotReady node, a deletion or exhausted
-/// connections. That the pod does not respond is then only evidence.
-fn is_explained(context: &VerdictContext, ordinal: Ordinal) -> bool {
+/// Whether another finding already explains why this pod does not respond: a NotReady node, a
+/// deletion, or exhausted connections. The pod then needs no finding of its own.
+fn is_explained_by_other_finding(context: &VerdictContext, ordinal: Ordinal) -> bool {
     clients::too_many_connections_error(context, ordinal).is_some()
         || context.is_on_failed_node(ordinal)
         || context
@@ -61,11 +61,11 @@ fn rule_for_error(why: &Why) -> &'static Rule {
             SqlObstacle::NoPassword => &rule::NO_PASSWORD,
             SqlObstacle::NoClient => &rule::NO_CLIENT,
             SqlObstacle::NoSocket | SqlObstacle::Starting => &rule::NO_SOCKET,
-            SqlObstacle::TooManyConnections | SqlObstacle::AccountLimit => {
+            SqlObstacle::TooManyConnections | SqlObstacle::AccountConnectionLimit => {
                 &rule::TOO_MANY_CONNECTIONS
             }
             SqlObstacle::Unresponsive => &rule::POD_UNRESPONSIVE,
-            SqlObstacle::Tls => &rule::TLS_DISAGREES,
+            SqlObstacle::TlsMismatch => &rule::TLS_DISAGREES,
         },
         Why::NotRunning(_) | Why::Failed(_) => &rule::SQL_FAILED,
     }
@@ -157,18 +157,18 @@ fn unreadable_finding(
     finding.with_pods(names)
 }
 
-/// One finding for all optional facts that could not be read.
-fn check_optional_facts(context: &VerdictContext) -> Option<Finding> {
+/// Returns one finding that lists all optional information that could not be read.
+fn check_missing_optional_information(context: &VerdictContext) -> Option<Finding> {
     let missing = missing_facts(context.snapshot).optional;
     let kinds: Vec<&str> = missing
         .iter()
-        .map(|missing_fact| missing_fact.fact)
+        .map(|missing_fact| missing_fact.subject)
         .collect();
     let summary = format!("{} could not be read", join_with_and(&kinds));
     let mut finding = Finding::new(&rule::EXTRAS_UNREADABLE, summary);
 
     for missing_fact in &missing {
-        finding = finding.with_evidence(missing_fact.fact, &missing_fact.why);
+        finding = finding.with_evidence(missing_fact.subject, &missing_fact.why);
         if let Why::Forbidden(permission) = &missing_fact.why {
             let words: Vec<&str> = permission.split(' ').take(2).collect();
             finding = finding.suggest_kubectl(&format!("auth can-i {}", words.join(" ")));

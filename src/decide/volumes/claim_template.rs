@@ -25,12 +25,13 @@ impl ClaimTemplate {
         Some(Self { index, name })
     }
 
-    /// Saves the StatefulSet `set`, changes the size in a copy, and replaces the StatefulSet by
-    /// that copy while its pods keep running.
+    /// Returns the commands that change the size in this claim template. They save the StatefulSet
+    /// `set` to a file, patch a copy, and replace the StatefulSet by that copy while its pods keep
+    /// running.
     ///
-    /// A shell runs all pasted lines, even if one fails. A line that fails leaves an empty file,
-    /// and `replace`, unlike `delete` followed by `create`, then deletes nothing. The files are not
-    /// called `NAME.yaml`, which is likely to be the user's own manifest.
+    /// The commands are safe to paste together: if one fails, it leaves an empty file, and
+    /// `replace` then deletes nothing. The file names avoid `NAME.yaml`, which may be the user's
+    /// own manifest.
     #[must_use]
     pub fn resize_commands(&self, set: &str, size: &Quantity) -> Vec<NextCommand> {
         let saved = format!("statefulset-{set}-before-{size}.yaml");

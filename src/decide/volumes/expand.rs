@@ -1,6 +1,6 @@
 //! Decides whether the volumes of a cluster can be expanded, and which of them need it.
 
-use crate::decide::data_volume::{data_claim_template, named_data_claim};
+use crate::decide::data_volume::{data_claim_in_pod_template, data_claim_template};
 use crate::decide::manager::refusals;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -26,7 +26,8 @@ pub enum ExpansionDecision {
 pub struct ClaimExpansion {
     pub ordinal: Ordinal,
     pub volume: PvcDetails,
-    /// The size was requested earlier, so it only has to be waited for.
+    /// Whether the PVC already requests the new size, so that the command only has to wait for the
+    /// expansion.
     pub is_already_requested: bool,
 }
 
@@ -135,11 +136,11 @@ pub fn decide_expansion(
     })
 }
 
-/// The refusal for a StatefulSet without a claim template for the data. A PVC that its pod template
-/// names is managed by the user.
+/// Returns the refusal to expand volumes if the StatefulSet has no claim template for the data. A
+/// PVC that the pod template names directly is left to the user.
 fn no_claim_template_refusal(snapshot: &Snapshot, size: &Quantity) -> Refusal {
     let name = &snapshot.target.name;
-    let Some(claim) = named_data_claim(snapshot) else {
+    let Some(claim) = data_claim_in_pod_template(snapshot) else {
         let summary = format!("the data of {name} is not on a PVC: there is nothing to expand");
         return Refusal::new(&rules::NO_CLAIM, summary);
     };
@@ -249,8 +250,8 @@ fn storage_class_refusal(
 /// file system overhead.
 const MIN_VISIBLE_SIZE_PERCENT: u128 = 85;
 
-/// Whether a file system of `total` bytes has been expanded to `size`. `before` is its earlier
-/// size.
+/// Whether a file system has been expanded to `size`. `total` is its current size in bytes, and
+/// `before` its size before the expansion.
 #[must_use]
 pub fn has_file_system_grown(total: u64, before: Option<u64>, size: &Quantity) -> bool {
     before.is_some_and(|before| total > before)

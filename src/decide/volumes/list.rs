@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::decide::data_volume::{data_claim_template, data_volume_name};
 use crate::failure::Exit;
-use crate::model::disk::Disk;
+use crate::model::disk::DataDirState;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::StatefulSet;
 use crate::model::quantity::Quantity;
@@ -15,8 +15,8 @@ use crate::model::volumes::{PodsByPvc, PvcDetails, StoredData};
 
 use super::ownership::{ClaimOwnership, OwnershipEvidence, find_claim_ownership};
 use super::prune::{
-    LeftoverDecision, LeftoverVolumes, SurvivingData, SurvivorProblem, decide_leftover,
-    find_isolated_leftover, find_leftovers, surviving_data,
+    DataOnAllMembers, LeftoverDecision, LeftoverVolumes, SurvivorProblem, data_on_all_members,
+    decide_leftover, find_leftovers, find_possibly_diverged_leftover,
 };
 
 /// Everything that was read about the PVCs of one namespace.
@@ -24,9 +24,9 @@ pub struct NamespaceVolumes<'a> {
     pub namespace: &'a str,
     pub clusters: &'a [Snapshot],
     /// The files of left-over volumes that were read, by the name of their former pod.
-    pub inspected: &'a BTreeMap<String, Fact<Disk>>,
+    pub leftover_files: &'a BTreeMap<String, Fact<DataDirState>>,
     pub volumes: &'a [PvcDetails],
-    pub mounts: &'a Fact<PodsByPvc>,
+    pub pods_by_pvc: &'a Fact<PodsByPvc>,
     /// The names of all StatefulSets.
     pub stateful_set_names: &'a Fact<BTreeSet<String>>,
     /// Reclaim policies by `PersistentVolume`.
@@ -46,7 +46,7 @@ pub struct ClaimEntry {
     pub verdict: VolumeVerdict,
 }
 
-/// The position of the data on a volume.
+/// The Galera or GTID position of the data on a volume, or why it has none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VolumePosition {
     Galera {
@@ -56,7 +56,7 @@ pub enum VolumePosition {
     Gtid(String),
     Empty,
     /// The volume holds configuration or logs, but no data directory.
-    NoData,
+    NoDataDirectory,
     Unknown(Why),
 }
 
@@ -64,8 +64,9 @@ pub enum VolumePosition {
 pub enum VolumeVerdict {
     InUse,
     /// The PVC belongs to a member whose pod does not exist now.
-    Needed,
-    /// The PVC is left over, and `pvc prune` would delete it if a second check agrees.
+    NeededByMissingPod,
+    /// The PVC is left over from a removed member. `pvc prune` would delete it, after checking the
+    /// cluster a second time.
     Prunable(String),
     Keep(String),
     /// The PVC is being deleted. The text says how to keep its data, if that is still possible.
@@ -126,21 +127,21 @@ pub fn list_claims(observed: &NamespaceVolumes<'_>, only_cluster: Option<&str>) 
 
 /// The left-over volumes of a cluster, compared with its members.
 struct LeftoverAssessment {
-    survivors: Result<SurvivingData, Vec<SurvivorProblem>>,
+    member_data: Result<DataOnAllMembers, Vec<SurvivorProblem>>,
     leftovers: Vec<LeftoverVolumes>,
 }
 
 impl LeftoverAssessment {
     fn new(cluster: &Snapshot, observed: &NamespaceVolumes<'_>) -> Self {
-        let mut leftovers = find_leftovers(cluster, observed.volumes, observed.mounts);
+        let mut leftovers = find_leftovers(cluster, observed.volumes, observed.pods_by_pvc);
         for leftover in &mut leftovers {
-            if let Some(files) = observed.inspected.get(&leftover.pod) {
+            if let Some(files) = observed.leftover_files.get(&leftover.pod) {
                 leftover.files = files.clone();
             }
         }
 
         Self {
-            survivors: surviving_data(cluster),
+            member_data: data_on_all_members(cluster),
             leftovers,
         }
     }
@@ -150,10 +151,10 @@ impl LeftoverAssessment {
             leftover.claims.iter().any(|claim| claim.uid == volume.uid)
         };
         let Some(leftover) = self.leftovers.iter().find(has_volume) else {
-            return VolumeVerdict::Needed;
+            return VolumeVerdict::NeededByMissingPod;
         };
 
-        let members = match &self.survivors {
+        let members = match &self.member_data {
             Ok(members) => members,
             Err(problems) => {
                 let problems: Vec<String> = problems.iter().map(ToString::to_string).collect();
@@ -166,7 +167,7 @@ impl LeftoverAssessment {
 
         match decide_leftover(
             leftover,
-            find_isolated_leftover(&self.leftovers, members),
+            find_possibly_diverged_leftover(&self.leftovers, members),
             members,
             &[],
         ) {
@@ -187,7 +188,7 @@ fn build_claim_entry(
     assessments: &BTreeMap<&str, LeftoverAssessment>,
 ) -> ClaimEntry {
     let mounted_by = observed
-        .mounts
+        .pods_by_pvc
         .clone()
         .map(|mounts| mounts.get(&volume.name).cloned().unwrap_or_default());
     let member = cluster.and_then(|cluster| cluster.members.get(&ownership.ordinal));
@@ -240,7 +241,7 @@ fn build_claim_entry(
             if is_mounted {
                 VolumeVerdict::InUse
             } else {
-                VolumeVerdict::Needed
+                VolumeVerdict::NeededByMissingPod
             }
         }
         (OwnershipEvidence::ClaimTemplate(_), Some(assessment)) => assessment.verdict(volume),
@@ -256,7 +257,7 @@ fn build_claim_entry(
 
     let reclaim_policy = volume.reclaim_policy(observed.reclaim_policies);
     let files = observed
-        .inspected
+        .leftover_files
         .get(&ownership.ordinal.pod_name(&ownership.stateful_set))
         .or(member.map(|member| &member.files));
     let used_bytes = match files {
@@ -271,7 +272,7 @@ fn build_claim_entry(
     };
 
     let position = match &ownership.evidence {
-        _ if !holds_data => VolumePosition::NoData,
+        _ if !holds_data => VolumePosition::NoDataDirectory,
         OwnershipEvidence::PodTemplate(_) if replicas > 1 => VolumePosition::Unknown(Why::Failed(
             format!("{replicas} pods have their data on it"),
         )),
@@ -290,9 +291,9 @@ fn build_claim_entry(
     }
 }
 
-/// The used bytes of a volume. A volume may be a folder of a larger file system (local-path,
-/// `hostPath`, NFS): then the size of the data directory is used instead.
-fn measure_used_bytes(files: &Disk, volume: &PvcDetails) -> Result<u64, Why> {
+/// Returns the used bytes of a volume. If the volume is only a folder of a larger file system
+/// (local-path, `hostPath`, NFS), the size of the data directory is returned.
+fn measure_used_bytes(files: &DataDirState, volume: &PvcDetails) -> Result<u64, Why> {
     let capacity = volume
         .capacity
         .as_ref()
@@ -328,7 +329,7 @@ fn retention_advice(
 
 /// The position of a volume's data, as reported by its server or, if that does not run, by its
 /// files.
-fn data_position(member: Option<&Member>, files: Option<&Fact<Disk>>) -> VolumePosition {
+fn data_position(member: Option<&Member>, files: Option<&Fact<DataDirState>>) -> VolumePosition {
     let Some(files) = files else {
         return VolumePosition::Unknown(Why::NotAsked);
     };
@@ -370,7 +371,7 @@ pub struct VolumeInventory {
     pub entries: Vec<ClaimEntry>,
     /// Why volumes were not read, although that was requested.
     pub skip_reasons: Vec<String>,
-    /// Optional facts that are unknown, and why.
-    pub unknown_facts: Vec<(&'static str, Why)>,
+    /// The optional information that could not be read: what it is, and why.
+    pub read_failures: Vec<(&'static str, Why)>,
     pub exit: Exit,
 }

@@ -10,17 +10,17 @@ use crate::model::gtid::{ErrantRange, Gtid, GtidList, GtidState};
 use crate::model::names::Ordinal;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 /// The placeholder for the pod's name in the name of a binary log.
 const POD_PLACEHOLDER: &str = "{pod}";
 
-/// The transactions that the running servers of a replicating cluster have. All servers log what
-/// they replicate, so the binary log on a volume of the same StatefulSet shows everything that the
-/// volume has.
+/// The transactions that the running servers of a replication cluster have, for comparison with the
+/// binary log on a left-over volume. That comparison is complete, because all servers log what they
+/// replicate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BinlogHistory {
-    /// What the primary has logged, by domain and server, since its first transaction.
+    /// The primary's binary log state: its last GTID for each domain and server id.
     #[serde(rename = "primary")]
     pub primary_state: GtidState,
     /// The position of each replica. None of them has anything that the primary lacks.
@@ -91,7 +91,7 @@ impl BinlogHistory {
     ) -> Result<Self, IncomparableBinlog> {
         let primary_ordinal = match Topology::from_snapshot(snapshot) {
             Topology::Replication {
-                primary: Primary::Pod(ordinal),
+                primary: ReplicationPrimary::Pod(ordinal),
             } => Some(ordinal),
             Topology::Single => servers.keys().next().copied(),
             _ => None,
@@ -178,8 +178,9 @@ impl BinlogHistory {
         }
     }
 
-    /// The GTID ranges up to `state` that the primary has not logged, or else that a replica has
-    /// not reached. They are formatted so that a shell needs no quotes.
+    /// Returns the GTID ranges in `state` that the primary lacks. If the primary has all of them,
+    /// returns those that any replica lacks. The ranges are formatted so that a shell needs no
+    /// quotes.
     #[must_use]
     pub fn missing_ranges(&self, state: &GtidState) -> BTreeSet<String> {
         let format_range =
@@ -207,7 +208,8 @@ impl BinlogHistory {
         }
     }
 
-    /// Whether two checks, in either order, show the same history. Binary logs only grow.
+    /// Whether one of the two states continues the other. Binary logs only grow, so anything else
+    /// means that transactions were lost or replaced.
     #[must_use]
     pub fn has_same_history(&self, other: &Self) -> bool {
         let grew = |before: &Self, now: &Self| {

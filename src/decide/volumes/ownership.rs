@@ -21,13 +21,14 @@ pub struct ClaimOwnership {
 pub enum OwnershipEvidence {
     /// A claim template of an existing StatefulSet creates PVCs of this name.
     ClaimTemplate(String),
-    /// The pod template of an existing StatefulSet names the PVC for this volume, so all of its
-    /// pods mount it.
+    /// The pod template of an existing StatefulSet refers to the PVC by name, so all of its pods
+    /// mount it.
     PodTemplate(String),
-    /// A label that only PVCs of MariaDB have; no existing StatefulSet creates PVCs of this name.
+    /// The PVC has a label that is specific to MariaDB, but no existing StatefulSet creates PVCs of
+    /// this name.
     Label(String),
-    /// Only the name of the PVC looks as if a claim template created it, but there is no such
-    /// StatefulSet. The PVC may belong to another application.
+    /// The name of the PVC looks like one from a claim template, but no such StatefulSet exists.
+    /// This is weak evidence: the PVC may belong to another application.
     NameOnly,
 }
 

@@ -13,11 +13,11 @@ use crate::decide::manager::refusals;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::{DESIRED_MEMBERS_NOT_RUNNING, MEMBERS_UNHEALTHY};
-use crate::decide::stability::compare_checks;
+use crate::decide::stability::compare_snapshots;
 use crate::decide::stop_record::ClusterStopRecord;
 use crate::decide::verdict::compute_verdict;
 use crate::decide::wait_reason::WaitReason;
-use crate::model::disk::Disk;
+use crate::model::disk::DataDirState;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::other_controllers::OtherControllers;
@@ -38,7 +38,7 @@ pub struct LeftoverVolumes {
     /// The pods that use any of these PVCs.
     pub used_by: Fact<BTreeSet<String>>,
     /// The files of the data directory, read while no server used it.
-    pub files: Fact<Disk>,
+    pub files: Fact<DataDirState>,
 }
 
 impl LeftoverVolumes {
@@ -49,12 +49,17 @@ impl LeftoverVolumes {
     }
 }
 
-/// The data that every remaining member has.
+/// The data that every current member of the cluster has. A left-over volume can be deleted without
+/// loss if it has nothing beyond this.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub enum SurvivingData {
-    /// Every write set of `state_uuid` up to `committed`.
-    Galera { state_uuid: Uuid, committed: u64 },
+pub enum DataOnAllMembers {
+    /// All members have every write set of `state_uuid` up to the seqno `last_committed`.
+    Galera {
+        state_uuid: Uuid,
+        #[serde(rename = "committed")]
+        last_committed: u64,
+    },
     /// The transactions that the members have replicated.
     Replication { logs: BinlogHistory },
     /// The files of a stopped server cannot be compared with the members' data, for this reason.
@@ -70,8 +75,8 @@ pub enum LeftoverDecision {
         reason: String,
         loss: Option<LossToken>,
     },
-    /// The volume is kept. `loss` would have to be accepted to delete it; with `None`, it cannot be
-    /// deleted now.
+    /// The volume is kept. If `loss` is set, the user can delete the volume by accepting that data
+    /// loss. Otherwise it cannot be deleted now.
     Keep {
         reason: String,
         loss: Option<LossToken>,
@@ -195,8 +200,12 @@ pub fn stateful_set_refusal(
 
 /// The refusal if an autoscaler may add members.
 #[must_use]
-pub fn autoscaler_refusal(name: &str, custody: &OtherControllers) -> Option<Refusal> {
-    let scalers = custody.horizontal_autoscalers.known().into_iter().flatten();
+pub fn autoscaler_refusal(name: &str, other_controllers: &OtherControllers) -> Option<Refusal> {
+    let scalers = other_controllers
+        .horizontal_autoscalers
+        .known()
+        .into_iter()
+        .flatten();
     let scalers: Vec<_> = scalers.collect();
     let first = scalers.first()?;
 
@@ -244,7 +253,7 @@ pub enum SurvivorProblem {
 ///
 /// # Errors
 /// Every problem of the cluster.
-pub fn surviving_data(snapshot: &Snapshot) -> Result<SurvivingData, Vec<SurvivorProblem>> {
+pub fn data_on_all_members(snapshot: &Snapshot) -> Result<DataOnAllMembers, Vec<SurvivorProblem>> {
     let mut problems: Vec<SurvivorProblem> = snapshot
         .expected_members()
         .filter_map(|(ordinal, member)| member_problem(snapshot.pod_name(ordinal), member))
@@ -267,12 +276,12 @@ pub fn surviving_data(snapshot: &Snapshot) -> Result<SurvivingData, Vec<Survivor
     match Topology::from_snapshot(snapshot) {
         _ if !problems.is_empty() => Err(problems),
         Topology::Unknown { .. } => Err(vec![SurvivorProblem::UnknownTopology]),
-        Topology::Galera => surviving_galera_data(snapshot).map_err(|why| vec![why]),
+        Topology::Galera => data_on_all_galera_members(snapshot).map_err(|why| vec![why]),
         Topology::Replication { .. } => Ok(match BinlogHistory::from_snapshot(snapshot) {
-            Ok(logs) => SurvivingData::Replication { logs },
-            Err(why) => SurvivingData::NotComparable(why.to_string()),
+            Ok(logs) => DataOnAllMembers::Replication { logs },
+            Err(why) => DataOnAllMembers::NotComparable(why.to_string()),
         }),
-        Topology::Single | Topology::Independent => Ok(SurvivingData::NotComparable(
+        Topology::Single | Topology::Independent => Ok(DataOnAllMembers::NotComparable(
             "they do not replicate".to_owned(),
         )),
     }
@@ -297,7 +306,7 @@ fn member_problem(name: String, member: &Member) -> Option<SurvivorProblem> {
     (!pod.is_ready).then_some(SurvivorProblem::NotReady(name))
 }
 
-fn surviving_galera_data(snapshot: &Snapshot) -> Result<SurvivingData, SurvivorProblem> {
+fn data_on_all_galera_members(snapshot: &Snapshot) -> Result<DataOnAllMembers, SurvivorProblem> {
     let members: BTreeSet<Ordinal> = snapshot
         .expected_members()
         .map(|(ordinal, _)| ordinal)
@@ -328,30 +337,30 @@ fn surviving_galera_data(snapshot: &Snapshot) -> Result<SurvivingData, SurvivorP
         .iter()
         .map(|status| status.last_committed)
         .collect::<Option<Vec<_>>>();
-    let committed = committed
+    let last_committed = committed
         .and_then(|seqnos| seqnos.into_iter().min())
         .ok_or(SurvivorProblem::UnknownLastCommit)?;
 
-    Ok(SurvivingData::Galera {
+    Ok(DataOnAllMembers::Galera {
         state_uuid,
-        committed,
+        last_committed,
     })
 }
 
-/// The data that all members have, confirmed by two checks with the required time between them
-/// (safety D5, G1).
+/// Returns the data that all current members have, confirmed by two snapshots taken some seconds
+/// apart (safety D5, G1).
 ///
 /// # Errors
-/// If a member is unhealthy in either check, or the cluster changed in between.
-pub fn confirm_surviving_data(
+/// If a member is unhealthy in either snapshot, or the cluster changed between them.
+pub fn confirm_data_on_all_members(
     first: &Snapshot,
     second: &Snapshot,
-) -> Result<SurvivingData, Refusal> {
-    match (surviving_data(first), surviving_data(second)) {
+) -> Result<DataOnAllMembers, Refusal> {
+    match (data_on_all_members(first), data_on_all_members(second)) {
         // Positions only grow, so the second check counts.
         (Ok(before), Ok(now)) => {
-            let settlement = compare_checks(first, second);
-            let changes = [settlement.changes, settlement.unread_facts].concat();
+            let settlement = compare_snapshots(first, second);
+            let changes = [settlement.changes, settlement.read_failures].concat();
             if changes.is_empty() && is_same_history(&before, &now) {
                 return Ok(now);
             }
@@ -363,22 +372,24 @@ pub fn confirm_surviving_data(
     }
 }
 
-/// Whether two checks show data of the same history.
+/// Whether two observations of the members' data belong to the same history: the same Galera state
+/// UUID, or binary logs of which one continues the other.
 #[must_use]
-pub fn is_same_history(one: &SurvivingData, other: &SurvivingData) -> bool {
+pub fn is_same_history(one: &DataOnAllMembers, other: &DataOnAllMembers) -> bool {
     match (one, other) {
         (
-            SurvivingData::Galera {
+            DataOnAllMembers::Galera {
                 state_uuid: one, ..
             },
-            SurvivingData::Galera {
+            DataOnAllMembers::Galera {
                 state_uuid: other, ..
             },
         ) => one == other,
-        (SurvivingData::Replication { logs: one }, SurvivingData::Replication { logs: other }) => {
-            one.has_same_history(other)
-        }
-        (SurvivingData::NotComparable(_), SurvivingData::NotComparable(_)) => true,
+        (
+            DataOnAllMembers::Replication { logs: one },
+            DataOnAllMembers::Replication { logs: other },
+        ) => one.has_same_history(other),
+        (DataOnAllMembers::NotComparable(_), DataOnAllMembers::NotComparable(_)) => true,
         _ => false,
     }
 }
@@ -394,15 +405,17 @@ pub fn unhealthy_cluster_refusal(snapshot: &Snapshot, problems: &[impl ToString]
         .suggest_plugin(&format!("status {name}"))
 }
 
-/// Finds the volume whose server was alone in a primary component, with the members' state UUID,
-/// when it stopped. Any other left-over volume may have been in that component before, and no file
-/// shows that.
+/// Finds a left-over volume of this Galera cluster whose server was the only member of a primary
+/// component when it stopped.
+///
+/// Such a server may have diverged from the current members. So may every other left-over volume,
+/// because no file shows which servers were in that component earlier.
 #[must_use]
-pub fn find_isolated_leftover<'a>(
+pub fn find_possibly_diverged_leftover<'a>(
     leftovers: &'a [LeftoverVolumes],
-    survivors: &SurvivingData,
+    member_data: &DataOnAllMembers,
 ) -> Option<&'a LeftoverVolumes> {
-    let SurvivingData::Galera { state_uuid, .. } = survivors else {
+    let DataOnAllMembers::Galera { state_uuid, .. } = member_data else {
         return None;
     };
 
@@ -418,13 +431,14 @@ pub fn find_isolated_leftover<'a>(
     })
 }
 
-/// Decides whether the volumes of one ordinal are deleted. `isolated` is the result of
-/// [`find_isolated_leftover`].
+/// Decides whether the left-over volumes of one ordinal are deleted. `isolated` is a left-over
+/// volume whose server may have diverged from the cluster, if any: see
+/// [`find_possibly_diverged_leftover`].
 #[must_use]
 pub fn decide_leftover(
     leftover: &LeftoverVolumes,
     isolated: Option<&LeftoverVolumes>,
-    survivors: &SurvivingData,
+    member_data: &DataOnAllMembers,
     accepted: &[LossToken],
 ) -> LeftoverDecision {
     let keep = |reason: String| LeftoverDecision::Keep { reason, loss: None };
@@ -440,7 +454,7 @@ pub fn decide_leftover(
 
     let (reason, lost_data) = match (
         leftover.files.known().map(StoredData::from_stopped_server),
-        survivors,
+        member_data,
     ) {
         (Ok(StoredData::Empty), _) => {
             return LeftoverDecision::Delete {
@@ -461,7 +475,7 @@ pub fn decide_leftover(
             }
             VolumeRedundancy::MayBeUnique(reason) => (reason, format!("{uuid}:{seqno}")),
         },
-        (Ok(StoredData::BinlogShutdown(found)), SurvivingData::Replication { logs }) => {
+        (Ok(StoredData::BinlogShutdown(found)), DataOnAllMembers::Replication { logs }) => {
             match logs.final_log_state(&leftover.pod, &found) {
                 Err(why) => (
                     format!("its transactions are unknown: {why}"),
@@ -484,13 +498,13 @@ pub fn decide_leftover(
                 }
             }
         }
-        (Ok(logged @ StoredData::BinlogShutdown(_)), SurvivingData::NotComparable(why)) => (
+        (Ok(logged @ StoredData::BinlogShutdown(_)), DataOnAllMembers::NotComparable(why)) => (
             format!(
                 "its log ended with {logged}, and the members have no log to compare it with: {why}"
             ),
             unknown_loss_id(leftover),
         ),
-        (Ok(logged @ StoredData::BinlogShutdown(_)), SurvivingData::Galera { .. }) => (
+        (Ok(logged @ StoredData::BinlogShutdown(_)), DataOnAllMembers::Galera { .. }) => (
             format!("its log ended with {logged}, and the members have no log to compare it with"),
             unknown_loss_id(leftover),
         ),
@@ -542,13 +556,13 @@ fn compare_galera_position(
     seqno: u64,
     was_alone: bool,
     isolated: Option<&LeftoverVolumes>,
-    survivors: &SurvivingData,
+    member_data: &DataOnAllMembers,
 ) -> VolumeRedundancy {
-    let committed = match survivors {
-        SurvivingData::Galera {
+    let committed = match member_data {
+        DataOnAllMembers::Galera {
             state_uuid,
-            committed,
-        } if uuid == *state_uuid => *committed,
+            last_committed,
+        } if uuid == *state_uuid => *last_committed,
         _ => {
             return VolumeRedundancy::MayBeUnique(
                 "it has another state UUID than the members: no other server has its data"
@@ -578,8 +592,8 @@ fn compare_galera_position(
     }
 }
 
-/// Identifies the loss of a volume without a known position by the uid of its PVC, so that
-/// accepting it matches no other volume.
+/// Returns the `--accept-data-loss` id for a volume whose position is unknown. It contains the uid
+/// of the PVC, so that it cannot match any other volume.
 fn unknown_loss_id(leftover: &LeftoverVolumes) -> String {
     format!(
         "unknown:{}",

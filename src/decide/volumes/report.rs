@@ -9,8 +9,8 @@ use crate::model::names::Ordinal;
 use crate::model::volumes::PvcDetails;
 
 #[derive(Clone, Debug)]
-pub struct VolumeReport {
-    pub outcome: VolumeOutcome,
+pub struct PvcOperationReport {
+    pub outcome: PvcOperationOutcome,
     /// The result, as one sentence.
     pub message: String,
     /// The rule that made the operation stop early.
@@ -22,20 +22,27 @@ pub struct VolumeReport {
     pub leftover_jobs: Vec<String>,
 }
 
-impl VolumeReport {
-    /// Builds the report. Unless it is a plan, unfinished PVCs are marked as failed, pending or not
-    /// reached. `why` becomes the reason of the first of them.
+impl PvcOperationReport {
+    /// Builds the report of a PVC operation. If the operation really ran, each unfinished PVC is
+    /// marked as failed, pending or not reached. `why` is recorded as the reason for the first
+    /// unfinished PVC.
     #[must_use]
-    pub fn new(outcome: VolumeOutcome, items: &[ClaimReport], mut why: Option<&str>) -> Self {
-        let is_plan = matches!(outcome, VolumeOutcome::Planned | VolumeOutcome::Denied);
+    pub fn new(outcome: PvcOperationOutcome, items: &[ClaimReport], mut why: Option<&str>) -> Self {
+        let is_plan = matches!(
+            outcome,
+            PvcOperationOutcome::Planned | PvcOperationOutcome::Denied
+        );
         let mut items = items.to_vec();
 
         for item in items
             .iter_mut()
             .filter(|item| item.is_unfinished() && !is_plan)
         {
-            let has_failed =
-                why.is_some() && matches!(outcome, VolumeOutcome::Failed | VolumeOutcome::TimedOut);
+            let has_failed = why.is_some()
+                && matches!(
+                    outcome,
+                    PvcOperationOutcome::Failed | PvcOperationOutcome::TimedOut
+                );
             item.state = match item.state {
                 _ if has_failed => ClaimChangeState::Failed,
                 ClaimChangeState::Expanding => ClaimChangeState::Pending,
@@ -64,7 +71,7 @@ impl VolumeReport {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum VolumeOutcome {
+pub enum PvcOperationOutcome {
     Done,
     NothingToDo,
     Planned,
@@ -72,7 +79,7 @@ pub enum VolumeOutcome {
     Denied,
     Declined,
     NoTerminal,
-    /// The cluster changed before the end.
+    /// The operation stopped early, because the cluster changed while it ran.
     Stopped,
     TimedOut,
     Failed,

@@ -9,7 +9,7 @@ use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 use crate::model::wsrep::LocalState;
 
 use super::verdict::{ClusterState, compute_verdict};
@@ -95,19 +95,19 @@ fn evaluate_synced(snapshot: &Snapshot) -> ConditionState {
     }
 
     match topology {
-        Topology::Galera => ConditionState::from_missing(galera_sync_gaps(snapshot)),
+        Topology::Galera => ConditionState::from_missing(galera_sync_problems(snapshot)),
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } if set.replicas == 1 => ConditionState::Impossible(format!(
             "the replicas of {} are outside of this StatefulSet: wait for the StatefulSet that they belong to",
             snapshot.pod_name(primary)
         )),
         Topology::Replication {
-            primary: Primary::Pod(primary),
-        } => ConditionState::from_missing(replication_sync_gaps(snapshot, Some(primary))),
+            primary: ReplicationPrimary::Pod(primary),
+        } => ConditionState::from_missing(replication_sync_problems(snapshot, Some(primary))),
         Topology::Replication {
-            primary: Primary::Outside { .. },
-        } => ConditionState::from_missing(replication_sync_gaps(snapshot, None)),
+            primary: ReplicationPrimary::OutsideStatefulSet { .. },
+        } => ConditionState::from_missing(replication_sync_problems(snapshot, None)),
         Topology::Replication { .. } => ConditionState::NotYet(vec![
             "the replicas do not replicate from one primary of this StatefulSet".to_owned(),
         ]),
@@ -118,7 +118,7 @@ fn evaluate_synced(snapshot: &Snapshot) -> ConditionState {
     }
 }
 
-fn galera_sync_gaps(snapshot: &Snapshot) -> Vec<String> {
+fn galera_sync_problems(snapshot: &Snapshot) -> Vec<String> {
     let groups = GaleraComponents::from_snapshot(snapshot);
     let primaries: Vec<_> = groups.primary_components().collect();
     let [component] = primaries[..] else {
@@ -157,9 +157,9 @@ fn galera_sync_gaps(snapshot: &Snapshot) -> Vec<String> {
     missing
 }
 
-/// What is missing until all replicas have caught up. `primary` is `None` if it is outside of this
-/// StatefulSet.
-fn replication_sync_gaps(snapshot: &Snapshot, primary: Option<Ordinal>) -> Vec<String> {
+/// Lists the reasons why not all replicas have caught up yet. `primary` is `None` if the primary is
+/// outside of this StatefulSet.
+fn replication_sync_problems(snapshot: &Snapshot, primary: Option<Ordinal>) -> Vec<String> {
     let mut missing = describe_unresponsive_servers(snapshot);
     missing.extend(describe_stopped_replicas(snapshot, primary));
     let undelayed =
@@ -222,7 +222,7 @@ fn evaluate_primary(pod: &str, snapshot: &Snapshot) -> ConditionState {
             })
         }
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } if primary == ordinal => {
             let mut missing = describe_unresponsive_servers(snapshot);
             if responding_server(snapshot, ordinal).is_some_and(|server| server.read_only) {
@@ -235,10 +235,10 @@ fn evaluate_primary(pod: &str, snapshot: &Snapshot) -> ConditionState {
             ConditionState::from_missing(missing)
         }
         Topology::Replication {
-            primary: Primary::Pod(other),
+            primary: ReplicationPrimary::Pod(other),
         } => ConditionState::NotYet(vec![format!("the primary is {}", snapshot.pod_name(other))]),
         Topology::Replication {
-            primary: Primary::Outside { host, .. },
+            primary: ReplicationPrimary::OutsideStatefulSet { host, .. },
         } => ConditionState::NotYet(vec![format!(
             "the primary is {host}, outside of this StatefulSet"
         )]),

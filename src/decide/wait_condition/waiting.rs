@@ -2,23 +2,24 @@
 
 use super::{ConditionState, WaitCondition, evaluate_condition, is_delayed, responding_replicas};
 use crate::decide::exit::missing_facts;
-use crate::decide::operation::checks::expected_topology::describe_unapplied_replica;
-use crate::decide::stability::compare_checks;
+use crate::decide::operation::checks::expected_topology::describe_lagging_replica;
+use crate::decide::stability::compare_snapshots;
 use crate::model::fact::Why;
 use crate::model::member_lookup::responding_server;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 /// The state of a wait across repeated checks, until all conditions are met and confirmed.
 #[derive(Clone, Debug)]
 pub struct ConditionWaiter {
     conditions: Vec<WaitCondition>,
-    /// The first check that met all conditions, if nothing has changed since.
-    first_match: Option<Box<Snapshot>>,
+    /// The snapshot in which all conditions were first met, kept until a second one confirms it. It
+    /// is dropped if the cluster changes.
+    first_matching_snapshot: Option<Box<Snapshot>>,
 }
 
-/// The result of one more check.
+/// The state of `wait` after it has evaluated a new snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WaitProgress {
     /// Two checks met all conditions.
@@ -38,13 +39,14 @@ impl ConditionWaiter {
     pub const fn new(conditions: Vec<WaitCondition>) -> Self {
         Self {
             conditions,
-            first_match: None,
+            first_matching_snapshot: None,
         }
     }
 
-    /// Evaluates one more check. Two checks have to agree (safety G1): nothing changed between
-    /// them, and in the second one every replica has what the primary had in the first. A lag of 0
-    /// alone does not prove that.
+    /// Evaluates the conditions against a new snapshot. The wait is done once two snapshots meet
+    /// them and nothing changed in between (safety G1). By the second one, every replica must also
+    /// have applied what the primary had in the first, because a reported lag of 0 does not prove
+    /// that.
     pub fn evaluate(&mut self, snapshot: &Snapshot) -> WaitProgress {
         let mut missing = Vec::new();
         for condition in &self.conditions {
@@ -56,7 +58,7 @@ impl ConditionWaiter {
         }
 
         if !missing.is_empty() {
-            self.first_match = None;
+            self.first_matching_snapshot = None;
             let forbidden = missing_facts(snapshot)
                 .required
                 .into_iter()
@@ -67,22 +69,22 @@ impl ConditionWaiter {
             return forbidden.map_or(WaitProgress::NotYet(missing), WaitProgress::Forbidden);
         }
 
-        let Some(first) = &self.first_match else {
-            self.first_match = Some(Box::new(snapshot.clone()));
+        let Some(first) = &self.first_matching_snapshot else {
+            self.first_matching_snapshot = Some(Box::new(snapshot.clone()));
             return WaitProgress::Confirming;
         };
 
-        let comparison = compare_checks(first, snapshot);
+        let comparison = compare_snapshots(first, snapshot);
         let has_changed = !comparison.changes.is_empty();
         if has_changed {
-            self.first_match = Some(Box::new(snapshot.clone()));
+            self.first_matching_snapshot = Some(Box::new(snapshot.clone()));
             return WaitProgress::NotYet(comparison.changes);
         }
-        if comparison.short_interval.is_some() {
+        if comparison.short_interval_message.is_some() {
             return WaitProgress::Confirming;
         }
 
-        let mut missing = comparison.unread_facts;
+        let mut missing = comparison.read_failures;
         if self.conditions.contains(&WaitCondition::Synced) {
             missing.extend(describe_lagging_replicas(first, snapshot));
         }
@@ -90,21 +92,21 @@ impl ConditionWaiter {
             return WaitProgress::Done;
         }
 
-        self.first_match = Some(Box::new(snapshot.clone()));
+        self.first_matching_snapshot = Some(Box::new(snapshot.clone()));
         WaitProgress::NotYet(missing)
     }
 }
 
-/// Replicas that have not applied what the primary had at the first check.
+/// Describes each replica that, in `second`, has not yet applied what the primary had in `first`.
 fn describe_lagging_replicas(first: &Snapshot, second: &Snapshot) -> Vec<String> {
     let primary = match Topology::from_snapshot(second) {
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } => primary,
         Topology::Replication {
-            primary: Primary::Outside { .. },
+            primary: ReplicationPrimary::OutsideStatefulSet { .. },
         } => {
-            return describe_unapplied_replica(first, second)
+            return describe_lagging_replica(first, second)
                 .into_iter()
                 .collect();
         }

@@ -34,15 +34,17 @@ impl fmt::Display for QualifiedName {
 
 /// The tables and events of the databases that are dumped.
 #[derive(Clone, Debug, Default)]
-pub struct Catalog {
+pub struct DumpCatalog {
     pub tables: Vec<CatalogTable>,
     pub events: Vec<CatalogEvent>,
-    /// Folders whose names no database can have, such as `shop.bak`.
-    pub copied_folders: Vec<String>,
+    /// Folders in the data directory that are not databases, such as a manual copy named
+    /// `shop.bak`.
+    pub non_database_folders: Vec<String>,
     /// `event_scheduler=DISABLED`: the server rejects every statement about events.
     pub is_event_scheduler_disabled: bool,
-    /// The server and its mariadb-dump are 10.11 or later.
-    pub can_dump_history: bool,
+    /// Whether the history rows of system-versioned tables can be dumped. That requires a server
+    /// and mariadb-dump of 10.11 or later.
+    pub can_dump_row_history: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -51,14 +53,15 @@ pub struct CatalogTable {
     pub kind: TableKind,
     /// The storage engine. `None` for a view, or for a table that cannot be opened.
     pub engine: Option<String>,
-    /// All columns, if the table has a [`ColumnKind::Float`] column. Empty for other tables.
+    /// The table's columns. They are listed only if one of them is a [`ColumnKind::Float`];
+    /// otherwise this is empty.
     pub columns: Vec<CatalogColumn>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TableKind {
     Plain,
-    /// System-versioned, by time.
+    /// A system-versioned table whose row history is kept by timestamp.
     VersionedByTime,
     VersionedByTransaction,
     /// A view whose table, column or function no longer exists.
@@ -73,10 +76,10 @@ pub struct CatalogColumn {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ColumnKind {
-    /// A stored `FLOAT` without a scale. The server prints six digits of such a value, but it needs
-    /// up to nine.
+    /// A stored `FLOAT` column without a scale. The server prints only six digits, but up to nine
+    /// are needed to restore the exact value.
     Float,
-    /// The explicit beginning of the period of a system-versioned table.
+    /// The explicitly declared `ROW START` column of a system-versioned table.
     RowStart,
     Other,
 }
@@ -122,7 +125,8 @@ impl fmt::Display for Grantee {
     }
 }
 
-/// How a grantee is related to databases and roles.
+/// One thing that is known about a user or role: that it exists, has access to something, is a
+/// definer, or has a role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GranteeRelation {
     Exists,
@@ -137,11 +141,12 @@ pub enum GranteeRelation {
     HasRole(String),
 }
 
-/// A MyISAM or Aria table on one Galera member.
+/// The row count and checksum of a MyISAM or Aria table on one Galera member. Such a table may
+/// differ between members.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberLocalTable {
+pub struct MyisamOrAriaTable {
     pub name: QualifiedName,
     pub row_count: u64,
-    /// `None` if the table is too large to be locked for a checksum.
+    /// The table's checksum. `None` if the table is too large to be locked while one is computed.
     pub checksum: Option<String>,
 }

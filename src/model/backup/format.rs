@@ -6,7 +6,8 @@ use super::{BackupCreationMethod, Compression};
 pub enum FileFormat {
     Plain,
     Compressed(Compression),
-    /// The name has no known extension: zstd, or gzip if the server's image has no zstd.
+    /// The file name has no known extension. The backup is then compressed with zstd, or with gzip
+    /// if the server's image has no zstd.
     DefaultCompression,
 }
 

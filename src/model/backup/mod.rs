@@ -13,7 +13,8 @@ use crate::model::database_name::is_database_name;
 
 use super::position::GaleraPosition;
 
-/// The newest format of backup descriptions that this version can read.
+/// The highest format version of a backup's description file (`FILE.json`) that this program can
+/// read.
 const NEWEST_DESCRIPTION_FORMAT: u32 = 3;
 
 /// How a backup is made.
@@ -27,16 +28,17 @@ pub enum BackupCreationMethod {
     Physical,
     /// A VolumeSnapshot, taken while commits were blocked.
     Snapshot,
-    /// An archive of a stopped server's data directory, made of the data that a physical restore
-    /// replaced.
+    /// A copy of a stopped server's data directory. A physical restore makes one to save the data
+    /// that it replaces.
     Offline,
 }
 
 impl BackupCreationMethod {
-    /// The format version of the description for this kind of backup. A release that does not know
-    /// the method refuses the description, and so does not load such a file as SQL.
+    /// The format version to write into the description file of this kind of backup. Newer methods
+    /// have higher versions, so that an older release refuses the backup instead of loading it as
+    /// SQL.
     #[must_use]
-    pub const fn description_format(self) -> u32 {
+    pub const fn description_format_version(self) -> u32 {
         match self {
             Self::Logical => 1,
             Self::Physical => 2,
@@ -72,15 +74,16 @@ pub struct BackupDescription {
     pub ended_at: Timestamp,
     /// The GTID position of the backup's contents. `null` if the server had none.
     pub gtid: Option<String>,
-    /// For a backup of a Galera member: the backup contains at least the write sets up to this
-    /// position, and a snapshot contains no later ones.
+    /// The Galera position of the backup, if it was made from a Galera member. The backup contains
+    /// every write set up to this position. It may contain later ones too, unless it is a snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub galera_position: Option<GaleraPosition>,
     #[serde(flatten)]
     pub contents: BackupContents,
     #[serde(flatten)]
     pub file: BackupFileInfo,
-    /// What the backup does not contain, and why: `the view shop.orders, which cannot be read`.
+    /// What was left out of the backup and why, for example `the view shop.orders, which cannot be
+    /// read`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "leftOut")]
     pub omissions: Vec<String>,
@@ -103,21 +106,24 @@ pub struct BackupOrigin {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupContents {
-    /// Empty if the databases are not known until a server has started on the backup.
+    /// The databases. Empty for a backup whose databases are only known once a server has started
+    /// on it.
     pub databases: Vec<Database>,
     /// The server's `lower_case_table_names`: 0 if names are case-sensitive.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub lower_case_table_names: u8,
-    /// Scheduled events that ran on the primary, or on a Galera member. Replicas have them
-    /// disabled.
+    /// The scheduled events that were enabled on the primary, or on a Galera member. They are
+    /// listed because replicas have them disabled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<String>,
     /// Whether the backup includes all user databases. `None` if an older version made the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub has_all_databases: Option<bool>,
-    /// The backup holds only the tables that a restore, or its abort, took out of use.
+    /// Whether this is a safety copy that holds only the tables which a restore, or the abort of a
+    /// restore, replaced.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_replaced_data: bool,
+    #[serde(rename = "isReplacedData")]
+    pub has_only_replaced_tables: bool,
 }
 
 impl BackupContents {
@@ -136,10 +142,10 @@ impl BackupContents {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Database {
     pub name: String,
-    /// How many tables it has, without views.
+    /// The number of tables in the database, not counting views.
     pub tables: u64,
-    /// Size of its rows on the server, without indexes. `None`: an older version has made the
-    /// backup.
+    /// The size of the database's rows on the server, without indexes. Unknown if an older version
+    /// of the plugin made the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_bytes: Option<u64>,
 }
@@ -148,16 +154,18 @@ pub struct Database {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupFileInfo {
-    /// `None` if the file's first bytes have to show whether and how it is compressed.
+    /// The compression of the file. `None` if it is not recorded, and must be detected from the
+    /// file's first bytes.
     pub compression: Option<Compression>,
     pub size_bytes: u64,
-    /// `None` for a snapshot, or for a file of another program.
+    /// The SHA-256 checksum of the file. `None` for a snapshot, or for a file that another program
+    /// made.
     pub sha256: Option<String>,
 }
 
 impl BackupFileInfo {
-    /// The size, or `None` if it is 0. No backup is empty, but some storage reports 0 or no size
-    /// for a snapshot.
+    /// The size in bytes, or `None` if it is unknown. A size of 0 counts as unknown: no backup is
+    /// empty, but some storage reports 0 or no size for a snapshot.
     #[must_use]
     pub fn known_size(&self) -> Option<u64> {
         (self.size_bytes > 0).then_some(self.size_bytes)
@@ -256,7 +264,8 @@ pub struct StoredBackupFile {
 }
 
 impl StoredBackupFile {
-    /// A file without a description. It counts as incomplete if it is empty or ends with `.part`.
+    /// Creates the entry for a file that has no description file. The file counts as incomplete if
+    /// it is empty or its name ends with `.part`.
     #[must_use]
     pub fn new(name: String, size_bytes: u64, modified: Timestamp) -> Self {
         Self {
@@ -269,7 +278,8 @@ impl StoredBackupFile {
     }
 }
 
-/// Guesses how a backup file was made from its extensions. Only listings use this.
+/// Guesses from a file name's extensions how the backup was made. The guess is used only in
+/// listings.
 #[must_use]
 pub fn guess_method_from_name(name: &str) -> Option<BackupCreationMethod> {
     name.rsplit('/')
@@ -287,7 +297,7 @@ pub fn guess_method_from_name(name: &str) -> Option<BackupCreationMethod> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LastBackup {
-    /// A path, `pvc/NAME/FILE`, or an object of mariadb-operator.
+    /// Where the backup is stored: a local path, `pvc/NAME/FILE`, or an object of mariadb-operator.
     #[serde(rename = "place")]
     pub location: String,
     /// For a local file, the `user@host` that has it.
@@ -333,7 +343,7 @@ impl BackupDescription {
     /// A description with only the method, the time and the file.
     #[must_use]
     pub fn new(method: BackupCreationMethod, made_at: Timestamp, file: BackupFileInfo) -> Self {
-        let format_version = method.description_format();
+        let format_version = method.description_format_version();
         let contents = BackupContents::default();
         Self {
             format_version,
@@ -365,8 +375,8 @@ impl BackupDescription {
         Self::new(method, modified, file)
     }
 
-    /// A copy without the databases and accounts, for a journal: its size is limited, and a server
-    /// may have thousands of them.
+    /// A copy of this description without its lists of databases and accounts. A server may have
+    /// thousands of them, which would not fit into the operation journal.
     #[must_use]
     pub fn without_databases(&self) -> Self {
         Self {
@@ -379,10 +389,10 @@ impl BackupDescription {
         }
     }
 
-    /// Whether the backup can be loaded into a cluster as it is. A dump of another program may be
-    /// incomplete, and may replace accounts.
+    /// Whether this is an SQL dump made by this program, which can be loaded into a cluster as it
+    /// is. A dump made by another program cannot: it may be incomplete, and may replace accounts.
     #[must_use]
-    pub fn is_loadable(&self) -> bool {
+    pub fn is_directly_loadable(&self) -> bool {
         self.method == BackupCreationMethod::Logical && self.file.sha256.is_some()
     }
 

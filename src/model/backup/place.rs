@@ -9,7 +9,7 @@ use crate::model::operator::BackupKind;
 
 use super::format::FileFormat;
 
-/// A file or a folder on this machine, on a PVC or in a bucket; or a VolumeSnapshot.
+/// Where backups are stored: a local path, a path on a PVC, a key in a bucket, or a VolumeSnapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupLocation {
     Local(PathBuf),
@@ -20,8 +20,8 @@ pub enum BackupLocation {
         bucket: Bucket,
         key: String,
     },
-    /// `volumesnapshot/NAME`. An empty name stands for all snapshots of a namespace, or for a
-    /// generated name.
+    /// A VolumeSnapshot, written as `volumesnapshot/NAME`. An empty name means all snapshots of the
+    /// namespace in a listing, and a generated name for a new backup.
     Snapshot(String),
 }
 
@@ -33,13 +33,13 @@ pub struct PvcPath {
     pub path: Option<String>,
 }
 
-/// A bucket, or a container of Azure.
+/// An object storage bucket. Azure calls it a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bucket {
     pub provider: ObjectStoreProvider,
     pub name: String,
-    /// The operator object that has the bucket's address and credentials. `None` if the user's own
-    /// are used.
+    /// The mariadb-operator backup object that provides the bucket's address and credentials.
+    /// `None` if the user's own settings are used.
     pub configured_by: Option<OperatorBackupName>,
 }
 
@@ -61,8 +61,8 @@ pub enum ObjectStoreProvider {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NewBackupDestination {
     BackupLocation(BackupLocation),
-    /// `backup/NAME` or `physicalbackup/NAME`: mariadb-operator makes the backup, as this object
-    /// describes.
+    /// The backup is left to mariadb-operator, which uses the settings of the object `backup/NAME`
+    /// or `physicalbackup/NAME`.
     OperatorObject(BackupKind, String),
 }
 
@@ -97,9 +97,11 @@ impl ObjectStoreProvider {
 }
 
 impl OperatorBackupName {
-    /// Parses `backup/NAME` or `physicalbackup/NAME`, which could also be a relative path. A name
-    /// with the extension of a backup is taken for a file, unless the kind includes its API group,
-    /// as in `backup.k8s.mariadb.com/NAME`.
+    /// Parses `backup/NAME` or `physicalbackup/NAME`.
+    ///
+    /// Such a text could also be a relative path, so the result is `None` if `NAME` has the
+    /// extension of a backup file. The long form `backup.k8s.mariadb.com/NAME` always means the
+    /// object.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (resource, name) = text.split_once('/')?;
@@ -120,8 +122,9 @@ impl OperatorBackupName {
 }
 
 impl NewBackupDestination {
-    /// Parses a destination. An existing local folder named `backup` or `physicalbackup` takes
-    /// precedence over an object of mariadb-operator. Fails as [`BackupLocation::parse`] does.
+    /// Parses the destination of `backup create`. `backup/NAME` and `physicalbackup/NAME` mean an
+    /// object of mariadb-operator, unless a local folder `backup` or `physicalbackup` exists.
+    /// Returns the errors of [`BackupLocation::parse`].
     pub fn parse(
         text: OsString,
         is_folder: impl Fn(&Path) -> bool,
@@ -191,7 +194,7 @@ impl BackupLocation {
         }
     }
 
-    /// Another path within the same storage.
+    /// The location of `path` on the same machine, PVC or bucket as this location.
     #[must_use]
     pub fn with_path(&self, path: &str) -> Self {
         let path = path.to_owned();
@@ -225,8 +228,7 @@ impl BackupLocation {
         matches!(self, Self::Local(path) if path.as_os_str() == "-")
     }
 
-    /// Whether the path shows that this is not a single backup: it is empty or ends with a
-    /// separator.
+    /// Whether this location is written as a folder: its path is empty or ends with a separator.
     #[must_use]
     pub fn is_folder(&self) -> bool {
         let path = self.path();

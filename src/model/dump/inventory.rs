@@ -14,7 +14,7 @@ use super::values::InsertedRows;
 use super::versioning::RowEndColumn;
 use super::{DumpError, DumpLocation, DumpReader, DumpStatement};
 
-/// The accounts that every server has for itself.
+/// The names of the built-in accounts that every server creates for its own use.
 const INTERNAL_USERS: [&str; 6] = [
     "",
     "mariadb.sys",
@@ -61,12 +61,13 @@ impl ObjectKey {
     }
 }
 
-/// What a dump contains and does, as found by reading it once.
+/// A summary of an SQL dump: the databases, objects and accounts that it creates or changes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct DumpInventory {
     /// The databases by name. The empty name stands for statements before any `USE`.
     pub databases: BTreeMap<String, DumpedDatabase>,
-    /// Every statement that is not about rows, and whether rows of its table precede it.
+    /// The dump's statements other than row changes, as `(statement, follows_rows)`. `follows_rows`
+    /// is true if the statement alters a table into which the dump has already inserted rows.
     pub definitions: Vec<(DumpStatement, bool)>,
     /// The accounts and roles in the dump, and the form in which it stores each.
     pub accounts: BTreeMap<Account, AccountForm>,
@@ -75,14 +76,17 @@ pub struct DumpInventory {
     pub largest_statement_bytes: usize,
     /// The result depends on the order in which tables are filled.
     pub depends_on_load_order: bool,
-    /// The first statement whose effect cannot be confined to a copy of its database.
-    pub first_unconfined_statement: Option<DumpLocation>,
+    /// The location of the first statement that may change any database, and so cannot be
+    /// redirected to a temporary copy of its own.
+    pub first_unredirectable_statement: Option<DumpLocation>,
     /// The location of the first `LOAD DATA` statement.
     pub first_load_data: Option<DumpLocation>,
     pub is_from_mariadb_dump: bool,
-    /// No file was read, so only the names of the databases are known.
-    pub is_forecast: bool,
-    /// Some statements come before the first one that names a database.
+    /// Whether this inventory was predicted without reading the dump file. It then has only the
+    /// names of the databases.
+    pub is_predicted: bool,
+    /// Whether the dump has statements that rely on a default database, because they come before
+    /// the dump selects one.
     pub uses_default_database: bool,
 }
 
@@ -104,8 +108,8 @@ pub struct DumpedDatabase {
 }
 
 impl DumpedDatabase {
-    /// Whether a view of this name exists at the end of the file. Dumps first create a table in its
-    /// place.
+    /// Whether `name` is a view once the whole dump has run. A dump first creates a placeholder
+    /// table for each view, and replaces it later.
     #[must_use]
     pub fn has_view(&self, name: &str) -> bool {
         self.objects
@@ -116,14 +120,15 @@ impl DumpedDatabase {
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct DumpedObject {
-    /// The file drops the object, or creates it without `IF NOT EXISTS`.
+    /// Whether the dump replaces an existing object of this name: it drops the object, or creates
+    /// it without `IF NOT EXISTS`.
     pub is_replaced: bool,
     /// The file creates the object, and does not drop it afterwards.
     pub is_created: bool,
     /// For a trigger, the table that it is defined on.
     pub trigger_table: Option<String>,
-    /// A function that a server with a binary log accepts only with
-    /// `log_bin_trust_function_creators`.
+    /// Whether this is a function that requires `log_bin_trust_function_creators` on a server with
+    /// a binary log.
     pub needs_trusted_creators: bool,
     pub rows: TableRows,
 }
@@ -183,8 +188,8 @@ impl DumpInventory {
 struct InventoryBuilder {
     inventory: DumpInventory,
     is_in_default_database: bool,
-    /// Database and name of the tables that have a trigger so far.
-    triggered_tables: BTreeSet<(String, String)>,
+    /// The tables on which the dump has created a trigger so far, as `(database, table)`.
+    tables_with_triggers: BTreeSet<(String, String)>,
     has_foreign_keys: bool,
     has_foreign_keys_before_rows: bool,
     disables_foreign_keys: bool,
@@ -250,7 +255,7 @@ impl InventoryBuilder {
                     .get_or_insert(statement.location.clone());
             }
             StatementMeaning::Other if is_user_database(&statement.database) => {
-                self.mark_unconfined(&statement);
+                self.mark_unredirectable(&statement);
             }
             StatementMeaning::Other => return,
         }
@@ -279,7 +284,7 @@ impl InventoryBuilder {
         }
 
         let has_trigger = self
-            .triggered_tables
+            .tables_with_triggers
             .contains(&(database.to_owned(), table.name.clone()));
         let Some(object) = self.object_entry(statement, ObjectKind::Table, table) else {
             return;
@@ -328,7 +333,8 @@ impl InventoryBuilder {
     fn add_creation(&mut self, statement: &DumpStatement, creation: &CreateStatement) {
         if let Some(table) = &creation.trigger_table {
             let database = statement.database_of(&creation.name).to_owned();
-            self.triggered_tables.insert((database, table.name.clone()));
+            self.tables_with_triggers
+                .insert((database, table.name.clone()));
         }
         let Some(object) = self.object_entry(statement, creation.kind, &creation.name) else {
             return;
@@ -371,13 +377,13 @@ impl InventoryBuilder {
         database.is_dropped = true;
         database.is_created = false;
         if !database.objects.is_empty() {
-            self.mark_unconfined(statement);
+            self.mark_unredirectable(statement);
         }
     }
 
-    fn mark_unconfined(&mut self, statement: &DumpStatement) {
+    fn mark_unredirectable(&mut self, statement: &DumpStatement) {
         self.inventory
-            .first_unconfined_statement
+            .first_unredirectable_statement
             .get_or_insert(statement.location.clone());
     }
 
@@ -405,8 +411,9 @@ impl InventoryBuilder {
     }
 }
 
-/// Whether a statement that a restore does not send unchanged contains the beginning of another
-/// statement. No server would report the missing delimiter, because none sees the original text.
+/// Whether a delimiter is missing, so that `statement` runs on into the next statement. Only
+/// statements that a restore rewrites or skips are checked: the server never sees their original
+/// text, so it cannot report the error.
 fn lacks_delimiter(statement: &DumpStatement) -> bool {
     let is_rewritten = matches!(
         statement.meaning,

@@ -10,7 +10,8 @@ use crate::model::sql::Quoting;
 use super::DumpStatement;
 use super::tokens::{Token, TokenKind, Tokens};
 
-/// The beginning of Percona's statements that switch the bulk load of RocksDB.
+/// The text with which the statements begin that turn RocksDB bulk loading on or off in a Percona
+/// dump.
 const ROCKSDB_BULK_LOAD_PREFIX: &[u8] = b"/*!50112 ";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,7 +104,8 @@ pub enum RowChange {
     Overwrite,
     /// `DISABLE KEYS` or `ENABLE KEYS`.
     SwitchKeys,
-    /// A change that may read tables: `UPDATE`, `DELETE`, `INSERT … SELECT`.
+    /// A change whose rows are computed, possibly from other tables: `UPDATE`, `DELETE` or `INSERT
+    /// … SELECT`.
     Computed,
 }
 
@@ -136,7 +138,7 @@ impl ObjectKind {
         }
     }
 
-    /// Consumes the keyword of a kind if one comes next.
+    /// Parses an object type keyword such as `TABLE` or `VIEW`, if it is the next token.
     pub fn parse(tokens: &mut Tokens<'_>) -> Option<Self> {
         if tokens.accept(&["PACKAGE", "BODY"]) {
             return Some(Self::PackageBody);
@@ -194,7 +196,7 @@ pub struct CreateStatement {
     pub name: ObjectName,
     pub or_replace: bool,
     pub if_not_exists: bool,
-    /// The account after `DEFINER =`, and the span of that whole clause.
+    /// The `DEFINER =` clause, as `(account, byte range of the whole clause)`.
     pub definer: Option<(Account, Range<usize>)>,
     /// For a trigger, the table that it is defined on.
     pub trigger_table: Option<ObjectName>,
@@ -273,7 +275,8 @@ impl Assignment {
     }
 }
 
-/// Whether a statement with this beginning may have a body with semicolons.
+/// Whether a statement that starts with `beginning` may contain other statements, as the body of a
+/// stored procedure does.
 pub(super) fn can_contain_statements(beginning: &[u8], quoting: Quoting) -> bool {
     match classify_statement(beginning, quoting) {
         StatementMeaning::Create(creation) => creation.kind != ObjectKind::Table,
@@ -349,8 +352,8 @@ fn parse_insert(tokens: &mut Tokens<'_>, verb: Token<'_>, text: &[u8]) -> Option
     Some(StatementMeaning::ChangeRows { table, change })
 }
 
-/// Whether `ON DUPLICATE KEY UPDATE` follows the rows of an `INSERT`. The rows are not parsed, to
-/// save time.
+/// Whether an `INSERT` may have an `ON DUPLICATE KEY UPDATE` clause. The answer is approximate,
+/// because parsing all rows would be slow.
 fn may_update_duplicates(insert: &[u8]) -> bool {
     const DUPLICATE_KEY_CLAUSE: &[u8] = b"DUPLICATE KEY";
     const MAX_ASSIGNMENTS_BYTES: usize = 8 << 10;
@@ -400,8 +403,8 @@ fn parse_set(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
     }
 }
 
-/// Parses the variable of one assignment. `is_global` holds the last scope keyword, which also
-/// applies to the variables after it.
+/// Parses the variable of one assignment in a `SET` statement. A `GLOBAL` or `SESSION` keyword also
+/// applies to the following assignments, so `is_global` carries it from one call to the next.
 fn parse_variable(tokens: &mut Tokens<'_>, is_global: &mut bool) -> Option<AssignedVariable> {
     let has_prefix = tokens.accept(&["@", "@"]);
     if !has_prefix && tokens.accept(&["@"]) {

@@ -24,7 +24,7 @@ pub const MAX_STATEMENT_BYTES: usize = 1 << 30;
 /// The decompressed bytes of a file, in pieces of any size.
 pub type DumpChunks = Box<dyn Iterator<Item = Result<Vec<u8>, DumpError>> + Send>;
 
-/// Where a statement begins.
+/// The file and line at which a statement of a dump begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DumpLocation {
     /// The file that a `source` command named. `None` for the dump itself.

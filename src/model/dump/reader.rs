@@ -32,7 +32,7 @@ const ANSI_MODES: [&str; 7] = [
     "POSTGRESQL",
 ];
 
-/// The quoting that a comma-separated list of SQL modes turns on.
+/// The quoting rules that apply under a comma-separated list of SQL modes.
 fn quoting_of_modes(modes: &str) -> Quoting {
     let contains = |mode: &str| modes.split(',').any(|it| it.eq_ignore_ascii_case(mode));
     Quoting {
@@ -44,11 +44,11 @@ fn quoting_of_modes(modes: &str) -> Quoting {
 /// Opens the file that a `source` command names.
 pub type SourceFileOpener = Box<dyn Fn(&str) -> Result<DumpChunks, DumpError> + Send>;
 
-/// The settings on which the meaning of a dump depends, besides its text.
+/// The settings that affect how the statements of a dump are interpreted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DumpReadOptions {
-    /// The current database until the file names one; empty for none.
+    /// The database that statements apply to until the dump selects one. Empty if there is none.
     pub default_database: String,
     /// The server has `lower_case_table_names`.
     #[serde(rename = "foldsNames")]
@@ -98,14 +98,15 @@ impl DumpStatement {
 /// Iterates over the statements of a dump. A truncated file yields [`DumpError::Truncated`] after
 /// its last statement.
 pub struct DumpReader {
-    /// The dump, and the files of the `source` commands that are being followed.
+    /// The stack of open files: the dump itself, then each file that a `source` command is
+    /// including.
     files: Vec<DumpSplitter>,
     open_source: Option<SourceFileOpener>,
     database: Arc<str>,
     quoting: Quoting,
     /// The quoting rules saved in user variables by `SET @saved = @@sql_mode`.
     saved_quoting: BTreeMap<String, Quoting>,
-    /// Output of mariadb-dump has begun, and has not ended.
+    /// Whether the header of a mariadb-dump output was read, but not yet its closing line.
     is_awaiting_dump_end: bool,
     is_from_mariadb_dump: bool,
     has_named_database: bool,
@@ -159,7 +160,7 @@ impl DumpReader {
         self
     }
 
-    /// Whether the file has chosen the current database.
+    /// Whether the dump has selected a database so far, by `USE` or in its header.
     pub(super) const fn has_named_database(&self) -> bool {
         self.has_named_database
     }
@@ -173,8 +174,8 @@ impl DumpReader {
         };
     }
 
-    /// Accepts output of mariadb-dump that lacks its end, unless it stops within a statement.
-    /// [`Self::is_truncated`] reports the missing end.
+    /// Makes the reader accept a mariadb-dump output whose end is missing; [`Self::is_truncated`]
+    /// then reports that. A dump that is cut off in the middle of a statement is still an error.
     #[must_use]
     pub const fn accepting_truncation(mut self) -> Self {
         self.accepts_truncation = true;
@@ -202,7 +203,7 @@ impl DumpReader {
         while let Some(file) = self.files.last_mut() {
             match file.next_entry(self.quoting)? {
                 None => drop(self.files.pop()),
-                Some((_, DumpEntry::Sandbox)) => self.open_source = None,
+                Some((_, DumpEntry::SandboxModeLine)) => self.open_source = None,
                 Some((_, DumpEntry::Comment(line))) => self.note_comment(&line)?,
                 Some((location, DumpEntry::Source(name))) => self.follow_source(location, name)?,
                 // What is left of a cut statement may be valid, and mean something else.
@@ -299,8 +300,8 @@ impl DumpReader {
         }
     }
 
-    /// The quoting rules of an assigned `sql_mode`, whose value may combine string literals, saved
-    /// modes and the current mode.
+    /// The quoting rules that apply after an assignment to `sql_mode`. The assigned value may
+    /// combine string literals, modes saved in user variables, and the current mode.
     fn evaluate_sql_mode(&self, statement: &DumpStatement, assignment: &Assignment) -> Quoting {
         let mut result = Quoting::default();
         // For each open parenthesis: the index of the current argument, if it belongs to REPLACE.

@@ -10,7 +10,8 @@ use super::meaning::can_contain_statements;
 use super::tokens::{begins_line_comment, decode_text, has_escapes, is_blank};
 use super::{DumpChunks, DumpError, DumpLocation, MAX_STATEMENT_BYTES};
 
-/// The first lines of newer dumps, which forbid commands of the client.
+/// The lines with which newer dumps turn on the client's sandbox mode, which forbids client
+/// commands such as `source`.
 const SANDBOX_LINES: [&[u8]; 2] = [br"/*M!999999\-", br"/*!999999\-"];
 
 /// One top-level element of a dump file.
@@ -20,7 +21,7 @@ pub(super) enum DumpEntry {
     Comment(String),
     /// `source FILE`.
     Source(String),
-    Sandbox,
+    SandboxModeLine,
 }
 
 pub(super) struct DumpSplitter {
@@ -31,7 +32,7 @@ pub(super) struct DumpSplitter {
     consumed: usize,
     location: DumpLocation,
     pub(super) delimiter: Vec<u8>,
-    /// Whether the last line that has ended outside of a statement ended with CRLF.
+    /// Whether the file uses CRLF line ends, judging by the latest line end between two statements.
     has_crlf: bool,
     pub(super) max_statement_bytes: usize,
     /// The last statement has ended with `\G`.
@@ -93,7 +94,7 @@ impl DumpSplitter {
         if SANDBOX_LINES.iter().any(|line| head.starts_with(line)) {
             let length = self.end_of_comment(0)?;
             self.consume(length);
-            return Ok(Some(DumpEntry::Sandbox));
+            return Ok(Some(DumpEntry::SandboxModeLine));
         }
         if begins_plain_comment(head) {
             let length = self.end_of_comment(0)?;
@@ -201,7 +202,8 @@ impl DumpSplitter {
         }
     }
 
-    /// The offset after the closing quote. A doubled quote counts as the beginning of another text.
+    /// The offset just after the closing quote of the string that begins at `start`. A doubled
+    /// quote is treated as the end of one string and the start of the next.
     fn end_of_quote(
         &mut self,
         start: usize,
@@ -248,8 +250,7 @@ impl DumpSplitter {
         Ok(())
     }
 
-    /// Records whether this part of the file has CRLF line ends, as the line ends between
-    /// statements show.
+    /// Updates `has_crlf` from a line end between two statements.
     fn note_line_end(&mut self) -> Result<(), DumpError> {
         match self.peek(0, 2)? {
             [b'\r', b'\n', ..] => self.has_crlf = true,
@@ -336,7 +337,7 @@ fn begins_plain_comment(text: &[u8]) -> bool {
     text.starts_with(b"/*") && !text.starts_with(b"/*!") && !text.starts_with(b"/*M!")
 }
 
-/// Reverts the conversion of a file to CRLF, as the client does.
+/// Converts the CRLF line ends in `text` to LF, as the mariadb client does.
 fn remove_carriage_returns(text: &mut Vec<u8>) {
     if memchr(b'\r', text).is_none() {
         return;

@@ -143,7 +143,8 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// The number of bytes at the current offset that the server does not read.
+    /// The length of the whitespace or comment text at the current offset, which the server
+    /// ignores.
     fn ignored_length(&mut self) -> Option<usize> {
         let rest = &self.text[self.offset..];
         match rest {
@@ -201,9 +202,9 @@ impl<'a> Iterator for Tokens<'a> {
     }
 }
 
-/// The length of the prefix `/*!40101` or `/*M!100100`, if MariaDB executes the comment that it
-/// begins. MariaDB leaves the versions from 5.7 to 9.99 to MySQL, and no server has version
-/// 99.99.99.
+/// The length of the version comment marker (`/*!40101` or `/*M!100100`) at the start of `text`.
+/// `None` if there is no marker, or if MariaDB would skip the comment. MariaDB skips comments for
+/// MySQL 5.7 to 9.99, and for version 99.99.99, which no server has.
 fn executed_comment_prefix_length(text: &[u8]) -> Option<usize> {
     let (marker_length, is_for_mariadb) = match text {
         [b'/', b'*', b'!', ..] => (3, false),

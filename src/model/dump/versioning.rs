@@ -4,8 +4,8 @@ use super::DumpStatement;
 use super::meaning::ObjectName;
 use super::values::InsertedRows;
 
-/// The timestamp that ends the period of a current row: before MariaDB 11.5, and from 11.5 on. Both
-/// have the same length.
+/// The `ROW END` values that mark a row of a system-versioned table as current: the first before
+/// MariaDB 11.5, the second from 11.5 on. Both literals have the same length.
 const CURRENT_ROW_END_LITERALS: [&[u8]; 2] = [
     b"'2038-01-19 03:14:07.999999'",
     b"'2106-02-07 06:28:15.999999'",
@@ -50,8 +50,9 @@ impl RowEndColumn {
         })
     }
 
-    /// Rewrites the row ends in an `INSERT`, so that current rows stay current on a server whose
-    /// timestamps end in 2106 (`ends_in_2106`) or in 2038. No other column is changed.
+    /// Rewrites the `ROW END` values of current rows in an `INSERT` to the target server's highest
+    /// timestamp, so that these rows stay current. That timestamp is in 2106 if `ends_in_2106` is
+    /// set, otherwise in 2038. No other column is changed.
     pub fn rewrite_current_rows(
         &self,
         insert: &mut DumpStatement,

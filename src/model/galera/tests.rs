@@ -162,10 +162,10 @@ fn members_in_no_component_have_a_reason() {
     ]);
     let groups = GaleraComponents::from_snapshot(&snapshot);
     assert_eq!(
-        groups.unattached,
+        groups.members_without_component,
         BTreeMap::from([
-            (Ordinal(0), UnattachedReason::Disconnected),
-            (Ordinal(2), UnattachedReason::Disconnected)
+            (Ordinal(0), NoComponentReason::Disconnected),
+            (Ordinal(2), NoComponentReason::Disconnected)
         ])
     );
     assert_eq!(summarize_components(&groups), [(false, vec![1], 1, vec![])]);
@@ -176,20 +176,20 @@ fn members_in_no_component_have_a_reason() {
     snapshot.members.get_mut(&Ordinal(2)).unwrap().pod = None;
     let groups = GaleraComponents::from_snapshot(&snapshot);
     let expected = [
-        (Ordinal(0), UnattachedReason::Unresponsive),
-        (Ordinal(1), UnattachedReason::NotGalera),
-        (Ordinal(2), UnattachedReason::NoPod),
+        (Ordinal(0), NoComponentReason::Unresponsive),
+        (Ordinal(1), NoComponentReason::NotGalera),
+        (Ordinal(2), NoComponentReason::NoPod),
     ];
     assert_eq!(
         groups,
         GaleraComponents {
             components: vec![],
-            unattached: BTreeMap::from(expected)
+            members_without_component: BTreeMap::from(expected)
         }
     );
     assert_eq!(
         GaleraComponents::from_snapshot(&healthy_replication())
-            .unattached
+            .members_without_component
             .len(),
         3
     );

@@ -3,7 +3,7 @@ use super::*;
 #[test]
 fn argo_and_flux_are_detected_from_labels_and_annotations() {
     let detect = |labels: &'static [(&str, &str)], tracking| {
-        GitOps::from_metadata(
+        GitOpsOwner::from_metadata(
             |name| {
                 labels
                     .iter()
@@ -17,18 +17,18 @@ fn argo_and_flux_are_detected_from_labels_and_annotations() {
     assert_eq!(detect(&[], None), None);
     assert_eq!(
         detect(&[], Some("shop:/Service:shop/db-sql")),
-        Some(GitOps::Argo("shop".to_owned()))
+        Some(GitOpsOwner::Argo("shop".to_owned()))
     );
     assert_eq!(
         detect(&[("argocd.argoproj.io/instance", "shop")], None),
-        Some(GitOps::Argo("shop".to_owned()))
+        Some(GitOpsOwner::Argo("shop".to_owned()))
     );
 
     let labels = &[
         ("kustomize.toolkit.fluxcd.io/name", "shop"),
         ("kustomize.toolkit.fluxcd.io/namespace", "flux-system"),
     ];
-    let flux = GitOps::Flux {
+    let flux = GitOpsOwner::Flux {
         kind: "kustomization".to_owned(),
         name: "shop".to_owned(),
         namespace: "flux-system".to_owned(),

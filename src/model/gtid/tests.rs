@@ -63,30 +63,6 @@ fn lists_are_read_in_every_form_servers_print() {
 }
 
 #[test]
-fn positions_compare_domain_by_domain() {
-    use GtidOrder::{Ahead, Behind, Diverged, Equal, Incomparable};
-    for (mine, theirs, expected) in [
-        ("", "", Equal),
-        ("0-11-4", "0-11-4", Equal),
-        ("0-11-3", "0-11-4", Behind),
-        ("0-11-3", "0-12-4", Behind),
-        ("0-12-5,5-11-1", "0-11-4,5-11-1", Ahead),
-        ("0-11-3516", "0-12-3516", Diverged),
-        ("0-11-3516,5-11-1", "0-12-3516", Diverged),
-        ("0-11-4", "", Incomparable),
-        ("0-11-4", "0-11-4,5-11-1", Incomparable),
-        ("1-11-4", "0-11-4", Incomparable),
-        ("0-11-4,5-11-1", "0-11-3,5-11-2", Incomparable),
-    ] {
-        assert_eq!(
-            position(mine).compare(&position(theirs)),
-            expected,
-            "{mine} against {theirs}"
-        );
-    }
-}
-
-#[test]
 fn a_position_covers_what_it_has_reached_in_every_domain_asked_for() {
     for (mine, theirs, expected) in [
         ("0-11-4", "0-11-4", true),
@@ -183,18 +159,6 @@ fn arbitrary_gtid_state() -> impl Strategy<Value = GtidState> {
     })
 }
 
-const fn reverse_order(order: GtidOrder) -> GtidOrder {
-    match order {
-        GtidOrder::Behind => GtidOrder::Ahead,
-        GtidOrder::Ahead => GtidOrder::Behind,
-        same => same,
-    }
-}
-
-const fn is_equal_or_behind(order: GtidOrder) -> bool {
-    matches!(order, GtidOrder::Equal | GtidOrder::Behind)
-}
-
 proptest! {
     #[test]
     fn what_is_printed_reads_back(positions in arbitrary_gtid_list(), history in arbitrary_gtid_state()) {
@@ -209,22 +173,11 @@ proptest! {
     }
 
     #[test]
-    fn comparing_is_a_partial_order(a in arbitrary_gtid_list(), b in arbitrary_gtid_list(), c in arbitrary_gtid_list()) {
-        prop_assert_eq!(a.compare(&a), GtidOrder::Equal);
-        prop_assert_eq!(a.compare(&b), reverse_order(b.compare(&a)));
-        prop_assert_eq!(a.compare(&b) == GtidOrder::Equal, a == b);
-        if is_equal_or_behind(a.compare(&b)) && is_equal_or_behind(b.compare(&c)) {
-            prop_assert!(is_equal_or_behind(a.compare(&c)));
-        }
-    }
-
-    #[test]
-    fn being_behind_is_being_covered(a in arbitrary_gtid_list(), b in arbitrary_gtid_list()) {
-        if is_equal_or_behind(a.compare(&b)) {
-            prop_assert!(b.covers(&a));
-        }
-        if a.compare(&b) == GtidOrder::Diverged {
-            prop_assert!(!a.covers(&b) || !b.covers(&a));
+    fn covering_is_a_partial_order(a in arbitrary_gtid_list(), b in arbitrary_gtid_list(), c in arbitrary_gtid_list()) {
+        prop_assert!(a.covers(&a));
+        prop_assert_eq!(a.covers(&b) && b.covers(&a), a == b);
+        if a.covers(&b) && b.covers(&c) {
+            prop_assert!(a.covers(&c));
         }
         prop_assert!(a.max_per_domain(&b).0.len() >= a.0.len());
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::gitops::GitOps;
+use super::gitops::GitOpsOwner;
 use super::names::Ordinal;
 use super::operator::OperatorApiGroup;
 
@@ -15,7 +15,8 @@ pub use pod::{
     Container, ContainerState, ContainerTermination, LabelledRole, PARKED_FINALIZER, Pod, RoleLabel,
 };
 
-/// The label of every pod of a StatefulSet that holds its name. A Service can select one pod by it.
+/// The label in which Kubernetes stores the name of each StatefulSet pod. A Service can use it to
+/// select a single pod.
 pub const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 /// The label with the ordinal of a pod (Kubernetes 1.28 and later).
 pub const POD_INDEX_LABEL: &str = "apps.kubernetes.io/pod-index";
@@ -34,7 +35,8 @@ pub struct StatefulSet {
     #[serde(rename = "deletion")]
     pub deletion_timestamp: Option<Timestamp>,
     pub generation: i64,
-    /// If this is lower than `generation`, the controller has not acted on the last change yet.
+    /// `status.observedGeneration`. If it is lower than `generation`, the controller has not acted
+    /// on the last change yet.
     pub observed_generation: i64,
     /// `spec.replicas`.
     pub replicas: u32,
@@ -48,7 +50,7 @@ pub struct StatefulSet {
     /// one pod at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_unavailable: Option<String>,
-    /// Optional objects that the spec leaves out.
+    /// Which optional parts are missing from the StatefulSet's spec.
     #[serde(default, skip_serializing_if = "OmittedSpecFields::is_empty")]
     #[serde(rename = "omits")]
     pub omitted_fields: OmittedSpecFields,
@@ -67,8 +69,8 @@ pub struct StatefulSet {
     pub layout: PodLayout,
 }
 
-/// Optional objects that are missing in the spec of a StatefulSet. The API server adds none of
-/// them.
+/// Which optional parts are missing from a StatefulSet's spec. The API server does not fill in
+/// defaults for them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OmittedSpecFields {
@@ -132,8 +134,8 @@ impl StatefulSet {
             .map(move |template| format!("{template}-{pod}"))
     }
 
-    /// The names of the PVCs of one ordinal that the server mounts. The others are mounted only by
-    /// sidecars, and may contain anything.
+    /// The names of a member's PVCs that the database container mounts. PVCs that only sidecars
+    /// mount are left out, because they may contain anything.
     pub fn server_claim_names(&self, ordinal: Ordinal) -> impl Iterator<Item = String> + use<'_> {
         let pod = ordinal.pod_name(&self.name);
         self.server_claim_templates()
@@ -182,8 +184,8 @@ pub struct PodLayout {
     pub other_images: BTreeMap<String, String>,
     /// The mounts of the database container, with the most likely data directory first.
     pub mounts: Vec<Mount>,
-    /// The PVCs that the pod template itself names, by volume of the database container. All pods
-    /// mount the same ones.
+    /// The PVCs that the pod template refers to by `claimName`, keyed by the database container's
+    /// volume name. Unlike PVCs from claim templates, they are shared by all pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub named_claims: BTreeMap<String, String>,
     /// Each pod has a directory of its own for its data (`subPathExpr`).
@@ -194,27 +196,28 @@ pub struct PodLayout {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "preStop")]
     pub has_pre_stop_hook: bool,
-    /// A statement in a command or `postStart` hook of the template that would make a replica a
-    /// primary.
+    /// An SQL statement that would promote a replica to primary, if the template's command or
+    /// `postStart` hook contains one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promoting_statement: Option<String>,
-    /// Switches by which the template itself would bootstrap a new cluster, in command, args and
-    /// env.
+    /// The settings in the template's command, args and env that would bootstrap a new cluster.
     pub bootstrap_switches: Vec<String>,
-    /// The chart that created the template, by its labels, paths and variables.
+    /// The Helm chart that created the template, as recognized from its labels, paths and
+    /// variables.
     pub chart: Option<Chart>,
-    /// Signs of Galera in the template (a port, an argument, a variable): only used if no server
-    /// responds.
+    /// The ports, arguments and variables in the template that suggest Galera. They are used to
+    /// guess the topology if no server responds.
     #[serde(rename = "galeraSigns")]
     pub galera_indicators: Vec<String>,
-    /// Until the startup probe has succeeded once, the liveness probe is not run.
+    /// The startup probe. The liveness probe does not run until this one has succeeded.
     pub startup_probe: Option<Probe>,
     pub liveness_probe: Option<Probe>,
     /// A container beside the server forwards SQL clients to it, such as ProxySQL.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "proxied")]
     pub has_sql_proxy: bool,
-    /// The only node on which a pod can run: the template names it, or there is no other.
+    /// The only node on which the pods can run, because the template names it or the Kubernetes
+    /// cluster has no other node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "node")]
     pub pinned_node: Option<String>,
@@ -300,8 +303,8 @@ pub struct Mount {
     pub path: String,
     pub volume: String,
     pub source: VolumeSource,
-    /// The PVC that the template itself names. `None` with a claim template, from which each pod
-    /// gets its own.
+    /// The PVC that the pod template refers to by `claimName`. `None` if each pod gets its own PVC
+    /// from a claim template.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<String>,
 }
@@ -315,9 +318,11 @@ pub enum VolumeSource {
     EmptyDir,
     /// A directory of the node on which the pod runs.
     HostPath(String),
-    /// Storage outside of the cluster that the template names itself, such as NFS.
+    /// Storage outside the Kubernetes cluster, such as NFS, that the pod template mounts without a
+    /// PVC.
     Remote,
-    /// Files that Kubernetes creates from objects or images: no server stores its data there.
+    /// A volume that Kubernetes fills from objects or images, such as a ConfigMap. No server stores
+    /// its data there.
     Other,
 }
 
@@ -342,16 +347,17 @@ pub struct Claim {
     pub access_modes: Vec<String>,
     #[serde(rename = "volume")]
     pub volume_name: Option<String>,
-    /// The node that the scheduler selected for the volume: the volume is on that node, or was
-    /// created for it.
+    /// The node that the scheduler selected for this PVC's volume. The volume is either on that
+    /// node's disk, or was provisioned for that node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "node")]
     pub selected_node: Option<String>,
-    /// Whether the volume is on the disk of `selected_node`. `None` if unknown; this is read only
-    /// if that node is not in service.
+    /// Whether the volume is on the disk of `selected_node`. This is looked up only while that node
+    /// is down; `None` means unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_local: Option<bool>,
-    /// The provisioner of the PVC's volumes. Without one, no replacement volume is created.
+    /// The provisioner that creates volumes for this PVC. If there is none, a lost volume is not
+    /// replaced automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provisioner: Option<String>,
 }
@@ -422,12 +428,12 @@ pub struct Service {
     pub external_name: Option<String>,
     /// The GitOps tool that applies the Service, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub gitops: Option<GitOps>,
+    pub gitops: Option<GitOpsOwner>,
 }
 
 impl Service {
-    /// Whether the Service's name says that clients only read through it, so that it may lead to a
-    /// replica.
+    /// Whether the Service's name marks it as read-only, with a word such as `read` or `replica`.
+    /// Such a Service may select a replica.
     #[must_use]
     pub fn is_for_readers(&self) -> bool {
         const READER_WORDS: [&str; 14] = [
@@ -458,7 +464,8 @@ pub struct EndpointSlice {
     pub service: String,
     /// For each pod name, whether that pod receives traffic.
     pub endpoints: BTreeMap<String, bool>,
-    /// The addresses of manually written endpoints that have no pod.
+    /// The manually written endpoints that belong to no pod: for each address, whether it receives
+    /// traffic.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "addresses")]
     pub manual_addresses: BTreeMap<String, bool>,

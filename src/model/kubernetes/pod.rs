@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// The finalizer that keeps the object of a pod whose server has stopped. As long as that object
-/// exists, the StatefulSet creates no new pod.
+/// The finalizer that parks a pod: the Pod object remains after its server has stopped, which keeps
+/// the StatefulSet from creating a replacement.
 pub const PARKED_FINALIZER: &str = "kubectl-mariadb/parked";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,8 +60,8 @@ pub struct Pod {
 }
 
 impl Pod {
-    /// The init containers that `container` is waiting for. Once it has started, running init
-    /// containers are sidecars (`restartPolicy: Always`) and do not block it.
+    /// The init containers that `container` is waiting for. Empty once `container` has started,
+    /// because any init container that still runs is then a sidecar (`restartPolicy: Always`).
     #[must_use]
     pub fn init_containers_awaited_by(&self, container: &str) -> &[Container] {
         let is_waiting_for_init = |state: &ContainerState| match state {
@@ -81,8 +81,8 @@ impl Pod {
         }
     }
 
-    /// The init container that keeps `container` from starting: one that has failed, or else the
-    /// last one that runs. Those that run before it are sidecars.
+    /// The init container that keeps `container` from starting. This is a failed one if there is
+    /// any. Otherwise it is the last running one, because earlier running ones are sidecars.
     #[must_use]
     pub fn blocking_init_container(&self, container: &str) -> Option<&Container> {
         let candidates = || self.init_containers_awaited_by(container).iter();
@@ -102,8 +102,8 @@ impl Pod {
             || self.containers.iter().any(is_terminated)
     }
 
-    /// Whether the pod's server has terminated, and [`PARKED_FINALIZER`] keeps the StatefulSet from
-    /// starting another one.
+    /// Whether the pod is parked: it was deleted and its server has stopped, but
+    /// [`PARKED_FINALIZER`] keeps the StatefulSet from replacing it.
     #[must_use]
     pub fn is_parked(&self, container: &str) -> bool {
         self.has_parked_finalizer && self.deletion_timestamp.is_some() && self.has_ended(container)
@@ -178,9 +178,10 @@ impl Container {
         (end.exit_code != 0).then_some(end.exit_code)
     }
 
-    /// Describes this container in one clause, as the result of [`Pod::blocking_init_container`].
+    /// Describes the state of this init container in one clause, such as `init container NAME is
+    /// running`.
     #[must_use]
-    pub fn describe_as_init(&self) -> String {
+    pub fn describe_init_state(&self) -> String {
         match self.failed_exit_code() {
             Some(code) => format!("init container {} ended with exit code {code}", self.name),
             None => format!("init container {} is running", self.name),

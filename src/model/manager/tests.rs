@@ -24,8 +24,8 @@ fn a_set_without_an_owner_and_an_object_has_no_operator() {
         Fact::Unknown(Why::NotAsked),
     ] {
         assert_eq!(
-            Manager::detect(&test_stateful_set(3), found),
-            Manager::StatefulSet
+            ClusterManager::detect(&test_stateful_set(3), found),
+            ClusterManager::StatefulSet
         );
     }
 }
@@ -41,9 +41,9 @@ fn the_owner_names_the_operator_even_if_its_object_is_forbidden() {
         ("mariadb.mmontes.io/v1alpha1", OperatorApiGroup::Mmontes),
     ] {
         let set = set_owned_by(api_version, "1");
-        assert_eq!(Manager::lookup_api_group(&set), group);
+        assert_eq!(ClusterManager::lookup_api_group(&set), group);
         let why = Why::Forbidden("get mariadbs".into());
-        let manager = Manager::detect(&set, Fact::Unknown(why.clone()));
+        let manager = ClusterManager::detect(&set, Fact::Unknown(why.clone()));
         let operator = manager.operator().unwrap();
         assert_eq!(
             (
@@ -57,8 +57,8 @@ fn the_owner_names_the_operator_even_if_its_object_is_forbidden() {
 
     let chart = set_owned_by("helm.example/v1", "1");
     assert_eq!(
-        Manager::detect(&chart, Fact::Known(None)),
-        Manager::StatefulSet
+        ClusterManager::detect(&chart, Fact::Known(None)),
+        ClusterManager::StatefulSet
     );
 }
 
@@ -73,7 +73,7 @@ fn an_object_of_the_name_manages_the_set_and_owns_it_only_by_uid() {
         ),
         (test_stateful_set(3), false),
     ] {
-        let manager = Manager::detect(&set, Fact::Known(Some(view.clone())));
+        let manager = ClusterManager::detect(&set, Fact::Known(Some(view.clone())));
         assert_eq!(
             manager
                 .operator()

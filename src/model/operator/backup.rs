@@ -7,7 +7,7 @@ use super::Condition;
 use crate::model::fact::Fact;
 use crate::model::schedule::is_overdue;
 
-/// One backup object of a cluster.
+/// A `Backup` or `PhysicalBackup` object of mariadb-operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OperatorBackup {
@@ -24,19 +24,20 @@ pub struct OperatorBackup {
     /// Where the backup's files are stored, in the form that `backup list` accepts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<String>,
-    /// The `Complete` condition. Up to 26.6 it is `True` even if the Job failed; only its reason
-    /// shows the failure.
+    /// The object's `Complete` condition. Up to operator version 26.6, it is `True` even if the Job
+    /// failed, and only its reason shows the failure.
     #[serde(rename = "complete")]
     pub complete_condition: Option<Condition>,
     /// `status.lastScheduleTime` of a `PhysicalBackup`: when the last run began, not when it
     /// finished.
     pub last_scheduled: Option<Timestamp>,
-    /// When a temporary copy of this object last made a backup. The copy was deleted together with
-    /// its Job.
+    /// When a one-off backup with this object's settings last succeeded. Such a backup runs as a
+    /// temporary copy of the object, which is deleted together with its Job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "copySucceeded")]
-    pub copy_succeeded_at: Option<Timestamp>,
-    /// The backup's Jobs that still exist; Kubernetes keeps a few. A volume snapshot has none.
+    pub one_off_succeeded_at: Option<Timestamp>,
+    /// The backup's Jobs that still exist; Kubernetes keeps only the last few. Empty for a volume
+    /// snapshot, which needs no Job.
     pub runs: Fact<Vec<BackupRun>>,
 }
 
@@ -96,8 +97,8 @@ pub enum BackupRunState {
 }
 
 impl OperatorBackup {
-    /// When the backup last succeeded, according to its Jobs or, if none is left, its condition.
-    /// This shows only that a file was written, not that it can be restored.
+    /// When a backup last succeeded, according to the object's Jobs, or to its `Complete` condition
+    /// if no Job is left. Success means only that a file was written, not that it can be restored.
     #[must_use]
     pub fn last_success(&self) -> Option<Timestamp> {
         let job_successes = self.known_runs().iter().filter_map(|run| match run.state {
@@ -111,11 +112,11 @@ impl OperatorBackup {
             condition.since.filter(|_| self.known_runs().is_empty())
         });
 
-        own_success.max(self.copy_succeeded_at)
+        own_success.max(self.one_off_succeeded_at)
     }
 
-    /// The time and reason of the failure, if the newest finished run failed. If no finished Job is
-    /// left, the condition decides.
+    /// The `(time, reason)` of the newest finished run, if that run failed. If no finished Job is
+    /// left, this is taken from the `Complete` condition.
     #[must_use]
     pub fn last_failure(&self) -> Option<(Option<Timestamp>, String)> {
         let newest = self
@@ -139,8 +140,8 @@ impl OperatorBackup {
 }
 
 impl OperatorBackup {
-    /// Whether the backup is scheduled and has had no success for more than two intervals. A failed
-    /// backup is reported as failed instead.
+    /// Whether this scheduled backup has not succeeded for more than two of its intervals. A backup
+    /// whose last run failed counts as failed, not as overdue.
     #[must_use]
     pub fn is_overdue_at(&self, now: Timestamp) -> bool {
         let is_idle =
@@ -167,9 +168,9 @@ impl OperatorBackup {
 }
 
 impl Condition {
-    /// Whether a condition `Complete` reports a failure, whatever its status: up to 26.6 a failed
-    /// job is shown as `True` with the reason `JobFailed`, and a failed scheduled dump with a wrong
-    /// reason and the message `Failed`.
+    /// Whether this `Complete` condition reports a failed backup. Its status is ignored, because it
+    /// is unreliable up to operator version 26.6: a failed Job shows as `True` with the reason
+    /// `JobFailed`, and a failed scheduled dump has a wrong reason and the message `Failed`.
     #[must_use]
     pub fn reports_failure(&self) -> bool {
         (self.reason.ends_with("Failed") || self.message == "Failed")

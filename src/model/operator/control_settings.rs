@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::OperatorView;
+use super::MariaDbObject;
 
 /// The settings of a `MariaDB` object that control whether the operator acts, and how it recovers
 /// the cluster.
@@ -22,7 +22,7 @@ pub struct OperatorControls {
 
 impl OperatorControls {
     #[must_use]
-    pub fn from_view(view: &OperatorView) -> Self {
+    pub fn from_view(view: &MariaDbObject) -> Self {
         let spec = &view.spec;
         Self {
             is_suspended: spec.is_suspended,

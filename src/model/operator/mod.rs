@@ -63,10 +63,10 @@ impl OperatorApiGroup {
     }
 }
 
-/// The parts of one `MariaDB` object that decisions depend on.
+/// A `MariaDB` object of mariadb-operator, reduced to the fields that this program uses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct OperatorView {
+pub struct MariaDbObject {
     pub group: OperatorApiGroup,
     pub name: String,
     pub namespace: String,
@@ -76,14 +76,14 @@ pub struct OperatorView {
     pub generation: i64,
     #[serde(rename = "deletion")]
     pub deletion_timestamp: Option<Timestamp>,
-    pub spec: OperatorSpec,
+    pub spec: MariaDbSpec,
     pub status: MariaDbStatus,
 }
 
 /// The spec of a `MariaDB` object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct OperatorSpec {
+pub struct MariaDbSpec {
     /// The server image. `None` for the operator's default.
     pub image: Option<String>,
     pub replicas: u32,
@@ -93,11 +93,13 @@ pub struct OperatorSpec {
     /// `spec.updateStrategy.type`: `ReplicasFirstPrimaryLast` (the default), `RollingUpdate`,
     /// `OnDelete`, `Never`.
     pub update_strategy: Option<String>,
-    /// `spec.updateStrategy.rollingUpdate.partition`; heeded with `RollingUpdate` only.
+    /// `spec.updateStrategy.rollingUpdate.partition`. It applies only if the strategy is
+    /// `RollingUpdate`.
     #[serde(default)]
     pub partition: Option<u32>,
     pub mode: ClusterMode,
-    /// `primary.podIndex` of the mode in use: the desired primary.
+    /// The ordinal of the desired primary: `primary.podIndex` under `spec.galera` or
+    /// `spec.replication`.
     pub primary_index: Option<Ordinal>,
     /// `primary.autoFailover`; before 25.10 `automaticFailover`.
     pub auto_failover: Option<bool>,
@@ -112,7 +114,8 @@ pub struct OperatorSpec {
     /// `spec.maxScaleRef.name`. If it is set, the operator does no failover of its own.
     #[serde(rename = "maxScale")]
     pub max_scale_ref: Option<String>,
-    /// Image of the init or agent container the operator puts into the pods: an operator image.
+    /// The image of the init or agent container that the operator adds to the pods. It is an image
+    /// of the operator itself.
     pub data_plane_image: Option<String>,
     /// `replication.replica.bootstrapFrom`: the `PhysicalBackup` that the operator uses as a
     /// template when it copies the data for a new replica.
@@ -126,11 +129,12 @@ pub struct OperatorSpec {
     /// `spec.maintenance`, while it is enabled (26.6 and later).
     #[serde(default)]
     pub maintenance: Option<MaintenanceMode>,
-    /// `spec.multiCluster.primary`, while that is enabled: the cluster from which the others
-    /// replicate.
+    /// `spec.multiCluster.primary`: the cluster from which the other clusters replicate. `None`
+    /// unless multi-cluster mode is enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary_cluster: Option<String>,
-    /// `spec.pointInTimeRecoveryRef.name`: the operator archives the binary logs of the primary.
+    /// `spec.pointInTimeRecoveryRef.name`. If it is set, the operator archives the primary's binary
+    /// logs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub binary_log_archive: Option<String>,
 }
@@ -193,13 +197,14 @@ pub struct MariaDbStatus {
     pub conditions: Vec<Condition>,
     pub current_primary: Option<String>,
     pub current_primary_index: Option<Ordinal>,
-    /// Since when the primary has been failing, as the operator counts before a failover.
+    /// The time at which the operator first saw the primary failing. The operator counts the delay
+    /// before a failover from it.
     pub primary_failing_since: Option<Timestamp>,
     /// The role of each pod: `Primary`, `Replica`, `PrimaryReplica` or `Unknown`; before 25.10
     /// `Master`, `Slave` or `NotConfigured`.
     pub roles: BTreeMap<String, String>,
-    /// The state of the last Galera recovery. It is kept after the recovery has ended, so its
-    /// presence does not mean that one is running.
+    /// The state of the operator's last Galera recovery. The operator keeps it afterwards, so
+    /// `Some` does not mean that a recovery is running.
     pub recovery: Option<GaleraRecovery>,
     /// `status.scaleOutInitialIndex`: set only while a replication scale-out runs.
     pub scale_out_from: Option<Ordinal>,
@@ -215,10 +220,10 @@ pub struct MariaDbStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GaleraRecovery {
-    /// What the agents read in each `grastate.dat`.
+    /// The `grastate.dat` of each pod, as the operator's agents read it.
     #[serde(rename = "states")]
     pub grastates: BTreeMap<String, RecordedGrastate>,
-    /// What the recovery jobs found by `--wsrep-recover`.
+    /// The position of each pod, as the operator's recovery Jobs found it with `--wsrep-recover`.
     #[serde(rename = "recovered")]
     pub recovered_positions: BTreeMap<String, GaleraPosition>,
     pub bootstrap_pod: Option<String>,
@@ -269,7 +274,8 @@ impl MariaDbStatus {
             .find(|condition| condition.name == name)
     }
 
-    /// Whether the operator confirms that it is suspended: then it has finished what it was doing.
+    /// Whether the operator has confirmed that it is suspended. It does so only after it has
+    /// finished its current work.
     #[must_use]
     pub fn is_suspended(&self) -> bool {
         self.condition("Ready")
@@ -323,7 +329,7 @@ impl fmt::Display for OperatorVersion {
     }
 }
 
-impl OperatorView {
+impl MariaDbObject {
     /// The maintenance mode that the operator enforces now: none while it is suspended.
     #[must_use]
     pub fn active_maintenance(&self) -> Option<MaintenanceMode> {
@@ -352,8 +358,9 @@ impl OperatorView {
         format!("{readiness}{suspended}{deletion}")
     }
 
-    /// The version of the operator that made the pods, by the image of its agent: the operator
-    /// itself may be newer (`updateStrategy.autoUpdateDataPlane` is off by default).
+    /// The version of the operator that created the pods, from the image of their agent container.
+    /// The running operator may be newer, because `updateStrategy.autoUpdateDataPlane` is off by
+    /// default.
     #[must_use]
     pub fn data_plane_version(&self) -> Option<OperatorVersion> {
         OperatorVersion::from_image(self.spec.data_plane_image.as_deref()?)

@@ -8,7 +8,7 @@ fn operators_of_one_version_give_the_version() {
             name: "op".into(),
             image: format!("r.example:5000/op{tag}"),
         };
-        match common_version(&Fact::Known(tags.iter().map(deployment).collect())) {
+        match shared_operator_version(&Fact::Known(tags.iter().map(deployment).collect())) {
             Fact::Known(version) => version.to_string(),
             Fact::Unknown(why) => why.to_string(),
         }
@@ -25,7 +25,7 @@ fn operators_of_one_version_give_the_version() {
         );
     }
     assert_eq!(
-        common_version(&Fact::Unknown(Why::NotAsked)),
+        shared_operator_version(&Fact::Unknown(Why::NotAsked)),
         Fact::Unknown(Why::NotAsked)
     );
 }

@@ -34,7 +34,7 @@ fn describe_links(workloads: Vec<Workload>) -> String {
     let neighbours = NamespaceObjects {
         services: services.collect(),
         workloads,
-        has_all_sets: true,
+        has_all_stateful_sets: true,
         pods: Vec::new(),
         claim_names: Fact::Known(vec!["data-kept-0".to_owned()]),
     };
@@ -44,8 +44,11 @@ fn describe_links(workloads: Vec<Workload>) -> String {
         name: "a".to_owned(),
     });
 
-    let sets = links.sets.keys().map(ToString::to_string);
-    let presumed = links.presumed_sets.iter().map(|set| format!("{set}?"));
+    let sets = links.stateful_sets.keys().map(ToString::to_string);
+    let presumed = links
+        .presumed_stateful_sets
+        .iter()
+        .map(|set| format!("{set}?"));
     let arbitrator_names = std::iter::repeat_n("garbd".to_owned(), links.arbitrator_count);
     let all = sets.chain(presumed).chain(links.unknown_hosts.clone());
     all.chain(arbitrator_names).collect::<Vec<_>>().join(" ")

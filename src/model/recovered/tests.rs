@@ -20,7 +20,7 @@ fn a_failed_start_leaves_the_position_it_recovered() {
 #[test]
 fn a_member_ahead_of_the_group_logs_that_before_it_exits() {
     let ahead = fixture!("galera-10.11/joiner-ahead-of-group-errlog.txt");
-    let ahead_of_group = Some(LastStart::AheadOfGroup {
+    let ahead_of_group = Some(LastStartOutcome::AheadOfGroup {
         own_seqno: 999_999,
         group_seqno: 6376,
     });
@@ -36,7 +36,7 @@ fn a_member_ahead_of_the_group_logs_that_before_it_exits() {
 
     assert!(matches!(
         parse_last_start(&format!("{RECOVERED_POSITION_LINE}{FAILED_START_LINES}")),
-        Some(LastStart::NothingApplied(_))
+        Some(LastStartOutcome::NothingApplied(_))
     ));
 
     let log_starting_from = |position: &str| {
@@ -47,7 +47,7 @@ fn a_member_ahead_of_the_group_logs_that_before_it_exits() {
     let given = parse_last_start(&log_starting_from(
         "72b28e72-e4fc-11f1-865b-c6b6a0870b7b:2113",
     ));
-    assert!(matches!(given, Some(LastStart::NothingApplied(at)) if at.seqno == Some(2113)));
+    assert!(matches!(given, Some(LastStartOutcome::NothingApplied(at)) if at.seqno == Some(2113)));
     assert_eq!(
         parse_last_start(&log_starting_from(
             "00000000-0000-0000-0000-000000000000:-1"

@@ -31,7 +31,7 @@ fn resolved_source(snapshot: &Snapshot) -> ReplicationSource {
 }
 
 fn outside_source(host: &str) -> ReplicationSource {
-    ReplicationSource::Outside {
+    ReplicationSource::OutsideStatefulSet {
         host: host.to_owned(),
         port: 3306,
     }
@@ -157,13 +157,13 @@ fn a_service_that_leads_elsewhere_or_to_several_pods_is_no_pod() {
     assert_eq!(resolved_source(&moved), ReplicationSource::Pod(Ordinal(0)));
 
     let mut any = snapshot_with_source("db", 0);
-    assert_eq!(resolved_source(&any), ReplicationSource::Unclear);
+    assert_eq!(resolved_source(&any), ReplicationSource::Unidentified);
     server_report_mut(&mut any, 1).channels[0].source_server_id = 12;
     assert_eq!(resolved_source(&any), ReplicationSource::Pod(Ordinal(2)));
 
     let mut mixed = snapshot_with_source("db-primary", 0);
     add_service(&mut mixed, service("db-primary"), &["db-0"], &["10.1.1.1"]);
-    assert_eq!(resolved_source(&mixed), ReplicationSource::Unclear);
+    assert_eq!(resolved_source(&mixed), ReplicationSource::Unidentified);
 }
 
 #[test]
@@ -246,7 +246,10 @@ fn an_unused_address_may_have_belonged_to_a_pod() {
     );
     let mut unresponsive = snapshot_with_source("10.0.0.9", 10);
     make_unresponsive(&mut unresponsive, 0);
-    assert_eq!(resolved_source(&unresponsive), ReplicationSource::Unclear);
+    assert_eq!(
+        resolved_source(&unresponsive),
+        ReplicationSource::Unidentified
+    );
 }
 
 #[test]

@@ -46,7 +46,7 @@ fn transactions_from_before_the_log_of_a_rebuilt_primary_are_not_errant() {
     let mut source = replica.clone();
     source.gtid = gtids("0-11-9000,0-12-9050", "0-11-9000", "0-12-9050");
     replica.gtid = gtids("0-10-1716,0-11-9000,0-12-9050", "0-12-9050", "0-12-9050");
-    assert!(replica.needs_log_start(&source));
+    assert!(replica.needs_source_binlog_start(&source));
 
     for (id, strict, start, is_errant) in [
         (10, false, Some("0-11-5000"), false),

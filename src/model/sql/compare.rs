@@ -8,7 +8,8 @@ pub type ResultValue = Option<String>;
 /// One result set of one server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServerResultSet {
-    /// The column names. `None` if there are no rows, because the client does not print them then.
+    /// The column names. `None` for a result without rows, for which the mariadb client prints no
+    /// header.
     pub columns: Option<Vec<String>>,
     pub rows: Vec<Vec<ResultValue>>,
 }
@@ -32,12 +33,12 @@ pub struct ComparedRow<'a> {
     pub is_identical: bool,
 }
 
-/// The result sets of all servers, matched.
+/// The result sets of one statement from all servers, with their rows lined up for comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ComparedResultSets<'a> {
     pub columns: Vec<String>,
     pub matching: RowMatching,
-    pub lines: Vec<ComparedRow<'a>>,
+    pub rows: Vec<ComparedRow<'a>>,
 }
 
 /// Matches the rows of `sets`, one set per server.
@@ -56,7 +57,7 @@ pub fn compare_result_sets<'a>(sets: &[&'a ServerResultSet]) -> ComparedResultSe
         ComparedResultSets {
             columns: columns.clone(),
             matching,
-            lines: rows.into_iter().map(line).collect(),
+            rows: rows.into_iter().map(line).collect(),
         }
     };
 

@@ -17,9 +17,11 @@ pub enum NotReadOnlyReason {
     LocksRows,
     /// A `SET` of something other than `@variables`.
     SetsNonUserVariable,
-    /// `/*! … */`: some servers run the inside, others do not, and only the server knows.
+    /// The statement has an executable comment (`/*! … */`). Only the server knows whether it would
+    /// run the contents.
     CodeInComment,
-    /// The text contains several statements, which a custom delimiter made count as one.
+    /// The text contains several statements. They were not split, because a custom delimiter is in
+    /// effect.
     MultipleStatements,
     /// `WITH` that does not lead to a `SELECT`.
     CteWithoutSelect,
@@ -155,8 +157,8 @@ fn ensure_cte_ends_in_select(mut rest: &[SqlToken]) -> Result<(), NotReadOnlyRea
     }
 }
 
-/// The pieces after a leading group in parentheses. `None` if `pieces` does not begin with such a
-/// group.
+/// Skips the parenthesized group at the start of `pieces`, and returns the remaining tokens. `None`
+/// if there is no such group.
 fn skip_parenthesized<'a, 'b>(pieces: &'b [SqlToken<'a>]) -> Option<&'b [SqlToken<'a>]> {
     let mut depth = 0_usize;
     for (index, piece) in pieces.iter().enumerate() {

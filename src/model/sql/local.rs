@@ -4,8 +4,8 @@
 use super::guard::ensure_read_only;
 use super::piece::{Quoting, SqlToken, SqlTokenKind, tokenize_sql};
 
-/// Whether the statement changes at most the server that runs it. Like [`ensure_read_only`], this
-/// guards against mistakes, not against intent.
+/// Whether the statement affects only the server that runs it. Like [`ensure_read_only`], this
+/// check catches mistakes and is not a security boundary.
 #[must_use]
 pub fn is_server_local(statement: &str, quoting: Quoting) -> bool {
     let significant: Vec<SqlToken> = tokenize_sql(statement, quoting)
@@ -37,8 +37,8 @@ pub fn is_server_local(statement: &str, quoting: Quoting) -> bool {
         || ensure_read_only(statement, quoting).is_ok()
 }
 
-/// Whether a `SET` assigns only variables. Passwords and roles are data, and `SET STATEMENT … FOR`
-/// runs another statement.
+/// Whether a `SET` statement only assigns variables. This excludes setting a password or role,
+/// which changes data, and `SET STATEMENT … FOR`, which runs another statement.
 fn sets_only_variables(list: &[SqlToken]) -> bool {
     const NON_VARIABLE_KEYWORDS: [&str; 8] = [
         "password",

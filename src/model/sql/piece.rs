@@ -151,7 +151,8 @@ impl SqlTokenizer<'_> {
         Some(self.rest.find(|c| !predicate(c)).unwrap_or(self.rest.len()))
     }
 
-    /// The length up to the end of the line. A line that ends with the text counts as complete.
+    /// The number of bytes up to the end of the current line, or of the text if this is its last
+    /// line.
     fn line_length(&self) -> Option<usize> {
         Some(self.rest.find('\n').unwrap_or(self.rest.len()))
     }

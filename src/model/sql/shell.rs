@@ -1,6 +1,6 @@
 //! The meaning of a line that is typed at the prompt.
 
-/// What to do with a line.
+/// The meaning of a line that the user typed in the SQL shell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShellInput {
     Quit,

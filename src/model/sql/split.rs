@@ -4,7 +4,8 @@ use std::borrow::Cow;
 
 use super::piece::{Quoting, SqlToken, SqlTokenKind, tokenize_sql};
 
-/// The delimiter in the input of the mariadb client in the pod. No user statement may contain it.
+/// The statement delimiter that this program uses when it sends SQL to the mariadb client in the
+/// pod. The user's statements must not contain it.
 pub const CLIENT_DELIMITER: &str = "@@kubectl-mdb@@";
 
 /// A statement, without its delimiter and without comments before its first word.
@@ -17,14 +18,14 @@ pub struct SplitStatement {
     pub is_vertical: bool,
 }
 
-/// Why a text cannot be sent, and where.
+/// Why an SQL text cannot be split into statements, and on which line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SqlSplitError {
     pub line: usize,
     pub message: String,
 }
 
-/// The statements of a text, and what comes after the last of them.
+/// The result of splitting an SQL text: its complete statements, and the unfinished rest.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SplitSql {
     pub statements: Vec<SplitStatement>,
@@ -108,7 +109,7 @@ struct StatementSplitter<'a> {
     statement_start: usize,
     /// The offset of the current statement's first word, once it has one.
     first_word_offset: Option<usize>,
-    /// The offset up to which lines were counted, and the line number there.
+    /// How far lines have been counted, as `(byte offset, line number at that offset)`.
     line_cursor: (usize, usize),
 }
 
@@ -211,8 +212,8 @@ impl StatementSplitter<'_> {
             .is_empty()
     }
 
-    /// The line number at `offset`. Offsets never decrease, so the lines of a long file are counted
-    /// only once.
+    /// The line number at `offset`. Counting continues from the previous call, so `offset` must
+    /// never decrease.
     fn line_at(&mut self, offset: usize) -> usize {
         let (from, line) = self.line_cursor;
         self.line_cursor = (offset, line + self.text[from..offset].matches('\n').count());
@@ -220,9 +221,9 @@ impl StatementSplitter<'_> {
     }
 }
 
-/// Prepares `statement` for the client in the pod. That client takes the bare word `delimiter`
-/// followed by a space for its own command, wherever it stands (observed on 10.11 and 11.8), but
-/// not before a line end. So the space is replaced by a line feed.
+/// Replaces the space after each unquoted word `delimiter` by a line feed. Otherwise the mariadb
+/// client in the pod would take the word for its `DELIMITER` command, even in the middle of a
+/// statement (observed on 10.11 and 11.8).
 fn escape_delimiter_word(statement: &str, quoting: Quoting) -> String {
     let mut text = String::with_capacity(statement.len());
     let mut after_delimiter = false;

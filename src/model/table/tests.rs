@@ -16,7 +16,7 @@ fn table() -> ComparableTable {
         name: "t".to_owned(),
         columns: vec![TableColumn {
             name: "id".to_owned(),
-            is_large: false,
+            can_hold_large_values: false,
         }],
         primary_key,
     }

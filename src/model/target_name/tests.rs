@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn the_forms_kubectl_users_write_are_understood() {
-    let any = |name: &str| Ok(TargetName::Any(name.to_owned()));
+    let any = |name: &str| Ok(TargetName::AnyKind(name.to_owned()));
     let set = || Ok(TargetName::StatefulSet("db".to_owned()));
     assert_eq!("db".parse(), any("db"));
     assert_eq!("my-db.v1".parse(), any("my-db.v1"));

@@ -9,13 +9,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::backup as backups;
-use super::disk::{Disk, DiskSpace, ServerProcess, StateFile};
+use super::disk::{DataDirState, DiskSpace, ServerProcess, StateFile};
 use super::fact::{Fact, SqlObstacle, Why};
 use super::grastate::Grastate;
 use super::gvwstate::Gvwstate;
 use super::journal_summary::JournalSummary;
 use super::kubernetes::{EndpointSlice, POD_NAME_LABEL, Service};
-use super::manager::Manager;
+use super::manager::ClusterManager;
 use super::names::{Ordinal, Target};
 use super::replica::{IoThreadState, ReplicationChannel};
 use super::server::{
@@ -307,7 +307,7 @@ pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -
             }]),
             nodes: Fact::Known((0..replicas).map(ready_node).collect()),
             events: Fact::Known(Vec::new()),
-            manager: Manager::StatefulSet,
+            manager: ClusterManager::StatefulSet,
             journal_summary: Fact::Known(JournalSummary::default()),
             recorded_primary: None,
             scheduled_backup: None,
@@ -316,7 +316,7 @@ pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -
         last_starts: BTreeMap::new(),
         failed_starts: Vec::new(),
         storage: Box::default(),
-        outside_members: Box::default(),
+        members_outside_stateful_set: Box::default(),
     }
 }
 
@@ -343,7 +343,7 @@ pub(crate) fn galera_state_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut Ga
 }
 
 /// Mutable access to the files of the member with this ordinal.
-pub(crate) fn member_files_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut Disk {
+pub(crate) fn member_files_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut DataDirState {
     match &mut snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().files {
         Fact::Known(disk_files) => disk_files,
         Fact::Unknown(why) => panic!("the files of db-{ordinal} are unknown: {why}"),
@@ -461,7 +461,7 @@ pub(crate) fn running_channel_from(source: u32, position: &str) -> ReplicationCh
 
 /// The files of a running server. For a Galera member they include the state files that Galera
 /// keeps while it runs.
-pub(crate) fn running_server_disk(galera: Option<&GaleraState>) -> Disk {
+pub(crate) fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState {
     let own_uuid = galera.and_then(|galera| galera.status.gcomm_uuid);
     let grastate = galera.map(|galera| Grastate {
         version: Some("2.1".to_owned()),
@@ -477,7 +477,7 @@ pub(crate) fn running_server_disk(galera: Option<&GaleraState>) -> Disk {
         members: galera.view.iter().map(|member| (member.uuid, 0)).collect(),
     });
 
-    Disk {
+    DataDirState {
         checked_at: noon(),
         datadir: "/var/lib/mysql".to_owned(),
         is_initialised: true,
@@ -496,8 +496,8 @@ pub(crate) fn running_server_disk(galera: Option<&GaleraState>) -> Disk {
         mount_path: None,
         has_server_exited: false,
         is_init_server: false,
-        is_killed_at_stop: false,
-        is_awaiting_database_open: false,
+        is_killed_on_pod_stop: false,
+        has_yet_to_open_databases: false,
         process: ServerProcess::Running {
             pid: 1,
             state: 'S',

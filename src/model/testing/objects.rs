@@ -11,7 +11,7 @@ use crate::model::kubernetes::{
 };
 use crate::model::names::Ordinal;
 use crate::model::operator::{
-    ClusterMode, Condition, MariaDbStatus, OperatorApiGroup, OperatorSpec, OperatorView,
+    ClusterMode, Condition, MariaDbObject, MariaDbSpec, MariaDbStatus, OperatorApiGroup,
 };
 
 pub(crate) fn running_pod(ordinal: u32) -> Pod {
@@ -100,7 +100,7 @@ pub(crate) fn test_stateful_set(replicas: u32) -> StatefulSet {
 }
 
 /// The `MariaDB` object of a healthy replication cluster named [`TEST_SET_NAME`].
-pub(crate) fn healthy_operator_view() -> OperatorView {
+pub(crate) fn healthy_operator_view() -> MariaDbObject {
     let condition = |name: &str, reason: &str, message: &str| Condition {
         name: name.to_owned(),
         status: Some(true),
@@ -109,14 +109,14 @@ pub(crate) fn healthy_operator_view() -> OperatorView {
         since: Some(noon()),
     };
 
-    OperatorView {
+    MariaDbObject {
         group: OperatorApiGroup::MariaDb,
         name: TEST_SET_NAME.to_owned(),
         namespace: "shop".to_owned(),
         uid: Uuid::from_u128(2000).to_string(),
         generation: 1,
         deletion_timestamp: None,
-        spec: OperatorSpec {
+        spec: MariaDbSpec {
             image: Some("mariadb:10.11".to_owned()),
             replicas: 3,
             is_suspended: false,

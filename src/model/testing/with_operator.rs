@@ -3,8 +3,8 @@
 use super::{healthy_operator_view, healthy_replication, noon};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::ControllerRef;
-use crate::model::manager::{Manager, Operator};
-use crate::model::operator::{Condition, OperatorView};
+use crate::model::manager::{ClusterManager, OperatorObjects};
+use crate::model::operator::{Condition, MariaDbObject};
 use crate::model::snapshot::Snapshot;
 
 pub(crate) fn operator_condition(name: &str, is_true: bool, reason: &str) -> Condition {
@@ -41,7 +41,7 @@ pub(crate) fn operator_managed_replication() -> Snapshot {
 
     let backups = Fact::Known(Vec::new());
     let deployments = Fact::Unknown(Why::NotAsked);
-    let operator = Operator {
+    let operator = OperatorObjects {
         group,
         name,
         owns_stateful_set: true,
@@ -49,19 +49,19 @@ pub(crate) fn operator_managed_replication() -> Snapshot {
         backups,
         deployments,
     };
-    snapshot.objects.manager = Manager::Operator(Box::new(operator));
+    snapshot.objects.manager = ClusterManager::Operator(Box::new(operator));
 
     snapshot
 }
 
-pub(crate) fn managing_operator_mut(snapshot: &mut Snapshot) -> &mut Operator {
+pub(crate) fn managing_operator_mut(snapshot: &mut Snapshot) -> &mut OperatorObjects {
     match &mut snapshot.objects.manager {
-        Manager::Operator(operator) => operator,
-        Manager::StatefulSet => panic!("no operator manages this set"),
+        ClusterManager::Operator(operator) => operator,
+        ClusterManager::StatefulSet => panic!("no operator manages this set"),
     }
 }
 
-pub(crate) fn operator_view_mut(snapshot: &mut Snapshot) -> &mut OperatorView {
+pub(crate) fn operator_view_mut(snapshot: &mut Snapshot) -> &mut MariaDbObject {
     match &mut managing_operator_mut(snapshot).view {
         Fact::Known(view) => view,
         Fact::Unknown(why) => panic!("the view is unknown: {why}"),

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Primary, chain_ends, primary_by_channels, responding_servers};
+use super::{ReplicationPrimary, primary_by_channels, responding_servers, topmost_sources};
 use crate::model::names::Ordinal;
 use crate::model::replica::IoThreadState;
 use crate::model::replication_source::ReplicationSource;
@@ -15,17 +15,18 @@ use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::writer_service::{selected_pod, writer_services};
 
-/// What each source of evidence says about the primary. No server that is known to be a replica is
-/// named, except in a ring.
+/// The evidence for which server is the primary: replication channels, `read_only`, Services and
+/// the operation journal. Known replicas are excluded as candidates, unless they replicate in a
+/// ring.
 pub struct PrimaryEvidence<'a> {
     servers: BTreeMap<Ordinal, &'a Server>,
-    primary_by_channels: Primary,
-    /// The pods in which the replication chains end.
-    chain_end_pods: BTreeSet<Ordinal>,
-    /// The pods at the end of a replication chain to which a replica is connected now.
-    with_connected_replica: BTreeSet<Ordinal>,
+    primary_by_channels: ReplicationPrimary,
+    /// The pods at the top of a replication chain.
+    topmost_source_pods: BTreeSet<Ordinal>,
+    /// The pods at the top of a replication chain that currently have a connected replica.
+    pods_with_connected_replica: BTreeSet<Ordinal>,
     writable_pods: BTreeSet<Ordinal>,
-    /// The pods that Services for writers select.
+    /// The pods that are selected by a Service meant for writing.
     selected_by_services: BTreeSet<Ordinal>,
     /// The server that was promoted last, according to the journal.
     recorded_primary: Option<Ordinal>,
@@ -35,8 +36,8 @@ impl<'a> PrimaryEvidence<'a> {
     #[must_use]
     pub fn from_snapshot(snapshot: &'a Snapshot) -> Self {
         let servers = responding_servers(snapshot);
-        let mut ends = chain_ends(snapshot, |_| true);
-        let mut with_connected_replica = pods_among(&chain_ends(snapshot, |channel| {
+        let mut ends = topmost_sources(snapshot, |_| true);
+        let mut with_connected_replica = pods_among(&topmost_sources(snapshot, |channel| {
             channel.io_thread == IoThreadState::Yes
         }));
         if ends.is_empty() {
@@ -47,12 +48,12 @@ impl<'a> PrimaryEvidence<'a> {
             ends.extend(serving.map(|(ordinal, _)| ReplicationSource::Pod(*ordinal)));
             with_connected_replica = pods_among(&ends);
         }
-        let chain_end_pods = pods_among(&ends);
+        let topmost_source_pods = pods_among(&ends);
 
         let may_be_primary = |ordinal: &Ordinal| {
             let has_no_source = |server: &&Server| server.channels.is_empty();
             snapshot.members.contains_key(ordinal)
-                && (chain_end_pods.contains(ordinal)
+                && (topmost_source_pods.contains(ordinal)
                     || servers.get(ordinal).is_none_or(has_no_source))
         };
 
@@ -71,9 +72,9 @@ impl<'a> PrimaryEvidence<'a> {
 
         let mut evidence = Self {
             primary_by_channels: primary_by_channels(&ends),
-            with_connected_replica: &with_connected_replica & &chain_end_pods,
+            pods_with_connected_replica: &with_connected_replica & &topmost_source_pods,
             servers,
-            chain_end_pods,
+            topmost_source_pods,
             writable_pods,
             selected_by_services,
             recorded_primary,
@@ -82,35 +83,39 @@ impl<'a> PrimaryEvidence<'a> {
         evidence
     }
 
-    /// The primary, or [`Primary::Ambiguous`] if the evidence disagrees.
+    /// The primary that the evidence points to. The result is ambiguous if the evidence disagrees.
     #[must_use]
-    pub fn primary(&self) -> Primary {
+    pub fn primary(&self) -> ReplicationPrimary {
         let candidates = self.candidates();
         let ends_elsewhere = matches!(
             self.primary_by_channels,
-            Primary::Outside { .. } | Primary::Unclear
+            ReplicationPrimary::OutsideStatefulSet { .. } | ReplicationPrimary::Unidentified
         );
         let winner = self
             .intended_primary()
-            .filter(|pod| self.outweighs_rivals(*pod));
+            .filter(|pod| self.outweighs_other_candidates(*pod));
 
         match (winner, candidates.first()) {
-            (Some(winner), _) => Primary::Pod(winner),
-            (None, Some(only)) if candidates.len() == 1 && !ends_elsewhere => Primary::Pod(*only),
-            (None, _) if self.primary_by_channels == Primary::Unclear => Primary::Unclear,
+            (Some(winner), _) => ReplicationPrimary::Pod(winner),
+            (None, Some(only)) if candidates.len() == 1 && !ends_elsewhere => {
+                ReplicationPrimary::Pod(*only)
+            }
+            (None, _) if self.primary_by_channels == ReplicationPrimary::Unidentified => {
+                ReplicationPrimary::Unidentified
+            }
             (None, Some(_)) if ends_elsewhere && self.writable_pods.is_empty() => {
                 self.primary_by_channels.clone()
             }
-            (None, Some(_)) => Primary::Ambiguous(candidates),
+            (None, Some(_)) => ReplicationPrimary::Ambiguous(candidates),
             (None, None) => self.primary_by_channels.clone(),
         }
     }
 
-    /// Every server for which there is evidence.
+    /// Every server that some evidence points to as the primary.
     #[must_use]
     pub fn candidates(&self) -> BTreeSet<Ordinal> {
         let sets = [
-            &self.chain_end_pods,
+            &self.topmost_source_pods,
             &self.writable_pods,
             &self.selected_by_services,
         ];
@@ -118,24 +123,25 @@ impl<'a> PrimaryEvidence<'a> {
         named.chain(self.recorded_primary).collect()
     }
 
-    /// The server that is meant to be the primary: according to the journal, else the Services,
-    /// else the replicas that are connected to a writable server.
+    /// The server that is meant to be the primary. The first of these that exists is used: the last
+    /// promoted server in the journal, the only pod that the writer Services select, the only
+    /// writable server with a connected replica.
     #[must_use]
     pub fn intended_primary(&self) -> Option<Ordinal> {
         let single_pod =
             |pods: &BTreeSet<Ordinal>| pods.first().copied().filter(|_| pods.len() == 1);
         self.recorded_primary
             .or_else(|| single_pod(&self.selected_by_services))
-            .or_else(|| single_pod(&(&self.with_connected_replica & &self.writable_pods)))
+            .or_else(|| single_pod(&(&self.pods_with_connected_replica & &self.writable_pods)))
     }
 
-    /// Whether `pod` counts as the primary, because the evidence for other servers is only what a
-    /// failover to `pod` leaves behind.
-    fn outweighs_rivals(&self, pod: Ordinal) -> bool {
+    /// Whether `pod` is the primary although some evidence points to other servers. That is so if
+    /// all such evidence can be explained as left over from a failover to `pod`.
+    fn outweighs_other_candidates(&self, pod: Ordinal) -> bool {
         let is_unanimous = self.recorded_primary == Some(pod)
             && self.selected_by_services == BTreeSet::from([pod]);
         if !self.writable_pods.contains(&pod) {
-            let is_only_source = self.primary_by_channels == Primary::Pod(pod);
+            let is_only_source = self.primary_by_channels == ReplicationPrimary::Pod(pod);
             return self.writable_pods.is_empty() && (is_unanimous || is_only_source);
         }
 
@@ -146,12 +152,12 @@ impl<'a> PrimaryEvidence<'a> {
         let clients_go_elsewhere = self.selected_by_services.iter().any(|other| *other != pod);
         is_unanimous
             || !(has_writable_rival(&self.selected_by_services)
-                || has_writable_rival(&self.with_connected_replica)
-                || (clients_go_elsewhere && !self.with_connected_replica.contains(&pod)))
+                || has_writable_rival(&self.pods_with_connected_replica)
+                || (clients_go_elsewhere && !self.pods_with_connected_replica.contains(&pod)))
     }
 
-    /// Ignores a Service or a journal record that was not updated when the primary was changed
-    /// manually.
+    /// Discards the evidence of Services and of the journal if it still points to a former primary.
+    /// This happens when the primary was changed by hand.
     fn drop_outdated_evidence(&mut self) {
         let named = self
             .selected_by_services
@@ -168,7 +174,7 @@ impl<'a> PrimaryEvidence<'a> {
     fn is_outdated(&self, pod: Ordinal) -> bool {
         let is_recorded = self.recorded_primary == Some(pod);
         if self.writable_pods.contains(&pod)
-            || self.chain_end_pods.contains(&pod)
+            || self.topmost_source_pods.contains(&pod)
             || (is_recorded && self.selected_by_services.contains(&pod))
         {
             return false;
@@ -187,7 +193,7 @@ impl<'a> PrimaryEvidence<'a> {
 
         let is_replaced = self
             .writable_pods
-            .intersection(&self.with_connected_replica)
+            .intersection(&self.pods_with_connected_replica)
             .filter(|working| !is_recorded || self.selected_by_services.contains(working))
             .any(|working| {
                 own_server.is_none_or(|own_server| {
@@ -198,8 +204,8 @@ impl<'a> PrimaryEvidence<'a> {
     }
 }
 
-/// Whether the journal's record of the last promotion can change which server is the primary, so
-/// that it has to be read.
+/// Whether the operation journal has to be read to determine the primary. That is so without
+/// Galera, if more than one member is not known to be a replica.
 #[must_use]
 pub fn needs_recorded_primary(snapshot: &Snapshot) -> bool {
     let servers = responding_servers(snapshot);
@@ -215,7 +221,7 @@ pub fn needs_recorded_primary(snapshot: &Snapshot) -> bool {
 fn pods_among(ends: &BTreeSet<ReplicationSource>) -> BTreeSet<Ordinal> {
     let pod = |end: &ReplicationSource| match end {
         ReplicationSource::Pod(ordinal) => Some(*ordinal),
-        ReplicationSource::Outside { .. } | ReplicationSource::Unclear => None,
+        ReplicationSource::OutsideStatefulSet { .. } | ReplicationSource::Unidentified => None,
     };
     ends.iter().filter_map(pod).collect()
 }

@@ -11,12 +11,12 @@ fn unknown_topology(unresponsive: &[u32]) -> Topology {
     }
 }
 
-fn replication_topology(primary: Primary) -> Topology {
+fn replication_topology(primary: ReplicationPrimary) -> Topology {
     Topology::Replication { primary }
 }
 
 fn ambiguous_topology(ordinals: &[u32]) -> Topology {
-    replication_topology(Primary::Ambiguous(
+    replication_topology(ReplicationPrimary::Ambiguous(
         ordinals.iter().copied().map(Ordinal).collect(),
     ))
 }
@@ -44,7 +44,7 @@ fn the_servers_determine_the_topology() {
         (
             "replication",
             healthy_replication(),
-            replication_topology(Primary::Pod(Ordinal(0))),
+            replication_topology(ReplicationPrimary::Pod(Ordinal(0))),
         ),
         ("single", single_server_snapshot(), Topology::Single),
         (
@@ -55,12 +55,12 @@ fn the_servers_determine_the_topology() {
         (
             "chain",
             snapshot_with_sources(&[&[1], &[2], &[]]),
-            replication_topology(Primary::Pod(Ordinal(2))),
+            replication_topology(ReplicationPrimary::Pod(Ordinal(2))),
         ),
         (
             "the old primary returned without replicas",
             snapshot_with_sources(&[&[], &[], &[1]]),
-            replication_topology(Primary::Pod(Ordinal(1))),
+            replication_topology(ReplicationPrimary::Pod(Ordinal(1))),
         ),
         (
             "two primaries",
@@ -95,13 +95,13 @@ fn a_member_that_does_not_respond_still_counts() {
             "the primary",
             healthy_replication(),
             &[0],
-            replication_topology(Primary::Pod(Ordinal(0))),
+            replication_topology(ReplicationPrimary::Pod(Ordinal(0))),
         ),
         (
             "the replicas",
             healthy_replication(),
             &[1, 2],
-            replication_topology(Primary::Pod(Ordinal(0))),
+            replication_topology(ReplicationPrimary::Pod(Ordinal(0))),
         ),
         (
             "all of replication",
@@ -164,7 +164,7 @@ fn one_server_with_replicas_elsewhere_is_a_primary() {
     server_report_mut(&mut snapshot, 0).replicas_connected = 2;
     assert_eq!(
         Topology::from_snapshot(&snapshot),
-        replication_topology(Primary::Pod(Ordinal(0)))
+        replication_topology(ReplicationPrimary::Pod(Ordinal(0)))
     );
 }
 
@@ -174,6 +174,6 @@ fn a_replica_of_two_sources_belongs_to_the_one_inside() {
     server_report_mut(&mut snapshot, 1).channels[1].source_host = "db.example.org".to_owned();
     assert_eq!(
         Topology::from_snapshot(&snapshot),
-        replication_topology(Primary::Pod(Ordinal(0)))
+        replication_topology(ReplicationPrimary::Pod(Ordinal(0)))
     );
 }

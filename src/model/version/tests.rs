@@ -26,7 +26,7 @@ fn the_texts_servers_give_are_understood() {
             (
                 version.to_string().as_str(),
                 version.series().as_str(),
-                version.is_lts()
+                LTS_SERIES.contains(&(version.major, version.minor))
             ),
             (shown, series, lts)
         );

@@ -29,13 +29,13 @@ impl Drop for LogReadTask {
 }
 
 impl FailureReasonCache {
-    /// Adds to a snapshot what is known about its failed runs. The log of a new run is read in the
-    /// background; until then the old reasons stay.
+    /// Adds to a snapshot the cached reasons why its containers failed. For a new failure, the log
+    /// is read in the background, and the previous reasons are shown until that has finished.
     pub fn add_to_snapshot(
         &mut self,
         watcher: &Watcher,
         snapshot: &mut Snapshot,
-        depth: ObserveOptions,
+        observe_options: ObserveOptions,
     ) {
         let runs = logs::last_failed_runs(snapshot);
         if runs.is_empty() {
@@ -51,7 +51,7 @@ impl FailureReasonCache {
             let task = tokio::spawn(read_failure_reasons(
                 watcher.clone(),
                 snapshot.clone(),
-                depth,
+                observe_options,
                 Arc::clone(&failed_starts),
             ));
             self.0.insert(
@@ -78,10 +78,10 @@ impl FailureReasonCache {
 async fn read_failure_reasons(
     watcher: Watcher,
     mut snapshot: Snapshot,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
     failed_starts: Arc<Mutex<Vec<FailingContainer>>>,
 ) {
-    let limit = depth.pod_timeout;
+    let limit = observe_options.pod_timeout;
     let failed_runs = logs::read_failed_run_logs(&watcher.api, &snapshot, limit, None).await;
     logs::add_failure_reasons(&watcher.api, &mut snapshot, failed_runs, limit, None).await;
     *failed_starts.lock().unwrap_or_else(PoisonError::into_inner) = snapshot.failed_starts;

@@ -16,13 +16,13 @@ use crate::api::objects::{NamespaceScope, OwnedPod, PodFilter};
 use crate::api::reachability::ApiReachability;
 use crate::api::watch::{WatchHandle, Watcher};
 use crate::api::{Api, PodRef};
-use crate::model::fact::{Fact, LostUpdates, Why};
+use crate::model::fact::{Fact, WatchInterruption, Why};
 use crate::model::kubernetes::{
     Claim, ContainerState, ControllerRef, EndpointSlice, Event, Node, Service, StatefulSet,
 };
-use crate::model::manager::Manager;
+use crate::model::manager::ClusterManager;
 use crate::model::names::Target;
-use crate::model::operator::{OperatorApiGroup, OperatorView};
+use crate::model::operator::{MariaDbObject, OperatorApiGroup};
 use crate::model::snapshot::{Member, Snapshot};
 
 use super::assemble;
@@ -32,7 +32,8 @@ use super::options::ObserveOptions;
 use failure_reasons::FailureReasonCache;
 use polling::{PollerHandle, PollingMode};
 
-/// The maximum number of open execs. With more pods, each check is an exec of its own.
+/// The maximum number of pods to which an exec is kept open. With more pods than this, a new exec
+/// is started for every sample.
 const MAX_OPEN_SESSIONS: usize = 32;
 /// The maximum number of parallel execs when there are too many pods for open sessions.
 const MAX_PARALLEL_CHECKS: usize = 8;
@@ -87,7 +88,7 @@ pub struct ClustersView {
     /// The clusters, sorted by namespace and name.
     pub clusters: Vec<Snapshot>,
     /// Set while the API server does not respond; `clusters` is then the last known state.
-    pub outage: Option<LostUpdates>,
+    pub outage: Option<WatchInterruption>,
     /// The missing permission without which no cluster is visible.
     pub missing_permission: Option<String>,
 }
@@ -105,17 +106,17 @@ impl Drop for ClusterWatch {
 }
 
 impl ClusterWatch {
-    /// Starts to watch. `sample_interval` is the time between two samples of a server, if its exec
-    /// can stay open.
+    /// Starts watching the selected clusters. `sample_interval` is the time between two samples of
+    /// a server; it applies when there are few enough pods to keep an exec open to each.
     #[must_use]
     pub fn start(
         api: &Api,
         selection: &WatchSelection,
-        depth: ObserveOptions,
+        observe_options: ObserveOptions,
         sample_interval: Duration,
     ) -> Self {
         let (sender, views) = tokio::sync::watch::channel(None);
-        let mut engine = ViewBuilder::new(api, selection, depth, sample_interval);
+        let mut engine = ViewBuilder::new(api, selection, observe_options, sample_interval);
         let task = tokio::spawn(async move {
             loop {
                 let view = engine.next_view().await;
@@ -127,9 +128,9 @@ impl ClusterWatch {
         Self { views, task }
     }
 
-    /// Waits for the next view. The first is the first complete one, or an incomplete one after the
-    /// time limit of the pods. Each further call returns the newest view after a change. Cancelling
-    /// a call loses no change.
+    /// Waits for the next state of the watched clusters. The first call waits until the state is
+    /// complete, or until the pod timeout. Later calls wait for a change and return the newest
+    /// state. Cancelling a call loses no change.
     pub async fn next_view(&mut self) -> ClustersView {
         loop {
             // The sender exists as long as the task, and the task as long as this value.
@@ -145,18 +146,18 @@ impl ClusterWatch {
 
 struct ViewBuilder {
     watcher: Watcher,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
     sample_interval: Duration,
     objects: WatchedObjects,
     nodes: NodeWatches,
     /// The watches of `MariaDB` objects, for the API groups that own a StatefulSet.
-    operators: BTreeMap<OperatorApiGroup, WatchHandle<OperatorView>>,
+    operators: BTreeMap<OperatorApiGroup, WatchHandle<MariaDbObject>>,
     namespace: Option<String>,
     pollers: BTreeMap<ContainerRunKey, PollerHandle>,
     failure_reasons: FailureReasonCache,
     permits: Arc<Semaphore>,
-    outages: tokio::sync::watch::Receiver<Option<LostUpdates>>,
-    /// The last view while the API server responded.
+    outages: tokio::sync::watch::Receiver<Option<WatchInterruption>>,
+    /// The most recent state of the clusters from a time when the API server was reachable.
     last_view: Option<ClustersView>,
 }
 
@@ -189,15 +190,15 @@ impl ViewBuilder {
     fn new(
         api: &Api,
         selection: &WatchSelection,
-        depth: ObserveOptions,
+        observe_options: ObserveOptions,
         sample_interval: Duration,
     ) -> Self {
-        let reachability = ApiReachability::new(api, depth.clock);
+        let reachability = ApiReachability::new(api, observe_options.clock);
         let outages = reachability.subscribe();
         let watcher = Watcher {
             api: api.clone(),
             reachability,
-            clock: depth.clock,
+            clock: observe_options.clock,
             changed: Arc::new(Notify::new()),
         };
 
@@ -247,7 +248,7 @@ impl ViewBuilder {
         let failure_reasons = FailureReasonCache::default();
         Self {
             watcher,
-            depth,
+            observe_options,
             sample_interval,
             objects,
             nodes,
@@ -295,8 +296,9 @@ impl ViewBuilder {
             }
 
             if has_objects && deadline.is_none() {
-                deadline =
-                    Some(Instant::now() + self.depth.pod_timeout + Duration::from_millis(200));
+                deadline = Some(
+                    Instant::now() + self.observe_options.pod_timeout + Duration::from_millis(200),
+                );
             }
             match deadline {
                 Some(deadline) => drop(timeout_at(deadline, self.wait_for_change()).await),
@@ -329,7 +331,7 @@ impl ViewBuilder {
 
     /// Whether every server that can be checked has been checked.
     fn has_sampled_all(&self, view: &ClustersView) -> bool {
-        !self.depth.should_exec
+        !self.observe_options.should_exec
             || !view
                 .clusters
                 .iter()
@@ -355,13 +357,13 @@ impl ViewBuilder {
             };
         }
 
-        let now = self.depth.clock.now();
+        let now = self.observe_options.clock.now();
         let mut clusters = self.initial_snapshots(now);
         self.add_samples(&mut clusters);
         self.add_optional_objects(&mut clusters);
         for snapshot in &mut clusters {
             self.failure_reasons
-                .add_to_snapshot(&self.watcher, snapshot, self.depth);
+                .add_to_snapshot(&self.watcher, snapshot, self.observe_options);
         }
 
         let view = ClustersView {
@@ -377,7 +379,7 @@ impl ViewBuilder {
 
     /// The current outage, if the API server cannot be reached or does not return the required
     /// objects.
-    fn current_outage(&self) -> Option<LostUpdates> {
+    fn current_outage(&self) -> Option<WatchInterruption> {
         let WatchedObjects { sets, pods, .. } = &self.objects;
         self.watcher
             .reachability
@@ -423,7 +425,7 @@ impl ViewBuilder {
 
     /// Adds the newest samples to the members that can be checked.
     fn add_samples(&mut self, clusters: &mut [Snapshot]) {
-        if !self.depth.should_exec {
+        if !self.observe_options.should_exec {
             return;
         }
 
@@ -478,9 +480,15 @@ impl ViewBuilder {
                     since,
                 };
                 let poller = self.pollers.entry(key.clone()).or_insert_with(|| {
-                    PollerHandle::start(&self.watcher, pod_ref, &layout, self.depth, pace.clone())
+                    PollerHandle::start(
+                        &self.watcher,
+                        pod_ref,
+                        &layout,
+                        self.observe_options,
+                        pace.clone(),
+                    )
                 });
-                if let Some(sample) = poller.latest_sample(self.depth.pod_timeout) {
+                if let Some(sample) = poller.latest_sample(self.observe_options.pod_timeout) {
                     member.server = sample.server;
                     member.files = sample.files;
                 }
@@ -539,7 +547,7 @@ impl ViewBuilder {
                 .into_iter()
                 .find(|view| (&view.namespace, &view.name) == (&set.namespace, &set.name))
         });
-        snapshot.objects.manager = Manager::detect(set, own);
+        snapshot.objects.manager = ClusterManager::detect(set, own);
     }
 
     fn watch_cluster_nodes(&mut self, clusters: &[Snapshot]) -> Fact<Vec<Node>> {

@@ -49,7 +49,7 @@ impl PollerHandle {
         watcher: &Watcher,
         pod: PodRef,
         layout: &PodLayout,
-        depth: ObserveOptions,
+        observe_options: ObserveOptions,
         polling_mode: PollingMode,
     ) -> Self {
         let latest_sample = Arc::new(Mutex::new(None));
@@ -67,7 +67,7 @@ impl PollerHandle {
             )
             .into_bytes(),
             pod,
-            depth,
+            observe_options,
             latest_sample: Arc::clone(&latest_sample),
         };
 
@@ -87,9 +87,9 @@ impl PollerHandle {
         }
     }
 
-    /// The newest sample; `None` if there is none yet and `limit` has not passed. A pod that has
-    /// never responded within `limit` is unknown: otherwise its cluster would look as if it did not
-    /// exist.
+    /// Returns the pod's newest sample, or `None` while the first one is still awaited. If the
+    /// first sample takes longer than `limit`, a timed-out sample is returned, so that the cluster
+    /// is still shown.
     #[must_use]
     pub fn latest_sample(&self, limit: Duration) -> Option<PodSample> {
         let latest_sample = self
@@ -107,13 +107,13 @@ struct PodPoller {
     watcher: Watcher,
     pod: PodRef,
     script: Vec<u8>,
-    depth: ObserveOptions,
+    observe_options: ObserveOptions,
     latest_sample: Arc<Mutex<Option<PodSample>>>,
 }
 
 impl PodPoller {
-    /// Opens one exec after another. If that fails, the pod is unknown for the reason of the last
-    /// attempt.
+    /// Polls the pod through a long-lived exec, and opens a new exec whenever it ends. If an exec
+    /// cannot be opened, the pod's state is published as unknown, with that error.
     async fn poll_with_sessions(&self, interval: Duration) {
         let mut backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
         let mut failures = 0;
@@ -143,7 +143,7 @@ impl PodPoller {
 
     /// Takes samples through one exec until it ends, and returns why it ended.
     async fn run_session(&self, interval: Duration, samples: &mut u64) -> Why {
-        let limit = self.depth.pod_timeout;
+        let limit = self.observe_options.pod_timeout;
         let api: &Api = &self.watcher.api;
         let mut session = match ExecSession::open(
             api,
@@ -161,7 +161,7 @@ impl PodPoller {
 
         loop {
             let started_at = Instant::now();
-            let requested_at = self.depth.clock.now();
+            let requested_at = self.observe_options.clock.now();
             match session.request_sample(limit).await {
                 Ok(mut sample) => {
                     sample.extend_from_slice(SAMPLE_END_LINE.as_bytes());
@@ -182,8 +182,13 @@ impl PodPoller {
             {
                 // The semaphore is never closed.
                 let _permit = permits.acquire().await.ok();
-                let sample =
-                    sample_pod(&self.watcher.api, &self.pod, &self.script, self.depth).await;
+                let sample = sample_pod(
+                    &self.watcher.api,
+                    &self.pod,
+                    &self.script,
+                    self.observe_options,
+                )
+                .await;
                 let has_failed = matches!(
                     sample.server.known(),
                     Err(Why::TimedOut(_) | Why::Unreachable(_) | Why::Failed(_))

@@ -2,11 +2,11 @@
 
 use serde::Serialize;
 
-use crate::decide::election::{
-    DirectoryTrust, ElectionCandidate, PositionSource, ReportedPosition,
+use crate::decide::bootstrap_election::{
+    BootstrapEligibility, ElectionCandidate, PositionSource, ReportedPosition,
 };
 use crate::decide::grastate_report::GrastateReport;
-use crate::model::disk::{Disk, ServerProcess, StateFile};
+use crate::model::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::names::Ordinal;
 use crate::output::status::UnknownReason;
 
@@ -26,16 +26,17 @@ pub struct GrastateMember {
     pub files_unknown: Option<UnknownReason>,
     /// The best known position of the member, whether or not it can be trusted.
     pub position: Option<PositionStatus>,
-    /// Why no position is known. `null` if a position is known, or if the recovery found none.
+    /// Why the member's position is unknown. `null` if the position is known, or if a recovery
+    /// showed that the member has none.
     pub position_unknown: Option<String>,
-    /// Whether the data can be used: `whole` (complete), `never` (must not be bootstrapped) or
-    /// `unread`.
+    /// Whether the member's data can be used for a bootstrap: `whole` (it is complete), `never` (it
+    /// must not be used) or `unread` (it could not be read).
     pub trust: String,
     /// The reasons against bootstrapping this member.
     #[serde(rename = "because")]
     pub objections: Vec<String>,
-    /// What would be lost if this member were bootstrapped. Also empty if it must not be
-    /// bootstrapped.
+    /// The data that would be lost by bootstrapping from this member. Empty if nothing would be
+    /// lost, and also if the member must not be bootstrapped.
     pub losses: Vec<String>,
 }
 
@@ -44,7 +45,8 @@ pub struct GrastateMember {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FilesStatus {
-    /// What read the files: `container` or `helper`.
+    /// Where the files were read: `container` (in the member's own container) or `helper` (in a
+    /// helper pod).
     pub read_by: String,
     pub datadir: String,
     /// The state of `grastate.dat`: `absent`, `empty`, `damaged` or `present`.
@@ -57,7 +59,7 @@ pub struct FilesStatus {
     /// The state of `gvwstate.dat`: `absent`, `empty`, `damaged` or `present`. It is present unless
     /// the server stopped cleanly.
     pub gvwstate: String,
-    /// Marks of a state transfer that is running or was interrupted.
+    /// The marker files that show a running or interrupted state transfer.
     #[serde(rename = "markers")]
     pub transfer_markers: Vec<String>,
     /// Whether there is a database in the directory.
@@ -98,13 +100,13 @@ fn member_status(
     candidate: &ElectionCandidate,
 ) -> GrastateMember {
     let member = &report.snapshot.members[&ordinal];
-    let trust = match &candidate.trust {
-        DirectoryTrust::Complete => "whole",
-        DirectoryTrust::Disqualified(_) => "never",
-        DirectoryTrust::Unread(_) => "unread",
+    let trust = match &candidate.eligibility {
+        BootstrapEligibility::Complete => "whole",
+        BootstrapEligibility::Disqualified(_) => "never",
+        BootstrapEligibility::Unread(_) => "unread",
     };
-    let unread = match &candidate.trust {
-        DirectoryTrust::Unread(why) => Some(why),
+    let unread = match &candidate.eligibility {
+        BootstrapEligibility::Unread(why) => Some(why),
         _ => None,
     };
     let files = member.files.known().ok().filter(|_| unread.is_none());
@@ -134,8 +136,8 @@ fn member_status(
             .iter()
             .map(|loss| messages::describe_loss(report, loss))
             .chain(
-                messages::describe_outside_loss(report)
-                    .filter(|_| candidate.trust == DirectoryTrust::Complete),
+                messages::describe_external_data_loss(report)
+                    .filter(|_| candidate.eligibility == BootstrapEligibility::Complete),
             )
             .collect(),
     }
@@ -151,7 +153,7 @@ const fn position_source_name(source: PositionSource) -> &'static str {
 }
 
 impl FilesStatus {
-    fn new(disk: &Disk, is_read_by_helper: bool) -> Self {
+    fn new(disk: &DataDirState, is_read_by_helper: bool) -> Self {
         let grastate = disk.grastate.parsed();
         let seqno =
             |seqno: Option<u64>| seqno.map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());

@@ -2,18 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::election::outside::{OutsideConflict, assess_outside_for_elected};
-use crate::decide::election::{
-    CandidateLoss, DirectoryTrust, Disqualification, ElectionCandidate, ElectionOutcome,
-    NoElectionReason, OperatorChoice, PositionSource, election_exit_code,
+use crate::decide::bootstrap_election::outside::{
+    ExternalMemberConflict, compare_external_members_with_elected_node,
+};
+use crate::decide::bootstrap_election::{
+    BootstrapEligibility, CandidateLoss, Disqualification, ElectionCandidate, ElectionOutcome,
+    NoElectionReason, OperatorBootstrapChoice, PositionSource, election_exit_code,
 };
 use crate::decide::finding::{NextCommand, Rule};
-use crate::decide::grastate_report::{GrastateReport, HelpersNotCreated};
+use crate::decide::grastate_report::{GrastateReport, HelperSkipReason};
 use crate::decide::helper::HelperKind;
 use crate::decide::operation::galera::outside_members::recovery_arguments;
 use crate::decide::rules;
 use crate::failure::Exit;
-use crate::model::disk::{Disk, ServerProcess};
+use crate::model::disk::{DataDirState, ServerProcess};
 use crate::model::names::Ordinal;
 
 use super::{ElectionReasonStatus, plugin_command};
@@ -36,7 +38,7 @@ fn singular_or_plural<'a>(ordinals: &BTreeSet<Ordinal>, one: &'a str, several: &
     if ordinals.len() == 1 { one } else { several }
 }
 
-/// The result of the election, as one sentence.
+/// One sentence that says which member, if any, was elected for the bootstrap.
 pub(super) fn election_headline(report: &GrastateReport) -> String {
     let election = &report.election;
     match &election.outcome {
@@ -51,7 +53,10 @@ pub(super) fn election_headline(report: &GrastateReport) -> String {
             let pod = report.snapshot.pod_name(*ordinal);
             let at = election.candidates[ordinal].known_position();
             let seqno = at.map_or_else(String::new, |at| format!(" with seqno {}", at.seqno));
-            if let Some(caveat) = assess_outside_for_elected(&report.snapshot, election).caveat() {
+            if let Some(caveat) =
+                compare_external_members_with_elected_node(&report.snapshot, election)
+                    .unread_members_warning()
+            {
                 format!("{pod} can be bootstrapped{seqno}. {caveat}")
             } else if tied.is_empty() && election.candidates.len() > 1 {
                 format!(
@@ -147,7 +152,7 @@ pub(super) fn reason_status(
             let message = format!("the position of {} is unknown", joined_names(affected));
             status("PositionUnknown", pod_names(affected), message)
         }
-        NoElectionReason::UntrustedAhead {
+        NoElectionReason::UnelectableMembersAhead {
             ordinals,
             best,
             first_seqno,
@@ -162,9 +167,12 @@ pub(super) fn reason_status(
             );
             status("DistrustedAhead", pod_names(ordinals), message)
         }
-        NoElectionReason::OutsideMembers(conflicts) => {
+        NoElectionReason::MembersOutsideStatefulSet(conflicts) => {
             let members = conflicts.iter().map(|conflict| conflict.member.clone());
-            let clauses: Vec<String> = conflicts.iter().map(OutsideConflict::describe).collect();
+            let clauses: Vec<String> = conflicts
+                .iter()
+                .map(ExternalMemberConflict::describe)
+                .collect();
             status("OutsideMembers", members.collect(), clauses.join("; "))
         }
         NoElectionReason::NoCompleteDirectory if report.election.candidates.is_empty() => status(
@@ -205,13 +213,13 @@ pub(super) fn describe_loss(report: &GrastateReport, loss: &CandidateLoss) -> St
         CandidateLoss::OtherStateUuid { uuid, members } => {
             format!(
                 "all data that {} with state UUID {}",
-                subject_with_have(report, members),
+                pod_names_with_has_or_have(report, members),
                 short_uuid(&uuid.to_string())
             )
         }
         CandidateLoss::Unknown { members } => format!(
             "whatever only {}: their positions are unknown",
-            subject_with_have(report, members)
+            pod_names_with_has_or_have(report, members)
         )
         .replace(
             "their positions are",
@@ -220,19 +228,20 @@ pub(super) fn describe_loss(report: &GrastateReport, loss: &CandidateLoss) -> St
     }
 }
 
-/// Describes what a bootstrap from any member loses of the data outside of the StatefulSet.
-pub(super) fn describe_outside_loss(report: &GrastateReport) -> Option<String> {
+/// Describes the data that a bootstrap could lose because only members outside the StatefulSet have
+/// it. `None` unless such members prevented the election.
+pub(super) fn describe_external_data_loss(report: &GrastateReport) -> Option<String> {
     let ElectionOutcome::Refused(reasons) = &report.election.outcome else {
         return None;
     };
-    let is_outside = |reason| matches!(reason, &NoElectionReason::OutsideMembers(_));
+    let is_outside = |reason| matches!(reason, &NoElectionReason::MembersOutsideStatefulSet(_));
     reasons
         .iter()
         .any(is_outside)
         .then(|| "whatever only members outside of this StatefulSet have".to_owned())
 }
 
-fn subject_with_have(report: &GrastateReport, ordinals: &BTreeSet<Ordinal>) -> String {
+fn pod_names_with_has_or_have(report: &GrastateReport, ordinals: &BTreeSet<Ordinal>) -> String {
     format!(
         "{} {}",
         join_pod_names(report, ordinals),
@@ -242,10 +251,10 @@ fn subject_with_have(report: &GrastateReport, ordinals: &BTreeSet<Ordinal>) -> S
 
 /// The reasons against bootstrapping from a data directory, one sentence each.
 pub(super) fn describe_objections(candidate: &ElectionCandidate) -> Vec<String> {
-    match &candidate.trust {
-        DirectoryTrust::Complete => Vec::new(),
-        DirectoryTrust::Unread(why) => vec![why.to_string()],
-        DirectoryTrust::Disqualified(bars) => bars.iter().map(describe_objection).collect(),
+    match &candidate.eligibility {
+        BootstrapEligibility::Complete => Vec::new(),
+        BootstrapEligibility::Unread(why) => vec![why.to_string()],
+        BootstrapEligibility::Disqualified(bars) => bars.iter().map(describe_objection).collect(),
     }
 }
 
@@ -273,7 +282,8 @@ fn describe_objection(bar: &Disqualification) -> String {
     }
 }
 
-/// Describes how a member's position is known, from the name of its source in the document.
+/// Describes for the user where a member's position comes from. `from` is the position's `source`
+/// value in the JSON output.
 pub(super) const fn describe_position_source(from: &str) -> &'static str {
     match from.as_bytes() {
         b"sql" => "reported by its server",
@@ -285,19 +295,19 @@ pub(super) const fn describe_position_source(from: &str) -> &'static str {
 
 pub(super) fn describe_operator_choice(report: &GrastateReport) -> String {
     match &report.election.operator_choice {
-        OperatorChoice::Forced(ordinal) => format!(
+        OperatorBootstrapChoice::Forced(ordinal) => format!(
             "mariadb-operator would bootstrap {}, whatever data it has: forceClusterBootstrapInPod names it",
             report.snapshot.pod_name(*ordinal)
         ),
-        OperatorChoice::BySafeToBootstrap(ordinal) => format!(
+        OperatorBootstrapChoice::BySafeToBootstrap(ordinal) => format!(
             "mariadb-operator would bootstrap {} at once: its grastate.dat says safe_to_bootstrap: 1, and nothing else is checked",
             report.snapshot.pod_name(*ordinal)
         ),
-        OperatorChoice::BySeqno { ordinal, seqno } => format!(
+        OperatorBootstrapChoice::BySeqno { ordinal, seqno } => format!(
             "mariadb-operator would bootstrap {}: {seqno} is the highest seqno (of equals: the highest ordinal); it ignores state UUIDs",
             report.snapshot.pod_name(*ordinal)
         ),
-        OperatorChoice::RecoversFirst(affected) => {
+        OperatorBootstrapChoice::AfterPositionRecovery(affected) => {
             format!(
                 "mariadb-operator would first scale the StatefulSet to 0 and recover the position of {}",
                 join_pod_names(report, affected)
@@ -316,7 +326,10 @@ pub(super) fn next_commands(report: &GrastateReport) -> Vec<NextCommand> {
     let recover = || NextCommand::plugin(&recovery_arguments(&report.snapshot));
     let explain = |rule: &Rule| plugin_command(&["explain", rule.code]);
 
-    if matches!(report.stop_reason, Some(HelpersNotCreated::NoTerminal)) {
+    if matches!(
+        report.helper_skip_reason,
+        Some(HelperSkipReason::NoTerminal)
+    ) {
         let needs_recovery = report
             .helpers
             .iter()
@@ -347,7 +360,7 @@ pub(super) fn next_commands(report: &GrastateReport) -> Vec<NextCommand> {
 
     // The recovery reads the other StatefulSets, and prints how to continue before it bootstraps
     // anything.
-    if let [NoElectionReason::OutsideMembers(_)] = reasons[..] {
+    if let [NoElectionReason::MembersOutsideStatefulSet(_)] = reasons[..] {
         return vec![recover()];
     }
 
@@ -360,13 +373,14 @@ pub(super) fn next_commands(report: &GrastateReport) -> Vec<NextCommand> {
     } else if reasons.iter().any(|reason| {
         matches!(
             reason,
-            NoElectionReason::UntrustedAhead { .. } | NoElectionReason::NoCompleteDirectory
+            NoElectionReason::UnelectableMembersAhead { .. }
+                | NoElectionReason::NoCompleteDirectory
         )
     }) {
         next.extend([recover(), explain(&rules::galera::UNTRUSTED_DIRECTORY)]);
     } else if matches!(
-        report.stop_reason,
-        Some(HelpersNotCreated::DryRun | HelpersNotCreated::Declined)
+        report.helper_skip_reason,
+        Some(HelperSkipReason::DryRun | HelperSkipReason::Declined)
     ) {
         next.push(rerun_with(&[]));
     } else if report.election.are_all_files_read()
@@ -380,7 +394,7 @@ pub(super) fn next_commands(report: &GrastateReport) -> Vec<NextCommand> {
     next
 }
 
-/// The caveats of an election that has elected a member.
+/// The warnings to show together with the member that was elected for the bootstrap.
 pub(super) fn election_caveats(report: &GrastateReport) -> Vec<&'static str> {
     let ElectionOutcome::Elected { tied, .. } = &report.election.outcome else {
         return Vec::new();
@@ -416,7 +430,7 @@ pub(super) fn election_caveats(report: &GrastateReport) -> Vec<&'static str> {
         cautions.push("the StatefulSet is scaled to 0: members with a higher ordinal and a deleted PVC cannot be seen");
     }
 
-    let has_running_server = |disk: &Disk| disk.process != ServerProcess::NotRunning;
+    let has_running_server = |disk: &DataDirState| disk.process != ServerProcess::NotRunning;
     if report
         .snapshot
         .members
@@ -438,17 +452,17 @@ pub(super) fn describe_helpers_not_created(report: &GrastateReport) -> Option<St
         "helper pods"
     };
 
-    match report.stop_reason? {
-        HelpersNotCreated::DryRun => Some(format!(
+    match report.helper_skip_reason? {
+        HelperSkipReason::DryRun => Some(format!(
             "dry run: {pods} would be created; nothing was changed"
         )),
-        HelpersNotCreated::Denied => Some(format!(
+        HelperSkipReason::Denied => Some(format!(
             "{pods} would be required, but the API server would not accept all of them: none was created"
         )),
-        HelpersNotCreated::Declined => Some(format!(
+        HelperSkipReason::Declined => Some(format!(
             "{pods} would be required, but you answered no: none was created"
         )),
-        HelpersNotCreated::NoTerminal => Some(format!(
+        HelperSkipReason::NoTerminal => Some(format!(
             "{pods} would be required, but confirmation requires a terminal: add --yes to create them"
         )),
     }

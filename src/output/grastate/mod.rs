@@ -9,11 +9,11 @@ mod tests;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::decide::election::outside::assess_outside_for_elected;
-use crate::decide::election::{self, ElectionOutcome, OperatorChoice};
+use crate::decide::bootstrap_election::outside::compare_external_members_with_elected_node;
+use crate::decide::bootstrap_election::{self, ElectionOutcome, OperatorBootstrapChoice};
 use crate::decide::finding::NextCommand;
 use crate::decide::grastate_report::{
-    GrastateReport, HelperState, HelpersNotCreated, PlannedHelper,
+    GrastateReport, HelperSkipReason, HelperState, PlannedHelper,
 };
 use crate::decide::helper::Helper;
 use crate::failure::Exit;
@@ -40,9 +40,11 @@ pub struct GrastateOutput {
     pub name: String,
     pub exit_code: u8,
     pub election: ElectionStatus,
-    /// All ordinals of the StatefulSet, and any other pods and volumes that belong to it.
+    /// The members: one for each ordinal of the StatefulSet, and one for each additional pod or
+    /// volume that belongs to it.
     pub members: Vec<GrastateMember>,
-    /// The pod that mariadb-operator would bootstrap. `null` if it does not manage the cluster.
+    /// The pod that mariadb-operator would bootstrap. `null` if the operator does not manage the
+    /// cluster.
     #[serde(rename = "operator")]
     pub operator_choice: Option<OperatorChoiceStatus>,
     /// The helper pods that were planned, to read files or to recover positions.
@@ -50,14 +52,15 @@ pub struct GrastateOutput {
     /// Why the planned helper pods were not created: `dryRun`, `denied`, `declined` or
     /// `nobodyToAsk`.
     #[serde(rename = "stopped")]
-    pub not_created_reason: Option<String>,
+    pub helpers_not_created_reason: Option<String>,
     /// Why the planned helper pods were not created, as a sentence.
     #[serde(rename = "stoppedBecause")]
-    pub not_created_message: Option<String>,
+    pub helpers_not_created_message: Option<String>,
     /// Why positions were not recovered although `--recover-positions` was set.
     #[serde(rename = "notRecovered")]
-    pub not_recovered_reason: Option<String>,
-    /// Helper Jobs whose deletion is not confirmed. Kubernetes ends them at their deadline.
+    pub recovery_skip_reason: Option<String>,
+    /// Helper Jobs that may still exist, because their deletion was not confirmed. Kubernetes stops
+    /// them at their deadline.
     #[serde(rename = "left")]
     pub leftover_jobs: Vec<String>,
     /// Caveats about the result of the election.
@@ -67,9 +70,10 @@ pub struct GrastateOutput {
     pub next_commands: Vec<String>,
     #[serde(skip)]
     exit: Exit,
-    /// Whether a member was elected although some members outside of the StatefulSet were not read.
+    /// Whether a member was elected although the positions of some members outside the StatefulSet
+    /// could not be read.
     #[serde(skip)]
-    has_unread_outsiders: bool,
+    has_unread_external_members: bool,
 }
 
 /// The election of the member from which the cluster can be bootstrapped.
@@ -84,7 +88,8 @@ pub struct ElectionStatus {
     /// Other pods at the same position as the elected one.
     #[serde(rename = "tied")]
     pub tied_pods: Vec<String>,
-    /// The members of the primary component, if there is one. Then no election is required.
+    /// The members of the primary component, if one exists. In that case the cluster needs no
+    /// bootstrap, and no member is elected.
     #[serde(rename = "primary")]
     pub primary_members: Vec<String>,
     /// The result of the election, as one sentence.
@@ -175,13 +180,13 @@ impl GrastateOutput {
             helpers: report
                 .helpers
                 .iter()
-                .map(HelperStatus::converter(report))
+                .map(HelperStatus::planned_helper_converter(report))
                 .collect(),
-            not_created_reason: report
-                .stop_reason
+            helpers_not_created_reason: report
+                .helper_skip_reason
                 .map(|stopped| not_created_reason_name(stopped).to_owned()),
-            not_created_message: messages::describe_helpers_not_created(report),
-            not_recovered_reason: report.recovery_skip_reason.clone(),
+            helpers_not_created_message: messages::describe_helpers_not_created(report),
+            recovery_skip_reason: report.recovery_skip_reason.clone(),
             leftover_jobs: leftover_jobs.to_vec(),
             cautions: messages::election_caveats(report)
                 .into_iter()
@@ -189,14 +194,18 @@ impl GrastateOutput {
                 .collect(),
             next_commands,
             exit,
-            has_unread_outsiders: assess_outside_for_elected(&report.snapshot, &report.election)
-                .caveat()
-                .is_some(),
+            has_unread_external_members: compare_external_members_with_elected_node(
+                &report.snapshot,
+                &report.election,
+            )
+            .unread_members_warning()
+            .is_some(),
         }
     }
 }
 
-/// The exit code of `galera grastate`. After a dry run, it does not depend on the election.
+/// The exit code of `galera grastate`. It normally reflects the election's result, but is always 0
+/// after a dry run.
 fn report_exit_status(report: &GrastateReport) -> Exit {
     let denials = || {
         report
@@ -208,24 +217,22 @@ fn report_exit_status(report: &GrastateReport) -> Exit {
             })
     };
 
-    match report.stop_reason {
-        Some(HelpersNotCreated::DryRun) => Exit::Ok,
-        Some(HelpersNotCreated::Declined) => Exit::Declined,
-        Some(HelpersNotCreated::Denied)
-            if denials().any(|why| matches!(why, Why::Forbidden(_))) =>
-        {
+    match report.helper_skip_reason {
+        Some(HelperSkipReason::DryRun) => Exit::Ok,
+        Some(HelperSkipReason::Declined) => Exit::Declined,
+        Some(HelperSkipReason::Denied) if denials().any(|why| matches!(why, Why::Forbidden(_))) => {
             Exit::Forbidden
         }
-        _ => election::election_exit_code(&report.election.outcome),
+        _ => bootstrap_election::election_exit_code(&report.election.outcome),
     }
 }
 
-const fn not_created_reason_name(stopped: HelpersNotCreated) -> &'static str {
+const fn not_created_reason_name(stopped: HelperSkipReason) -> &'static str {
     match stopped {
-        HelpersNotCreated::DryRun => "dryRun",
-        HelpersNotCreated::Denied => "denied",
-        HelpersNotCreated::Declined => "declined",
-        HelpersNotCreated::NoTerminal => "nobodyToAsk",
+        HelperSkipReason::DryRun => "dryRun",
+        HelperSkipReason::Denied => "denied",
+        HelperSkipReason::Declined => "declined",
+        HelperSkipReason::NoTerminal => "nobodyToAsk",
     }
 }
 
@@ -270,10 +277,10 @@ impl ElectionStatus {
 impl OperatorChoiceStatus {
     fn new(report: &GrastateReport) -> Self {
         let ordinal = match report.election.operator_choice {
-            OperatorChoice::Forced(ordinal)
-            | OperatorChoice::BySafeToBootstrap(ordinal)
-            | OperatorChoice::BySeqno { ordinal, .. } => Some(ordinal),
-            OperatorChoice::RecoversFirst(_) => None,
+            OperatorBootstrapChoice::Forced(ordinal)
+            | OperatorBootstrapChoice::BySafeToBootstrap(ordinal)
+            | OperatorBootstrapChoice::BySeqno { ordinal, .. } => Some(ordinal),
+            OperatorBootstrapChoice::AfterPositionRecovery(_) => None,
         };
 
         let differs_from_election = match &report.election.outcome {
@@ -297,7 +304,7 @@ impl OperatorChoiceStatus {
 }
 
 impl HelperStatus {
-    fn converter(report: &GrastateReport) -> impl Fn(&PlannedHelper) -> Self {
+    fn planned_helper_converter(report: &GrastateReport) -> impl Fn(&PlannedHelper) -> Self {
         |planned| {
             let PlannedHelper { helper, state } = planned;
             let (state, denial) = match state {

@@ -162,7 +162,7 @@ fn trust_cell(member: &GrastateMember) -> Span {
     }
 }
 
-/// Writes a line or two for each member on what a bootstrap from it would mean.
+/// Writes one or two lines for each member about the consequences of bootstrapping from it.
 fn render_member_notes(output: &GrastateOutput, out: &mut StyledText) {
     if output.election.result == "notNeeded" || output.members.is_empty() {
         return;
@@ -189,7 +189,7 @@ fn render_member_notes(output: &GrastateOutput, out: &mut StyledText) {
         clauses.extend(member.position_unknown.clone());
         clauses.extend(member.objections.iter().cloned());
         match (&member.losses[..], member.trust.as_str()) {
-            ([], "whole") if output.has_unread_outsiders => {}
+            ([], "whole") if output.has_unread_external_members => {}
             ([], "whole") if member.position.is_some() => {
                 clauses.push("a bootstrap from it loses no known data".to_owned());
             }
@@ -214,10 +214,10 @@ fn render_warnings(output: &GrastateOutput, out: &mut StyledText) {
     for reason in output.election.reasons.iter().skip(1) {
         lines.push((TextStyle::Warning, reason.message.clone()));
     }
-    if let Some(why) = &output.not_recovered_reason {
+    if let Some(why) = &output.recovery_skip_reason {
         lines.push((TextStyle::Warning, format!("not recovered: {why}")));
     }
-    if let Some(why) = &output.not_created_message {
+    if let Some(why) = &output.helpers_not_created_message {
         lines.push((TextStyle::Warning, why.clone()));
     }
     if let Some(operator) = &output.operator_choice {
@@ -310,7 +310,7 @@ pub(super) fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut 
         HelperKind::ResetPosition => "to remove the position from a data directory",
         HelperKind::TrialStart => "to try a start",
         HelperKind::CheckImage => "to try an image",
-        HelperKind::Seed | HelperKind::InstallCopy => "to copy data to a volume",
+        HelperKind::ReceiveCopy | HelperKind::InstallCopy => "to copy data to a volume",
         HelperKind::BackupStorage => "to reach backups on a volume",
         HelperKind::TemporaryServer => "to start a temporary server on a backup",
     };
@@ -357,7 +357,7 @@ pub(super) fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut 
         }
         HelperKind::TrialStart => "It mounts no data",
         HelperKind::CheckImage => "It mounts no volume, and only prints the version of the server",
-        HelperKind::Seed | HelperKind::InstallCopy => {
+        HelperKind::ReceiveCopy | HelperKind::InstallCopy => {
             "It writes to the volume of the new copy, and nowhere else"
         }
         HelperKind::BackupStorage | HelperKind::TemporaryServer => {

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
 use crate::cli::global::OutputFormat;
-use crate::decide::election::elect_bootstrap_node;
+use crate::decide::bootstrap_election::elect_bootstrap_node;
 use crate::decide::helper::{HelperBuilder, HelperKind};
 use crate::model::disk::{ServerProcess, StateFile};
 use crate::model::fact::Fact;
-use crate::model::manager::{Manager, Operator};
+use crate::model::manager::{ClusterManager, OperatorObjects};
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorApiGroup;
 use crate::model::recovered::parse_helper_output;
@@ -34,18 +34,18 @@ fn report_with_positions(snapshot: Snapshot, positions: &[(u32, u64)]) -> Grasta
     let log = |seqno: &u64| {
         parse_helper_output(&format!("WSREP: Recovered position: {history}:{seqno}\n"))
     };
-    let recovered: BTreeMap<Ordinal, _> = positions
+    let recovered_positions: BTreeMap<Ordinal, _> = positions
         .iter()
         .map(|(ordinal, seqno)| (Ordinal(*ordinal), log(seqno)))
         .collect();
 
     GrastateReport {
-        election: elect_bootstrap_node(&snapshot, &recovered),
+        election: elect_bootstrap_node(&snapshot, &recovered_positions),
         snapshot,
-        recovered,
+        recovered_positions,
         read_by_helper: BTreeSet::from([Ordinal(0)]),
         helpers: Vec::new(),
-        stop_reason: None,
+        helper_skip_reason: None,
         recovery_skip_reason: None,
     }
 }
@@ -110,7 +110,7 @@ fn the_operators_choice_is_shown_if_it_differs() {
     let mut report = report_with_positions(snapshot, &[(0, 2386), (1, 2392), (2, 2386)]);
     assert_eq!(schema_checked_output(&report).operator_choice, None);
 
-    let operator = Operator {
+    let operator = OperatorObjects {
         group: OperatorApiGroup::MariaDb,
         name: "db".to_owned(),
         owns_stateful_set: true,
@@ -118,7 +118,7 @@ fn the_operators_choice_is_shown_if_it_differs() {
         backups: Fact::Unknown(Why::NotAsked),
         deployments: Fact::Unknown(Why::NotAsked),
     };
-    report.snapshot.objects.manager = Manager::Operator(Box::new(operator));
+    report.snapshot.objects.manager = ClusterManager::Operator(Box::new(operator));
 
     let operator = schema_checked_output(&report).operator_choice.unwrap();
     assert_eq!(
@@ -163,7 +163,7 @@ fn planned_helpers_are_in_the_document_and_their_question_says_what_they_do() {
     }
 
     insta::assert_snapshot!("questions", questions);
-    report.stop_reason = Some(HelpersNotCreated::Denied);
+    report.helper_skip_reason = Some(HelperSkipReason::Denied);
     let output = schema_checked_output(&report);
     assert_eq!(
         output.helpers[0].claims,

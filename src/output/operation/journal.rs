@@ -23,7 +23,8 @@ pub struct JournalStatus {
     pub name: String,
     /// The unfinished operation, if there is one.
     pub current: Option<CurrentOperation>,
-    /// How `stop` stopped the cluster. `null` if it was not stopped that way.
+    /// The details that the `stop` command saved when it stopped the cluster. `null` if the cluster
+    /// was not stopped with that command.
     pub stopped: Option<StoppedStatus>,
     /// The last ten operations, the newest first.
     pub history: Vec<PastOperationStatus>,
@@ -41,8 +42,8 @@ pub struct CurrentOperation {
     pub operation: String,
     #[serde(rename = "aborting")]
     pub is_aborting: bool,
-    /// The client that carries out the operation. `null` if there is none, so that any client can
-    /// resume it.
+    /// The client that is running the operation. `null` if no client is; any client can then resume
+    /// it.
     pub holder: Option<String>,
     #[serde(rename = "started")]
     pub started_at: Timestamp,
@@ -73,7 +74,7 @@ pub struct StoppedStatus {
     pub stopped_at: Timestamp,
     #[serde(rename = "by")]
     pub stopped_by: String,
-    /// The pod that stopped last. It is bootstrapped first.
+    /// The pod that was stopped last. The cluster is bootstrapped from it at the next start.
     #[serde(rename = "last")]
     pub last_pod: String,
     /// The position in the `grastate.dat` of the pod that stopped last.
@@ -131,12 +132,12 @@ impl JournalStatus {
             stopped: journal.stop_record.as_ref().map(|stopped| StoppedStatus {
                 stopped_at: stopped.stopped_at,
                 stopped_by: stopped.stopped_by.clone(),
-                last_pod: stopped.last_stopped.pod_name(&target.name),
+                last_pod: stopped.last_stopped_member.pod_name(&target.name),
                 position: stopped
                     .grastates
-                    .get(&stopped.last_stopped)
+                    .get(&stopped.last_stopped_member)
                     .map(|closed| closed.describe()),
-                replicas: stopped.original_range.replicas,
+                replicas: stopped.original_ordinals.replicas,
             }),
             history: journal.history.iter().map(past_operation_status).collect(),
             next_commands,
@@ -212,7 +213,7 @@ fn current_operation_status(operation: &journal::Operation) -> CurrentOperation 
             .as_ref()
             .map(|holder| holder.user_at_host.clone()),
         started_at: operation.started_at,
-        renewed_at: operation.renewed_at,
+        renewed_at: operation.lock_renewed_at,
         steps: started_steps.chain(remaining_steps).collect(),
         can_abort: operation.can_abort(),
     }

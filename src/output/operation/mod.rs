@@ -61,8 +61,8 @@ pub struct PlannedStep {
     /// Whether the step is irreversible: after it, the operation cannot be aborted.
     #[serde(rename = "noReturn")]
     pub is_irreversible: bool,
-    /// With `--dry-run=server`: `accepted`, or why the API server would reject the step. `null` if
-    /// it was not asked.
+    /// The API server's response to this step with `--dry-run=server`: `accepted`, or why it would
+    /// reject the step. `null` if the step was not sent to the API server.
     #[serde(rename = "server")]
     pub server_response: Option<String>,
 }
@@ -80,7 +80,8 @@ pub struct CheckedServer {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ServerCheck {
     pub name: &'static str,
-    /// The result of the check, for display. `status` has the values for scripts.
+    /// The result of the check, as text for display. Scripts should read the values from the
+    /// `status` command instead.
     pub result: String,
 }
 

@@ -23,12 +23,13 @@ pub struct RefusalOutput {
     pub title: String,
     /// Why the command refuses, as one sentence about this cluster.
     pub message: String,
-    /// The facts behind the refusal, each as `source: value`.
+    /// The observations that led to the refusal, each as `source: value`.
     pub evidence: Vec<String>,
     /// Commands to run first, or instead.
     #[serde(rename = "next")]
     pub next_commands: Vec<String>,
-    /// Whether steps had been carried out before. Then the operation is unfinished.
+    /// Whether some steps were already carried out when the command refused to continue. If so, the
+    /// operation is unfinished.
     #[serde(rename = "unfinished")]
     pub is_unfinished: bool,
     pub exit_code: u8,

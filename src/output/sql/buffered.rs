@@ -4,7 +4,7 @@ use super::side_by_side::BufferedStatementResult;
 use crate::api::sql::client::StatementOutcome;
 use crate::model::sql::compare::{ResultValue, ServerResultSet};
 
-/// The maximum number of rows in all results of one server that are compared in memory.
+/// The maximum number of result rows per server that are kept in memory to compare the servers.
 const MAX_ROWS: usize = 10_000;
 const MAX_BYTES: usize = 16 << 20;
 

@@ -48,7 +48,8 @@ pub struct StatementResult {
     /// The line of the input on which the statement begins, counted from 1.
     pub line: usize,
     pub result_sets: Vec<ResultSet>,
-    /// The number of changed rows. `null` if the statement changes none, or its end was not seen.
+    /// The number of rows that the statement changed. `null` if it is not a statement that changes
+    /// rows, or if it was not seen to finish.
     pub rows_affected: Option<u64>,
     pub warnings: Vec<ServerMessage>,
     pub error: Option<ServerMessage>,
@@ -58,8 +59,8 @@ pub struct StatementResult {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ResultSet {
-    /// The names of the columns. `null` if there are no rows, because the client then does not
-    /// print them.
+    /// The names of the columns. `null` for a result without rows, for which the mariadb client
+    /// prints no header.
     pub columns: Option<Vec<String>>,
     /// The rows, each as a list of values. Absent in the last line of `-o jsonl`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -422,7 +423,8 @@ impl SqlDocumentWriter {
     }
 }
 
-/// A string in JSON syntax, with the characters escaped that YAML does not allow.
+/// Encodes `plain` as a JSON string that is also valid YAML, by escaping the characters that YAML
+/// forbids.
 fn json_string(plain: &str) -> String {
     escape_for_yaml(json!(plain).to_string())
 }

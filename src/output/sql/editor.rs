@@ -29,6 +29,8 @@ enum EditorRequest {
 }
 
 impl LineEditor {
+    /// Starts the line editor in its own thread.
+    ///
     /// # Errors
     /// The terminal cannot be used.
     pub fn open() -> io::Result<Self> {
@@ -71,7 +73,8 @@ impl LineEditor {
             .send(EditorRequest::ReadLine(prompt.to_owned()));
     }
 
-    /// Waits for the input at the prompt. Cancelling the call loses nothing.
+    /// Waits for the user's next input at the prompt. This is cancel-safe: no input is lost if the
+    /// future is dropped.
     pub async fn next_input(&mut self) -> PromptInput {
         self.inputs.recv().await.unwrap_or(PromptInput::EndOfInput)
     }

@@ -95,7 +95,8 @@ impl SqlResultWriter {
         }
     }
 
-    /// Writes the rows that are buffered, because nothing more arrives for now.
+    /// Writes the rows that are still buffered. Called when the server sends no more rows for the
+    /// moment.
     pub fn flush_rows(&mut self, buffer: &mut SqlOutputBuffer) {
         if let Self::Table(table) = self {
             table.flush_rows(buffer);

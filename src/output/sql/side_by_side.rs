@@ -22,7 +22,7 @@ pub struct BufferedStatementResult {
     pub completion: StatementOutcome,
 }
 
-/// The results of all statements on one server, and why they are incomplete.
+/// The results of all statements on one server, and the failure that ended them early, if any.
 #[derive(Clone, Debug)]
 pub struct BufferedServerResults {
     pub pod: String,
@@ -52,7 +52,8 @@ pub struct StatementComparison {
     pub statement: String,
     /// The line of the input on which the statement begins, counted from 1.
     pub line: usize,
-    /// Whether all servers agree. `null` if those that responded agree, but not all responded.
+    /// Whether the statement gave the same result on all servers. `null` if some servers did not
+    /// respond and the others agree.
     #[serde(rename = "same")]
     pub is_same: Option<bool>,
     pub differences: Vec<ResultDifference>,
@@ -65,7 +66,8 @@ pub struct StatementComparison {
 pub struct ResultDifference {
     /// Number of the result set, from 1.
     pub result_set: usize,
-    /// The first value of the row if rows were matched by it, else the number of the row, from 1.
+    /// Which row differs: its first value if the rows were matched by their first column, otherwise
+    /// its number, counted from 1.
     pub row: Option<String>,
 }
 
@@ -114,8 +116,8 @@ impl SqlComparison {
     }
 }
 
-/// The result set with index `set` of the statement with index `number`, from each server that has
-/// one.
+/// One result set from every server that has it, as `(pod name, result set)`. `number` is the index
+/// of the statement, and `set` the index among that statement's result sets.
 fn result_sets_by_pod(
     server_results: &[BufferedServerResults],
     number: usize,
@@ -161,7 +163,7 @@ fn compare_statement(
         is_complete &= sets.len() == server_results.len();
         let compared = compare_result_sets(&sets);
         for (at, line) in compared
-            .lines
+            .rows
             .iter()
             .enumerate()
             .filter(|(_, line)| !line.is_identical)
@@ -319,8 +321,8 @@ fn verdict_line(comparison: &StatementComparison, pods: &[&str]) -> String {
     )
 }
 
-/// Writes one result set: a column for each server if its shape allows that, otherwise a line for
-/// each server where they differ.
+/// Writes one result set of all servers as a table. If the shape of the result allows it, each
+/// server gets a column. Otherwise, rows that differ are written once for each server.
 fn render_result_set(pods: &[&str], compared: &ComparedResultSets, out: &mut StyledText) {
     let cell_at = |row: &Option<&[ResultValue]>, at: usize| {
         row.and_then(|row| row.get(at))
@@ -337,7 +339,7 @@ fn render_result_set(pods: &[&str], compared: &ComparedResultSets, out: &mut Sty
     match (compared.matching, compared.columns.len()) {
         (RowMatching::SingleRow, _) => {
             table.push((true, header_row("")));
-            for line in &compared.lines {
+            for line in &compared.rows {
                 for (at, name) in compared.columns.iter().enumerate() {
                     let values: Vec<String> =
                         line.rows.iter().map(|row| cell_at(row, at)).collect();
@@ -351,7 +353,7 @@ fn render_result_set(pods: &[&str], compared: &ComparedResultSets, out: &mut Sty
         }
         (RowMatching::ByFirstColumn, 2) => {
             table.push((true, header_row(&compared.columns[0])));
-            for line in &compared.lines {
+            for line in &compared.rows {
                 let key = line
                     .rows
                     .iter()
@@ -374,7 +376,7 @@ fn render_result_set(pods: &[&str], compared: &ComparedResultSets, out: &mut Sty
                     .chain(compared.columns.iter().cloned())
                     .collect(),
             ));
-            for line in &compared.lines {
+            for line in &compared.rows {
                 table.extend(rows_per_server(pods, line));
             }
         }
@@ -383,8 +385,8 @@ fn render_result_set(pods: &[&str], compared: &ComparedResultSets, out: &mut Sty
     render_marked_table(&table, out);
 }
 
-/// The table rows for one compared row: a single one if it is the same on all servers, otherwise
-/// one for each server.
+/// The table rows for one compared row, as `(is_identical, cells)`. There is a single table row if
+/// all servers agree, otherwise one for each server.
 fn rows_per_server(pods: &[&str], line: &ComparedRow) -> Vec<(bool, Vec<String>)> {
     let table_row = |name: &str, row: &Option<&[ResultValue]>| {
         let values = row.map_or(vec!["(no row)".to_owned()], |row| {

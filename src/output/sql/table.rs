@@ -254,8 +254,8 @@ fn format_table_line<'a>(
     line
 }
 
-/// Formats a value on one line. Only SQL NULL is shown as `NULL`: a string that looks like it is
-/// quoted.
+/// Formats a value as a single-line table cell. A string with the text `NULL` is put in quotes, to
+/// distinguish it from SQL NULL.
 #[must_use]
 pub fn format_cell(value: &SqlValue) -> String {
     match value {
@@ -264,7 +264,8 @@ pub fn format_cell(value: &SqlValue) -> String {
     }
 }
 
-/// If `text` is `NULL` inside any number of quotes, returns it with one more pair of quotes.
+/// Adds quotes to a string that could be mistaken for SQL NULL. This applies to `NULL`, and to
+/// `NULL` that is already in quotes, so that the result is unambiguous. `None` for any other text.
 fn quote_null_lookalike(text: &str) -> Option<String> {
     let bare = text.trim_start_matches('\'');
     let quotes = text.len() - bare.len();

@@ -8,8 +8,8 @@ use crate::output::age::format_duration;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Column, Span, StyledText};
 
-/// Writes the Galera section: components, state UUIDs, state transfers, flow control and the reach
-/// of the write-set cache.
+/// Writes the Galera section of `status`: components, state UUIDs, state transfers, flow control,
+/// and how far back the gcache goes.
 pub(super) fn render_galera(galera: &GaleraStatus, out: &mut StyledText) {
     out.end_line();
     let is_split_brain = galera
@@ -39,11 +39,11 @@ pub(super) fn render_galera(galera: &GaleraStatus, out: &mut StyledText) {
         } else {
             "non-Primary"
         };
-        render_fact_line(out, name, label, &members.join(", "));
+        render_labelled_line(out, name, label, &members.join(", "));
     }
 
     if !galera.pods_without_component.is_empty() {
-        render_fact_line(
+        render_labelled_line(
             out,
             "in no component",
             TextStyle::Error,
@@ -53,7 +53,7 @@ pub(super) fn render_galera(galera: &GaleraStatus, out: &mut StyledText) {
 
     for uuid in galera.state_uuids() {
         let is_zero = uuid.bytes().all(|byte| byte == b'0' || byte == b'-');
-        render_fact_line(
+        render_labelled_line(
             out,
             "state UUID",
             if is_zero {
@@ -66,7 +66,7 @@ pub(super) fn render_galera(galera: &GaleraStatus, out: &mut StyledText) {
     }
 
     for transfer in &galera.transfers {
-        render_fact_line(
+        render_labelled_line(
             out,
             "state transfer",
             TextStyle::Warning,
@@ -80,7 +80,7 @@ pub(super) fn render_galera(galera: &GaleraStatus, out: &mut StyledText) {
             .as_ref()
             .map(|pod| format!("; {pod} requested most pauses"))
             .unwrap_or_default();
-        render_fact_line(
+        render_labelled_line(
             out,
             "flow control",
             TextStyle::Plain,
@@ -96,7 +96,7 @@ pub(super) fn render_galera(galera: &GaleraStatus, out: &mut StyledText) {
             "the last {} write sets, from seqno {} on ({})",
             reach.write_set_count, reach.lowest_seqno, reach.pod
         );
-        render_fact_line(out, "gcache reach", TextStyle::Plain, &text);
+        render_labelled_line(out, "gcache reach", TextStyle::Plain, &text);
     }
 }
 
@@ -165,7 +165,7 @@ pub(super) fn render_last_backup(status: &ClusterStatusReport, out: &mut StyledT
     }
 
     let Some(backup) = &status.last_backup else {
-        return render_fact_line(out, "last backup", TextStyle::Plain, "none known");
+        return render_labelled_line(out, "last backup", TextStyle::Plain, "none known");
     };
 
     let ago =
@@ -180,7 +180,7 @@ pub(super) fn render_last_backup(status: &ClusterStatusReport, out: &mut StyledT
         .map(|size| format!(", {}", ByteSize(size)))
         .unwrap_or_default();
 
-    render_fact_line(
+    render_labelled_line(
         out,
         "last backup",
         TextStyle::Plain,
@@ -193,7 +193,7 @@ pub(super) fn render_last_backup(status: &ClusterStatusReport, out: &mut StyledT
     );
 }
 
-fn render_fact_line(out: &mut StyledText, name: &str, label: TextStyle, text: &str) {
+fn render_labelled_line(out: &mut StyledText, name: &str, label: TextStyle, text: &str) {
     out.push_wrapped(
         vec![Span::new(label, format!("{name:<19}"))],
         TextStyle::Plain,

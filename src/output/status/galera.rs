@@ -6,7 +6,8 @@ use serde::Serialize;
 
 use super::transfer::TransferStatus;
 use crate::model::galera::{
-    Component, GaleraComponents, OtherMemberKind, OtherViewMember, UnattachedReason, donor_ordinals,
+    Component, GaleraComponents, NoComponentReason, OtherMemberKind, OtherViewMember,
+    donor_ordinals,
 };
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -18,23 +19,24 @@ use crate::model::wsrep::{ClusterStatus, WsrepStatus};
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GaleraStatus {
-    /// Groups of members that are connected to each other. A healthy cluster has one, Primary, with
-    /// all pods.
+    /// The groups of members that are connected to each other. A healthy cluster has a single
+    /// component, which is Primary and contains all pods.
     pub components: Vec<ComponentStatus>,
     /// Pods whose server runs but is in no component.
     #[serde(rename = "outside")]
     pub pods_without_component: Vec<String>,
     pub donors: Vec<String>,
     pub joiners: Vec<String>,
-    /// Running state transfers (SST), as far as their scripts are visible.
+    /// The running state transfers (SST) whose scripts could be seen in the pods.
     pub transfers: Vec<TransferStatus>,
-    /// Fraction of time (0 to 1) that writes were paused since the last `FLUSH STATUS`: the highest
-    /// of all members.
+    /// The fraction of time (0 to 1) for which flow control paused writes since the last `FLUSH
+    /// STATUS`. This is the highest value among the members.
     pub paused_fraction: Option<f64>,
-    /// The member that has requested most pauses since its start, if any.
+    /// The member that has sent the most flow control pauses since its server started. `null` if no
+    /// member has sent any.
     pub throttled_by: Option<String>,
-    /// The write sets that a donor can send. A member that lacks only these joins by IST instead of
-    /// an SST.
+    /// The write sets that a donor still has in its gcache. A member that lacks only these can
+    /// rejoin by IST instead of SST.
     pub gcache_reach: Option<GcacheReach>,
 }
 
@@ -47,7 +49,7 @@ pub struct ComponentStatus {
     pub is_primary: bool,
     /// The state UUID of the component. All zeros if the members never agreed on one.
     pub state_uuid: String,
-    /// The pods that report exactly this view, which includes themselves.
+    /// The pods in this component that report exactly this set of members.
     pub members: Vec<String>,
     /// The other members in this view: joiners, pods that do not respond, arbitrators and servers
     /// outside of the StatefulSet.
@@ -55,7 +57,7 @@ pub struct ComponentStatus {
     pub other_members: Vec<OtherMember>,
 }
 
-/// A member that others have in their view, but that does not report the same view itself.
+/// A member that is listed in a component's view, but did not report that view itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -67,7 +69,7 @@ pub struct OtherMember {
     pub kind: OtherMemberKindStatus,
 }
 
-/// Why a member in the view of others does not report the same view.
+/// Why a member that is listed in a component's view did not report that view itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -134,10 +136,10 @@ impl GaleraStatus {
                 .map(|ordinal| snapshot.pod_name(*ordinal))
                 .collect()
         };
-        let outside = groups.unattached.iter().filter(|(_, why)| {
+        let outside = groups.members_without_component.iter().filter(|(_, why)| {
             matches!(
                 why,
-                UnattachedReason::Disconnected | UnattachedReason::NotGalera
+                NoComponentReason::Disconnected | NoComponentReason::NotGalera
             )
         });
 

@@ -28,8 +28,8 @@ pub struct StatusList {
 }
 
 impl StatusList {
-    /// Sorts the clusters with the worst first, so that it is at the top even of a list of
-    /// hundreds.
+    /// Creates the list with the least healthy clusters first, so that problems are at the top even
+    /// among hundreds of clusters.
     #[must_use]
     pub fn new(mut items: Vec<ClusterStatusReport>) -> Self {
         items.sort_by(|one, other| {
@@ -48,7 +48,8 @@ impl StatusList {
         }
     }
 
-    /// Adds why `MariaDB` objects without a StatefulSet could not be listed.
+    /// Records the error, if any, that prevented listing the `MariaDB` objects. Clusters that have
+    /// no StatefulSet may then be missing.
     #[must_use]
     pub fn with_listing_error(mut self, why: Option<&Why>) -> Self {
         self.unread_facts.extend(why.map(mariadb_listing_error));
@@ -77,8 +78,8 @@ impl StatusList {
         ]
     }
 
-    /// Writes the notes below the table: a lost connection, clusters that have not settled, and
-    /// what could not be listed.
+    /// Writes the notes below the table: a lost connection, clusters whose state is still changing,
+    /// and objects that could not be listed.
     fn render_notes(&self, out: &mut StyledText) {
         if let Some((status, lost)) = self
             .items
@@ -134,8 +135,8 @@ fn exit_rank(exit: Exit) -> usize {
         .unwrap_or(EXITS_WORST_FIRST.len())
 }
 
-/// The sort key of a state, the worst first. It orders clusters below `--fail-on`, which all have
-/// the same exit code.
+/// The sort key of a cluster state; the worst state has the lowest key. It orders clusters that
+/// have the same exit code, such as those below the `--fail-on` threshold.
 const fn state_rank(state: ClusterState) -> u8 {
     match state {
         ClusterState::Critical => 0,

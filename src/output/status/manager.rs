@@ -6,8 +6,8 @@ use serde::Serialize;
 use super::unknown::{UnknownReason, split_fact};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::PodLayout;
-use crate::model::manager::{Manager, Operator};
-use crate::model::operator::{ClusterMode, Condition, OperatorBackup, OperatorView};
+use crate::model::manager::{ClusterManager, OperatorObjects};
+use crate::model::operator::{ClusterMode, Condition, MariaDbObject, OperatorBackup};
 use crate::model::snapshot::Snapshot;
 use crate::output::age::format_age;
 
@@ -50,7 +50,7 @@ pub struct OperatorStatus {
     /// API group of the `MariaDB` object.
     pub group: String,
     pub name: String,
-    /// Whether the object owns the StatefulSet. If not, they only have the same name.
+    /// Whether the `MariaDB` object owns the StatefulSet. If not, the two only have the same name.
     #[serde(rename = "owns")]
     pub owns_stateful_set: bool,
     /// The version of the running operator, according to its Deployment.
@@ -60,7 +60,7 @@ pub struct OperatorStatus {
     /// What the `MariaDB` object reports. It may differ from the state of the servers.
     #[serde(rename = "says")]
     pub reported: Option<OperatorObjectStatus>,
-    /// Why `says` is `null`.
+    /// Why the `MariaDB` object could not be read, if the field `says` is `null`.
     #[serde(rename = "saysUnknown")]
     pub reported_unknown: Option<UnknownReason>,
     pub backups: Option<Vec<BackupStatus>>,
@@ -141,7 +141,7 @@ impl ManagerStatus {
         let PodLayout { chart, .. } = &snapshot.objects.stateful_set.layout;
         let manager = &snapshot.objects.manager;
         Self {
-            kind: if matches!(manager, Manager::Operator(_)) {
+            kind: if matches!(manager, ClusterManager::Operator(_)) {
                 ManagerKind::Operator
             } else {
                 ManagerKind::StatefulSet
@@ -202,7 +202,7 @@ impl ManagerStatus {
 }
 
 impl OperatorStatus {
-    fn new(operator: &Operator) -> Self {
+    fn new(operator: &OperatorObjects) -> Self {
         let (version, version_unknown) = split_fact(&operator.version(), ToString::to_string);
         let (reported, reported_unknown) = split_fact(&operator.view, OperatorObjectStatus::new);
         let (backups, backups_unknown) = split_fact(&operator.backups, |backups| {
@@ -225,8 +225,8 @@ impl OperatorStatus {
 
 impl OperatorStatus {
     /// The status of a `MariaDB` object without a StatefulSet. Its backups were not read.
-    pub(super) fn without_stateful_set(view: &OperatorView) -> Self {
-        Self::new(&Operator {
+    pub(super) fn without_stateful_set(view: &MariaDbObject) -> Self {
+        Self::new(&OperatorObjects {
             group: view.group,
             name: view.name.clone(),
             owns_stateful_set: true,
@@ -252,7 +252,7 @@ impl OperatorStatus {
 }
 
 impl OperatorObjectStatus {
-    fn new(view: &OperatorView) -> Self {
+    fn new(view: &MariaDbObject) -> Self {
         let condition = |condition: &Condition| ConditionStatus {
             name: condition.name.clone(),
             is_true: condition.status,

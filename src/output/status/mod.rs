@@ -33,11 +33,11 @@ use super::command_line::InheritedFlags;
 use super::styled::StyledText;
 use crate::decide;
 use crate::decide::finding::{Finding, Severity};
-use crate::decide::stability::CheckComparison;
+use crate::decide::stability::SnapshotComparison;
 use crate::decide::{ClusterState, Verdict};
 use crate::failure::Exit;
 use crate::model::backup::LastBackup;
-use crate::model::fact::LostUpdates;
+use crate::model::fact::WatchInterruption;
 use crate::model::galera::GaleraComponents;
 use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::{Member, Snapshot};
@@ -104,7 +104,8 @@ pub struct ClusterStatusReport {
     /// Whether the StatefulSet exists. `false` if there is only a `MariaDB` object.
     #[serde(rename = "setExists")]
     pub has_stateful_set: bool,
-    /// `spec.replicas` of the StatefulSet, or without one, of the `MariaDB` object.
+    /// The desired number of members: `spec.replicas` of the StatefulSet, or of the `MariaDB`
+    /// object if there is no StatefulSet.
     pub replicas: u32,
     /// The number of pods of the StatefulSet that are Ready.
     pub ready_replicas: u32,
@@ -192,16 +193,18 @@ pub struct ConnectionLossStatus {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "SettledStatus"))]
 pub struct StabilityStatus {
-    /// Whether both checks saw every required fact, and the same state.
+    /// Whether the cluster is stable: both checks could read everything that is required, and found
+    /// the same state.
     #[serde(rename = "settled")]
     pub is_settled: bool,
-    /// When the first check began. The rest of the document is from the second one.
+    /// When the first of the two checks began. All other data in the status is from the second
+    /// check.
     #[serde(rename = "first")]
     pub first_checked_at: Timestamp,
     /// What changed between the checks, or is changing.
     #[serde(rename = "moved")]
     pub changes: Vec<String>,
-    /// The required facts that could not be read.
+    /// The required information that could not be read.
     #[serde(rename = "unseen")]
     pub unread_facts: Vec<String>,
 }
@@ -244,7 +247,7 @@ pub struct StartFailureStatus {
     pub log_line: String,
 }
 
-/// A fact and its source.
+/// An observation that supports a finding, and where it was made.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -254,8 +257,8 @@ pub struct EvidenceStatus {
 }
 
 impl ClusterStatusReport {
-    /// Builds the document of one check. Findings with severity `fail_on` or higher set exit code
-    /// 3.
+    /// Builds the status report of one cluster from a snapshot and its verdict. A finding with
+    /// severity `fail_on` or higher sets exit code 3.
     #[must_use]
     pub fn new(
         snapshot: &Snapshot,
@@ -328,7 +331,7 @@ impl ClusterStatusReport {
     /// Records that the API server cannot be reached. The current state is then unknown, so exit
     /// code 0 becomes 4.
     #[must_use]
-    pub fn with_connection_loss(mut self, lost: Option<&LostUpdates>) -> Self {
+    pub fn with_connection_loss(mut self, lost: Option<&WatchInterruption>) -> Self {
         self.connection_loss = lost.map(|lost| ConnectionLossStatus {
             since: lost.since,
             message: lost.reason.clone(),
@@ -340,22 +343,22 @@ impl ClusterStatusReport {
         self
     }
 
-    /// Records the comparison with the `first` check. If the two checks disagree, exit code 0
-    /// becomes 4.
+    /// Adds the result of `--settled`, which compares this check with an earlier one (`first`). If
+    /// the cluster was not stable, exit code 0 becomes 4.
     #[must_use]
-    pub fn with_stability(mut self, first: &Snapshot, settlement: CheckComparison) -> Self {
-        let is_settled = settlement.is_settled();
+    pub fn with_stability(mut self, first: &Snapshot, settlement: SnapshotComparison) -> Self {
+        let is_settled = settlement.is_stable();
         let changes = settlement
             .changes
             .into_iter()
-            .chain(settlement.short_interval)
+            .chain(settlement.short_interval_message)
             .collect();
 
         self.stability = Some(StabilityStatus {
             is_settled,
             first_checked_at: first.taken_at,
             changes,
-            unread_facts: settlement.unread_facts,
+            unread_facts: settlement.read_failures,
         });
 
         if !is_settled && self.exit == Exit::Ok {
@@ -369,8 +372,8 @@ impl ClusterStatusReport {
         self.exit_code = exit.code();
     }
 
-    /// The PRIMARY column: the primary's pod or, for Galera, how many members of the primary
-    /// component responded.
+    /// The text of the PRIMARY column. With replication, it is the primary's pod. With Galera, it
+    /// says how many members of the primary component responded.
     fn primary_summary(&self) -> String {
         if let Some(galera) = &self.galera {
             let primary: Vec<_> = galera
@@ -391,7 +394,7 @@ impl ClusterStatusReport {
                 ..
             }) => primary.clone(),
             Some(ReplicationStatus {
-                outside_source: Some(_),
+                external_primary: Some(_),
                 ..
             }) => "outside".to_owned(),
             Some(replication) if !replication.possible_primaries.is_empty() => "several".to_owned(),
@@ -409,7 +412,8 @@ fn count_ready_pods(snapshot: &Snapshot) -> u32 {
     u32::try_from(ready).unwrap_or(u32::MAX)
 }
 
-/// The role of a server. A joiner does not respond to SQL, so it is known from the other members.
+/// The role of a member's server. Joiners do not respond to SQL, so they are identified from
+/// `transfers`.
 fn server_role(
     ordinal: Ordinal,
     member: &Member,

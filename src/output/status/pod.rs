@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::replication::ChannelStatus;
 use super::unknown::{UnknownReason, split_fact};
-use crate::model::disk::{Disk, StateFile};
+use crate::model::disk::{DataDirState, StateFile};
 use crate::model::kubernetes::{Container, ContainerState, Pod};
 use crate::model::names::Ordinal;
 use crate::model::server::{GaleraState, Server};
@@ -50,7 +50,7 @@ impl Role {
 pub struct PodStatus {
     pub name: String,
     pub ordinal: u32,
-    /// Whether the StatefulSet currently includes this ordinal.
+    /// Whether this ordinal is among the StatefulSet's desired replicas.
     #[serde(rename = "wanted")]
     pub is_desired: bool,
     /// Whether the pod exists.
@@ -219,7 +219,7 @@ pub struct GtidStatus {
     pub binlog_state: String,
 }
 
-/// The view of one Galera member.
+/// The Galera status that one member reports.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -333,9 +333,9 @@ pub struct PodFilesStatus {
     pub volume_total_bytes: String,
     /// The content of `grastate.dat`. `null` if the file is missing, empty or damaged.
     pub grastate: Option<GrastateStatus>,
-    /// Marks of a state transfer that is running or was interrupted.
+    /// The marker files that show a running or interrupted state transfer.
     pub transfer_markers: Vec<String>,
-    /// Switches by which this container would bootstrap a new cluster at its next start.
+    /// The settings that would make this container bootstrap a new cluster at its next start.
     pub bootstrap_switches: Vec<String>,
 }
 
@@ -350,8 +350,8 @@ pub struct GrastateStatus {
     pub safe_to_bootstrap: Option<bool>,
 }
 
-impl From<&Disk> for PodFilesStatus {
-    fn from(disk: &Disk) -> Self {
+impl From<&DataDirState> for PodFilesStatus {
+    fn from(disk: &DataDirState) -> Self {
         let grastate = match &disk.grastate {
             StateFile::Parsed(grastate) => Some(GrastateStatus {
                 uuid: grastate.uuid.to_string(),

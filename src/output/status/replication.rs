@@ -3,14 +3,14 @@
 use serde::Serialize;
 
 use super::pod::Role;
-use crate::decide::errant::missing_on_primary;
+use crate::decide::errant::transactions_missing_on_primary;
 use crate::model::gtid::ErrantRange;
 use crate::model::names::Ordinal;
 use crate::model::replica::{IoThreadState, ReplicationChannel, ServerError};
 use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::Primary;
+use crate::model::topology::ReplicationPrimary;
 
 /// One replication channel of a server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -121,15 +121,15 @@ pub(super) fn max_lag(channels: &[ReplicationChannel]) -> Option<u64> {
         .max()
 }
 
-/// The role of a server in a set that replicates.
+/// The role of a server in a replication cluster.
 pub(super) fn replication_role(
     ordinal: Ordinal,
     server: &Server,
-    primary: &Primary,
+    primary: &ReplicationPrimary,
 ) -> Option<Role> {
     match primary {
-        Primary::Pod(one) if *one == ordinal => Some(Role::Primary),
-        Primary::Ambiguous(several) if several.contains(&ordinal) => Some(Role::Primary),
+        ReplicationPrimary::Pod(one) if *one == ordinal => Some(Role::Primary),
+        ReplicationPrimary::Ambiguous(several) if several.contains(&ordinal) => Some(Role::Primary),
         _ if !server.channels.is_empty() => Some(Role::Replica),
         _ => None,
     }
@@ -142,12 +142,14 @@ pub(super) fn replication_role(
 pub struct ReplicationStatus {
     /// The pod of the primary. `null` if there is not exactly one, or it is unknown.
     pub primary: Option<String>,
-    /// The servers that may each be the primary, if the evidence disagrees or they form a ring.
+    /// The candidates for the primary, if there are several: the evidence disagrees, or the servers
+    /// replicate in a ring.
     #[serde(rename = "several")]
     pub possible_primaries: Vec<String>,
     /// The primary as `HOST:PORT`, if it is outside of this StatefulSet.
-    pub outside_source: Option<String>,
-    /// The replicas, with the transactions that only they have.
+    #[serde(rename = "outsideSource")]
+    pub external_primary: Option<String>,
+    /// The replicas, each with its lag and its errant transactions.
     pub replicas: Vec<ReplicaStatus>,
 }
 
@@ -162,12 +164,12 @@ pub struct ReplicaStatus {
     /// The highest lag of the replica's channels. `null` if one of them is broken.
     pub lag_seconds: Option<u64>,
     /// The transactions that the replica has and the primary lacks. `null` if the primary could not
-    /// be queried, or there is not exactly one.
+    /// be queried, or if the cluster does not have exactly one primary.
     pub errant: Option<Vec<ErrantStatus>>,
 }
 
-/// A range of errant transactions of one server in one domain. Not every sequence number from
-/// `first` to `last` need be one of them, because the servers of a domain share these numbers.
+/// A range of errant transactions of one server in one domain. The range from `first` to `last` may
+/// have gaps, because all servers of a domain share one sequence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -199,14 +201,15 @@ impl From<&ErrantRange> for ErrantStatus {
 }
 
 impl ReplicationStatus {
-    pub(super) fn new(snapshot: &Snapshot, primary: &Primary) -> Self {
+    pub(super) fn new(snapshot: &Snapshot, primary: &ReplicationPrimary) -> Self {
         let server = |ordinal: Ordinal| snapshot.members.get(&ordinal)?.server.known().ok();
-        let single_primary = if let Primary::Pod(ordinal) = primary {
+        let single_primary = if let ReplicationPrimary::Pod(ordinal) = primary {
             Some(*ordinal)
         } else {
             None
         };
-        let possible_primaries = if let Primary::Ambiguous(possible_primaries) = primary {
+        let possible_primaries = if let ReplicationPrimary::Ambiguous(possible_primaries) = primary
+        {
             possible_primaries.iter().copied().collect()
         } else {
             Vec::new()
@@ -219,8 +222,8 @@ impl ReplicationStatus {
                     .source_name()
                     .to_owned()
             };
-            let errant =
-                single_primary.and_then(|primary| missing_on_primary(snapshot, *ordinal, primary));
+            let errant = single_primary
+                .and_then(|primary| transactions_missing_on_primary(snapshot, *ordinal, primary));
             Some(ReplicaStatus {
                 pod: snapshot.pod_name(*ordinal),
                 sources: replica.channels.iter().map(source).collect(),
@@ -236,9 +239,13 @@ impl ReplicationStatus {
                 .into_iter()
                 .map(|ordinal| snapshot.pod_name(ordinal))
                 .collect(),
-            outside_source: match primary {
-                Primary::Outside { host, port } => Some(format!("{host}:{port}")),
-                Primary::Pod(_) | Primary::Ambiguous(_) | Primary::Unclear => None,
+            external_primary: match primary {
+                ReplicationPrimary::OutsideStatefulSet { host, port } => {
+                    Some(format!("{host}:{port}"))
+                }
+                ReplicationPrimary::Pod(_)
+                | ReplicationPrimary::Ambiguous(_)
+                | ReplicationPrimary::Unidentified => None,
             },
         }
     }

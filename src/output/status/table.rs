@@ -11,7 +11,7 @@ use crate::output::age::{format_age, format_duration};
 use crate::output::style::TextStyle;
 use crate::output::styled::{Column, Span, StyledText};
 
-/// The usage of a volume, in percent, from which it is shown as a warning.
+/// The volume usage, in percent, at or above which the usage is shown as a warning.
 const VOLUME_WARNING_PERCENT: u64 = 80;
 const VOLUME_ERROR_PERCENT: u64 = 95;
 
@@ -397,8 +397,8 @@ fn render_unknown_reasons(status: &ClusterStatusReport, out: &mut StyledText) {
     }
 }
 
-/// Writes the last line: optional facts that could not be read, for lack of a permission or
-/// otherwise.
+/// Writes the last line of `status`, which lists the optional information that could not be read,
+/// for example because a permission is missing.
 fn render_unread_optional_facts(status: &ClusterStatusReport, out: &mut StyledText) {
     let (forbidden, failed): (Vec<&UnreadFact>, Vec<&UnreadFact>) = status
         .unread_facts

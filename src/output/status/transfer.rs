@@ -20,11 +20,11 @@ pub struct TransferStatus {
     /// The SST method: `rsync`, `mariabackup` or `mysqldump`. `null` if the script of the transfer
     /// is not visible.
     pub method: Option<String>,
-    /// The time since the donor began or, if the donor does not report that, since the joiner began
-    /// to wait.
+    /// How long the transfer has been running. This is measured on the donor if possible, otherwise
+    /// from when the joiner began to wait.
     pub running_seconds: Option<u64>,
-    /// The size of the files that the joiner has written since the transfer began. With rsync over
-    /// older data, it may be too high.
+    /// The total size of the files that the joiner has written in this transfer. It may be too high
+    /// if rsync overwrites existing files.
     pub received_bytes: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub received_bytes_unknown: Option<UnknownReason>,

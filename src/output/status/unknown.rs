@@ -26,8 +26,8 @@ impl From<&Why> for UnknownReason {
     }
 }
 
-/// Splits a fact into two fields of a document: its converted value, or the reason why it is
-/// unknown.
+/// Converts a [`Fact`] into the pair of JSON fields `(value, reason why it is unknown)`. Exactly
+/// one of the two is `Some`.
 pub fn split_fact<T, U>(
     fact: &Fact<T>,
     convert: impl FnOnce(&T) -> U,
@@ -38,7 +38,7 @@ pub fn split_fact<T, U>(
     }
 }
 
-/// A fact that could not be read.
+/// A piece of information about the cluster that could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -46,9 +46,10 @@ pub fn split_fact<T, U>(
 pub struct UnreadFact {
     /// What could not be read: `server`, `files`, `log`, or a kind of object such as `nodes`.
     pub fact: String,
-    /// The affected pod. `null` if the fact is about the whole cluster.
+    /// The affected pod. `null` if the information is about the whole cluster.
     pub pod: Option<String>,
-    /// Whether the verdict requires this fact. Other facts never change the exit code.
+    /// Whether this information is required to judge the cluster's health. Optional information
+    /// never changes the exit code.
     #[serde(rename = "needed")]
     pub is_required: bool,
     pub reason: String,
@@ -60,7 +61,7 @@ impl UnreadFact {
     pub fn new(gap: &MissingFact, is_required: bool) -> Self {
         let UnknownReason { reason, message } = (&gap.why).into();
         Self {
-            fact: gap.fact.to_owned(),
+            fact: gap.subject.to_owned(),
             pod: gap.pod.clone(),
             is_required,
             reason,

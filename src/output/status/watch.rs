@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::{ClusterStatusReport, StatusList, describe_changes};
 use crate::cli::global::OutputFormat;
 use crate::failure::Exit;
-use crate::model::fact::LostUpdates;
+use crate::model::fact::WatchInterruption;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Span, StyledText};
 use crate::output::{CommandOutput, Printer};
@@ -19,27 +19,27 @@ const KEY_HELP: &str = "q: end · Ctrl-C: interrupt";
 /// The state of `status --watch`: the last status of each cluster, and what has changed.
 pub struct StatusHistory {
     items: Vec<ClusterStatusReport>,
-    connection_loss: Option<LostUpdates>,
+    connection_loss: Option<WatchInterruption>,
     /// Whether to show a list with one row for each cluster, even if there is only one.
-    is_always_list: bool,
-    /// The recent changes, each as its time and its description.
+    always_shows_list: bool,
+    /// The recent changes, as `(time, description)`.
     recent_changes: VecDeque<(String, String)>,
-    /// The changes that are not shown yet, each with the status of its cluster. The list of
-    /// sentences is empty for the first check.
+    /// The changes that were not printed yet, as `(cluster status, sentences that describe the
+    /// change)`. A cluster's first status has no sentences.
     pending_changes: Vec<(ClusterStatusReport, Vec<String>)>,
-    has_first_check: bool,
+    has_recorded_first_check: bool,
 }
 
 impl StatusHistory {
     #[must_use]
-    pub const fn new(is_always_list: bool) -> Self {
+    pub const fn new(always_shows_list: bool) -> Self {
         Self {
             items: Vec::new(),
             connection_loss: None,
-            is_always_list,
+            always_shows_list,
             recent_changes: VecDeque::new(),
             pending_changes: Vec::new(),
-            has_first_check: false,
+            has_recorded_first_check: false,
         }
     }
 
@@ -47,7 +47,7 @@ impl StatusHistory {
     pub fn record_check(
         &mut self,
         items: Vec<ClusterStatusReport>,
-        connection_loss: Option<&LostUpdates>,
+        connection_loss: Option<&WatchInterruption>,
     ) {
         let is_same_cluster = |one: &ClusterStatusReport, other: &ClusterStatusReport| {
             (&one.namespace, &one.name) == (&other.namespace, &other.name)
@@ -61,7 +61,7 @@ impl StatusHistory {
                         self.pending_changes.push((new.clone(), sentences));
                     }
                 }
-                None if self.has_first_check => self
+                None if self.has_recorded_first_check => self
                     .pending_changes
                     .push((new.clone(), vec!["is new".to_owned()])),
                 None => self.pending_changes.push((new.clone(), Vec::new())),
@@ -79,7 +79,7 @@ impl StatusHistory {
 
         self.items = items;
         self.connection_loss = connection_loss.cloned();
-        self.has_first_check = true;
+        self.has_recorded_first_check = true;
     }
 
     /// Prints what has changed since the last call. Returns `false` if the output is closed.
@@ -105,7 +105,7 @@ impl StatusHistory {
             while self.recent_changes.len() > MAX_RECENT_CHANGES {
                 self.recent_changes.pop_front();
             }
-            return !self.has_first_check || self.draw_live_screen(printer).is_ok();
+            return !self.has_recorded_first_check || self.draw_live_screen(printer).is_ok();
         }
 
         pending_changes.iter().all(|(status, sentences)| {
@@ -121,7 +121,7 @@ impl StatusHistory {
 
     fn draw_live_screen(&self, printer: &mut Printer) -> std::io::Result<()> {
         match &self.items[..] {
-            [only] if !self.is_always_list => {
+            [only] if !self.always_shows_list => {
                 printer.show_live(only, |out| self.render_footer(out))
             }
             several => printer.show_live(&StatusList::new(several.to_vec()), |out| {
@@ -130,8 +130,8 @@ impl StatusHistory {
         }
     }
 
-    /// Writes the recent changes and the key help. The newest change comes first, because the end
-    /// is cut off if there is no room.
+    /// Writes the recent changes and the list of keyboard shortcuts. The newest change comes first,
+    /// so that older ones are cut off if the screen is too small.
     fn render_footer(&self, out: &mut StyledText) {
         if self.items.is_empty() {
             let why = self
@@ -169,7 +169,7 @@ impl StatusHistory {
 
         if printer.can_show_live() {
             match &list.items[..] {
-                [only] if !self.is_always_list => drop(printer.print_result(only)),
+                [only] if !self.always_shows_list => drop(printer.print_result(only)),
                 _ => drop(printer.print_result(&list)),
             }
         }
@@ -193,8 +193,8 @@ fn format_change_line(status: &ClusterStatusReport, sentences: &[String]) -> Str
     )
 }
 
-/// The time to show with a change. If the API server cannot be reached, that is when the connection
-/// was lost, since the status itself is older.
+/// The time to show next to a change. This is normally the time of the check. If the API server
+/// cannot be reached, it is the time at which the connection was lost.
 fn change_time(status: &ClusterStatusReport) -> Timestamp {
     status
         .connection_loss

@@ -55,7 +55,8 @@ impl ClusterStatusReport {
         }
     }
 
-    /// Adds why `MariaDB` objects without a StatefulSet could not be listed.
+    /// Records the error, if any, that prevented listing the `MariaDB` objects. Clusters that have
+    /// no StatefulSet may then have been missed.
     #[must_use]
     pub fn with_listing_error(mut self, why: Option<&Why>) -> Self {
         let unseen = why
@@ -66,11 +67,12 @@ impl ClusterStatusReport {
     }
 }
 
-/// The unread fact for `MariaDB` objects that could not be listed.
+/// The entry for the status report which says that the `MariaDB` objects could not be listed, and
+/// why.
 pub(super) fn mariadb_listing_error(why: &Why) -> UnreadFact {
     UnreadFact::new(
         &MissingFact {
-            fact: "mariadbs",
+            subject: "mariadbs",
             pod: None,
             why: why.clone(),
         },

@@ -6,7 +6,7 @@ fn an_estimate_is_given_only_while_it_can_be_true() {
         progress_line(
             size << 20,
             PROGRESS_INTERVAL,
-            ExpectedSize::About(400 << 20),
+            ExpectedSize::Approximate(400 << 20),
         )
     };
     assert!(

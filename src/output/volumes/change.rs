@@ -2,7 +2,9 @@
 
 use serde::Serialize;
 
-use crate::decide::volumes::report::{ClaimChangeState, ClaimReport, VolumeOutcome, VolumeReport};
+use crate::decide::volumes::report::{
+    ClaimChangeState, ClaimReport, PvcOperationOutcome, PvcOperationReport,
+};
 use crate::failure::Exit;
 use crate::model::fact::Fact;
 use crate::model::names::Target;
@@ -33,7 +35,8 @@ pub struct VolumeChange {
     /// The commands to run next.
     #[serde(rename = "next")]
     pub next_commands: Vec<String>,
-    /// Helper Jobs whose deletion is not confirmed. Kubernetes ends them at their deadline.
+    /// Helper Jobs that may still exist, because their deletion was not confirmed. Kubernetes stops
+    /// them at their deadline.
     #[serde(rename = "left")]
     pub leftover_jobs: Vec<String>,
     pub exit_code: u8,
@@ -62,8 +65,8 @@ pub struct ChangedVolume {
     /// The reclaim policy of the PVC's `PersistentVolume`: `Delete` or `Retain`.
     pub reclaim_policy: Option<String>,
     pub reclaim_policy_unknown: Option<UnknownReason>,
-    /// With `--dry-run=server`: `accepted`, or why the API server would reject the change. `null`
-    /// if it was not asked.
+    /// The API server's response to this change with `--dry-run=server`: `accepted`, or why it
+    /// would reject the change. `null` if the change was not sent to the API server.
     #[serde(rename = "server")]
     pub server_response: Option<String>,
     #[serde(skip)]
@@ -145,17 +148,17 @@ const fn result_name(did: ClaimChangeState) -> &'static str {
     }
 }
 
-const fn outcome_name_and_exit(outcome: VolumeOutcome) -> (&'static str, Exit) {
+const fn outcome_name_and_exit(outcome: PvcOperationOutcome) -> (&'static str, Exit) {
     match outcome {
-        VolumeOutcome::Done => ("done", Exit::Ok),
-        VolumeOutcome::NothingToDo => ("nothingToDo", Exit::Ok),
-        VolumeOutcome::Planned => ("planned", Exit::Ok),
-        VolumeOutcome::Denied => ("denied", Exit::Failed),
-        VolumeOutcome::Declined => ("declined", Exit::Declined),
-        VolumeOutcome::NoTerminal => ("notConfirmed", Exit::Refused),
-        VolumeOutcome::Stopped => ("stopped", Exit::Refused),
-        VolumeOutcome::TimedOut => ("timedOut", Exit::TimedOut),
-        VolumeOutcome::Failed => ("failed", Exit::Failed),
+        PvcOperationOutcome::Done => ("done", Exit::Ok),
+        PvcOperationOutcome::NothingToDo => ("nothingToDo", Exit::Ok),
+        PvcOperationOutcome::Planned => ("planned", Exit::Ok),
+        PvcOperationOutcome::Denied => ("denied", Exit::Failed),
+        PvcOperationOutcome::Declined => ("declined", Exit::Declined),
+        PvcOperationOutcome::NoTerminal => ("notConfirmed", Exit::Refused),
+        PvcOperationOutcome::Stopped => ("stopped", Exit::Refused),
+        PvcOperationOutcome::TimedOut => ("timedOut", Exit::TimedOut),
+        PvcOperationOutcome::Failed => ("failed", Exit::Failed),
     }
 }
 
@@ -164,7 +167,7 @@ impl VolumeChange {
     pub fn new(
         target: &Target,
         command: &str,
-        report: &VolumeReport,
+        report: &PvcOperationReport,
         flags: &InheritedFlags,
     ) -> Self {
         let (outcome, exit) = outcome_name_and_exit(report.outcome);

@@ -34,13 +34,14 @@ pub struct VolumeList {
     pub namespace: Option<String>,
     /// The PVCs, sorted by namespace, cluster and ordinal.
     pub items: Vec<VolumeStatus>,
-    /// Why volumes were not read although that was requested.
+    /// Why the contents of some volumes were not read, although `--inspect` was given.
     #[serde(rename = "unread")]
     pub unread_reasons: Vec<String>,
     /// Kinds of objects that could not be listed. They never change the exit code.
     #[serde(rename = "unseen")]
     pub unlisted_kinds: Vec<UnlistedKind>,
-    /// Helper Jobs whose deletion is not confirmed. Kubernetes ends them at their deadline.
+    /// Helper Jobs that may still exist, because their deletion was not confirmed. Kubernetes stops
+    /// them at their deadline.
     #[serde(rename = "left")]
     pub leftover_jobs: Vec<String>,
     pub exit_code: u8,
@@ -59,11 +60,12 @@ pub struct VolumeStatus {
     pub uid: String,
     /// The StatefulSet that the PVC belongs or belonged to.
     pub cluster: String,
-    /// The pod that uses the PVC, or would use it. The first pod, if all pods mount it.
+    /// The pod that uses the PVC, or would use it. If all pods share the PVC, this is the first
+    /// pod.
     pub pod: String,
     pub ordinal: u32,
-    /// What shows that the PVC belongs to `cluster`: `claimTemplate`, `podTemplate` (all pods mount
-    /// it), `label` or `name`. With `name`, it may belong to another application.
+    /// How the PVC was matched to `cluster`: `claimTemplate`, `podTemplate` (all pods mount it),
+    /// `label` or `name`. A PVC that was matched only by `name` may belong to another application.
     #[serde(rename = "belongsBy")]
     pub ownership_evidence: String,
     /// The pods that mount the PVC.
@@ -90,8 +92,9 @@ pub struct VolumeStatus {
     /// Whether the PVC is needed: `inUse`, `wanted` (required, but not mounted), `mayGo` (left
     /// over, and not needed), `keep` or `beingDeleted`.
     pub verdict: String,
-    /// The reason for the verdict on a left-over PVC, or how to keep the data of a PVC that is
-    /// being deleted. For display: the text may change between releases.
+    /// An explanation of `verdict`, for display. For a left-over PVC, it says why the PVC is needed
+    /// or not. For a PVC that is being deleted, it says how to keep the data. The text may change
+    /// between releases.
     #[serde(rename = "because")]
     pub reason: Option<String>,
 }
@@ -128,12 +131,12 @@ impl VolumeStatus {
             VolumePosition::Galera { uuid, seqno } => (Some(format!("{uuid}:{seqno}")), None),
             VolumePosition::Gtid(position) => (Some(position.clone()), None),
             VolumePosition::Empty => (Some("empty".to_owned()), None),
-            VolumePosition::NoData => (Some("noData".to_owned()), None),
+            VolumePosition::NoDataDirectory => (Some("noData".to_owned()), None),
             VolumePosition::Unknown(why) => (None, Some(why.into())),
         };
         let (verdict, reason) = match verdict {
             VolumeVerdict::InUse => ("inUse", None),
-            VolumeVerdict::Needed => ("wanted", None),
+            VolumeVerdict::NeededByMissingPod => ("wanted", None),
             VolumeVerdict::Prunable(reason) => ("mayGo", Some(reason.clone())),
             VolumeVerdict::Keep(reason) => ("keep", Some(reason.clone())),
             VolumeVerdict::Terminating(rescue) => ("beingDeleted", rescue.clone()),
@@ -175,7 +178,7 @@ impl VolumeStatus {
 impl VolumeList {
     #[must_use]
     pub fn new(inventory: &VolumeInventory, leftover_jobs: Vec<String>) -> Self {
-        let unseen = inventory.unknown_facts.iter().map(|(fact, why)| {
+        let unseen = inventory.read_failures.iter().map(|(fact, why)| {
             let UnknownReason { reason, message } = why.into();
             UnlistedKind {
                 fact: (*fact).to_owned(),
@@ -388,7 +391,8 @@ impl CommandOutput for VolumeList {
     }
 }
 
-/// The reason why a fact is unknown. `None` if it was never requested.
+/// Converts the reason why a value is unknown for the JSON output. `None` if the value is only
+/// unknown because it was not requested.
 fn unknown_if_asked(why: &Why) -> Option<UnknownReason> {
     (*why != Why::NotAsked).then(|| why.into())
 }

@@ -90,14 +90,20 @@ fn a_server_is_recognized_by_the_program_that_a_command_starts() {
         ),
         (
             &["bash", "/etc/mysql/conf.d/start.sh"],
-            ContainerProgram::Opaque,
+            ContainerProgram::UnknownProgram,
         ),
-        (&["sh", "-c", ". /cfg/start"], ContainerProgram::Opaque),
+        (
+            &["sh", "-c", ". /cfg/start"],
+            ContainerProgram::UnknownProgram,
+        ),
         (
             &["sh", "-c", "ps | grep mysqld; ls /run/mysqld"],
-            ContainerProgram::Other,
+            ContainerProgram::NonServerCommand,
         ),
-        (&["tail", "-f", "/var/log/mysqld"], ContainerProgram::Other),
+        (
+            &["tail", "-f", "/var/log/mysqld"],
+            ContainerProgram::NonServerCommand,
+        ),
     ] {
         let container = LayoutContainer {
             command: words.iter().map(|word| (*word).to_owned()).collect(),

@@ -20,12 +20,11 @@ const PIPELINED_STATUS_QUERY: &str =
 
 pub(super) struct Pipeline {
     state: ResultSource,
-    /// The result of the oldest statement, as far as it was read.
+    /// The outcome of the oldest unfinished statement, as far as it has been read.
     outcome: StatementOutcome,
     /// The status of the session when it was opened.
     status: SessionStatus,
-    /// For each statement that has not ended, the last line of the client's input that belongs to
-    /// it.
+    /// For each unfinished statement, the number of its last line in the client's input.
     last_lines: VecDeque<u64>,
 }
 
@@ -132,8 +131,8 @@ impl Pipeline {
     }
 }
 
-/// Parses `ERROR 1064 (42000) at line 7: message`, which the client prints before it exits, into
-/// the line number and the error.
+/// Parses the error that the client prints before it exits, such as `ERROR 1064 (42000) at line 7:
+/// message`. Returns the line number and the error.
 fn parse_fatal_error(stderr: &[u8]) -> Option<(u64, SqlDiagnostic)> {
     let stderr = String::from_utf8_lossy(stderr.strip_suffix(b"\n")?);
     let error = stderr

@@ -15,7 +15,7 @@ use crate::model::backup::BackupDescription;
 use crate::model::log_summary::{ServerLog, ServerLogs, StoredLogName};
 use crate::model::snapshot::Snapshot;
 
-use super::follow::{ChangeFile, follow_logs};
+use super::follow::{BinlogReplayFile, build_binlog_chain};
 use super::reader::{BinlogFileError, summarize_log};
 use super::server::BinlogServer;
 use super::{BinlogError, StoredBinlogs};
@@ -25,15 +25,16 @@ pub struct BinlogCollection {
     candidates: Vec<BinlogCandidate>,
     /// The local file of each candidate, in the same order.
     files: Vec<PathBuf>,
-    /// When the last complete copy of the stored logs began.
+    /// The start time of the last `backup logs` run that copied binary logs to the storage and
+    /// finished.
     last_copied_at: Option<Timestamp>,
-    /// The error of a stored log that is damaged, and therefore not a candidate.
+    /// The error message for a stored binary log that is damaged and cannot be used.
     damage_message: Option<String>,
 }
 
 /// The complete sequence of transactions between a backup and a point in time.
 pub struct BinlogChanges {
-    pub(super) file: ChangeFile,
+    pub(super) file: BinlogReplayFile,
     pub history: TransactionHistory,
     /// Which logs the transactions come from, as a phrase for messages.
     source_phrase: String,
@@ -67,13 +68,13 @@ impl BinlogChanges {
     }
 }
 
-/// How far the logs of a collection continue a backup.
+/// How far past a backup the collected binary logs reach without a gap.
 struct BinlogCoverage {
     history: TransactionHistory,
-    file: Option<ChangeFile>,
+    file: Option<BinlogReplayFile>,
     last_covered_second: Option<Timestamp>,
-    has_all_live_logs: bool,
-    obstacle: Option<String>,
+    has_all_server_logs: bool,
+    limit_reason: Option<String>,
 }
 
 impl BinlogCollection {
@@ -136,11 +137,11 @@ impl BinlogCollection {
         self.files.push(file);
     }
 
-    /// Returns the range of times that can be restored. From a running cluster, only the list of
-    /// its logs is read.
+    /// Returns the period to which the backup can be restored with binary logs. If a running
+    /// `cluster` is given, its binary logs are listed but not downloaded.
     ///
     /// # Errors
-    /// If a stored log cannot be read again.
+    /// If a stored log cannot be read.
     pub async fn restore_window(
         &self,
         backup: &BackupDescription,
@@ -151,7 +152,7 @@ impl BinlogCollection {
             Err(error) => return Ok(RestorableRange::backup_only(backup, error.to_string())),
         };
         let coverage = match self
-            .follow_history(TransactionHistory::new(&base, None), None)
+            .compute_coverage(TransactionHistory::new(&base, None), None)
             .await
         {
             Err(BinlogError::UnusableBase(error)) => {
@@ -161,7 +162,7 @@ impl BinlogCollection {
         };
 
         let Some((api, snapshot)) = cluster else {
-            return Ok(self.build_window(
+            return Ok(self.build_restore_window(
                 backup,
                 &coverage,
                 Some("no cluster runs that could have later ones".to_owned()),
@@ -171,26 +172,26 @@ impl BinlogCollection {
         Ok(
             match LiveBinlogs::list(api, snapshot, backup, &coverage.history).await {
                 Ok(_) if coverage.history.incident_at.is_some() => {
-                    self.build_window(backup, &coverage, None)
+                    self.build_restore_window(backup, &coverage, None)
                 }
                 Ok(live) if live.lag_reason.is_some() => {
-                    self.build_window(backup, &coverage, live.lag_reason)
+                    self.build_restore_window(backup, &coverage, live.lag_reason)
                 }
                 Ok(_) => RestorableRange {
                     until: snapshot.taken_at,
                     limit_reason: None,
-                    ..self.build_window(backup, &coverage, None)
+                    ..self.build_restore_window(backup, &coverage, None)
                 },
-                Err(error) => self.build_window(backup, &coverage, Some(error.to_string())),
+                Err(error) => self.build_restore_window(backup, &coverage, Some(error.to_string())),
             },
         )
     }
 
-    /// Collects the changes up to and including the second `until`. The cluster is asked only for
-    /// what the stored logs lack.
+    /// Collects the transactions from the backup up to the time `until`, including that whole
+    /// second. Binary logs are only downloaded from the cluster if the stored ones are not enough.
     ///
     /// # Errors
-    /// If the logs do not cover that time. The refusal names the window that they cover.
+    /// If the logs do not cover that time. The refusal names the period that they cover.
     pub async fn changes_until(
         mut self,
         api: &Api,
@@ -204,7 +205,9 @@ impl BinlogCollection {
             Some(until),
         );
         let scope = Some(BackupScope::from_backup(backup));
-        let stored_coverage = self.follow_history(history.clone(), scope.clone()).await?;
+        let stored_coverage = self
+            .compute_coverage(history.clone(), scope.clone())
+            .await?;
 
         if stored_coverage.last_covered_second >= Some(until) {
             return Ok(stored_coverage.into_changes("the stored binary logs".to_owned()));
@@ -214,17 +217,19 @@ impl BinlogCollection {
             Ok(live) => live,
             Err(error @ BinlogError::Discontinuity(_)) => {
                 return Err(self
-                    .build_window(backup, &stored_coverage, Some(error.to_string()))
-                    .refusal_for(until));
+                    .build_restore_window(backup, &stored_coverage, Some(error.to_string()))
+                    .time_too_late_failure(until));
             }
             Err(error) => return Err(error.into()),
         };
 
-        let is_complete =
-            self.fetch_live_logs(&live, until, report_progress).await? && live.lag_reason.is_none();
-        let combined_coverage = self.follow_history(history, scope).await?;
+        let is_complete = self
+            .fetch_server_logs(&live, until, report_progress)
+            .await?
+            && live.lag_reason.is_none();
+        let combined_coverage = self.compute_coverage(history, scope).await?;
         if combined_coverage.last_covered_second < Some(until)
-            && !(is_complete && combined_coverage.has_all_live_logs)
+            && !(is_complete && combined_coverage.has_all_server_logs)
         {
             let best_coverage =
                 if stored_coverage.last_covered_second > combined_coverage.last_covered_second {
@@ -233,13 +238,13 @@ impl BinlogCollection {
                     &combined_coverage
                 };
             let limit = combined_coverage
-                .obstacle
+                .limit_reason
                 .clone()
-                .filter(|_| best_coverage.obstacle != combined_coverage.obstacle)
+                .filter(|_| best_coverage.limit_reason != combined_coverage.limit_reason)
                 .or(live.lag_reason);
             return Err(self
-                .build_window(backup, best_coverage, limit)
-                .refusal_for(until));
+                .build_restore_window(backup, best_coverage, limit)
+                .time_too_late_failure(until));
         }
 
         let pod = &live.server.pod.name;
@@ -251,9 +256,10 @@ impl BinlogCollection {
         )
     }
 
-    /// Adds the cluster's logs, up to the first one with a transaction after `until`. Returns
-    /// `true` if no log has such a transaction, so that all were added.
-    async fn fetch_live_logs(
+    /// Downloads the binary logs of the running cluster into this collection. It stops after the
+    /// first log that has a transaction later than `until`. Returns `true` if it reached the end of
+    /// the logs instead.
+    async fn fetch_server_logs(
         &mut self,
         live: &LiveBinlogs<'_>,
         until: Timestamp,
@@ -290,9 +296,9 @@ impl BinlogCollection {
         Ok(true)
     }
 
-    /// Follows `history` through the collected logs. With a `scope`, the transactions for its
-    /// databases are also written to a file.
-    async fn follow_history(
+    /// Reads the collected binary logs to find how far they extend `history` without a gap. If
+    /// `scope` is given, the transactions for its databases are also written to a file.
+    async fn compute_coverage(
         &self,
         history: TransactionHistory,
         scope: Option<BackupScope>,
@@ -301,12 +307,12 @@ impl BinlogCollection {
         let files = self.files.clone();
         let last_copied_at = self.last_copied_at;
         run_in_thread(move || {
-            let mut file = scope.map(ChangeFile::create).transpose()?;
-            let route = follow_logs(&candidates, &files, history, file.as_mut())?;
+            let mut file = scope.map(BinlogReplayFile::create).transpose()?;
+            let route = build_binlog_chain(&candidates, &files, history, file.as_mut())?;
             Ok(BinlogCoverage {
                 last_covered_second: route.last_covered_second(last_copied_at),
-                has_all_live_logs: route.has_all_live_logs(),
-                obstacle: route.describe_obstacle(),
+                has_all_server_logs: route.has_all_live_logs(),
+                limit_reason: route.describe_obstacle(),
                 history: route.history,
                 file,
             })
@@ -314,9 +320,9 @@ impl BinlogCollection {
         .await
     }
 
-    /// Builds the restore window for `coverage`. `cluster_limit` is the reason why the running
-    /// cluster does not extend it.
-    fn build_window(
+    /// Builds the period to which the backup can be restored, from `coverage`. `cluster_limit` says
+    /// why the binary logs of the running cluster cannot extend that period.
+    fn build_restore_window(
         &self,
         backup: &BackupDescription,
         coverage: &BinlogCoverage,
@@ -327,7 +333,7 @@ impl BinlogCollection {
         let is_empty = self.candidates.is_empty() && self.damage_message.is_none();
         let limits = [
             self.damage_message.clone(),
-            coverage.obstacle.clone(),
+            coverage.limit_reason.clone(),
             cluster_limit,
         ];
         let limits: Vec<String> = limits.into_iter().flatten().collect();
@@ -352,12 +358,12 @@ impl BinlogCoverage {
     }
 }
 
-/// The logs of the running cluster that continue a history.
+/// The binary logs on a running server that are needed to roll a backup forward.
 struct LiveBinlogs<'a> {
     server: BinlogServer<'a>,
     logs: ServerLogs,
     needed_logs: Vec<ServerLog>,
-    /// Why the cluster may have committed transactions after the end of these logs.
+    /// Set if the cluster may have newer transactions than these logs contain; the text says why.
     lag_reason: Option<String>,
 }
 
@@ -383,7 +389,9 @@ impl<'a> LiveBinlogs<'a> {
             Err(error) => (server.list_logs(false).await?, Some(error.to_string())),
         };
 
-        let needed_logs = source.files_after(&logs, &history.end_base())?.to_vec();
+        let needed_logs = source
+            .files_after(&logs, &history.to_replay_base())?
+            .to_vec();
         Ok(Self {
             server,
             logs,

@@ -3,7 +3,7 @@
 use crate::api::{Api, PodRef};
 use crate::decide::backup::logs::{BinlogSource, LastStoredBinlog, StoredBinlogIndex};
 use crate::model::backup::BackupDescription;
-use crate::model::binary_log::CopiedLogs;
+use crate::model::binary_log::CopiedBinlogs;
 use crate::model::log_summary::StoredLogName;
 use crate::model::snapshot::Snapshot;
 
@@ -21,17 +21,17 @@ pub async fn copy_logs(
     backup: &BackupDescription,
     stored: &StoredBinlogs<'_>,
     mut report_progress: impl FnMut(&str),
-) -> Result<CopiedLogs, BinlogError> {
+) -> Result<CopiedBinlogs, BinlogError> {
     let source = BinlogSource::choose_up_to_date(snapshot, backup)?;
     let temp_dir = tempfile::tempdir()?;
-    let tails = read_stored_tails(stored, temp_dir.path()).await?;
+    let tails = index_stored_logs(stored, temp_dir.path()).await?;
     let server = BinlogServer {
         api,
         pod: PodRef::for_member(&snapshot.objects.stateful_set, source.ordinal),
     };
     let logs = server.list_logs(source.is_galera_member()).await?;
 
-    let mut copied = CopiedLogs {
+    let mut copied = CopiedBinlogs {
         pod: source.pod.clone(),
         files: Vec::new(),
         size_bytes: 0,
@@ -52,11 +52,11 @@ pub async fn copy_logs(
         copied.files.push(name.file_name());
     }
 
-    stored.record_copy(logs.listed_at).await?;
+    stored.save_copy_time(logs.listed_at).await?;
     Ok(copied)
 }
 
-async fn read_stored_tails(
+async fn index_stored_logs(
     stored: &StoredBinlogs<'_>,
     temp_dir: &std::path::Path,
 ) -> Result<StoredBinlogIndex, BinlogError> {

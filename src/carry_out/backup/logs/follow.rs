@@ -8,7 +8,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 
 use crate::decide::backup::logs::history::{
-    BinlogCandidate, BinlogChain, BinlogMismatch, BinlogPass, TransactionHistory,
+    BinlogCandidate, BinlogChain, BinlogMismatch, BinlogScan, TransactionHistory,
     TransactionTreatment,
 };
 use crate::decide::backup::logs::scope::{BackupScope, BinlogEventFilter};
@@ -20,14 +20,14 @@ use super::reader::{BinlogFileError, BinlogReader};
 /// Events are compressed in pieces of at least this size.
 const MIN_BATCH_BYTES: usize = 256 << 10;
 
-/// A gzip-compressed binary log with the transactions to apply. It has one gzip member for each
-/// source log, so that a source log can be removed again.
-pub(super) struct ChangeFile {
+/// A temporary, gzip-compressed binary log that collects the transactions to apply. Each source log
+/// becomes a separate gzip member, so that a rejected log can be undone by truncating the file.
+pub(super) struct BinlogReplayFile {
     pub file: File,
     pub filter: BinlogEventFilter,
 }
 
-impl ChangeFile {
+impl BinlogReplayFile {
     pub(super) fn create(scope: BackupScope) -> io::Result<Self> {
         let mut first_member = GzEncoder::new(tempfile::tempfile()?, Compression::fast());
         first_member.write_all(&BINLOG_MAGIC)?;
@@ -38,21 +38,21 @@ impl ChangeFile {
     }
 }
 
-/// Follows `history` as far as the candidates continue it. `files` has the local file of each
-/// candidate.
-pub(super) fn follow_logs<'a>(
+/// Reads the candidate binary logs that continue `history` without a gap, and returns them as a
+/// chain. `files` holds the local path of each candidate.
+pub(super) fn build_binlog_chain<'a>(
     candidates: &'a [BinlogCandidate],
     files: &[PathBuf],
     history: TransactionHistory,
-    mut changes: Option<&mut ChangeFile>,
+    mut changes: Option<&mut BinlogReplayFile>,
 ) -> Result<BinlogChain<'a>, BinlogError> {
     let mut route = BinlogChain::new(candidates, history);
-    while let Some(mut pass) = route.next_pass() {
+    while let Some(mut pass) = route.start_next_scan() {
         let candidate = &candidates[pass.candidate_index()];
         let path = &files[pass.candidate_index()];
         let Some(changes) = changes.as_deref_mut() else {
             let rejection = read_log(candidate, path, &mut pass, None)?;
-            route.finish_pass(pass, rejection);
+            route.finish_scan(pass, rejection);
             continue;
         };
 
@@ -67,7 +67,7 @@ pub(super) fn follow_logs<'a>(
         )?;
         gzip_member.finish()?;
 
-        if route.finish_pass(pass, rejection) {
+        if route.finish_scan(pass, rejection) {
             changes.filter = filter;
         } else {
             changes.file.set_len(previous_length)?;
@@ -81,7 +81,7 @@ pub(super) fn follow_logs<'a>(
 fn read_log(
     candidate: &BinlogCandidate,
     path: &Path,
-    pass: &mut BinlogPass,
+    pass: &mut BinlogScan,
     mut output: Option<(&mut BinlogEventFilter, &mut dyn io::Write)>,
 ) -> Result<Option<BinlogMismatch>, BinlogError> {
     let unusable_error = |source: BinlogFileError| BinlogError::UnusableFile {

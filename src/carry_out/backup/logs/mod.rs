@@ -12,7 +12,7 @@ mod stored;
 use std::io;
 
 use crate::api::permission::MayBeForbidden;
-use crate::decide::backup::logs::BinlogDiscontinuity;
+use crate::decide::backup::logs::BinlogReplayError;
 use crate::decide::backup::logs::history::UnusableBackupError;
 use crate::failure::{Failure, FailureKind};
 
@@ -28,7 +28,7 @@ pub use stored::StoredBinlogs;
 #[derive(Debug, thiserror::Error)]
 pub enum BinlogError {
     #[error(transparent)]
-    Discontinuity(#[from] BinlogDiscontinuity),
+    Discontinuity(#[from] BinlogReplayError),
     #[error(transparent)]
     UnusableBase(#[from] UnusableBackupError),
     #[error(transparent)]

@@ -63,8 +63,8 @@ impl BinlogReader {
         LogEvent::new(&self.event, self.has_checksums)
     }
 
-    /// Reads the next event. Returns `None` at the end of the file, even in the middle of an event,
-    /// because the server may have been writing it.
+    /// Reads the next event, or returns `None` at the end of the file. A truncated last event also
+    /// counts as the end, because the server may still have been writing it.
     pub(super) fn next_event(&mut self) -> Result<Option<LogEvent<'_>>, BinlogFileError> {
         self.event.clear();
         self.fill_event_to(EVENT_HEADER_LENGTH)?;

@@ -45,8 +45,9 @@ impl MayBeForbidden for ReplayError {
 }
 
 impl TemporaryServer {
-    /// Finds and applies the changes up to and including the second `until`, during an operation.
-    /// The backup is a local file, a snapshot, or on a PVC that this pod mounts.
+    /// Rolls the temporary server forward to the time `until`, including that whole second, by
+    /// applying binary logs. It is used within an operation, where the backup is a local file, a
+    /// snapshot, or a file on a PVC that this pod mounts.
     ///
     /// # Errors
     /// If the binary logs do not contain all changes, or one cannot be applied.
@@ -86,10 +87,11 @@ impl TemporaryServer {
             .await
     }
 
-    /// Applies the changes, and checks that the last one was the last that the session ran.
+    /// Applies transactions from binary logs to the temporary server. Then it verifies by GTID that
+    /// the last of them was executed.
     ///
     /// # Errors
-    /// If a change cannot be applied.
+    /// If a transaction cannot be applied.
     pub async fn replay_changes(&self, changes: &BinlogChanges) -> Result<(), ReplayError> {
         let Some(last) = &changes.history.last_applied else {
             return Ok(());

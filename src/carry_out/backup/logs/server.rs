@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use crate::api::transfer::{FileTransferError, TransferError, find_reported_value, receive_file};
 use crate::api::{Api, PodRef};
-use crate::carry_out::backup::SEND_SCRIPT;
+use crate::carry_out::backup::SEND_BACKUP_SCRIPT;
 use crate::carry_out::in_pod::{self, PodScriptError};
 use crate::model::log_event::creation_time;
 use crate::model::log_summary::{LogSummary, ServerLog, ServerLogs};
@@ -57,7 +57,8 @@ impl BinlogServer<'_> {
             .ok_or_else(|| self.server_error(ServerBinlogError::IncompleteListing))
     }
 
-    /// Copies a log, up to the size that was listed, to the local gzip file `destination`.
+    /// Downloads a binary log to the local gzip file `destination`. Only the first bytes, up to the
+    /// size recorded in `log`, are copied.
     pub(super) async fn fetch_log(
         &self,
         logs: &ServerLogs,
@@ -103,8 +104,12 @@ impl BinlogServer<'_> {
         } else {
             "send_log"
         };
-        let script =
-            in_pod::build_sql_script(self.api, &settings, &[SEND_SCRIPT, BINLOG_SCRIPT], function);
+        let script = in_pod::build_sql_script(
+            self.api,
+            &settings,
+            &[SEND_BACKUP_SCRIPT, BINLOG_SCRIPT],
+            function,
+        );
 
         let mut file = File::create(destination)?;
         match receive_file(self.api, &self.pod, &script, async |bytes: &[u8]| {

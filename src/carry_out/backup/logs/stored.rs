@@ -45,8 +45,8 @@ impl<'a> StoredBinlogs<'a> {
         Ok(names)
     }
 
-    /// Returns when the last complete copy began, or `None` if no copy has finished or its record
-    /// is damaged.
+    /// Returns the start time of the last finished copy of binary logs to this folder. `None` if no
+    /// copy has finished, or the file with that time is damaged.
     pub(super) async fn last_copied_at(&self) -> Result<Option<Timestamp>, BinlogError> {
         let path = self.path_of(COPIED_UNTIL_FILE);
         if self.storage.find_file(&path).await?.is_none() {
@@ -58,7 +58,7 @@ impl<'a> StoredBinlogs<'a> {
         Ok(String::from_utf8_lossy(&text).trim().parse().ok())
     }
 
-    pub(super) async fn record_copy(&self, started_at: Timestamp) -> Result<(), BinlogError> {
+    pub(super) async fn save_copy_time(&self, started_at: Timestamp) -> Result<(), BinlogError> {
         Ok(self
             .storage
             .write_file(
@@ -119,7 +119,7 @@ impl<'a> StoredBinlogs<'a> {
         }
 
         match last_copy {
-            Some(started_at) => other.record_copy(started_at).await,
+            Some(started_at) => other.save_copy_time(started_at).await,
             None => Ok(()),
         }
     }

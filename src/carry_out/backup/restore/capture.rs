@@ -4,7 +4,7 @@ use crate::api::transfer::to_hex;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::read_enabled_events;
 use crate::decide::restore::scope::RestoredDatabase;
-use crate::decide::restore::swap::{StoredProgram, SwapRecord};
+use crate::decide::restore::swap::{DatabaseSwapRecord, StoredProgram};
 use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::ObjectKind;
 use crate::model::dump::{quote_name, quote_qualified_name};
@@ -21,16 +21,17 @@ const SESSION_SETTING_COLUMNS: [&str; 4] = [
     "character_set_client",
     "collation_connection",
 ];
-/// Swap records are stored in chunks of this size, which fit the smallest usual
-/// `max_allowed_packet`.
-const RECORD_CHUNK_SIZE: usize = 256 << 10;
+/// The size of the pieces in which the JSON of the [`DatabaseSwapRecord`]s is inserted into a table. A
+/// piece fits into the smallest common `max_allowed_packet`.
+const SWAP_RECORD_CHUNK_BYTES: usize = 256 << 10;
 
 impl Restorer<'_> {
-    /// Reads the swap records from the control database. They are empty if the swap has not begun.
+    /// Reads from the server what the table swap of this restore changes in each database. The list
+    /// is empty if the swap has not begun.
     pub(super) async fn read_swap_records(
         &self,
         session: &mut RestoreSession,
-    ) -> Result<Vec<SwapRecord>, ChangeFailure> {
+    ) -> Result<Vec<DatabaseSwapRecord>, ChangeFailure> {
         let query = format!(
             "SELECT TO_BASE64(text) FROM {} ORDER BY id",
             quote_qualified_name(&self.job.scope.control_database, SWAP_RECORDS_TABLE)
@@ -53,16 +54,17 @@ impl Restorer<'_> {
         serde_json::from_slice(&json).map_err(|_| unreadable_result_error(&query))
     }
 
-    /// Replaces the stored swap records with records of the current state of the databases.
+    /// Determines what the table swap will change in each database, and stores that on the server
+    /// for an abort. It replaces `earlier_records`, which an earlier attempt has stored.
     pub(super) async fn write_swap_records(
         &self,
         session: &mut RestoreSession,
         inventory: &DumpInventory,
-        earlier_records: &[SwapRecord],
-    ) -> Result<Vec<SwapRecord>, ChangeFailure> {
+        earlier_records: &[DatabaseSwapRecord],
+    ) -> Result<Vec<DatabaseSwapRecord>, ChangeFailure> {
         let mut records = Vec::new();
         for (index, database) in self.job.scope.databases.iter().enumerate() {
-            let mut record = self.capture_database(session, inventory, database).await?;
+            let mut record = self.build_swap_record(session, inventory, database).await?;
             // An earlier attempt may have created the database.
             if let Some(earlier) = earlier_records.get(index) {
                 record
@@ -77,7 +79,7 @@ impl Restorer<'_> {
         let json = serde_json::to_vec(&records).expect("a record has only string keys");
         session.execute("START TRANSACTION").await?;
         session.execute(&format!("DELETE FROM {table}")).await?;
-        for (id, piece) in json.chunks(RECORD_CHUNK_SIZE).enumerate() {
+        for (id, piece) in json.chunks(SWAP_RECORD_CHUNK_BYTES).enumerate() {
             session
                 .execute(&format!(
                     "INSERT INTO {table} VALUES ({id}, X'{}')",
@@ -90,17 +92,17 @@ impl Restorer<'_> {
         Ok(records)
     }
 
-    async fn capture_database(
+    async fn build_swap_record(
         &self,
         session: &mut RestoreSession,
         inventory: &DumpInventory,
         database: &RestoredDatabase,
-    ) -> Result<SwapRecord, ChangeFailure> {
+    ) -> Result<DatabaseSwapRecord, ChangeFailure> {
         let live_objects = read_database_objects(session, &database.target).await?;
-        let outgoing_objects = database.outgoing_objects(inventory, &live_objects);
+        let replaced_objects = database.objects_to_replace_or_drop(inventory, &live_objects);
 
         // The triggers of a table fire in the order of their creation.
-        let mut keys: Vec<&ObjectKey> = outgoing_objects
+        let mut keys: Vec<&ObjectKey> = replaced_objects
             .iter()
             .filter(|key| key.kind != ObjectKind::Table)
             .collect();
@@ -113,28 +115,28 @@ impl Restorer<'_> {
                 .await?;
         }
 
-        let mut outgoing_programs = Vec::new();
+        let mut replaced_programs = Vec::new();
         for key in keys {
-            outgoing_programs.push(read_stored_program(session, key).await?);
+            replaced_programs.push(read_stored_program(session, key).await?);
         }
 
-        Ok(SwapRecord {
+        Ok(DatabaseSwapRecord {
             database: database.clone(),
             previous_options: session.read_database_options(&database.target).await?,
-            incoming_objects: database.incoming_objects(inventory),
-            outgoing_objects,
-            outgoing_programs,
+            restored_objects: database.objects_to_create(inventory),
+            replaced_objects,
+            replaced_programs,
         })
     }
 
-    /// Enables, in the recorded definitions, the events that run on another server. An event runs
-    /// on one Galera member, and is disabled on the others.
-    async fn enable_events_running_elsewhere(&self, records: &mut [SwapRecord]) {
+    /// Marks a scheduled event as enabled in `records` if it is enabled on another server. This is
+    /// needed on Galera, where an event is enabled on one member and disabled on all others.
+    async fn enable_events_running_elsewhere(&self, records: &mut [DatabaseSwapRecord]) {
         const DISABLED_ON_REPLICA_CLAUSE: &str = " PRESERVE DISABLE ON SLAVE ";
 
         let programs = records
             .iter_mut()
-            .flat_map(|record| &mut record.outgoing_programs);
+            .flat_map(|record| &mut record.replaced_programs);
         let disabled: Vec<_> = programs
             .filter(|it| {
                 it.key.kind == ObjectKind::Event

@@ -16,10 +16,10 @@ use crate::decide::backup::source::CatchUpTarget;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action_results::SavedDatabases;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
-use crate::decide::restore::job::{RestoreJob, RestoreSituation};
+use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::decide::restore::scope::{RestoreScope, RestoreSelection};
-use crate::decide::restore::script::LoadPass;
-use crate::decide::restore::survey::ClusterSurvey;
+use crate::decide::restore::script::LoadTask;
+use crate::decide::restore::survey::PreRestoreState;
 use crate::model::backup::BackupFileInfo;
 use crate::model::database_name::is_database_name;
 use crate::model::dump::inventory::DumpInventory;
@@ -53,7 +53,7 @@ impl StepExecutor<'_> {
             .map(drop)
     }
 
-    /// Dumps those of the named databases that exist to a local file.
+    /// Dumps the databases in `names` to a local file. Databases that do not exist are skipped.
     pub(in crate::carry_out) async fn save_databases(
         &self,
         snapshot: &Snapshot,
@@ -82,7 +82,7 @@ impl StepExecutor<'_> {
         let mut task = BackupTask::for_member(self.api, snapshot, ordinal, self.clock)
             .map_err(|why| ChangeFailure::Rejected(why.to_string()))?;
         task.contents = existing;
-        task.contents.is_replaced_data = true;
+        task.contents.has_only_replaced_tables = true;
         task.options.is_write_free = true;
 
         let backup = task
@@ -127,13 +127,13 @@ impl StepExecutor<'_> {
 
         let planned_job = match &self.task {
             Some(Task::InPlaceRestore(restoring)) => {
-                restoring.job.as_ref().filter(|job| job.file == file)
+                restoring.job.as_ref().filter(|job| job.dump_path == file)
             }
             _ => None,
         };
         let job = match planned_job {
             Some(job) => job.clone(),
-            None => job_for_whole_backup(snapshot, ordinal, (file, dump), survey).await?,
+            None => build_full_restore_job(snapshot, ordinal, (file, dump), survey).await?,
         };
 
         let remarks = self
@@ -157,13 +157,14 @@ impl StepExecutor<'_> {
     }
 }
 
-/// Builds the job that loads one of this plugin's backups unchanged: a saved file, or the backup of
-/// a restore that an earlier release began.
-async fn job_for_whole_backup(
+/// Builds a restore job that loads a whole dump made by this plugin, without selecting or renaming
+/// anything. The dump is either a safety copy of replaced data, or the backup of a restore that an
+/// older plugin release began.
+async fn build_full_restore_job(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     (file, dump): (&str, &BackupFileInfo),
-    survey: ClusterSurvey,
+    survey: PreRestoreState,
 ) -> Result<RestoreJob, RestoreStepError> {
     let read_options = DumpReadOptions::default();
     let inventory = scan_unchanged_dump(file, dump, &read_options).await?;
@@ -171,8 +172,8 @@ async fn job_for_whole_backup(
     let scope = RestoreScope::new("unused", &selection, &inventory, &survey)
         .map_err(|error| ChangeFailure::Rejected(format!("{file} cannot be loaded: {error}")))?;
 
-    let situation = RestoreSituation {
-        file: file.to_owned(),
+    let situation = RestoreInputs {
+        dump_path: file.to_owned(),
         dump: dump.clone(),
         read_options,
         inventory,
@@ -191,7 +192,7 @@ impl Restorer<'_> {
         session: &mut RestoreSession,
     ) -> Result<Vec<String>, RestoreStepError> {
         let inventory = self.load_inventory().await?;
-        self.change_settings(|setting| &setting.temporary_value)
+        self.set_temporary_settings(|setting| &setting.temporary_value)
             .await?;
         let loaded = self.load_with_accounts(session, &inventory).await;
         let reverted = self.revert_settings(session).await;
@@ -226,7 +227,7 @@ impl Restorer<'_> {
         }
 
         let loaded = async {
-            self.run_pass(inventory, LoadPass::InPlace, Vec::new())
+            self.load_part_of_dump(inventory, LoadTask::InPlace, Vec::new())
                 .await?;
             let remarks = self.create_accounts(session, inventory).await?;
             Ok([remarks, self.copy_system_tables(session, inventory).await?].concat())

@@ -21,7 +21,7 @@ use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepResult};
 use crate::decide::operation::restore::staged::StagedRestore;
 use crate::decide::restore::job::{RestoreJob, TemporarySetting};
-use crate::decide::restore::script::{LoadPass, LoadPassTranslator};
+use crate::decide::restore::script::{LoadTask, LoadTaskTranslator};
 use crate::decide::restore::swap::RestoreMarker;
 use crate::model::backup::BackupFileInfo;
 use crate::model::dump::inventory::DumpInventory;
@@ -35,8 +35,8 @@ use super::reader::read_dump;
 use super::run_in_thread;
 use session::RestoreSession;
 
-/// How long replicas may take to apply the restored functions before their temporary setting is
-/// reverted.
+/// How long to wait for replicas to apply the restored stored functions. After that, the setting
+/// that was changed to allow these functions is reverted.
 const REPLICA_APPLY_TIMEOUT_SECONDS: u32 = 3600;
 
 /// Why a step of a logical restore did not complete.
@@ -124,46 +124,52 @@ impl Restorer<'_> {
         step: RestoreStep,
     ) -> Result<RestoreStepResult, RestoreStepError> {
         use RestoreStep::{
-            Append, Discard, Finish, SaveReplaced, SaveReverted, Stage, Swap, SwapBack,
+            AppendRows, DiscardStaging, Finish, LoadIntoStaging, SaveReplacedTables,
+            SaveRevertedTables, SwapBack, SwapTables,
         };
 
         let mut session = RestoreSession::open(self.api, &self.pod).await?;
-        let marker = self.read_marker(&mut session).await?;
-        if matches!(step, Stage | Swap | Append | SwapBack) {
-            self.change_settings(|setting| &setting.temporary_value)
+        let marker = self.read_progress_marker(&mut session).await?;
+        if matches!(step, LoadIntoStaging | SwapTables | AppendRows | SwapBack) {
+            self.set_temporary_settings(|setting| &setting.temporary_value)
                 .await?;
         }
 
         let go_back_to =
             |earlier_step| RestoreStepResult::ContinueAt(Some(earlier_step), Vec::new());
         let remarks = match (step, marker) {
-            (Stage, Some(_)) | (SaveReverted, None | Some(RestoreMarker::Staged)) => Vec::new(),
-            (Swap | SaveReplaced | Append, None) => return Ok(go_back_to(Stage)),
-            // Only an earlier attempt of this step may have dropped the marker.
-            (Finish, None) if !restore.is_repeating_finish => return Ok(go_back_to(Stage)),
-            (SaveReplaced | Append | Finish, Some(RestoreMarker::Staged)) => {
-                return Ok(go_back_to(Swap));
+            (LoadIntoStaging, Some(_))
+            | (SaveRevertedTables, None | Some(RestoreMarker::Staged)) => Vec::new(),
+            (SwapTables | SaveReplacedTables | AppendRows, None) => {
+                return Ok(go_back_to(LoadIntoStaging));
             }
-            (SaveReverted | Discard, Some(RestoreMarker::Swapped)) => {
+            // Only an earlier attempt of this step may have dropped the marker.
+            (Finish, None) if !restore.is_retrying_final_step => {
+                return Ok(go_back_to(LoadIntoStaging));
+            }
+            (SaveReplacedTables | AppendRows | Finish, Some(RestoreMarker::Staged)) => {
+                return Ok(go_back_to(SwapTables));
+            }
+            (SaveRevertedTables | DiscardStaging, Some(RestoreMarker::Swapped)) => {
                 return Ok(go_back_to(SwapBack));
             }
-            (Stage, None) => self
+            (LoadIntoStaging, None) => self
                 .load_into_staging(&mut session)
                 .await
                 .map(|()| Vec::new())?,
-            (Swap, Some(marker)) => return self.swap_tables(&mut session, marker).await,
-            (SaveReplaced, _) => {
-                self.save_replaced_tables(&mut session, &restore.save_file_of(step))
+            (SwapTables, Some(marker)) => return self.swap_tables(&mut session, marker).await,
+            (SaveReplacedTables, _) => {
+                self.save_replaced_tables(&mut session, &restore.output_file_for_step(step))
                     .await?
             }
-            (Append, _) => self.append_rows(&mut session).await?,
-            (SwapBack, marker) => self.swap_back(&mut session, marker).await?,
-            (SaveReverted, _) => {
+            (AppendRows, _) => self.append_rows(&mut session).await?,
+            (SwapBack, marker) => self.undo_table_swap(&mut session, marker).await?,
+            (SaveRevertedTables, _) => {
                 return Ok(self
-                    .save_reverted_tables(&mut session, &restore.save_file_of(step))
+                    .save_reverted_tables(&mut session, &restore.output_file_for_step(step))
                     .await?);
             }
-            (Finish | Discard, _) => {
+            (Finish | DiscardStaging, _) => {
                 self.drop_scratch_databases(&mut session).await?;
                 self.revert_settings(&mut session).await?
             }
@@ -172,9 +178,9 @@ impl Restorer<'_> {
         Ok(RestoreStepResult::Done(remarks))
     }
 
-    /// Reads the marker table of the restore. Returns `None` if the load is not complete, or the
-    /// scratch databases were dropped.
-    async fn read_marker(
+    /// Reads how far the restore has progressed on the server. Returns `None` if the dump is not
+    /// completely loaded yet, or if the restore's temporary databases have been dropped.
+    async fn read_progress_marker(
         &self,
         session: &mut RestoreSession,
     ) -> Result<Option<RestoreMarker>, ChangeFailure> {
@@ -186,11 +192,11 @@ impl Restorer<'_> {
         Ok(RestoreMarker::ALL.into_iter().find(is_present))
     }
 
-    /// Returns the inventory of the dump. After a resume the file is scanned again, which fails if
-    /// it has changed.
+    /// Returns the list of objects in the dump. A resumed restore has to scan the file to get it,
+    /// and fails if the file has changed.
     async fn load_inventory(&self) -> Result<Arc<DumpInventory>, LoadError> {
         let RestoreJob {
-            file,
+            dump_path,
             dump,
             read_options,
             inventory,
@@ -199,25 +205,26 @@ impl Restorer<'_> {
 
         match inventory {
             Some(inventory) => Ok(Arc::clone(inventory)),
-            None => scan_unchanged_dump(file, dump, read_options).await,
+            None => scan_unchanged_dump(dump_path, dump, read_options).await,
         }
     }
 
-    /// Runs one pass over the file, and then `epilogue` in the same session.
-    async fn run_pass(
+    /// Runs the statements of the dump that `pass` selects, followed by `epilogue`, in one session.
+    async fn load_part_of_dump(
         &self,
         inventory: &Arc<DumpInventory>,
-        pass: LoadPass,
+        pass: LoadTask,
         epilogue: Vec<OutgoingStatement>,
     ) -> Result<(), LoadError> {
-        let translator = LoadPassTranslator::new(self.job, inventory, pass);
+        let translator = LoadTaskTranslator::new(self.job, inventory, pass);
         if !pass.reads_rows() {
             let mut script = translator.translate_definitions();
             script.extend(epilogue);
             return self.run_script(script).await;
         }
 
-        let statements = read_dump(Path::new(&self.job.file))?.with_options(&self.job.read_options);
+        let statements =
+            read_dump(Path::new(&self.job.dump_path))?.with_options(&self.job.read_options);
         let script = translator
             .translate_file(statements)
             .chain(epilogue.into_iter().map(Ok));
@@ -228,9 +235,9 @@ impl Restorer<'_> {
         load_statements(self.api, &self.pod, script.into_iter().map(Ok)).await
     }
 
-    /// Sets each temporary setting to the value that `select_value` returns. Servers that do not
-    /// respond are skipped.
-    async fn change_settings(
+    /// Sets each server variable that the restore changes temporarily. `select_value` chooses
+    /// between its temporary and its original value. Servers that do not respond are skipped.
+    async fn set_temporary_settings(
         &self,
         select_value: impl Fn(&TemporarySetting) -> &String,
     ) -> Result<(), ChangeFailure> {
@@ -245,8 +252,8 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    /// Reverts the temporary settings, after the other servers have applied the statements that
-    /// required them.
+    /// Reverts the server variables that the restore changed temporarily. It first waits until the
+    /// other servers have applied the statements that needed the temporary values.
     async fn revert_settings(
         &self,
         session: &mut RestoreSession,
@@ -301,7 +308,7 @@ impl Restorer<'_> {
             }
         }
 
-        self.change_settings(|setting| &setting.original_value)
+        self.set_temporary_settings(|setting| &setting.original_value)
             .await?;
         Ok(remarks)
     }
@@ -331,7 +338,8 @@ pub async fn scan_dump(
     Ok((Arc::new(inventory?), dump))
 }
 
-/// Scans the dump that a journal names, and fails if it is not the file that the plan was made for.
+/// Scans the dump file of a restore operation. Fails if the file differs from `planned`, the one
+/// for which the restore was planned.
 async fn scan_unchanged_dump(
     file: &str,
     planned: &BackupFileInfo,

@@ -13,8 +13,8 @@ use crate::carry_out::backup::run_in_thread;
 use crate::carry_out::backup::storage::Storage as _;
 use crate::carry_out::backup::storage::local::{LocalStorage, PartialFile, remove_local_backup};
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
-use crate::decide::restore::saved::{SAVED_DUMP_HEADER, SavedDumpTranslator};
-use crate::decide::restore::swap::SwapRecord;
+use crate::decide::restore::saved::{SAVED_DUMP_HEADER, ScratchDumpTranslator};
+use crate::decide::restore::swap::DatabaseSwapRecord;
 use crate::model::backup::format::FileFormat;
 use crate::model::backup::{BackupDescription, BackupFileInfo, Compression, Database};
 
@@ -28,14 +28,14 @@ impl Restorer<'_> {
         file: &str,
     ) -> Result<Vec<String>, ChangeFailure> {
         let mut records = self.read_swap_records(session).await?;
-        records.retain(|record| !record.outgoing_objects.is_empty());
+        records.retain(|record| !record.replaced_objects.is_empty());
         if records.is_empty() {
             return Ok(Vec::new());
         }
 
         let retired_databases = records
             .iter()
-            .map(|it| self.job.scope.retired_database(&it.database))
+            .map(|it| self.job.scope.replaced_tables_database_name(&it.database))
             .collect();
         let omissions = self
             .save_scratch_databases(session, retired_databases, records, file)
@@ -51,8 +51,8 @@ impl Restorer<'_> {
         Ok(remarks)
     }
 
-    /// Saves the restored tables after an abort. An abort must finish even if the file cannot be
-    /// written; the tables then stay on the cluster.
+    /// After an aborted restore, dumps the tables that had been restored to `file`. If the file
+    /// cannot be written, the abort still finishes, and the tables are left on the server.
     pub(super) async fn save_reverted_tables(
         &self,
         session: &mut RestoreSession,
@@ -60,13 +60,13 @@ impl Restorer<'_> {
     ) -> Result<RestoreStepResult, ChangeFailure> {
         let mut records = self.read_swap_records(session).await?;
         for record in &mut records {
-            record.outgoing_programs.clear();
+            record.replaced_programs.clear();
             record.database.is_replaced = false;
         }
 
         let staging_databases = records
             .iter()
-            .map(|it| self.job.scope.staging_database(&it.database))
+            .map(|it| self.job.scope.staging_database_name(&it.database))
             .collect();
         match self
             .save_scratch_databases(session, staging_databases, records, file)
@@ -88,13 +88,13 @@ impl Restorer<'_> {
         }
     }
 
-    /// Dumps scratch databases to `file` under their original names. Returns what the dump could
-    /// not include.
+    /// Dumps temporary databases of the restore to `file`, under the names of the real databases.
+    /// Returns notes on what the dump could not include.
     async fn save_scratch_databases(
         &self,
         session: &mut RestoreSession,
         databases: Vec<String>,
-        records: Vec<SwapRecord>,
+        records: Vec<DatabaseSwapRecord>,
         file: &str,
     ) -> Result<Vec<String>, ChangeFailure> {
         let mut task = BackupTask::for_member(self.api, self.snapshot, self.ordinal, self.clock)
@@ -103,7 +103,7 @@ impl Restorer<'_> {
         task.has_binlog = false;
         task.galera_position = None;
         task.options.is_write_free = true;
-        task.contents.is_replaced_data = true;
+        task.contents.has_only_replaced_tables = true;
         task.contents.lower_case_table_names =
             self.job.read_options.has_case_insensitive_names.into();
 
@@ -123,7 +123,7 @@ impl Restorer<'_> {
             .await
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
-        let saved = SavedDumpTranslator::new(self.job.scope.clone(), records);
+        let saved = ScratchDumpTranslator::new(self.job.scope.clone(), records);
         let from = scratch_file.clone();
         let to = file.to_owned();
         let written =
@@ -148,7 +148,7 @@ impl Restorer<'_> {
 
 /// Rewrites the dump `from` into the file `to`, in the format that the name of `to` implies.
 fn write_saved_file(
-    saved: SavedDumpTranslator,
+    saved: ScratchDumpTranslator,
     from: &Path,
     to: &Path,
 ) -> io::Result<BackupFileInfo> {
@@ -180,7 +180,7 @@ fn write_saved_file(
 }
 
 fn write_statements<W: Write>(
-    mut saved: SavedDumpTranslator,
+    mut saved: ScratchDumpTranslator,
     from: &Path,
     mut writer: W,
 ) -> io::Result<W> {

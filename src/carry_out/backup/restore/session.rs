@@ -5,8 +5,8 @@ use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::model::sql::quote_string;
 
-/// The session settings for a restore. With foreign key checks off, scratch databases can be
-/// dropped in any order.
+/// The session settings for a restore. Foreign key checks are off, so that the restore's temporary
+/// databases can be dropped in any order.
 const SESSION_SETUP_SQL: &str = "SET SESSION sql_mode = '', foreign_key_checks = 0, lock_wait_timeout = 60, max_statement_time = 0, \
     group_concat_max_len = 1048576, autocommit = 1, sql_quote_show_create = 1";
 

@@ -5,9 +5,9 @@ use futures::future::try_join_all;
 
 use crate::api::writes::ChangeFailure;
 use crate::decide::restore::accounts::system_rows_query;
-use crate::decide::restore::programs::{ProgramScript, RestoreSide};
-use crate::decide::restore::script::LoadPass;
-use crate::decide::restore::survey::ClusterSurvey;
+use crate::decide::restore::programs::{ProgramScript, RestoreDestination};
+use crate::decide::restore::script::LoadTask;
+use crate::decide::restore::survey::PreRestoreState;
 use crate::decide::restore::swap::RestoreMarker;
 use crate::model::dump::inventory::{DumpInventory, SYSTEM_TABLES};
 use crate::model::dump::meaning::ObjectKind;
@@ -18,10 +18,10 @@ use super::session::RestoreSession;
 use super::survey::read_database_objects;
 use super::{RestoreStepError, Restorer};
 
-/// The table of the control database that holds a swap record for each database.
+/// The name of the table in which a restore stores what its table swap changes in each database.
 pub(super) const SWAP_RECORDS_TABLE: &str = "records";
-/// The table of the control database that gets a row in the transaction that appends rows to
-/// existing tables.
+/// The name of the table that shows whether a restore has appended its rows to existing tables. A
+/// row is inserted into it in the same transaction.
 pub(super) const APPEND_MARKER_TABLE: &str = "appended";
 
 impl Restorer<'_> {
@@ -36,10 +36,10 @@ impl Restorer<'_> {
         self.drop_scratch_databases(session).await?;
         self.create_scratch_databases(session).await?;
 
-        for round in LoadPass::staging_rounds(self.job, &inventory) {
+        for round in LoadTask::staging_rounds(self.job, &inventory) {
             let passes = round
                 .into_iter()
-                .map(|pass| self.run_pass(&inventory, pass, Vec::new()));
+                .map(|pass| self.load_part_of_dump(&inventory, pass, Vec::new()));
             try_join_all(passes).await?;
         }
         self.test_stored_programs(session, &inventory).await?;
@@ -79,8 +79,8 @@ impl Restorer<'_> {
             let options = session.read_database_options(&database.target).await?;
             let options = options.as_deref().unwrap_or("");
             for name in [
-                scope.staging_database(database),
-                scope.retired_database(database),
+                scope.staging_database_name(database),
+                scope.replaced_tables_database_name(database),
             ] {
                 session
                     .execute(&format!("CREATE DATABASE {} {options}", quote_name(&name)))
@@ -96,13 +96,13 @@ impl Restorer<'_> {
         inventory: &DumpInventory,
     ) -> Result<(), RestoreStepError> {
         let scope = &self.job.scope;
-        let mut survey = ClusterSurvey::default();
+        let mut survey = PreRestoreState::default();
         for database in &scope.databases {
             let objects = read_database_objects(session, &database.target).await?;
             survey.databases.insert(database.target.clone(), objects);
         }
 
-        let script = ProgramScript::new(scope, inventory, &survey, RestoreSide::Staging);
+        let script = ProgramScript::new(scope, inventory, &survey, RestoreDestination::Staging);
         if !script.is_empty() {
             let parts = [script.preparation, script.triggers, script.other_programs];
             self.run_script(parts.concat()).await?;
@@ -110,7 +110,7 @@ impl Restorer<'_> {
 
         // A table with a trigger cannot be renamed to another database.
         for database in &scope.databases {
-            let staging = scope.staging_database(database);
+            let staging = scope.staging_database_name(database);
             let objects = read_database_objects(session, &staging).await?.into_keys();
             for trigger in objects.filter(|key| key.kind == ObjectKind::Trigger) {
                 session
@@ -124,7 +124,8 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    /// Appends the dump's rows to the tables that are kept, exactly once, and to the system tables.
+    /// Appends the dump's rows to the existing tables that are not replaced, unless an earlier
+    /// attempt has done so. Then it copies missing entries into the system tables.
     pub(super) async fn append_rows(
         &self,
         session: &mut RestoreSession,
@@ -136,9 +137,9 @@ impl Restorer<'_> {
                 format!("INSERT INTO {table} (id) VALUES (1)"),
                 "COMMIT".to_owned(),
             ];
-            self.run_pass(
+            self.load_part_of_dump(
                 &inventory,
-                LoadPass::Append,
+                LoadTask::Append,
                 epilogue.map(OutgoingStatement::from).into(),
             )
             .await?;
@@ -158,8 +159,8 @@ impl Restorer<'_> {
             != "0")
     }
 
-    /// Copies missing routines and accounts from the file's `mysql` database, and returns remarks
-    /// about those that the server rejects.
+    /// Copies routines and accounts that the server lacks from the `mysql` database in the dump.
+    /// Returns a remark for each one that the server rejects.
     pub(super) async fn copy_system_tables(
         &self,
         session: &mut RestoreSession,
@@ -210,8 +211,8 @@ impl Restorer<'_> {
         Ok(remarks)
     }
 
-    /// Drops the scratch databases. The control database is last, because its marker shows whether
-    /// the others may be dropped.
+    /// Drops the temporary databases of the restore. The one that records the restore's progress is
+    /// dropped last, because it shows whether the others may be dropped.
     pub(super) async fn drop_scratch_databases(
         &self,
         session: &mut RestoreSession,
@@ -226,10 +227,12 @@ impl Restorer<'_> {
         );
         session.kill_sessions(&loaders).await?;
 
-        let data_databases = scope
-            .databases
-            .iter()
-            .flat_map(|it| [scope.staging_database(it), scope.retired_database(it)]);
+        let data_databases = scope.databases.iter().flat_map(|it| {
+            [
+                scope.staging_database_name(it),
+                scope.replaced_tables_database_name(it),
+            ]
+        });
         for name in data_databases.chain([scope.control_database.clone()]) {
             session
                 .execute(&format!("DROP DATABASE IF EXISTS {}", quote_name(&name)))

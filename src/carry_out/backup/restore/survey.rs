@@ -6,7 +6,7 @@ use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::schemas::ServerSchemas;
 use crate::decide::restore::survey::{
-    ClusterSurvey, LiveDatabaseObjects, LiveObject, RestoreServerSettings,
+    LiveDatabaseObjects, LiveObject, PreRestoreState, RestoreServerSettings,
 };
 use crate::model::dump::inventory::{ObjectKey, is_user_database};
 use crate::model::dump::meaning::{Account, ObjectKind};
@@ -32,7 +32,7 @@ pub async fn survey_cluster(
     snapshot: &Snapshot,
     target: Ordinal,
     detailed_databases: &[&str],
-) -> Result<ClusterSurvey, ChangeFailure> {
+) -> Result<PreRestoreState, ChangeFailure> {
     let pod = PodRef::for_member(&snapshot.objects.stateful_set, target);
     let contents = async {
         let mut session = RestoreSession::open(api, &pod).await?;
@@ -52,7 +52,7 @@ pub async fn survey_cluster(
     });
 
     let (contents, settings) = tokio::join!(contents, join_all(settings));
-    Ok(ClusterSurvey {
+    Ok(PreRestoreState {
         server_settings: settings.into_iter().collect::<Result<_, ChangeFailure>>()?,
         ..contents?
     })
@@ -63,11 +63,11 @@ async fn read_contents(
     pod: &PodRef,
     session: &mut RestoreSession,
     detailed_databases: &[&str],
-) -> Result<ClusterSurvey, ChangeFailure> {
+) -> Result<PreRestoreState, ChangeFailure> {
     let schemas = ServerSchemas::read(api, pod, &mut session.connection).await?;
-    let mut survey = ClusterSurvey {
-        foreign_folders: schemas.foreign_folders,
-        ..ClusterSurvey::default()
+    let mut survey = PreRestoreState {
+        non_database_folders: schemas.non_database_folders,
+        ..PreRestoreState::default()
     };
 
     for database in schemas
@@ -123,7 +123,7 @@ pub(super) async fn read_database_objects(
         let object = LiveObject {
             trigger_order: position.parse().ok()?,
             is_innodb: kind == ObjectKind::Table && detail == "InnoDB",
-            needs_function_trust: kind == ObjectKind::Function && detail == "unsafe",
+            needs_trust_function_creators: kind == ObjectKind::Function && detail == "unsafe",
             trigger_table: (kind == ObjectKind::Trigger).then_some(detail),
         };
         Some((ObjectKey::new(kind, &name), object))

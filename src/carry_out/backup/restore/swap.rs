@@ -9,12 +9,12 @@ use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::loader::LoadError;
 use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepResult};
 use crate::decide::restore::accounts::account_statements;
-use crate::decide::restore::programs::{ProgramScript, RestoreSide};
-use crate::decide::restore::survey::{ClusterSurvey, LiveDatabaseObjects};
+use crate::decide::restore::programs::{ProgramScript, RestoreDestination};
+use crate::decide::restore::survey::{LiveDatabaseObjects, PreRestoreState};
 use crate::decide::restore::swap::{
-    RestoreMarker, StrayForeignKey, SwapRecord, TableSwap, drop_obsolete_programs_script,
-    recreate_program_scripts, swap_tables_script, target_database_literals,
-    with_quoted_target_names,
+    DatabaseSwapRecord, MisdirectedForeignKey, RestoreMarker, TableSwap,
+    drop_obsolete_programs_script, recreate_program_scripts, swap_tables_script,
+    target_database_literals, with_quoted_target_names,
 };
 use crate::model::dump::inventory::DumpInventory;
 use crate::model::dump::tokens::decode_text;
@@ -27,11 +27,12 @@ use super::{RestoreStepError, Restorer};
 
 /// The error codes `ER_LOCK_WAIT_TIMEOUT` and `ER_LOCK_DEADLOCK`.
 const LOCK_ERROR_CODES: [u32; 2] = [1205, 1213];
-/// The pause between two swap attempts, in which the writers that queued behind the last attempt
-/// can proceed.
+/// The pause between two attempts to swap the restored tables in. It lets through the writes that
+/// the last attempt has blocked.
 const SWAP_RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Transactions that stay open for this long while the swap waits are rolled back.
-const BLOCKER_GRACE_PERIOD: Duration = Duration::from_secs(5);
+/// How long a client's transaction may block the swap of the restored tables before it is rolled
+/// back.
+const BLOCKING_TRANSACTION_GRACE_PERIOD: Duration = Duration::from_secs(5);
 const SWAP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Whether a statement has failed only because clients hold its tables.
@@ -40,8 +41,8 @@ pub(super) fn is_lock_error(error: &LoadError) -> bool {
 }
 
 impl Restorer<'_> {
-    /// Swaps the staged tables in, unless `marker` shows that this was done, and then creates the
-    /// stored programs and accounts.
+    /// Replaces the live tables with the restored ones, and then creates the stored programs and
+    /// accounts. The replacement is skipped if `marker` shows that it is done already.
     pub(super) async fn swap_tables(
         &self,
         session: &mut RestoreSession,
@@ -53,8 +54,8 @@ impl Restorer<'_> {
         let programs = ProgramScript::new(
             scope,
             &inventory,
-            &ClusterSurvey::default(),
-            RestoreSide::Live,
+            &PreRestoreState::default(),
+            RestoreDestination::Live,
         );
 
         if marker == RestoreMarker::Staged {
@@ -64,7 +65,7 @@ impl Restorer<'_> {
                 .await?;
             for database in &scope.databases {
                 let options = session
-                    .read_database_options(&scope.staging_database(database))
+                    .read_database_options(&scope.staging_database_name(database))
                     .await?;
                 self.set_database_options(session, &database.target, options)
                     .await?;
@@ -95,7 +96,7 @@ impl Restorer<'_> {
             self.run_script([&programs.preparation[..], &programs.triggers].concat())
                 .await?;
         }
-        self.repair_scratch_references(session).await?;
+        self.repair_references_after_rename(session).await?;
 
         let remaining_script = [
             drop_obsolete_programs_script(&exchanges),
@@ -111,18 +112,19 @@ impl Restorer<'_> {
         let remarks = self.create_accounts(session, &inventory).await?;
         if records
             .iter()
-            .all(|record| record.outgoing_objects.is_empty())
+            .all(|record| record.replaced_objects.is_empty())
         {
             return Ok(RestoreStepResult::ContinueAt(
-                Some(RestoreStep::Append),
+                Some(RestoreStep::AppendRows),
                 remarks,
             ));
         }
         Ok(RestoreStepResult::Done(remarks))
     }
 
-    /// Restores what the swap has replaced, however far the swap got.
-    pub(super) async fn swap_back(
+    /// Undoes a complete or partial table swap, so that the original tables and stored programs are
+    /// live again.
+    pub(super) async fn undo_table_swap(
         &self,
         session: &mut RestoreSession,
         marker: Option<RestoreMarker>,
@@ -157,7 +159,7 @@ impl Restorer<'_> {
             )
             .await?;
         }
-        self.repair_scratch_references(session).await?;
+        self.repair_references_after_rename(session).await?;
 
         let mut remarks = if marker == Some(RestoreMarker::Staged) {
             self.recreate_missing_programs(session, &records).await?
@@ -200,13 +202,13 @@ impl Restorer<'_> {
         Ok(remarks)
     }
 
-    /// Runs a script that renames tables, and retries while clients hold locks on them.
-    /// `marker_before` is the marker until the rename succeeds. The triggers of `records` are
-    /// recreated between attempts.
+    /// Runs a script that renames tables, and retries it while clients hold locks on them. It only
+    /// retries while the restore's progress is still `marker_before`, which proves that nothing was
+    /// renamed. Between attempts, the dropped triggers in `records` are recreated.
     async fn rename_with_retries(
         &self,
         session: &mut RestoreSession,
-        records: &[SwapRecord],
+        records: &[DatabaseSwapRecord],
         script: Vec<OutgoingStatement>,
         marker_before: RestoreMarker,
     ) -> Result<(), RestoreStepError> {
@@ -218,7 +220,7 @@ impl Restorer<'_> {
 
             // After a lost connection, the statement may still be running.
             let is_rejected = matches!(error, LoadError::Rejected { .. });
-            if !is_rejected || self.read_marker(session).await? != Some(marker_before) {
+            if !is_rejected || self.read_progress_marker(session).await? != Some(marker_before) {
                 return Err(error.into());
             }
             self.recreate_missing_programs(session, records).await?;
@@ -235,14 +237,15 @@ impl Restorer<'_> {
                 return Err(ChangeFailure::Rejected(reason).into());
             }
             sleep(SWAP_RETRY_PAUSE).await;
-            if started_at.elapsed() >= BLOCKER_GRACE_PERIOD {
+            if started_at.elapsed() >= BLOCKING_TRANSACTION_GRACE_PERIOD {
                 self.kill_blocking_sessions(session).await?;
             }
         }
     }
 
-    /// Kills the connections to the restored databases whose transaction has been open during the
-    /// whole wait. No client was told that such a transaction had committed.
+    /// Kills the connections to the restored databases whose transaction has been open for longer
+    /// than the grace period. No acknowledged write is lost, because these transactions have not
+    /// committed.
     async fn kill_blocking_sessions(
         &self,
         session: &mut RestoreSession,
@@ -252,16 +255,17 @@ impl Restorer<'_> {
              WHERE (p.DB IN ({}) OR p.DB IS NULL AND p.COMMAND = 'Sleep') AND p.USER <> 'system user' \
              AND t.trx_started <= CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM') - INTERVAL {} SECOND",
             target_database_literals(&self.job.scope),
-            BLOCKER_GRACE_PERIOD.as_secs()
+            BLOCKING_TRANSACTION_GRACE_PERIOD.as_secs()
         );
         session.kill_sessions(&query).await
     }
 
-    /// Recreates the triggers and views that were dropped for a rename that did not happen.
+    /// Recreates the triggers and views that were dropped in preparation for a table rename, after
+    /// that rename has failed.
     async fn recreate_missing_programs(
         &self,
         session: &mut RestoreSession,
-        records: &[SwapRecord],
+        records: &[DatabaseSwapRecord],
     ) -> Result<Vec<String>, RestoreStepError> {
         let live = self.read_live_databases(session, records).await?;
         self.run_program_scripts(recreate_program_scripts(records, |database, key| {
@@ -270,8 +274,9 @@ impl Restorer<'_> {
         .await
     }
 
-    /// Runs one script per stored program, and continues after a rejected one. Returns a remark for
-    /// each failure. The location of a statement names its program.
+    /// Runs one script per stored program. If the server rejects a script, the remaining ones still
+    /// run. Returns a remark for each rejected program, whose name is taken from the `location` of
+    /// the failed statement.
     async fn run_program_scripts(
         &self,
         mut scripts: Vec<Vec<OutgoingStatement>>,
@@ -311,7 +316,7 @@ impl Restorer<'_> {
     async fn read_live_databases(
         &self,
         session: &mut RestoreSession,
-        records: &[SwapRecord],
+        records: &[DatabaseSwapRecord],
     ) -> Result<BTreeMap<String, LiveDatabaseObjects>, ChangeFailure> {
         let mut live = BTreeMap::new();
         for record in records {
@@ -344,9 +349,10 @@ impl Restorer<'_> {
             .await
     }
 
-    /// Repairs the references to scratch databases that a rename leaves behind: a foreign key
-    /// follows its parent table there, and a column default keeps naming its sequence there.
-    async fn repair_scratch_references(
+    /// Repairs foreign keys and column defaults that point into the restore's temporary databases
+    /// after tables were renamed. A foreign key follows its parent table when that is moved, and a
+    /// column default keeps the old database name of its sequence.
+    async fn repair_references_after_rename(
         &self,
         session: &mut RestoreSession,
     ) -> Result<(), ChangeFailure> {
@@ -358,7 +364,7 @@ impl Restorer<'_> {
              FROM information_schema.INNODB_SYS_FOREIGN WHERE LOCATE('{control}', REF_NAME) = 1 AND LOCATE('{control}', FOR_NAME) <> 1"
         );
         for database in session.query_column(&query).await? {
-            for key in find_stray_foreign_keys(session, &database, control).await? {
+            for key in find_foreign_keys_to_repair(session, &database, control).await? {
                 session.execute(&key.repair_statement(scope)).await?;
             }
         }
@@ -386,19 +392,19 @@ impl Restorer<'_> {
     async fn verify_swap(
         &self,
         session: &mut RestoreSession,
-        records: &[SwapRecord],
+        records: &[DatabaseSwapRecord],
     ) -> Result<(), ChangeFailure> {
         use crate::model::dump::meaning::ObjectKind::Event;
 
         let live = self.read_live_databases(session, records).await?;
-        for SwapRecord {
+        for DatabaseSwapRecord {
             database,
-            incoming_objects,
+            restored_objects,
             ..
         } in records
         {
             // The server drops an event whose time has passed.
-            let missing = incoming_objects
+            let missing = restored_objects
                 .iter()
                 .find(|key| key.kind != Event && !live[&database.target].contains_key(key));
             if let Some(key) = missing {
@@ -440,11 +446,11 @@ impl Restorer<'_> {
     }
 }
 
-async fn find_stray_foreign_keys(
+async fn find_foreign_keys_to_repair(
     session: &mut RestoreSession,
     database: &str,
     control: &str,
-) -> Result<Vec<StrayForeignKey>, ChangeFailure> {
+) -> Result<Vec<MisdirectedForeignKey>, ChangeFailure> {
     let column_list = |column| {
         format!(
             "GROUP_CONCAT(CONCAT('`', REPLACE(k.{column}, '`', '``'), '`') ORDER BY k.ORDINAL_POSITION)"
@@ -478,7 +484,7 @@ async fn find_stray_foreign_keys(
              AND NON_UNIQUE AND INDEX_TYPE = 'BTREE'",
             quote_string(&table)
         );
-        keys.push(StrayForeignKey {
+        keys.push(MisdirectedForeignKey {
             table: (database.to_owned(), table),
             name: constraint,
             parent: (parent_database, parent),

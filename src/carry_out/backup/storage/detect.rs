@@ -8,8 +8,8 @@ use crate::model::backup::BackupCreationMethod;
 
 use super::{Storage, StorageError};
 
-/// How many bytes are read to detect a format. This is more than one bzip2 block, which yields no
-/// output before its end.
+/// How many bytes of a file are read to detect its format. This must exceed one bzip2 block,
+/// because bzip2 only decompresses whole blocks.
 const DETECTION_BYTES: usize = 1 << 20;
 
 /// A writer that keeps the first bytes of a file, and then stops the transfer by returning an

@@ -27,7 +27,7 @@ pub enum StorageError {
     Write { name: String, source: io::Error },
     #[error("{name} cannot be deleted: {source}")]
     Delete { name: String, source: io::Error },
-    /// Writing to the destination of a read has failed; the storage itself has not.
+    /// A file was read from the storage, but writing it to its destination failed.
     #[error("the copy cannot be written: {0}")]
     Destination(#[source] io::Error),
     #[error(transparent)]

@@ -176,8 +176,8 @@ impl FileWriter for PartialFile {
     }
 }
 
-/// Copies a file that [`Storage::find_file`] has returned to this machine. If it has a description,
-/// its checksum is verified, and the description is copied too.
+/// Downloads a backup file to this machine. If the backup has a description file, the checksum is
+/// verified and the description is downloaded too.
 ///
 /// # Errors
 /// If the file did not arrive unchanged, or cannot be written.

@@ -90,7 +90,8 @@ pub trait Storage {
         false
     }
 
-    /// Returns the storage as a PVC, if it is one. A server can send directly to its helper pod.
+    /// Returns this storage as a PVC storage, or `None` for other kinds. Callers use it to send a
+    /// backup directly from a server to the PVC's helper pod.
     fn as_pvc(&self) -> Option<&pvc::PvcStorage<'_>> {
         None
     }
@@ -266,7 +267,7 @@ fn description_json(backup: &BackupDescription) -> String {
     serde_json::to_string_pretty(backup).expect("a description has only string keys") + "\n"
 }
 
-/// Parses the description of the file that messages call `name`.
+/// Parses the JSON description of a backup. `name` is the backup's name in error messages.
 fn parse_description(name: &str, text: &str) -> Result<BackupDescription, StorageError> {
     parse_description_json(text)
         .map_err(|why| StorageError::UnusableBackup(format!("{name}.json {why}")))

@@ -125,8 +125,9 @@ impl<'a> OperatorBackupStorage<'a> {
         Ok(folder.join(&newest.name))
     }
 
-    /// Returns the settings for the object's bucket. The credentials in `environment`, which are
-    /// the user's, apply only if the object names none, as when its service account has a role.
+    /// Returns the settings for accessing the bucket of this backup object. The credentials that
+    /// the object names are used. If it names none, for example because its service account has a
+    /// role, the user's credentials in `environment` are used.
     ///
     /// # Errors
     /// If a Secret that the object names cannot be read.

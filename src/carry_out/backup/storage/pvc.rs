@@ -21,8 +21,9 @@ use super::{FileChecksum, FileWriter, Storage, StorageError, description_json, p
 const PVC_SCRIPT: &str = include_str!("claim.sh");
 /// How many folder entries one exec lists, because the output of an exec is limited.
 const LISTING_PAGE_SIZE: &str = "500";
-/// The size of the descriptions on one page. An exec returns at most 1 MiB.
-const PAGE_BYTES: &str = "500000";
+/// The maximum total size of the backup descriptions in one page of a folder listing. A page must
+/// fit into the 1 MiB that an exec may return.
+const LISTING_PAGE_BYTES: &str = "500000";
 /// The time limit for everything except reading or writing a whole backup.
 const SHORT_COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -74,8 +75,8 @@ impl<'a> PvcStorage<'a> {
         }
     }
 
-    /// Returns the script that receives `path` in a relay. The file stays partial until
-    /// [`Self::commit_backup`].
+    /// Builds the script with which the helper pod receives the file `path` from another pod. The
+    /// file gets its final name only in [`Self::commit_backup`].
     pub(in crate::carry_out) fn receiving_script(path: &str) -> String {
         build_pvc_script(&[("file", path)], "take")
     }
@@ -155,7 +156,7 @@ impl Storage for PvcStorage<'_> {
                 ("under", folder),
                 ("skip", &skip),
                 ("page", LISTING_PAGE_SIZE),
-                ("page_bytes", PAGE_BYTES),
+                ("page_bytes", LISTING_PAGE_BYTES),
             ];
             let output = self.run_short_command(&settings, "list").await?;
             files.extend(parse_file_listing(&output).into_iter().map(|(file, text)| {
@@ -268,8 +269,8 @@ struct PvcFileWriter<'a> {
     storage: &'a PvcStorage<'a>,
     path: String,
     chunks: ChunkWriter,
-    /// The receiving script in the pod. This future advances only while a method of the writer
-    /// runs.
+    /// The running script that receives the file in the pod. This future is only polled inside the
+    /// methods of the writer.
     receiver: LocalBoxFuture<'a, Result<String, RelayError>>,
 }
 

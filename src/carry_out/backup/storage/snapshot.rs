@@ -31,25 +31,26 @@ use super::{FileChecksum, FileWriter, Storage, StorageError};
 const DESCRIPTION_ANNOTATION: &str = "kubectl-mariadb/backup";
 /// The size limit for a description. All annotations of an object together are limited to 256 KiB.
 const MAX_DESCRIPTION_BYTES: usize = 200_000;
-/// How long commits may be blocked until the storage has taken the snapshot.
+/// How long commits may stay blocked while waiting for the storage to take the snapshot.
 const COMMIT_BLOCK_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a snapshot may report an error while commits are blocked. The snapshot controller
-/// retries after an error, and then clears it.
+/// How long an error in a VolumeSnapshot's status is tolerated while commits are blocked. The error
+/// may be transient: the snapshot controller retries, and clears it on success.
 const ERROR_TIMEOUT_WHILE_LOCKED: Duration = Duration::from_secs(10);
-/// How long a snapshot may report an error after it was taken. The controller pauses up to 5
-/// minutes between attempts.
+/// How long an error in a VolumeSnapshot's status is tolerated once commits are unblocked. It
+/// allows for the snapshot controller, which waits up to 5 minutes between retries.
 const ERROR_TIMEOUT_AFTER_UNLOCK: Duration = Duration::from_secs(15 * 60);
 /// Sets short timeouts, so that the server ends the session, and with it the backup lock, if this
 /// client vanishes.
 const SESSION_TIMEOUTS_SQL: &str = "SET SESSION lock_wait_timeout = 10, wait_timeout = 20";
-/// The statements that block commits. Without the flush, only the binary log would show that the
-/// last transactions were committed.
+/// The statements that block commits for a snapshot. They include a log flush, because otherwise
+/// the most recent commits would be recorded only in the binary log.
 const BLOCK_COMMITS_SQL: [&str; 3] = [
     "BACKUP STAGE START",
     "BACKUP STAGE BLOCK_COMMIT",
     "FLUSH NO_WRITE_TO_BINLOG ENGINE LOGS",
 ];
-/// Selects the server's time and replication positions. Binary logs use the server's clock too.
+/// Selects the server's current time and replication positions. The time comes from the server
+/// because the timestamps in binary logs do, too.
 const POSITION_QUERY: &str = "SELECT UNIX_TIMESTAMP(), @@GLOBAL.gtid_current_pos, @@GLOBAL.gtid_binlog_pos, (SELECT VARIABLE_VALUE FROM \
                         information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_LAST_COMMITTED')";
 /// Flushes the data directory to disk, because a snapshot misses what is only in the node's memory.
@@ -317,8 +318,8 @@ fn reported_error(object: &Value) -> Option<String> {
     (!message.contains("the object has been modified")).then(|| message.to_owned())
 }
 
-/// Blocks commits, and describes the state at that moment. A Galera member desyncs itself
-/// meanwhile, so that the others continue.
+/// Blocks commits on the server, and returns the description of a backup taken at that moment. A
+/// Galera member desyncs while it is blocked, so the other members can still commit.
 async fn block_commits(
     task: &BackupTask<'_>,
     connection: &mut SqlConnection,

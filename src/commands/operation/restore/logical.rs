@@ -14,11 +14,11 @@ use crate::cli::write::DryRun;
 use crate::commands::backup::{
     AccessibleBackup, ClusterHandle, DumpExtraction, ensure_can_create_file,
 };
-use crate::commands::operation::begin::begin_for_cluster;
+use crate::commands::operation::begin::begin_cluster_operation;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::restore::{RestoreRequest, target_server};
-use crate::decide::restore::forecast::forecast_inventory;
-use crate::decide::restore::job::RestoreSituation;
+use crate::decide::restore::forecast::predict_dump_inventory;
+use crate::decide::restore::job::RestoreInputs;
 use crate::decide::restore::scope::RestoreScope;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::format::FileFormat;
@@ -34,7 +34,7 @@ use crate::process::{Process, run_async, until_interrupted};
 
 use super::{absolute_path_string, ensure_binlogs_cover_time};
 
-/// The length of the id that identifies a restore in the names of its scratch databases.
+/// The length of the id in the names of a restore's temporary databases.
 const RESTORE_ID_LENGTH: usize = 6;
 
 pub(super) fn run_logical_restore(
@@ -62,7 +62,8 @@ pub(super) fn run_logical_restore(
     let (exit, may_be_resumed) = match prepared {
         Ok(restore) => {
             let intent = Intent::LogicalRestore(Box::new(restore));
-            let exit = begin_for_cluster(&intent, request, &args.cluster_change, process, printer);
+            let exit =
+                begin_cluster_operation(&intent, request, &args.cluster_change, process, printer);
             (
                 exit,
                 matches!(exit, Exit::Failed | Exit::TimedOut | Exit::Interrupted),
@@ -82,7 +83,7 @@ pub(super) fn run_logical_restore(
 /// The local files that a restore writes.
 struct LocalRestoreFiles {
     save_to: PathBuf,
-    /// Where a dump is written if it has to be made or copied first.
+    /// The path for a local dump file, if the backup must first be converted or downloaded.
     dump_path: PathBuf,
 }
 
@@ -170,8 +171,8 @@ fn spool_stdin(
 /// What a restore loads.
 enum RestoreSource {
     Dump(PathBuf, Option<BackupDescription>),
-    /// Only the description of the backup: a dry run makes no dump of a physical backup, and
-    /// applies no binary logs.
+    /// Only the description of the backup, without a dump. This is used in a dry run, which neither
+    /// converts a physical backup nor applies binary logs.
     DescriptionOnly(BackupDescription),
 }
 
@@ -180,7 +181,8 @@ struct LogicalRestorePreparation<'a> {
     args: &'a RestoreArgs,
     backup_place: BackupLocation,
     files: LocalRestoreFiles,
-    /// Copies and extracts, which are deleted unless `operation resume` may need them.
+    /// Local copies and extracts of the backup. They are deleted at the end, unless `operation
+    /// resume` may need them.
     temporary_files: &'a mut Vec<PathBuf>,
 }
 
@@ -197,15 +199,20 @@ impl LogicalRestorePreparation<'_> {
             process,
         )
         .await?;
-        let depth = ObserveOptions {
+        let observe_options = ObserveOptions {
             should_exec: true,
             pod_timeout: self.request.pod_timeout,
             clock: process.clock,
         };
-        let snapshot = Box::pin(observe::observe_cluster(&site.api, &site.target, depth)).await?;
+        let snapshot = Box::pin(observe::observe_cluster(
+            &site.api,
+            &site.target,
+            observe_options,
+        ))
+        .await?;
 
         let mut description = None;
-        let situation = match target_server(&snapshot) {
+        let dump_and_cluster_contents = match target_server(&snapshot) {
             Err(refusal) => Err(refusal),
             Ok(server) => {
                 let source = Box::pin(self.fetch_source(&site, printer)).await?;
@@ -218,7 +225,7 @@ impl LogicalRestorePreparation<'_> {
             }
         };
 
-        let (source_name, as_of) = match description
+        let (source_name, backup_time) = match description
             .as_ref()
             .filter(|backup| backup.origin.is_some())
         {
@@ -236,10 +243,10 @@ impl LogicalRestorePreparation<'_> {
                 self.args.selection().to_flags()
             ),
             source_name,
-            as_of,
+            backup_time,
             description,
-            save_to: absolute_path_string(&self.files.save_to)?,
-            situation,
+            old_data_file: absolute_path_string(&self.files.save_to)?,
+            dump_and_cluster_contents,
         })
     }
 
@@ -325,7 +332,7 @@ impl LogicalRestorePreparation<'_> {
         snapshot: &Snapshot,
         server: Ordinal,
         source: RestoreSource,
-    ) -> Result<RestoreSituation, Failure> {
+    ) -> Result<RestoreInputs, Failure> {
         let has_case_insensitive_names = snapshot.members[&server]
             .server
             .known()
@@ -339,14 +346,14 @@ impl LogicalRestorePreparation<'_> {
             has_case_insensitive_names,
         };
 
-        let (file, inventory, dump) = match source {
+        let (dump_path, inventory, dump) = match source {
             RestoreSource::Dump(file, _) => {
                 let (inventory, dump) = self.scan_dump(&file, &read_options).await?;
                 (absolute_path_string(&file)?, inventory, dump)
             }
             RestoreSource::DescriptionOnly(backup) => (
                 String::new(),
-                Arc::new(forecast_inventory(&backup, &selection)),
+                Arc::new(predict_dump_inventory(&backup, &selection)),
                 backup.file,
             ),
         };
@@ -381,8 +388,8 @@ impl LogicalRestorePreparation<'_> {
                 format!("{} cannot be restored: {error}", self.args.from),
             )
         })?;
-        Ok(RestoreSituation {
-            file,
+        Ok(RestoreInputs {
+            dump_path,
             dump,
             read_options,
             inventory,

@@ -21,7 +21,7 @@ use crate::model::backup::place::BackupLocation;
 use crate::output::Printer;
 use crate::process::{Process, run_async};
 
-use super::begin::begin_for_cluster;
+use super::begin::begin_cluster_operation;
 
 /// Runs `restore`.
 pub fn run_restore(
@@ -40,7 +40,7 @@ pub fn run_restore(
             prepare_physical_restore(request, args, process, printer),
         ) {
             // A copy from a bucket is deleted after the operation.
-            Ok((restore_request, _local_copy)) => begin_for_cluster(
+            Ok((restore_request, _local_copy)) => begin_cluster_operation(
                 &Intent::PhysicalRestore(Box::new(restore_request)),
                 request,
                 &args.cluster_change,
@@ -108,7 +108,7 @@ async fn prepare_physical_restore(
 
     let location = match local_copy
         .as_ref()
-        .map_or(&args.from, |local_copy| &local_copy.readable_place)
+        .map_or(&args.from, |local_copy| &local_copy.readable_location)
     {
         BackupLocation::Local(file) => absolute_path_string(file)?,
         place => place.to_string(),

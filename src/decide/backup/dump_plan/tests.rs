@@ -14,11 +14,11 @@ fn catalog_table(name: &str, kind: TableKind, columns: &[(&str, ColumnKind)]) ->
     }
 }
 
-fn catalog_with(tables: &[CatalogTable]) -> Catalog {
-    Catalog {
+fn catalog_with(tables: &[CatalogTable]) -> DumpCatalog {
+    DumpCatalog {
         tables: tables.to_vec(),
-        can_dump_history: true,
-        ..Catalog::default()
+        can_dump_row_history: true,
+        ..DumpCatalog::default()
     }
 }
 
@@ -74,18 +74,21 @@ fn a_disabled_scheduler_omits_only_the_events() {
         name: QualifiedName::new("geo", "tidy"),
         is_replicated: false,
     });
-    assert_eq!(plan_dump(&catalog, false).event_pass, EventPass::WithTables);
+    assert_eq!(
+        plan_dump(&catalog, false).event_dump_mode,
+        EventDumpMode::WithTables
+    );
 
     catalog.is_event_scheduler_disabled = true;
     let plan = plan_dump(&catalog, false);
-    assert_eq!(plan.event_pass, EventPass::Omitted);
+    assert_eq!(plan.event_dump_mode, EventDumpMode::Omitted);
     assert!(plan.omissions[0].starts_with("the events geo.tidy,"));
 }
 
 #[test]
 fn the_member_with_the_most_rows_is_named() {
     let member = |pod: &str, row_count, checksum: &str| {
-        let table = MemberLocalTable {
+        let table = MyisamOrAriaTable {
             name: QualifiedName::new("old", "t"),
             row_count,
             checksum: Some(checksum.to_owned()),

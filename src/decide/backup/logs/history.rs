@@ -16,7 +16,7 @@ use super::ReplayBase;
 
 const ONE_SECOND: SignedDuration = SignedDuration::from_secs(1);
 
-/// A binary log file that may continue the history.
+/// A binary log file that may contain transactions to apply after a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BinlogCandidate {
     pub name: StoredLogName,
@@ -26,13 +26,15 @@ pub struct BinlogCandidate {
 }
 
 impl BinlogCandidate {
-    /// Returns a key that is equal for all files of one server's log.
+    /// Returns `is_live` and the server id. Files with the same key are consecutive parts of one
+    /// server's binary log.
     const fn series_key(&self) -> (bool, u32) {
         (self.is_live, self.name.server_id)
     }
 }
 
-/// Why a log does not continue the history.
+/// Why a binary log file cannot be applied after the backup and the logs that were already
+/// accepted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BinlogMismatch {
     #[error("belongs to another cluster: there, {} is from {}", .0.gtid, .0.time)]
@@ -40,7 +42,7 @@ pub enum BinlogMismatch {
     #[error("does not contain {reached}, and continues with {found}")]
     Diverged { reached: Gtid, found: Gtid },
     #[error("does not contain {0}")]
-    Unconnected(GtidList),
+    PositionNotFound(GtidList),
     #[error("does not continue {0}: transactions are missing")]
     Gap(GtidList),
 }
@@ -58,7 +60,8 @@ pub enum UnusableBackupError {
     StalePosition(LoggedTransaction),
 }
 
-/// How far the transactions after a backup are known.
+/// The progress of a point-in-time restore: the GTID position reached by following the transactions
+/// after a backup, and where to stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionHistory {
     pub position: GtidList,
@@ -66,11 +69,12 @@ pub struct TransactionHistory {
     pub last_applied: Option<LoggedTransaction>,
     /// The first transaction after the requested time, or `None` if none was found.
     pub first_excluded: Option<LoggedTransaction>,
-    /// Everything up to `position` was committed by this time.
+    /// An upper bound for the commit time of all transactions up to `position`.
     committed_by: Timestamp,
     /// The latest time of any applied transaction.
     newest_commit_at: Option<Timestamp>,
-    /// When the server failed to log a change. The history ends there.
+    /// The time of an incident event, by which the server reports that it failed to log a change.
+    /// No later transaction is applied.
     pub incident_at: Option<Timestamp>,
     until: Option<Timestamp>,
     earliest_next_commit: Option<Timestamp>,
@@ -92,9 +96,9 @@ impl TransactionHistory {
         }
     }
 
-    /// Returns the base from which further logs must continue this history.
+    /// Returns the position reached so far, as the starting point for further binary logs.
     #[must_use]
-    pub fn end_base(&self) -> ReplayBase {
+    pub fn to_replay_base(&self) -> ReplayBase {
         ReplayBase {
             position: self.position.clone(),
             committed_by: self.committed_by,
@@ -107,8 +111,9 @@ impl TransactionHistory {
         self.first_excluded.is_some() || self.incident_at.is_some()
     }
 
-    /// Whether no transaction can be missing between the history and the beginning of this log.
-    fn can_enter(&self, log: &LogSummary) -> bool {
+    /// Whether reading can continue in `log` from the position reached so far, without missing a
+    /// transaction.
+    fn can_continue_with(&self, log: &LogSummary) -> bool {
         let reached = |domain: &u32| self.position.0.get(domain).map(|gtid| gtid.sequence);
         let has_start = log
             .start
@@ -140,24 +145,26 @@ pub enum TransactionTreatment {
     Reject(BinlogMismatch),
 }
 
-/// The state while one binary log is read.
+/// The state of reading one binary log file, transaction by transaction.
 #[derive(Debug)]
-pub struct BinlogPass {
+pub struct BinlogScan {
     candidate_index: usize,
     history: TransactionHistory,
     log_created_at: Timestamp,
     /// How many complete transactions were not read yet.
     unread_transactions: u64,
-    /// The GTID domains in which the log has reached the position of the history.
-    joined_domains: BTreeSet<u32>,
-    /// Whether the log is known to contain a GTID of the history's position.
-    is_connected: bool,
-    /// Logs that take over as soon as they can be entered.
+    /// The GTID domains in which reading has caught up with the position reached so far.
+    caught_up_domains: BTreeSet<u32>,
+    /// Whether this log is known to contain a GTID of the position reached so far, which proves
+    /// that it continues from there.
+    contains_position: bool,
+    /// Logs with a higher priority. Reading switches to one of them as soon as that leaves no gap
+    /// in the transactions.
     preferred_logs: Vec<LogSummary>,
     has_yielded_to_preferred: bool,
 }
 
-impl BinlogPass {
+impl BinlogScan {
     /// Returns the index of the candidate that is being read.
     #[must_use]
     pub const fn candidate_index(&self) -> usize {
@@ -172,14 +179,14 @@ impl BinlogPass {
         &mut self,
         change: &LoggedTransaction,
     ) -> Result<TransactionTreatment, UnusableBackupError> {
-        if self.unread_transactions == 0 || self.is_connected && self.history.has_ended() {
+        if self.unread_transactions == 0 || self.contains_position && self.history.has_ended() {
             return Ok(TransactionTreatment::StopReading);
         }
-        if self.is_connected
+        if self.contains_position
             && self
                 .preferred_logs
                 .iter()
-                .any(|log| self.history.can_enter(log))
+                .any(|log| self.history.can_continue_with(log))
         {
             self.has_yielded_to_preferred = true;
             return Ok(TransactionTreatment::StopReading);
@@ -187,27 +194,29 @@ impl BinlogPass {
         self.unread_transactions -= 1;
 
         let gtid = change.gtid;
-        if !self.joined_domains.contains(&gtid.domain) {
+        if !self.caught_up_domains.contains(&gtid.domain) {
             match self.history.position.0.get(&gtid.domain).copied() {
                 Some(reached) if gtid.sequence < reached.sequence || gtid == reached => {
                     return self.skip_known_transaction(change, gtid == reached);
                 }
                 // The log of a rebuilt server has no earlier transaction of this domain.
-                Some(reached) if !self.is_connected || gtid.sequence != reached.sequence + 1 => {
+                Some(reached)
+                    if !self.contains_position || gtid.sequence != reached.sequence + 1 =>
+                {
                     return Ok(TransactionTreatment::Reject(BinlogMismatch::Diverged {
                         reached,
                         found: gtid,
                     }));
                 }
-                _ => drop(self.joined_domains.insert(gtid.domain)),
+                _ => drop(self.caught_up_domains.insert(gtid.domain)),
             }
         }
 
         self.extend_history(change)
     }
 
-    /// Skips a transaction that the history already contains, after checking that it is from the
-    /// same cluster.
+    /// Skips a transaction that the backup or an earlier log already contains. Rejects the log
+    /// instead if the transaction's time shows that it comes from another cluster.
     fn skip_known_transaction(
         &mut self,
         change: &LoggedTransaction,
@@ -226,8 +235,8 @@ impl BinlogPass {
             {
                 return Err(UnusableBackupError::TooNew(change.clone()));
             }
-            self.joined_domains.insert(change.gtid.domain);
-            self.is_connected = true;
+            self.caught_up_domains.insert(change.gtid.domain);
+            self.contains_position = true;
         }
 
         Ok(TransactionTreatment::Skip)
@@ -262,74 +271,77 @@ impl BinlogPass {
 
     /// Records an incident event, by which the log says that a change is missing here.
     pub fn record_incident(&mut self, at: Timestamp) {
-        if self.is_connected && !self.history.has_ended() {
+        if self.contains_position && !self.history.has_ended() {
             self.history.incident_at = Some(at);
         }
     }
 }
 
-/// Chooses the logs that continue a history, one after the other.
+/// Chooses which binary log files to apply after a backup, and in which order.
 ///
-/// After a failover, the old primary may have transactions that the new one never received. So the
-/// log of the server that wrote last takes over as early as possible.
+/// After a failover, the old primary may have transactions that the new one never received. To
+/// leave those out, the chain switches to the log of the server that wrote last as early as
+/// possible.
 #[derive(Debug)]
 pub struct BinlogChain<'a> {
     candidates: &'a [BinlogCandidate],
     /// The indexes of the unread candidates, the preferred ones first.
-    unread: Vec<usize>,
-    /// The indexes of the candidates that ended exactly at the history's position when they were
-    /// read.
-    followed: BTreeSet<usize>,
-    rejected: Vec<(usize, BinlogMismatch)>,
+    unread_indexes: Vec<usize>,
+    /// The indexes in `candidates` of the logs that were applied up to their last transaction.
+    fully_applied_indexes: BTreeSet<usize>,
+    rejected_logs: Vec<(usize, BinlogMismatch)>,
     pub history: TransactionHistory,
 }
 
 impl<'a> BinlogChain<'a> {
     #[must_use]
     pub fn new(candidates: &'a [BinlogCandidate], history: TransactionHistory) -> Self {
-        let mut unread: Vec<usize> = (0..candidates.len()).collect();
-        unread.retain(|index| {
+        let mut unread_indexes: Vec<usize> = (0..candidates.len()).collect();
+        unread_indexes.retain(|index| {
             let log = &candidates[*index].summary;
             log.transaction_count > 0 || !log.start.is_empty()
         });
-        unread.sort_by_cached_key(|index| {
+        unread_indexes.sort_by_cached_key(|index| {
             let candidate = &candidates[*index];
             (
-                Reverse(series_rank(candidates, candidate)),
+                Reverse(log_priority(candidates, candidate)),
                 candidate.name.number,
             )
         });
 
         Self {
             candidates,
-            unread,
-            followed: BTreeSet::new(),
-            rejected: Vec::new(),
+            unread_indexes,
+            fully_applied_indexes: BTreeSet::new(),
+            rejected_logs: Vec::new(),
             history,
         }
     }
 
-    /// Starts reading the next log. Returns `None` if the history is complete, or no log continues
-    /// it.
+    /// Starts reading the next binary log. Returns `None` if the target time or an incident event
+    /// is reached, or if no log continues from the current position.
     #[must_use]
-    pub fn next_pass(&self) -> Option<BinlogPass> {
+    pub fn start_next_scan(&self) -> Option<BinlogScan> {
         if self.history.has_ended() {
             return None;
         }
 
-        let can_enter = |index: &usize| self.history.can_enter(&self.candidates[*index].summary);
-        let rank = self.unread.iter().position(can_enter)?;
-        let candidate = &self.candidates[self.unread[rank]];
+        let can_enter = |index: &usize| {
+            self.history
+                .can_continue_with(&self.candidates[*index].summary)
+        };
+        let rank = self.unread_indexes.iter().position(can_enter)?;
+        let candidate = &self.candidates[self.unread_indexes[rank]];
 
         let mut series = BTreeSet::from([candidate.series_key()]);
-        let higher_ranked = self.unread[..rank]
+        let higher_ranked = self.unread_indexes[..rank]
             .iter()
             .map(|index| &self.candidates[*index]);
         let preferred_logs = higher_ranked.filter(|other| series.insert(other.series_key()));
 
         let log = &candidate.summary;
         let is_reached = |gtid: &&Gtid| self.history.position.0.get(&gtid.domain) == Some(*gtid);
-        let joined_domains: BTreeSet<u32> = log
+        let caught_up_domains: BTreeSet<u32> = log
             .start
             .0
             .values()
@@ -337,78 +349,80 @@ impl<'a> BinlogChain<'a> {
             .map(|gtid| gtid.domain)
             .collect();
 
-        Some(BinlogPass {
-            candidate_index: self.unread[rank],
+        Some(BinlogScan {
+            candidate_index: self.unread_indexes[rank],
             history: self.history.clone(),
             log_created_at: log.created_at,
             unread_transactions: log.transaction_count,
-            is_connected: !joined_domains.is_empty(),
-            joined_domains,
+            contains_position: !caught_up_domains.is_empty(),
+            caught_up_domains,
             preferred_logs: preferred_logs.map(|other| other.summary.clone()).collect(),
             has_yielded_to_preferred: false,
         })
     }
 
-    /// Ends a pass, which `rejection` may have cut short. Returns whether its transactions are
-    /// applied.
-    pub fn finish_pass(&mut self, pass: BinlogPass, rejection: Option<BinlogMismatch>) -> bool {
-        let candidate = &self.candidates[pass.candidate_index];
-        let is_unconnected = !pass.is_connected && pass.history != self.history;
+    /// Finishes reading one binary log, and returns whether its transactions are applied.
+    /// `rejection` is the reason if the log was rejected while it was read.
+    pub fn finish_scan(&mut self, scan: BinlogScan, rejection: Option<BinlogMismatch>) -> bool {
+        let candidate = &self.candidates[scan.candidate_index];
+        let is_unconnected = !scan.contains_position && scan.history != self.history;
         let rejection = rejection.or_else(|| {
-            is_unconnected.then(|| BinlogMismatch::Unconnected(self.history.position.clone()))
+            is_unconnected.then(|| BinlogMismatch::PositionNotFound(self.history.position.clone()))
         });
-        if !pass.has_yielded_to_preferred {
-            self.unread.retain(|index| *index != pass.candidate_index);
+        if !scan.has_yielded_to_preferred {
+            self.unread_indexes
+                .retain(|index| *index != scan.candidate_index);
         }
 
         let Some(mismatch) = rejection else {
-            self.history = pass.history;
-            if pass.is_connected
+            self.history = scan.history;
+            if scan.contains_position
                 && candidate
                     .summary
                     .end
                     .matches_in_own_domains(&self.history.position)
             {
-                self.followed.insert(pass.candidate_index);
+                self.fully_applied_indexes.insert(scan.candidate_index);
             }
             return true;
         };
 
         // Drop the later files of this series too: one might begin with the right GTID by chance.
-        self.unread.retain(|index| {
+        self.unread_indexes.retain(|index| {
             let other = &self.candidates[*index];
             other.series_key() != candidate.series_key()
                 || other.summary.created_at < candidate.summary.created_at
         });
-        self.rejected.push((pass.candidate_index, mismatch));
+        self.rejected_logs.push((scan.candidate_index, mismatch));
         false
     }
 
-    /// Returns the last file of the server that wrote last, among the stored or the live logs, if
-    /// the history includes all of it.
+    /// Returns the newest log file of the server that wrote last, if all of its transactions are
+    /// applied. `is_live` selects the logs of the running cluster instead of the stored copies.
     fn fully_applied_last_log(&self, is_live: bool) -> Option<&LogSummary> {
         let candidates = self.candidates.iter().enumerate();
         let (index, tail) = candidates
             .filter(|(_, candidate)| candidate.is_live == is_live)
             .max_by_key(|(_, candidate)| {
                 (
-                    series_rank(self.candidates, candidate),
+                    log_priority(self.candidates, candidate),
                     candidate.name.number,
                 )
             })?;
 
-        (self.followed.contains(&index) && self.history.incident_at.is_none())
+        (self.fully_applied_indexes.contains(&index) && self.history.incident_at.is_none())
             .then_some(&tail.summary)
     }
 
-    /// Whether the history includes everything that was read from the running cluster.
+    /// Whether the binary logs that were read from the running cluster are applied up to their end.
     #[must_use]
     pub fn has_all_live_logs(&self) -> bool {
         self.fully_applied_last_log(true).is_some()
     }
 
-    /// Returns the last second of which all transactions are known. `last_copied_at` is when the
-    /// last complete copy of the stored logs began.
+    /// Returns the latest time, in whole seconds, up to which the logs contain every transaction.
+    /// `last_copied_at` is the start time of the last complete run that copied logs to the backup
+    /// storage.
     #[must_use]
     pub fn last_covered_second(&self, last_copied_at: Option<Timestamp>) -> Option<Timestamp> {
         // If the last file is closed, the next one was created after the copy, or is lost.
@@ -427,7 +441,8 @@ impl<'a> BinlogChain<'a> {
             .ok()
     }
 
-    /// Returns a sentence about why a log that should continue the history does not.
+    /// Explains in one sentence why the restore cannot get further: a log was rejected,
+    /// transactions are missing, or the server failed to log a change.
     #[must_use]
     pub fn describe_obstacle(&self) -> Option<String> {
         if let Some(at) = self.history.incident_at {
@@ -439,10 +454,10 @@ impl<'a> BinlogChain<'a> {
                 .is_none()
         };
         let unreached = self
-            .unread
+            .unread_indexes
             .iter()
             .map(|index| (*index, BinlogMismatch::Gap(self.history.position.clone())));
-        let mut mismatches = self.rejected.iter().cloned().chain(unreached);
+        let mut mismatches = self.rejected_logs.iter().cloned().chain(unreached);
         let (index, mismatch) = mismatches.find(|(index, _)| is_relevant(*index))?;
 
         let BinlogCandidate { name, is_live, .. } = &self.candidates[index];
@@ -455,7 +470,7 @@ impl<'a> BinlogChain<'a> {
 }
 
 /// Returns a sort key that is higher for the running cluster, and for the server that wrote last.
-fn series_rank(
+fn log_priority(
     candidates: &[BinlogCandidate],
     ranked: &BinlogCandidate,
 ) -> (bool, Option<(Option<Timestamp>, u128)>, u32) {

@@ -14,9 +14,10 @@ use crate::model::log_summary::{LogSummary, ServerLog, ServerLogs, StoredLogName
 use crate::model::names::Ordinal;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
-/// A dump takes its snapshot within this time after it began.
+/// The longest time between the start of a dump and the moment at which it takes its consistent
+/// snapshot.
 const MAX_SNAPSHOT_DELAY: SignedDuration = SignedDuration::from_secs(60);
 
 /// The point from which binary logs must continue: the position of a backup, or the end of its
@@ -24,16 +25,16 @@ const MAX_SNAPSHOT_DELAY: SignedDuration = SignedDuration::from_secs(60);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplayBase {
     pub position: GtidList,
-    /// Everything up to the position was committed by this time.
+    /// An upper bound for the commit time of all transactions up to `position`.
     pub committed_by: Timestamp,
-    /// Set if the position is uncertain: it is wrong if a transaction from before this time follows
-    /// it.
+    /// A plausibility check for an uncertain `position`: the next transaction must not be older
+    /// than this time. `None` if the position is certain.
     pub earliest_next_commit: Option<Timestamp>,
 }
 
-/// Why binary logs do not continue a backup.
+/// Why binary logs cannot be applied on top of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BinlogDiscontinuity {
+pub enum BinlogReplayError {
     #[error("{0} is in the future: the changes until then are not known")]
     TimeInFuture(Timestamp),
     #[error(
@@ -83,15 +84,16 @@ pub enum BinlogDiscontinuity {
         position: GtidList,
     },
     #[error("{0} is a replica, and the primary does not respond or has no binary log")]
-    OnlyReplica(String),
+    OnlyReplicaHasLogs(String),
     #[error(
         "{pod} has begun its binary log again, and its {log} would replace a stored log of that name"
     )]
-    NameReused { pod: String, log: String },
+    LogNameReused { pod: String, log: String },
 }
 
-impl BinlogDiscontinuity {
-    /// Whether the cluster can never continue this backup again.
+impl BinlogReplayError {
+    /// Whether the error is permanent: the binary logs of this cluster will never fit this backup,
+    /// so a retry cannot help.
     #[must_use]
     pub const fn is_permanent(&self) -> bool {
         matches!(
@@ -99,15 +101,15 @@ impl BinlogDiscontinuity {
             Self::PositionNotReached { .. }
                 | Self::Purged { .. }
                 | Self::BinlogReset { .. }
-                | Self::NameReused { .. }
+                | Self::LogNameReused { .. }
         )
     }
 }
 
-impl From<BinlogDiscontinuity> for Failure {
-    fn from(error: BinlogDiscontinuity) -> Self {
+impl From<BinlogReplayError> for Failure {
+    fn from(error: BinlogReplayError) -> Self {
         let kind = match error {
-            BinlogDiscontinuity::TimeInFuture(_) => FailureKind::Usage,
+            BinlogReplayError::TimeInFuture(_) => FailureKind::Usage,
             _ => FailureKind::Refused,
         };
         Self::new(kind, error.to_string())
@@ -119,9 +121,9 @@ impl ReplayBase {
     ///
     /// # Errors
     /// If the GTID position of the backup is unknown.
-    pub fn from_backup(backup: &BackupDescription) -> Result<Self, BinlogDiscontinuity> {
+    pub fn from_backup(backup: &BackupDescription) -> Result<Self, BinlogReplayError> {
         if backup.origin.is_none() || backup.method == BackupCreationMethod::Offline {
-            return Err(BinlogDiscontinuity::PositionNotRecorded);
+            return Err(BinlogReplayError::PositionNotRecorded);
         }
 
         let position = backup
@@ -130,7 +132,7 @@ impl ReplayBase {
             .and_then(|gtid| gtid.parse::<GtidList>().ok());
         let position = position
             .filter(|position| !position.is_empty())
-            .ok_or(BinlogDiscontinuity::NoPosition)?;
+            .ok_or(BinlogReplayError::NoPosition)?;
 
         if backup.method != BackupCreationMethod::Logical {
             return Ok(Self {
@@ -163,12 +165,12 @@ impl ReplayBase {
         backup: &BackupDescription,
         until: Timestamp,
         now: Timestamp,
-    ) -> Result<Self, BinlogDiscontinuity> {
+    ) -> Result<Self, BinlogReplayError> {
         if until > now {
-            return Err(BinlogDiscontinuity::TimeInFuture(until));
+            return Err(BinlogReplayError::TimeInFuture(until));
         }
         if until < backup.as_of() {
-            return Err(BinlogDiscontinuity::TimeBeforeBackup {
+            return Err(BinlogReplayError::TimeBeforeBackup {
                 as_of: backup.as_of(),
                 until,
             });
@@ -177,7 +179,7 @@ impl ReplayBase {
         Self::from_backup(backup)
     }
 
-    /// Returns the base that is reached after applying a stored log.
+    /// Returns the position and time that are reached after applying the stored binary log `log`.
     #[must_use]
     pub fn advanced_past(&self, log: &LogSummary) -> Self {
         Self {
@@ -200,15 +202,16 @@ pub struct BinlogSource<'a> {
 }
 
 impl<'a> BinlogSource<'a> {
-    /// Chooses the server to read binary logs from: the primary or, in a Galera cluster, the member
-    /// that was backed up, because members may have GTIDs of their own.
+    /// Chooses the server to read binary logs from. With replication, it is the primary. In a
+    /// Galera cluster, it is the member that was backed up, because each member may have GTIDs of
+    /// its own.
     ///
     /// # Errors
-    /// If no server can have the changes.
+    /// If no server can have the changes made after the backup.
     pub fn choose(
         snapshot: &'a Snapshot,
         backup: &BackupDescription,
-    ) -> Result<Self, BinlogDiscontinuity> {
+    ) -> Result<Self, BinlogReplayError> {
         let base = ReplayBase::from_backup(backup)?;
         let target = &snapshot.target;
         let is_this_cluster = |origin: &&BackupOrigin| {
@@ -218,7 +221,7 @@ impl<'a> BinlogSource<'a> {
             .origin
             .as_ref()
             .filter(is_this_cluster)
-            .ok_or_else(|| BinlogDiscontinuity::OtherCluster {
+            .ok_or_else(|| BinlogReplayError::OtherCluster {
                 origin: backup.describe_cluster(),
                 cluster: target.to_string(),
             })?;
@@ -230,7 +233,7 @@ impl<'a> BinlogSource<'a> {
         let topology = Topology::from_snapshot(snapshot);
         let primary = match topology {
             Topology::Replication {
-                primary: Primary::Pod(primary),
+                primary: ReplicationPrimary::Pod(primary),
             } => server_with_binlog(primary),
             _ => None,
         };
@@ -241,16 +244,16 @@ impl<'a> BinlogSource<'a> {
             });
         let (ordinal, server) = primary
             .or(backed_up)
-            .ok_or_else(|| BinlogDiscontinuity::NoSourceServer(origin.pod.clone()))?;
+            .ok_or_else(|| BinlogReplayError::NoSourceServer(origin.pod.clone()))?;
 
         let pod = snapshot.pod_name(ordinal);
         if server.binlog.is_in_innodb {
-            return Err(BinlogDiscontinuity::BinlogInInnoDb(pod));
+            return Err(BinlogReplayError::BinlogInInnoDb(pod));
         }
 
         let after_backup = BinlogStart::after_gtids(base.position.0.values().copied());
         if server.galera.is_none() && !after_backup.has_all_after(&server.gtid.current_pos) {
-            return Err(BinlogDiscontinuity::PositionNotReached {
+            return Err(BinlogReplayError::PositionNotReached {
                 pod,
                 position: base.position,
             });
@@ -265,19 +268,21 @@ impl<'a> BinlogSource<'a> {
         })
     }
 
-    /// Like [`Self::choose`], but requires a server that has everything committed so far, as a copy
-    /// of the logs does.
+    /// Chooses a server whose binary logs contain everything committed so far, for copying them to
+    /// the backup storage.
     ///
     /// # Errors
-    /// Also if only a replica has the logs.
+    /// If [`Self::choose`] fails, or if only a replica has the logs.
     pub fn choose_up_to_date(
         snapshot: &'a Snapshot,
         backup: &BackupDescription,
-    ) -> Result<Self, BinlogDiscontinuity> {
+    ) -> Result<Self, BinlogReplayError> {
         let source = Self::choose(snapshot, backup)?;
         match Topology::from_snapshot(snapshot) {
-            Topology::Replication { primary } if primary != Primary::Pod(source.ordinal) => {
-                Err(BinlogDiscontinuity::OnlyReplica(source.pod))
+            Topology::Replication { primary }
+                if primary != ReplicationPrimary::Pod(source.ordinal) =>
+            {
+                Err(BinlogReplayError::OnlyReplicaHasLogs(source.pod))
             }
             _ => Ok(source),
         }
@@ -288,22 +293,22 @@ impl<'a> BinlogSource<'a> {
         self.server.galera.is_some()
     }
 
-    /// Returns the log files that continue `reached`, which is the backup or the end of its stored
-    /// logs.
+    /// Returns the server's log files with the transactions after `reached`, which is the position
+    /// of the backup or the end of its stored logs.
     ///
     /// # Errors
-    /// If some were purged, or they belong to another history with the same GTIDs.
+    /// If required files were purged, or if the log was begun anew and only reuses the same GTIDs.
     pub fn files_after<'l>(
         &self,
         logs: &'l ServerLogs,
         reached: &ReplayBase,
-    ) -> Result<&'l [ServerLog], BinlogDiscontinuity> {
+    ) -> Result<&'l [ServerLog], BinlogReplayError> {
         let pod = self.pod.clone();
         let position = reached.position.clone();
         let oldest = logs
             .files
             .first()
-            .ok_or_else(|| BinlogDiscontinuity::NoSourceServer(pod.clone()))?;
+            .ok_or_else(|| BinlogReplayError::NoSourceServer(pod.clone()))?;
 
         let observed = self
             .server
@@ -316,7 +321,7 @@ impl<'a> BinlogSource<'a> {
             .into_iter()
             .flatten();
         if let Some(start) = starts.find(|start| !start.has_all_after(&position)) {
-            return Err(BinlogDiscontinuity::Purged {
+            return Err(BinlogReplayError::Purged {
                 pod,
                 start,
                 position,
@@ -328,7 +333,7 @@ impl<'a> BinlogSource<'a> {
         let is_old = |created: Timestamp| created <= reached.committed_by;
         let follows = oldest.start == position && self.cluster_created_at.is_some_and(is_old);
         if !is_old(oldest.created_at) && !follows {
-            return Err(BinlogDiscontinuity::BinlogReset {
+            return Err(BinlogReplayError::BinlogReset {
                 pod,
                 created_at: oldest.created_at,
                 position,
@@ -359,7 +364,7 @@ impl<'a> BinlogSource<'a> {
         &self,
         logs: &'l ServerLogs,
         stored: &StoredBinlogIndex,
-    ) -> Result<Vec<&'l ServerLog>, BinlogDiscontinuity> {
+    ) -> Result<Vec<&'l ServerLog>, BinlogReplayError> {
         let reached = stored
             .last_logs
             .iter()
@@ -379,7 +384,7 @@ impl<'a> BinlogSource<'a> {
                 .filter(|(tail, name)| name.number <= tail.name.number);
             let is_current = match stored_before {
                 Some((tail, _)) if file.created_at > tail.summary.created_at => {
-                    return Err(BinlogDiscontinuity::NameReused {
+                    return Err(BinlogReplayError::LogNameReused {
                         pod: self.pod.clone(),
                         log: file.name.clone(),
                     });
@@ -401,7 +406,7 @@ impl<'a> BinlogSource<'a> {
 #[derive(Clone, Debug, Default)]
 pub struct StoredBinlogIndex {
     pub names: Vec<StoredLogName>,
-    /// The last log of each server. The others were complete when they were copied.
+    /// Details of the newest stored log of each server. Only these may be incomplete copies.
     pub last_logs: Vec<LastStoredBinlog>,
 }
 
@@ -419,7 +424,7 @@ pub struct RestorableRange {
     /// The last second that the stored logs cover.
     pub stored_until: Option<Timestamp>,
     pub until: Timestamp,
-    /// Why the range ends before the present.
+    /// Why no later time than `until` can be restored, if that is before the present.
     pub limit_reason: Option<String>,
 }
 
@@ -435,9 +440,9 @@ impl RestorableRange {
         }
     }
 
-    /// Returns the refusal for a time `until` that is after the end of the range.
+    /// Returns the error for a requested time `until` that is later than the last restorable time.
     #[must_use]
-    pub fn refusal_for(&self, until: Timestamp) -> Failure {
+    pub fn time_too_late_failure(&self, until: Timestamp) -> Failure {
         let limit = self
             .limit_reason
             .as_ref()

@@ -9,13 +9,14 @@ use crate::model::backup::{BackupCreationMethod, BackupDescription};
 use crate::model::log_event::{DamagedEvent, EventKind, LogEvent, LoggedStatement};
 use crate::model::sql::piece::{Quoting, SqlToken, SqlTokenKind, tokenize_sql};
 
-/// The default database that replaces one that the backup lacks, so that a statement that relies on
-/// it fails.
+/// Replaces the default database of a logged statement if the backup lacks that database. A
+/// statement that relies on its default database then fails.
 const PLACEHOLDER_DATABASE: &[u8] = b"information_schema";
-/// The kind of a statement is recognised within this many bytes.
+/// How many bytes at the start of a statement are examined to classify it.
 const STATEMENT_HEAD_BYTES: usize = 4096;
 
-/// The databases that a backup, and therefore its temporary server, contains.
+/// The databases that a backup contains. The temporary server that is started from the backup has
+/// only these.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupScope {
     /// A copy of all files.
@@ -63,12 +64,14 @@ pub struct BinlogEventFilter {
     scope: BackupScope,
     /// How many statements were skipped because they name no database of the backup.
     pub skipped_statements: u64,
-    /// Events that belong to the next statement.
-    pending_context: Vec<u8>,
-    skipped_tables: BTreeSet<[u8; 6]>,
-    /// The last rows event, unchanged and marked as the end of its statement. It is held back
-    /// because the later ones may be skipped.
-    pending_rows: Option<(Vec<u8>, Vec<u8>)>,
+    /// Buffered context events, which are kept or dropped together with the statement that follows
+    /// them.
+    pending_context_events: Vec<u8>,
+    skipped_table_ids: BTreeSet<[u8; 6]>,
+    /// The most recent rows event that is kept, in two forms: unchanged, and with the
+    /// end-of-statement flag set. The second form is written if all later rows events of the
+    /// statement are skipped.
+    pending_rows_event: Option<(Vec<u8>, Vec<u8>)>,
 }
 
 impl BinlogEventFilter {
@@ -77,9 +80,9 @@ impl BinlogEventFilter {
         Self {
             scope,
             skipped_statements: 0,
-            pending_context: Vec::new(),
-            skipped_tables: BTreeSet::new(),
-            pending_rows: None,
+            pending_context_events: Vec::new(),
+            skipped_table_ids: BTreeSet::new(),
+            pending_rows_event: None,
         }
     }
 
@@ -95,12 +98,12 @@ impl BinlogEventFilter {
             | EventKind::EndOfFile
             | EventKind::Incident => {}
             _ if self.scope == BackupScope::WholeServer => out.extend(event.bytes),
-            EventKind::StatementContext => self.pending_context.extend(event.bytes),
+            EventKind::StatementContext => self.pending_context_events.extend(event.bytes),
             EventKind::Statement => self.filter_statement_event(event, out)?,
             EventKind::TableMap if self.scope.has_rows_of(event.table_database()?) => {
                 out.extend(event.bytes);
             }
-            EventKind::TableMap => drop(self.skipped_tables.insert(event.table_id()?)),
+            EventKind::TableMap => drop(self.skipped_table_ids.insert(event.table_id()?)),
             EventKind::Rows => self.filter_rows_event(event, out)?,
             _ => out.extend(event.bytes),
         }
@@ -112,23 +115,23 @@ impl BinlogEventFilter {
         event: &LogEvent,
         out: &mut Vec<u8>,
     ) -> Result<(), DamagedEvent> {
-        if self.skipped_tables.is_empty() {
+        if self.skipped_table_ids.is_empty() {
             out.extend(event.bytes);
             return Ok(());
         }
 
-        if !self.skipped_tables.contains(&event.table_id()?) {
+        if !self.skipped_table_ids.contains(&event.table_id()?) {
             let rows = (event.bytes.to_vec(), event.with_statement_end_flag());
-            if let Some((unchanged, _)) = self.pending_rows.replace(rows) {
+            if let Some((unchanged, _)) = self.pending_rows_event.replace(rows) {
                 out.extend(unchanged);
             }
         }
 
         if event.ends_statement() {
-            if let Some((_, as_end)) = self.pending_rows.take() {
+            if let Some((_, as_end)) = self.pending_rows_event.take() {
                 out.extend(as_end);
             }
-            self.skipped_tables.clear();
+            self.skipped_table_ids.clear();
         }
 
         Ok(())
@@ -139,7 +142,7 @@ impl BinlogEventFilter {
         event: &LogEvent,
         out: &mut Vec<u8>,
     ) -> Result<(), DamagedEvent> {
-        let pending_context = std::mem::take(&mut self.pending_context);
+        let pending_context = std::mem::take(&mut self.pending_context_events);
         let mut statement = event.statement()?;
         let subject = classify_statement(&statement.text);
         let mut is_changed = false;

@@ -47,12 +47,16 @@ fn the_state_comes_from_the_job_and_not_from_the_condition() {
         failed[0].state,
         RestoreState::Failed("BackoffLimitExceeded".to_owned())
     );
-    assert_eq!(superseded_runs(&failed), Ok(Vec::new()), "it is the user's");
-    assert!(superseded_runs(&runs("db", json!([]))).is_err());
+    assert_eq!(
+        restore_runs_to_replace(&failed),
+        Ok(Vec::new()),
+        "it is the user's"
+    );
+    assert!(restore_runs_to_replace(&runs("db", json!([]))).is_err());
     assert_eq!(runs("other", json!([])), []);
 
     let without_job = parse_restore_runs("db", std::slice::from_ref(&restore), &[]);
-    assert!(superseded_runs(&without_job).is_err());
+    assert!(restore_runs_to_replace(&without_job).is_err());
 }
 
 #[test]

@@ -66,7 +66,7 @@ fn files_of_other_programs_and_replaced_data_stay() {
         .as_mut()
         .unwrap()
         .contents
-        .is_replaced_data = true;
+        .has_only_replaced_tables = true;
     files[2].description = None;
     files[3].description.as_mut().unwrap().origin = None;
     files[4].description.as_mut().unwrap().method = BackupCreationMethod::Offline;

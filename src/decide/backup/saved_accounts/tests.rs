@@ -58,7 +58,7 @@ fn a_backup_of_one_database_has_the_accounts_that_use_it() {
         "ann@%, app@%, crm@%, other, owner@%, reader"
     );
     assert_eq!(
-        names(AccountScope::OfDatabases).unwrap(),
+        names(AccountScope::RelatedToDatabases).unwrap(),
         "ann@%, app@%, other, owner@%, reader"
     );
 }

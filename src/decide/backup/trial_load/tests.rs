@@ -2,8 +2,8 @@ use super::*;
 use crate::model::dump::DumpReader;
 
 /// Translates a dump. A statement whose errors are ignored is shown as `try …`.
-fn translate_dump(dump: &str) -> (Vec<String>, TrialLoadTranslator) {
-    let mut translator = TrialLoadTranslator::new(DEFAULT_DATABASE, true);
+fn translate_dump(dump: &str) -> (Vec<String>, TemporaryServerDumpTranslator) {
+    let mut translator = TemporaryServerDumpTranslator::new(DEFAULT_DATABASE, true);
     let abbreviate = |sql: OutgoingStatement| {
         let text = String::from_utf8(sql.text).unwrap();
         match text.split_once(" BEGIN END; ") {

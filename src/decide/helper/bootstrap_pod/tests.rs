@@ -100,7 +100,7 @@ fn the_pod_equals_the_template_except_for_the_bootstrap_switch() {
             .unwrap()["spec"]["readinessGates"];
     assert_eq!(
         (&pod["spec"]["readinessGates"], gates),
-        (&Value::Null, &json!([{"conditionType": HOLD_TRAFFIC_GATE}]))
+        (&Value::Null, &json!([{"conditionType": NEVER_READY_GATE}]))
     );
 }
 

@@ -19,7 +19,7 @@ fn a_seed_helper_writes_only_to_the_new_volume() {
 
     assert_eq!(
         (helper.kind, helper.name.as_str()),
-        (HelperKind::Seed, "db-3-seed")
+        (HelperKind::ReceiveCopy, "db-3-seed")
     );
     assert_eq!(helper.claims, [("data-db-3".to_owned(), true)]);
 

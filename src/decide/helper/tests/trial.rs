@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::super::{HelperBuilder, HelperKind};
 use super::sample_pod_template;
-use crate::decide::helper::TrialResult;
+use crate::decide::helper::BootstrapTestResult;
 use crate::decide::helper::server_option::trial_result_from_log;
 use crate::model::names::Ordinal;
 use crate::model::testing::healthy_galera;
@@ -32,7 +32,7 @@ fn a_trial_start_has_the_start_program_and_nothing_that_it_could_harm() {
         set,
         pod_template: &template,
     }
-    .trial_start_helper(Ordinal(1), pod, "/var/lib/mysql")
+    .bootstrap_test_helper(Ordinal(1), pod, "/var/lib/mysql")
     .unwrap();
 
     let spec = &trial.job_manifest["spec"]["template"]["spec"];
@@ -118,7 +118,7 @@ fn only_an_error_of_the_server_proves_that_the_option_reached_it() {
     let refused = "2026-01-02 4:00:00 0 [ERROR] mariadbd: Error while setting value 'kubectl-mariadb-trial' to 'binlog_format'";
     assert_eq!(
         trial_result_from_log(refused),
-        Some(TrialResult::OptionRead)
+        Some(BootstrapTestResult::OptionRead)
     );
     assert_eq!(
         trial_result_from_log(
@@ -131,7 +131,7 @@ fn only_an_error_of_the_server_proves_that_the_option_reached_it() {
         "mysqld (server 10.6.12) starting as process 7 ...",
     ] {
         assert!(
-            matches!(trial_result_from_log(started), Some(TrialResult::OptionNotRead(why)) if why.contains("as process")),
+            matches!(trial_result_from_log(started), Some(BootstrapTestResult::OptionNotRead(why)) if why.contains("as process")),
             "{started}"
         );
     }

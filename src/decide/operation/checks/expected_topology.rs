@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::decide::can_stop::{
-    LeaveMode, PodContext, ReasonWeight, StopScope, ToleratedLoad, decide_stop,
+    LeaveMode, OptionalPodInfo, StopReasonKind, StopScope, ToleratedLoad, decide_stop,
 };
 use crate::decide::component::verify_component_allowing_arbitrator;
-use crate::decide::disputed_primary::dispute_refusal;
+use crate::decide::disputed_primary::ambiguous_primary_refusal;
 use crate::decide::exit::database_container;
 use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::operations as rules;
-use crate::decide::stability::compare_checks;
+use crate::decide::stability::compare_snapshots;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::ContainerState;
 use crate::model::member_lookup::{galera_state_of, responding_server};
@@ -24,17 +24,18 @@ use crate::model::ordinal_range::OrdinalRange;
 use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology, all_chains_end_in};
+use crate::model::topology::{ReplicationPrimary, Topology, all_replicas_follow};
 
-use super::gates::pod_outside_range;
+use super::gates::pod_outside_ordinal_range;
 use super::writable_replicas::{read_only_replica_step, starts_writable};
 use crate::decide::operation::checks::operator_primary::restore_semi_sync_timeout_step;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::wait_reason::WaitReason;
 
-/// How long a pod may take to start and catch up: an SST copies all data.
-pub const POD_RETURN_TIMEOUT: Duration = Duration::from_secs(3600);
+/// How long a replaced pod may take to start and catch up. The limit is long because the pod may
+/// need an SST, which copies all data.
+pub const POD_STARTUP_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The maximum lag, in seconds, at which a replica counts as caught up.
 pub const MAX_LAG_SECONDS: u64 = 1;
@@ -45,8 +46,8 @@ pub const MAX_LAG_SECONDS: u64 = 1;
 pub enum ExpectedTopology {
     /// One primary component with this state UUID.
     Galera { state_uuid: Uuid },
-    /// All other servers replicate from `primary`. `was_writable`: it was writable when the
-    /// operation began.
+    /// All other servers replicate from `primary`. `was_writable` says whether the primary accepted
+    /// writes when the operation began.
     Replication {
         primary: Ordinal,
         #[serde(rename = "writable")]
@@ -58,10 +59,10 @@ pub enum ExpectedTopology {
     /// One server.
     #[serde(rename = "single")]
     SingleServer,
-    /// Only this pod is checked. Its server is down, and without it the other servers do not show
-    /// the topology.
+    /// The topology cannot be determined, because the server of this pod is down and the other
+    /// servers do not reveal it. Health checks then cover only this pod.
     #[serde(rename = "alone")]
-    OnlyPod { ordinal: Ordinal },
+    UnknownWithServerDown { ordinal: Ordinal },
 }
 
 impl ExpectedTopology {
@@ -80,7 +81,7 @@ impl ExpectedTopology {
             Err(refusal.suggest_plugin(&format!("status {name}")).into())
         };
 
-        if let Some(refusal) = dispute_refusal(snapshot) {
+        if let Some(refusal) = ambiguous_primary_refusal(snapshot) {
             return Err(refusal.into());
         }
 
@@ -108,7 +109,7 @@ impl ExpectedTopology {
                 }
             }
             Topology::Replication {
-                primary: Primary::Pod(primary),
+                primary: ReplicationPrimary::Pod(primary),
             } => {
                 let server = responding_server(snapshot, primary).ok_or_else(|| {
                     Why::Failed(format!(
@@ -122,7 +123,7 @@ impl ExpectedTopology {
                 })
             }
             Topology::Replication {
-                primary: Primary::Outside { .. },
+                primary: ReplicationPrimary::OutsideStatefulSet { .. },
             } if !has_internal_replication(snapshot) => Ok(Self::ExternalPrimary),
             Topology::Replication { .. } => refuse_as(
                 "a replication cluster whose replicas do not all replicate from one primary in the StatefulSet",
@@ -146,7 +147,7 @@ impl ExpectedTopology {
             Self::Galera { .. }
             | Self::ExternalPrimary
             | Self::SingleServer
-            | Self::OnlyPod { .. } => None,
+            | Self::UnknownWithServerDown { .. } => None,
         }
     }
 
@@ -156,15 +157,15 @@ impl ExpectedTopology {
         match self {
             Self::Replication { primary, .. } => primary != ordinal,
             Self::ExternalPrimary => true,
-            Self::Galera { .. } | Self::SingleServer | Self::OnlyPod { .. } => false,
+            Self::Galera { .. } | Self::SingleServer | Self::UnknownWithServerDown { .. } => false,
         }
     }
 
-    /// Checks that every member except those in `excluded` serves and is in sync with the others.
-    /// The Ready condition does not show that.
+    /// Checks that every member except those in `excluded` can serve clients and is in sync with
+    /// the others. A pod's Ready condition does not prove that.
     ///
     /// # Errors
-    /// What is missing, worded to follow "waiting: ".
+    /// A message for the user that says which condition is not met yet.
     pub fn verify_healthy(
         self,
         snapshot: &Snapshot,
@@ -173,10 +174,11 @@ impl ExpectedTopology {
         self.verify_healthy_with_lag(snapshot, excluded, MAX_LAG_SECONDS)
     }
 
-    /// Like [`Self::verify_healthy`], but a replica may lag by up to `max_lag_seconds`.
+    /// Checks that every member except those in `excluded` is healthy, allowing a replica to lag by
+    /// up to `max_lag_seconds`.
     ///
     /// # Errors
-    /// What is missing, worded to follow "waiting: ".
+    /// A message for the user that says which condition is not met yet.
     pub fn verify_healthy_with_lag(
         self,
         snapshot: &Snapshot,
@@ -184,7 +186,7 @@ impl ExpectedTopology {
         max_lag_seconds: u64,
     ) -> Result<(), WaitReason> {
         let range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
-        if let Some(pod) = pod_outside_range(snapshot, range) {
+        if let Some(pod) = pod_outside_ordinal_range(snapshot, range) {
             return Err(WaitReason::new(format!(
                 "{} still exists, but its ordinal is not in the StatefulSet any more",
                 pod.name
@@ -192,7 +194,7 @@ impl ExpectedTopology {
         }
 
         let is_checked = |ordinal: &Ordinal| match self {
-            Self::OnlyPod { ordinal: only } => *ordinal == only,
+            Self::UnknownWithServerDown { ordinal: only } => *ordinal == only,
             Self::Galera { .. }
             | Self::Replication { .. }
             | Self::ExternalPrimary
@@ -203,7 +205,7 @@ impl ExpectedTopology {
             .filter(|ordinal| !excluded.contains(ordinal) && is_checked(ordinal))
             .collect();
         for ordinal in &checked_members {
-            verify_responds(snapshot, *ordinal)?;
+            verify_server_responds(snapshot, *ordinal)?;
         }
 
         match self {
@@ -237,7 +239,7 @@ impl ExpectedTopology {
                     verify_lag_within(snapshot, *ordinal, max_lag_seconds)?;
                 }
             }
-            Self::SingleServer | Self::OnlyPod { .. } => {}
+            Self::SingleServer | Self::UnknownWithServerDown { .. } => {}
         }
 
         checked_members
@@ -245,24 +247,30 @@ impl ExpectedTopology {
             .try_for_each(|ordinal| verify_pod_ready(snapshot, *ordinal))
     }
 
-    /// Compares two checks that are several seconds apart: nothing may have changed, and every
-    /// replica must have applied what the primary had at the first check. A lag of 0 does not prove
-    /// that.
+    /// Checks that the cluster was stable between two snapshots taken several seconds apart. Every
+    /// replica must also have applied the transactions that the primary had in the first snapshot,
+    /// which a reported lag of 0 does not prove.
     ///
     /// # Errors
-    /// What is not confirmed yet, worded to follow "waiting: ".
-    pub fn verify_two_checks(self, first: &Snapshot, second: &Snapshot) -> Result<(), WaitReason> {
-        if let Some(change) = compare_checks(first, second).changes.into_iter().next() {
+    /// A message for the user that says what changed, or which replica is behind.
+    pub fn verify_stable_between(
+        self,
+        first: &Snapshot,
+        second: &Snapshot,
+    ) -> Result<(), WaitReason> {
+        if let Some(change) = compare_snapshots(first, second).changes.into_iter().next() {
             return Err(WaitReason::new(change));
         }
 
         let primary = match self {
             Self::Replication { primary, .. } => primary,
             Self::ExternalPrimary => {
-                return describe_unapplied_replica(first, second)
+                return describe_lagging_replica(first, second)
                     .map_or(Ok(()), |replica| Err(WaitReason::new(replica)));
             }
-            Self::Galera { .. } | Self::SingleServer | Self::OnlyPod { .. } => return Ok(()),
+            Self::Galera { .. } | Self::SingleServer | Self::UnknownWithServerDown { .. } => {
+                return Ok(());
+            }
         };
         let primary_position =
             responding_server(first, primary).map(|server| &server.gtid.binlog_pos);
@@ -298,8 +306,9 @@ impl ExpectedTopology {
         Ok(())
     }
 
-    /// Why this member cannot be stopped now, although the cluster is healthy (safety D1, D2, D7).
-    /// One of two members can always be stopped: its graceful shutdown keeps the other one Primary.
+    /// Returns the reason why this member must not be stopped now, even though the cluster is
+    /// healthy (safety D1, D2, D7). In a cluster of two members this is always `None`, because a
+    /// graceful shutdown of one member leaves the other one Primary.
     #[must_use]
     pub fn reason_not_to_stop(self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
         if snapshot.objects.stateful_set.replicas < 3 || self.primary() == Some(ordinal) {
@@ -319,7 +328,7 @@ impl ExpectedTopology {
             tolerated_load: ToleratedLoad::Burst,
             leave_mode,
         };
-        let pod_context = PodContext {
+        let pod_context = OptionalPodInfo {
             budgets: Fact::Unknown(Why::NotAsked),
             local_volumes: Fact::Unknown(Why::NotAsked),
         };
@@ -330,14 +339,14 @@ impl ExpectedTopology {
             .into_iter()
             .chain(decision.pod_reasons.into_values().flatten());
         reasons
-            .find(|reason| reason.weight != ReasonWeight::Note)
+            .find(|reason| reason.kind != StopReasonKind::Note)
             .map(|reason| format!("{}: {}", snapshot.pod_name(ordinal), reason.text))
     }
 
-    /// The step that corrects what a replica's restart or a switchover has left behind. Shared by
-    /// `upgrade` and `restart`.
+    /// The step that corrects a setting left wrong by a restart or a switchover: a replica that is
+    /// writable, or a semi-sync timeout that is still lowered. Used by `upgrade` and `restart`.
     #[must_use]
-    pub fn correction_step(
+    pub fn settings_correction_step(
         self,
         snapshot: &Snapshot,
         is_restarted: impl Fn(&Ordinal) -> bool,
@@ -393,7 +402,7 @@ pub fn make_writable_step(snapshot: &Snapshot, primary: Ordinal) -> Step {
 }
 
 /// Checks that the member has a running pod and that its server responds.
-fn verify_responds(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), WaitReason> {
+fn verify_server_responds(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), WaitReason> {
     let name = snapshot.pod_name(ordinal);
     let member = snapshot
         .members
@@ -446,8 +455,8 @@ fn verify_pod_ready(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), WaitRea
 pub fn verify_replicas_follow(snapshot: &Snapshot, primary: Ordinal) -> Result<(), WaitReason> {
     match Topology::from_snapshot(snapshot) {
         Topology::Replication {
-            primary: Primary::Pod(found),
-        } if found == primary && all_chains_end_in(snapshot, primary) => Ok(()),
+            primary: ReplicationPrimary::Pod(found),
+        } if found == primary && all_replicas_follow(snapshot, primary) => Ok(()),
         _ => Err(WaitReason::new(format!(
             "not every replica replicates from {} now",
             snapshot.pod_name(primary)
@@ -472,10 +481,11 @@ fn has_internal_replication(snapshot: &Snapshot) -> bool {
     })
 }
 
-/// Describes the first replica that, at the second check, has not applied what it had received at
-/// the first. This is used with an external primary, whose own position cannot be read.
+/// Describes the first replica that is behind: in the `second` snapshot it has still not applied
+/// the transactions that it had received in the `first`. Used when the primary is outside the
+/// StatefulSet, so that its position cannot be read.
 #[must_use]
-pub fn describe_unapplied_replica(first: &Snapshot, second: &Snapshot) -> Option<String> {
+pub fn describe_lagging_replica(first: &Snapshot, second: &Snapshot) -> Option<String> {
     second
         .expected_members()
         .map(|(ordinal, _)| ordinal)
@@ -566,7 +576,8 @@ pub fn replica_lag_seconds(snapshot: &Snapshot, ordinal: Ordinal) -> Option<u64>
     channels.filter_map(|channel| channel.lag_seconds).max()
 }
 
-/// Checks that the primary responds, has no replication source, and is writable if it was before.
+/// Checks that the primary responds and has no replication source. If `was_writable` is set, it
+/// must also still be writable.
 pub fn verify_still_primary(
     snapshot: &Snapshot,
     primary: Ordinal,

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::decide::can_stop::{PodContext, ReasonWeight, StopReason, StopScope, decide_stop};
+use crate::decide::can_stop::{
+    OptionalPodInfo, StopReason, StopReasonKind, StopScope, decide_stop,
+};
 use crate::decide::exit::missing_facts;
 use crate::decide::operation::plan::waiting::{CONTROLLER_TIMEOUT, wait_decision};
 use crate::decide::refusal::Refusal;
@@ -19,10 +21,10 @@ use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::Decision;
 use crate::decide::operation::plan::memo::Memo;
 
-/// Checks that every required fact is known.
+/// Checks that the snapshot contains all the information that an operation requires.
 ///
 /// # Errors
-/// Why the first missing fact is unknown.
+/// The reason why the first missing item could not be read.
 pub fn require_complete_snapshot(snapshot: &Snapshot) -> Result<(), Why> {
     let Some(gap) = missing_facts(snapshot).required.into_iter().next() else {
         return Ok(());
@@ -33,9 +35,9 @@ pub fn require_complete_snapshot(snapshot: &Snapshot) -> Result<(), Why> {
     })
 }
 
-/// The refusal if a restarted member has bootstrapped a cluster of its own instead of joining the
-/// others, perhaps through its start script. Its view then names no other member, which a network
-/// partition does not cause.
+/// Refuses if a restarted member has bootstrapped its own cluster instead of joining the others,
+/// for example because of its start script. Such a member is recognized by a Galera view that lists
+/// only itself, which a network partition does not produce.
 pub fn refuse_if_bootstrapped_alone(
     snapshot: &Snapshot,
     is_restarted: impl Fn(&Ordinal) -> bool,
@@ -61,13 +63,13 @@ pub fn refuse_if_bootstrapped_alone(
     })
 }
 
-/// The reasons that `can-stop` has against stopping these pods, ignoring PodDisruptionBudgets and
+/// The reasons why `can-stop` would refuse to stop these pods, ignoring PodDisruptionBudgets and
 /// volumes.
 ///
 /// # Errors
-/// There is no reason against the stop, but a required fact is unknown.
+/// No reason was found, but some information that the check needs could not be read.
 pub fn reasons_against_stop(snapshot: &Snapshot, scope: &StopScope) -> Result<Vec<String>, Why> {
-    let pod_context = PodContext {
+    let pod_context = OptionalPodInfo {
         budgets: Fact::Unknown(Why::NotAsked),
         local_volumes: Fact::Unknown(Why::NotAsked),
     };
@@ -90,17 +92,18 @@ pub fn reasons_against_stop(snapshot: &Snapshot, scope: &StopScope) -> Result<Ve
     };
 
     let objections: Vec<String> = all_reasons()
-        .filter(|(_, reason)| reason.weight == ReasonWeight::Against)
+        .filter(|(_, reason)| reason.kind == StopReasonKind::ForbidsStop)
         .map(describe)
         .collect();
-    match all_reasons().find(|(_, reason)| reason.weight == ReasonWeight::Unknown) {
+    match all_reasons().find(|(_, reason)| reason.kind == StopReasonKind::MissingInformation) {
         Some(unknown) if objections.is_empty() => Err(Why::Failed(describe(unknown))),
         _ => Ok(objections),
     }
 }
 
-/// The grace period in seconds for deleting a member's pod. `None`: the pod's own. A server that is
-/// waiting for other members ignores SIGTERM until it gives up, and has nothing to close.
+/// The grace period, in seconds, with which to delete a member's pod, or `None` to use the pod's
+/// own. A server that is still waiting for other members gets 1 second: it ignores SIGTERM while it
+/// waits, and has no open database to close.
 pub fn deletion_grace_seconds(member: &Member) -> Option<u32> {
     // A hanging server may have open databases, and some file systems do not report their locks.
     let has_no_socket = matches!(
@@ -114,12 +117,13 @@ pub fn deletion_grace_seconds(member: &Member) -> Option<u32> {
         && member
             .files
             .known()
-            .is_ok_and(|disk| disk.is_awaiting_database_open);
+            .is_ok_and(|disk| disk.has_yet_to_open_databases);
     is_waiting_for_members.then_some(1)
 }
 
-/// Whether some member is not Synced yet, and every server that does not respond is known to be
-/// starting. If all are Synced at the next check, a message has reached every member in between.
+/// Whether a member is in the process of joining: at least one is not Synced yet, and every
+/// unresponsive server is known to be starting. A join that then completes proves that all members
+/// can reach each other.
 pub fn is_member_joining(snapshot: &Snapshot) -> bool {
     let is_starting = |why: &Why| {
         matches!(
@@ -161,8 +165,8 @@ pub fn should_delete_pod(snapshot: &Snapshot, member: &Member) -> bool {
     })
 }
 
-/// The decision to wait if the controller has not acted on the last change yet: the pods may
-/// predate that change.
+/// Decides to wait if the StatefulSet controller has not processed the latest spec yet, because the
+/// current pods may not reflect that spec.
 pub fn wait_for_controller(snapshot: &Snapshot) -> Option<Decision> {
     let set = &snapshot.objects.stateful_set;
     (set.observed_generation < set.generation).then(|| {
@@ -173,8 +177,9 @@ pub fn wait_for_controller(snapshot: &Snapshot) -> Option<Decision> {
     })
 }
 
-/// The highest pod outside of `range`, which the controller is about to stop.
-pub fn pod_outside_range(snapshot: &Snapshot, range: OrdinalRange) -> Option<&Pod> {
+/// The pod with the highest ordinal that is not in `range`. The StatefulSet controller is about to
+/// stop such a pod.
+pub fn pod_outside_ordinal_range(snapshot: &Snapshot, range: OrdinalRange) -> Option<&Pod> {
     let outside = snapshot
         .members
         .iter()
@@ -266,9 +271,9 @@ pub fn refuse_changed_range(
     Some(refusal.suggest_plugin(&format!("operation resume {name}")))
 }
 
-/// Why Kubernetes would create no new pod for the member: with `OrderedReady`, it creates none
-/// above a pod that is not Ready (safety B1).
-pub fn ordered_ready_blocker(snapshot: &Snapshot, member: Ordinal) -> Option<String> {
+/// The reason why Kubernetes would not recreate this member's pod, if any. With the `OrderedReady`
+/// policy, it creates no pod while a pod with a lower ordinal is not Ready (safety B1).
+pub fn why_pod_would_not_be_recreated(snapshot: &Snapshot, member: Ordinal) -> Option<String> {
     let set = &snapshot.objects.stateful_set;
     let is_ready = |ordinal: &Ordinal| {
         let pod = snapshot

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::decide::data_volume::data_node;
+use crate::decide::data_volume::node_holding_data;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::refusal::{CheckFailure, Refusal};
@@ -20,7 +20,7 @@ pub type ClaimUids = BTreeMap<String, String>;
 
 /// Whether a node is available.
 enum NodeAvailability {
-    /// The node is proven to be off for good (safety F1). Holds the evidence.
+    /// The node is proven to be permanently off (safety F1). Holds the evidence as text.
     Lost(String),
     /// The node may be back in a minute, and its servers may still run.
     NotReady,
@@ -62,15 +62,15 @@ fn member_nodes(snapshot: &Snapshot, ordinal: Ordinal) -> Result<Vec<String>, Wh
     let mut node_names =
         Vec::from_iter(member_pod(snapshot, ordinal).and_then(|pod| pod.node.clone()));
     for claim in member_claims(snapshot, ordinal)? {
-        if let Some(node) = data_node(snapshot, claim) {
+        if let Some(node) = node_holding_data(snapshot, claim) {
             node_names.push(node.clone());
         }
     }
     Ok(node_names)
 }
 
-/// Checks that the old volume can be reached, for a rebuild without `--new-volume`. Returns no
-/// PVCs, because none is replaced.
+/// Checks that the member's existing volume is on an available node, for a rebuild without
+/// `--new-volume`. On success it returns the PVCs to replace, which is always an empty map.
 pub fn ensure_volume_reachable(
     snapshot: &Snapshot,
     ordinal: Ordinal,
@@ -90,7 +90,7 @@ pub fn ensure_volume_reachable(
             NodeAvailability::Lost(proof)
                 if !member_claims(snapshot, ordinal)?
                     .iter()
-                    .any(|claim| data_node(snapshot, claim) == Some(&node)) =>
+                    .any(|claim| node_holding_data(snapshot, claim) == Some(&node)) =>
             {
                 let summary = format!(
                     "the pod {name} is still bound to its node {node}, which is gone; its volume is not known to be there"
@@ -123,7 +123,7 @@ pub fn find_lost_claims(snapshot: &Snapshot, ordinal: Ordinal) -> Result<ClaimUi
     let name = snapshot.pod_name(ordinal);
     let mut lost_claims = ClaimUids::new();
     for claim in member_claims(snapshot, ordinal)? {
-        let Some(node) = data_node(snapshot, claim) else {
+        let Some(node) = node_holding_data(snapshot, claim) else {
             continue;
         };
         match node_availability(snapshot, node)? {
@@ -163,7 +163,7 @@ pub fn find_lost_claims(snapshot: &Snapshot, ordinal: Ordinal) -> Result<ClaimUi
             "no volume of {name} is lost with its node, so it can be rebuilt on the old one"
         );
         let evidence = member_claims(snapshot, ordinal)?.into_iter().map(|claim| {
-            let node = data_node(snapshot, claim).map_or("none is known", String::as_str);
+            let node = node_holding_data(snapshot, claim).map_or("none is known", String::as_str);
             format!("node of PVC {}: {node}", claim.name)
         });
         let evidence: Vec<String> = evidence.collect();
@@ -188,8 +188,9 @@ fn node_not_ready_refusal(name: &str, node: &str) -> Refusal {
         ))
 }
 
-/// The steps that replace the lost PVCs. Kubernetes keeps a PVC as long as a pod on a node uses it,
-/// and the StatefulSet creates a new one together with the next pod.
+/// The steps that delete the PVCs lost with their node, so that the StatefulSet creates new ones
+/// with the next pod. Kubernetes completes the deletion of a PVC only when no scheduled pod uses
+/// it.
 pub fn delete_lost_claims_steps(
     snapshot: &Snapshot,
     ordinal: Ordinal,
@@ -210,7 +211,8 @@ pub fn delete_lost_claims_steps(
         .collect())
 }
 
-/// Refuses if the node of a PVC that would be deleted is back, so that its data is not lost.
+/// Refuses to delete a PVC that was considered lost if its node has come back, because its data is
+/// available again.
 pub fn node_returned_refusal(
     snapshot: &Snapshot,
     ordinal: Ordinal,
@@ -221,7 +223,7 @@ pub fn node_returned_refusal(
         .filter(|claim| claim.deletion_timestamp.is_none())
     {
         if lost_claims.get(&claim.name) == Some(&claim.uid)
-            && let Some(node) = data_node(snapshot, claim)
+            && let Some(node) = node_holding_data(snapshot, claim)
             && !matches!(
                 node_availability(snapshot, node)?,
                 NodeAvailability::Lost(_)

@@ -16,15 +16,18 @@ use crate::model::snapshot::Snapshot;
 
 use crate::decide::manager::mariadb_object;
 
-/// How long the new primary waits for an acknowledgement during a switchover by mariadb-operator.
+/// The semi-sync timeout that the new primary gets temporarily during a switchover by
+/// mariadb-operator, in milliseconds.
 pub const LOWERED_SEMI_SYNC_TIMEOUT_MS: u64 = 50;
 
 impl ExpectedTopology {
-    /// If `ordinal` is the primary of a mariadb-operator cluster: the step that promotes another
-    /// server before it stops, and the resulting formation. Prefers a server that is not in
-    /// `pending_restarts`, then the lowest ordinal (safety D3). Without this step the operator
-    /// would fail over during the restart, when an acknowledged row may not be on any other server
-    /// yet.
+    /// The step that asks mariadb-operator to promote another server before the primary `ordinal`
+    /// stops, together with the resulting topology. Returns `None` if `ordinal` is not the primary
+    /// of an operator-managed cluster.
+    ///
+    /// Without this step the operator would fail over during the restart, and could lose
+    /// acknowledged rows. The new primary is preferably a server that is not in `pending_restarts`,
+    /// with the lowest ordinal (safety D3).
     #[must_use]
     pub fn operator_switchover_before_stop(
         self,
@@ -66,11 +69,13 @@ impl ExpectedTopology {
         ))
     }
 
-    /// The warning shown before mariadb-operator moves the primary. The operator first makes the
-    /// new primary writable, and then sets the replicas to the position that it has reached by
-    /// then. Its Service points to the new primary only afterwards. (Observed with 25.10.4: with
-    /// clients that wrote to the pods directly, one replica lost 436 acknowledged rows, with both
-    /// threads running and no lag.)
+    /// The warning that a switchover by mariadb-operator can make replicas miss rows, if clients
+    /// write to the pods directly.
+    ///
+    /// The operator makes the new primary writable first, and then starts the replicas at the
+    /// position that it has reached by then. Clients of the operator's Service arrive only after
+    /// that. (Observed with 25.10.4: one replica lost 436 acknowledged rows, with both threads
+    /// running and no lag.)
     #[must_use]
     pub fn operator_switchover_warning(
         self,
@@ -87,10 +92,11 @@ impl ExpectedTopology {
         ))
     }
 
-    /// The step that makes a restarted replica of mariadb-operator read-only. It starts writable
-    /// because its configuration does not set `read_only`. The operator corrects that only if it
-    /// checks before replication runs (observed with 25.10.4: writable for six minutes, until the
-    /// test ended).
+    /// The step that makes a restarted replica read-only in a cluster managed by mariadb-operator.
+    ///
+    /// Such a replica starts writable, because its configuration does not set `read_only`. The
+    /// operator corrects this only if it happens to look before replication has started (observed
+    /// with 25.10.4: writable for six minutes, until the test ended).
     pub fn make_replica_read_only_step(
         self,
         snapshot: &Snapshot,
@@ -151,9 +157,9 @@ pub fn semi_sync_timeout_to_lower(snapshot: &Snapshot, ordinal: Ordinal) -> Opti
         .filter(|timeout_ms| *timeout_ms > LOWERED_SEMI_SYNC_TIMEOUT_MS)
 }
 
-/// The step that restores `rpl_semi_sync_master_timeout` if the plugin was killed before it did so.
-/// The original value is taken from the other servers, because the operator gives all of them the
-/// same one.
+/// The step that restores `rpl_semi_sync_master_timeout` on a server where an interrupted
+/// switchover left it lowered. The original value is taken from the other servers, because
+/// mariadb-operator gives all servers the same value.
 pub fn restore_semi_sync_timeout_step(snapshot: &Snapshot) -> Option<Step> {
     let view = mariadb_object(snapshot)?;
     if view

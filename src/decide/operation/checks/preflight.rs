@@ -6,22 +6,22 @@ use crate::decide::rules::{galera, operations as rules};
 use crate::decide::verdict::compute_verdict;
 use crate::model::fact::Why;
 use crate::model::folders::{FolderContents, StorageMedium};
-use crate::model::gitops::GitOps;
+use crate::model::gitops::GitOpsOwner;
 use crate::model::kubernetes::{Claim, Pod, UpdateStrategy};
 use crate::model::kubernetes::{POD_INDEX_LABEL, POD_NAME_LABEL};
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;
 use crate::model::other_controllers::{Autoscaler, OtherControllers};
 use crate::model::snapshot::{Member, Snapshot};
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 use crate::decide::goal::{Goal, GoalEffect};
 use crate::decide::manager;
 use crate::decide::manager::refusals::owner_refusal;
 use crate::decide::manager::rollout::is_rolling_out;
 
-/// A check lists the pods of all ordinals below this limit, whether or not they are in the
-/// StatefulSet's range. A pod above the limit that is still stopping would be missed.
+/// Operations support only pod ordinals below this limit. A snapshot always lists the pods of all
+/// these ordinals, but would miss a pod with a higher ordinal that is still stopping.
 pub const ORDINAL_LIMIT: u32 = 9;
 
 /// What the preflight checks have to know about a request.
@@ -38,10 +38,10 @@ pub struct PreflightRequest {
 }
 
 /// Runs the checks that all operations share, and returns the first refusal.
-pub fn common_refusal(
+pub fn run_shared_preflight_checks(
     request: &PreflightRequest,
     snapshot: &Snapshot,
-    custody: &OtherControllers,
+    controllers: &OtherControllers,
 ) -> Option<Refusal> {
     match request.goal.effect() {
         // These operations change no object that another controller writes.
@@ -49,7 +49,7 @@ pub fn common_refusal(
         // The selectors of Services are the only such fields that moving the primary changes.
         GoalEffect::MovesPrimary => {
             return owner_refusal(request.goal, snapshot)
-                .or_else(|| refuse_reverted_selector(request, snapshot, custody));
+                .or_else(|| refuse_if_gitops_reverts_selector(request, snapshot, controllers));
         }
         GoalEffect::StopsCluster
         | GoalEffect::BootstrapsCluster
@@ -59,32 +59,33 @@ pub fn common_refusal(
 
     let spec_refusal = || {
         if request.goal.stops_or_starts_pods() {
-            refuse_unsuitable_set(request, snapshot)
+            refuse_unsuitable_stateful_set(request, snapshot)
         } else {
             None
         }
     };
-    refuse_competing_controller(request, snapshot, custody)
+    refuse_competing_controller(request, snapshot, controllers)
         .or_else(spec_refusal)
         .or_else(|| refuse_bootstrap_on_restart(request, snapshot))
-        .or_else(|| refuse_kill_at_stop(request, snapshot))
+        .or_else(|| refuse_ungraceful_shutdown(request, snapshot))
 }
 
-/// The refusal if another controller writes the same fields (safety F3, D6).
+/// Refuses if another controller manages the StatefulSet fields that the operation would change
+/// (safety F3, D6).
 fn refuse_competing_controller(
     request: &PreflightRequest,
     snapshot: &Snapshot,
-    custody: &OtherControllers,
+    controllers: &OtherControllers,
 ) -> Option<Refusal> {
     let name = &snapshot.target.name;
     let verb = request.goal.command_name();
     if let Some(refusal) = owner_refusal(request.goal, snapshot) {
         return Some(refusal);
     }
-    if let Some(gitops) = custody
+    if let Some(gitops) = controllers
         .gitops
         .as_ref()
-        .filter(|_| !custody.is_gitops_paused)
+        .filter(|_| !controllers.is_gitops_paused)
     {
         return Some(gitops_refusal(
             request,
@@ -96,8 +97,8 @@ fn refuse_competing_controller(
 
     // If the autoscalers could not be listed, a note in the plan says so.
     let listed = [
-        &custody.horizontal_autoscalers,
-        &custody.vertical_autoscalers,
+        &controllers.horizontal_autoscalers,
+        &controllers.vertical_autoscalers,
     ]
     .into_iter()
     .filter_map(|found| found.known().ok());
@@ -126,21 +127,21 @@ fn refuse_competing_controller(
 
 /// The refusal if a GitOps tool would revert a Service's selector. Clients would then reach the old
 /// primary again, which is read-only.
-fn refuse_reverted_selector(
+fn refuse_if_gitops_reverts_selector(
     request: &PreflightRequest,
     snapshot: &Snapshot,
-    custody: &OtherControllers,
+    controllers: &OtherControllers,
 ) -> Option<Refusal> {
     if !request.repoints_services
-        || custody.is_gitops_paused
-        || manager::manager_sets_roles(snapshot)
+        || controllers.is_gitops_paused
+        || manager::operator_manages_roles(snapshot)
     {
         return None;
     }
 
     let mut primary_services = single_pod_services(snapshot).ok()?;
     if let Topology::Replication {
-        primary: Primary::Pod(primary),
+        primary: ReplicationPrimary::Pod(primary),
     } = Topology::from_snapshot(snapshot)
     {
         primary_services.retain(|ordinal, _| *ordinal == primary);
@@ -175,20 +176,20 @@ fn refuse_reverted_selector(
 /// applies.
 fn gitops_refusal(
     request: &PreflightRequest,
-    gitops: &GitOps,
+    gitops: &GitOpsOwner,
     change: &str,
     object: &str,
 ) -> Refusal {
     let verb = request.goal.command_name();
     let (tool, evidence, pause_command) = match gitops {
-        GitOps::Argo(application) => (
+        GitOpsOwner::Argo(application) => (
             format!("the Argo CD application {application}"),
             format!("tracking of {object}: {application}"),
             format!(
                 "patch application {application} -n argocd --type merge -p {{\"spec\":{{\"syncPolicy\":null}}}}"
             ),
         ),
-        GitOps::Flux {
+        GitOpsOwner::Flux {
             kind,
             name,
             namespace,
@@ -271,7 +272,10 @@ fn unfinished_rollout_refusal(request: &PreflightRequest, snapshot: &Snapshot) -
 }
 
 /// The refusal if the StatefulSet's own spec or status rules out the operation.
-fn refuse_unsuitable_set(request: &PreflightRequest, snapshot: &Snapshot) -> Option<Refusal> {
+fn refuse_unsuitable_stateful_set(
+    request: &PreflightRequest,
+    snapshot: &Snapshot,
+) -> Option<Refusal> {
     let goal = request.goal;
     let set = &snapshot.objects.stateful_set;
     let name = &set.name;
@@ -324,8 +328,8 @@ fn refuse_unsuitable_set(request: &PreflightRequest, snapshot: &Snapshot) -> Opt
     refuse_unsafe_storage(request, snapshot)
 }
 
-/// The refusal if the data would be deleted with its pod, might not be found by the next pod, or
-/// cannot be read by a helper pod.
+/// Refuses if the storage is unsafe for the operation: the data would be deleted with its pod, a
+/// replacement pod might not find it, or a helper pod cannot read it.
 fn refuse_unsafe_storage(request: &PreflightRequest, snapshot: &Snapshot) -> Option<Refusal> {
     let set = &snapshot.objects.stateful_set;
     let name = &set.name;
@@ -397,9 +401,8 @@ fn refuse_unsafe_storage(request: &PreflightRequest, snapshot: &Snapshot) -> Opt
     })
 }
 
-/// The refusal if a pod would bootstrap a cluster of its own at its next start, perhaps because of
-/// a file that an init container writes. The files of a member that is not running cannot be
-/// checked.
+/// Refuses if a pod would bootstrap a new cluster at its next start, for example because of a file
+/// that an init container writes. Only the files of running members can be checked.
 fn refuse_bootstrap_on_restart(request: &PreflightRequest, snapshot: &Snapshot) -> Option<Refusal> {
     if !matches!(request.goal, Goal::Restart | Goal::Upgrade | Goal::Rebuild)
         || snapshot.objects.stateful_set.replicas < 2
@@ -429,11 +432,12 @@ fn refuse_bootstrap_on_restart(request: &PreflightRequest, snapshot: &Snapshot) 
     })
 }
 
-/// The refusal if servers would be killed instead of shut down. The other members treat a killed
-/// Galera member as failed. With two members, the other one then loses quorum and is no longer
-/// Ready, and under `OrderedReady` the StatefulSet does not recreate the first pod. After a stop of
-/// all members, it is unknown which one has all data.
-fn refuse_kill_at_stop(request: &PreflightRequest, snapshot: &Snapshot) -> Option<Refusal> {
+/// Refuses if stopping a pod would kill its server instead of shutting it down gracefully.
+///
+/// Galera treats a killed member as failed. In a cluster of two, the other member then loses quorum
+/// and becomes NotReady, so an `OrderedReady` StatefulSet never recreates the stopped pod. If all
+/// members are killed, it is unknown which one has all the data.
+fn refuse_ungraceful_shutdown(request: &PreflightRequest, snapshot: &Snapshot) -> Option<Refusal> {
     let set = &snapshot.objects.stateful_set;
     let needs_graceful_shutdown = match request.goal {
         Goal::Stop => true,
@@ -454,7 +458,7 @@ fn refuse_kill_at_stop(request: &PreflightRequest, snapshot: &Snapshot) -> Optio
         member
             .files
             .known()
-            .is_ok_and(|disk| disk.is_killed_at_stop)
+            .is_ok_and(|disk| disk.is_killed_on_pod_stop)
     };
     let (killed_ordinal, _) = snapshot
         .members
@@ -477,14 +481,15 @@ fn refuse_kill_at_stop(request: &PreflightRequest, snapshot: &Snapshot) -> Optio
 /// # Errors
 /// The PVCs are not known.
 pub fn refuse_pending_pvc_deletion(snapshot: &Snapshot) -> Result<Option<Refusal>, Why> {
-    refuse_pending_pvc_deletion_for(snapshot, |_| true)
+    refuse_pending_deletion_of_selected_pvcs(snapshot, |_| true)
 }
 
-/// Like [`refuse_pending_pvc_deletion`], but only for the ordinals that `is_selected` accepts.
+/// Refuses if a PVC of an ordinal that `is_selected` accepts would be deleted as soon as its pod
+/// stops.
 ///
 /// # Errors
-/// The PVCs are not known.
-pub fn refuse_pending_pvc_deletion_for(
+/// The PVCs could not be read.
+pub fn refuse_pending_deletion_of_selected_pvcs(
     snapshot: &Snapshot,
     is_selected: impl Fn(Ordinal) -> bool,
 ) -> Result<Option<Refusal>, Why> {

@@ -10,10 +10,11 @@ use crate::model::snapshot::Snapshot;
 
 use crate::decide::manager;
 
-/// The refusal to restore a standby. `None`: the cluster is not known to be one.
-pub fn standby_refusal(snapshot: &Snapshot) -> Option<Refusal> {
+/// Refuses to restore a backup into a standby cluster, which is one that replicates from another
+/// cluster. Returns `None` if nothing shows that this cluster is a standby.
+pub fn refuse_restore_into_standby(snapshot: &Snapshot) -> Option<Refusal> {
     let name = &snapshot.target.name;
-    if let Some(primary) = manager::primary_cluster(snapshot) {
+    if let Some(primary) = manager::primary_cluster_of_standby(snapshot) {
         let summary = format!(
             "{name} is a standby of the cluster {primary}: restore that one, or first set spec.multiCluster.primary of {name} to {name}"
         );
@@ -34,7 +35,7 @@ pub fn standby_refusal(snapshot: &Snapshot) -> Option<Refusal> {
             server.galera.is_some()
                 || matches!(
                     resolve_channel_source(snapshot, *ordinal, channel),
-                    ReplicationSource::Outside { .. }
+                    ReplicationSource::OutsideStatefulSet { .. }
                 )
         };
         for channel in server.channels.iter().filter(has_external_source) {
@@ -47,7 +48,7 @@ pub fn standby_refusal(snapshot: &Snapshot) -> Option<Refusal> {
                 .with_commands(vec![NextCommand::sql_write(
                     name,
                     &pod,
-                    &detach_statements(channel),
+                    &sql_to_remove_channel(channel),
                 )]);
         }
     }
@@ -55,7 +56,7 @@ pub fn standby_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     (!refusal.evidence.is_empty()).then_some(refusal)
 }
 
-fn detach_statements(channel: &ReplicationChannel) -> String {
+fn sql_to_remove_channel(channel: &ReplicationChannel) -> String {
     let name = match channel.name.as_str() {
         "" => String::new(),
         name => format!(" '{}'", name.replace('\\', "\\\\").replace('\'', "''")),

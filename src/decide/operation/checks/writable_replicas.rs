@@ -12,14 +12,14 @@ use crate::model::snapshot::Snapshot;
 use super::expected_topology::ExpectedTopology;
 use crate::decide::manager;
 
-/// Whether a server is writable after a start. mariadb-operator makes its replicas read-only
-/// itself.
+/// Whether a server would be writable after a restart. Replicas that mariadb-operator manages do
+/// not count, because the operator makes them read-only.
 pub fn starts_writable(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     let files = snapshot
         .members
         .get(&ordinal)
         .and_then(|member| member.files.known().ok());
-    !manager::manager_sets_roles(snapshot)
+    !manager::operator_manages_roles(snapshot)
         && files.is_some_and(|disk| disk.starts_read_only == Some(false))
 }
 
@@ -60,11 +60,12 @@ pub fn refuse_if_replica_turns_writable(
     )
 }
 
-/// The warning before a restart of replicas that are writable, and will be again.
+/// The warning, shown before a restart, that some replicas are configured to be writable and will
+/// stay writable.
 pub fn writable_replicas_note(snapshot: &Snapshot, topology: ExpectedTopology) -> Option<String> {
     let is_writable_replica = |ordinal: &Ordinal| {
         topology.is_replica(*ordinal)
-            && !manager::manager_sets_roles(snapshot)
+            && !manager::operator_manages_roles(snapshot)
             && responding_server(snapshot, *ordinal).is_some_and(|server| !server.read_only)
     };
     let pods: Vec<String> = snapshot
@@ -88,8 +89,8 @@ pub fn writable_replicas_note(snapshot: &Snapshot, topology: ExpectedTopology) -
     })
 }
 
-/// The step that makes a restarted replica read-only, if a start script has made it writable
-/// against its own options.
+/// The step that makes a restarted replica read-only if it came up writable although its options
+/// set `read_only`. A start script can cause that.
 pub fn read_only_replica_step(
     snapshot: &Snapshot,
     topology: ExpectedTopology,
@@ -97,7 +98,7 @@ pub fn read_only_replica_step(
 ) -> Option<Step> {
     let primary = topology
         .primary()
-        .filter(|_| !manager::manager_sets_roles(snapshot))?;
+        .filter(|_| !manager::operator_manages_roles(snapshot))?;
     responding_server(snapshot, primary).filter(|server| !server.read_only)?;
     let ordinal = snapshot.members.keys().copied().find(|ordinal| {
         *ordinal != primary

@@ -8,12 +8,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::component::verify_component_allowing_outsiders;
-use crate::decide::helper::TrialResult;
+use crate::decide::component::verify_component_allowing_external_members;
+use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
 };
-use crate::decide::recover::{RecoveryRoute, choose_recovery_route};
+use crate::decide::recover::{RecoveryStrategy, choose_recovery_strategy};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
 use crate::decide::rules::operations as rules;
@@ -28,14 +28,15 @@ use crate::model::wsrep::ClusterStatus;
 
 use super::hold_traffic::pause_for_data_check_step;
 use super::progress::{BootstrapProgress, RecoveryProgress};
-use super::recover::{grastates_at_start, steps_to_read_data_directories};
+use super::recover::before_election::steps_to_read_data_directories;
+use super::recover::grastates_at_start;
 use super::single_member::{self, is_single_member};
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::operation::checks::gates::{
-    ScalingBack, check_external_changes, pod_outside_range, refuse_changed_range,
+    ScalingBack, check_external_changes, pod_outside_ordinal_range, refuse_changed_range,
 };
 use crate::decide::operation::checks::member_volume;
-use crate::decide::operation::galera::init_containers::decide_after_blocked_start;
+use crate::decide::operation::galera::init_containers::handle_blocking_init_container;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, Step};
@@ -63,8 +64,8 @@ pub fn check_changes_during_bootstrap(
     check_external_changes(snapshot, memo)
 }
 
-/// Decides what to do once the bootstrap node was started, including the cleanup steps. `None`: it
-/// was not started yet.
+/// Decides the next step once the bootstrap node has been started, and appends the final cleanup
+/// steps. Returns `None` if the bootstrap node has not been started yet.
 pub fn decide_after_bootstrap(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -78,8 +79,8 @@ pub fn decide_after_bootstrap(
     )
 }
 
-/// Decides what to do until all members are running again. `None`: the bootstrap node was not
-/// started yet.
+/// Decides the next step between the start of the bootstrap node and the moment when all members
+/// have joined. Returns `None` if the bootstrap node has not been started yet.
 fn decide_until_all_joined(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -88,12 +89,16 @@ fn decide_until_all_joined(
     current_range: OrdinalRange,
 ) -> Option<Decision> {
     if is_single_member(memo) {
-        return single_member::decide_after_single_start(snapshot, bootstrap_node, current_range);
+        return single_member::decide_after_single_member_start(
+            snapshot,
+            bootstrap_node,
+            current_range,
+        );
     }
 
     let pod = find_bootstrap_pod(snapshot, bootstrap_node.ordinal);
-    if pod.is_none() && start_program_bootstraps(progress) {
-        return decide_after_joint_start(snapshot, memo, bootstrap_node, current_range);
+    if pod.is_none() && is_bootstrapped_by_entrypoint(progress) {
+        return decide_after_starting_all_members(snapshot, memo, bootstrap_node, current_range);
     }
     if let Some(pod) = pod.filter(|pod| pod.deletion_timestamp.is_some()) {
         return Some(wait_decision(
@@ -102,7 +107,7 @@ fn decide_until_all_joined(
         ));
     }
     if let Some(decision) = pod.and_then(|pod| {
-        decide_after_blocked_start(
+        handle_blocking_init_container(
             snapshot,
             memo,
             &progress.recovery,
@@ -123,7 +128,7 @@ fn decide_until_all_joined(
         ));
     }
     if current_range.replicas == 0 && pod.is_some() {
-        return Some(decide_after_primary_lost(
+        return Some(decide_after_primary_component_lost(
             snapshot,
             memo,
             progress,
@@ -133,7 +138,7 @@ fn decide_until_all_joined(
         ));
     }
 
-    if let Some(stopping_pod) = pod_outside_range(snapshot, current_range)
+    if let Some(stopping_pod) = pod_outside_ordinal_range(snapshot, current_range)
         .filter(|stopping_pod| pod.is_none_or(|pod| pod.name != stopping_pod.name))
     {
         return Some(wait_decision(
@@ -146,22 +151,24 @@ fn decide_until_all_joined(
     })
 }
 
-/// Whether the trial showed that the pods' start program starts no server until all members have
-/// reported. Such a program chooses the bootstrap node itself, from the state files, which are
-/// written beforehand.
-const fn start_program_bootstraps(progress: &BootstrapProgress) -> bool {
-    matches!(progress.trial_result, Some(TrialResult::Inconclusive(_)))
-        && !progress.has_bootstrapped
+/// Whether the container's entrypoint does the bootstrap itself, according to the test start in a
+/// helper pod. Such an entrypoint waits for all members and then picks the bootstrap node from
+/// their state files, so the plugin only prepares those files.
+const fn is_bootstrapped_by_entrypoint(progress: &BootstrapProgress) -> bool {
+    matches!(
+        progress.trial_result,
+        Some(BootstrapTestResult::Inconclusive(_))
+    ) && !progress.has_bootstrapped
 }
 
 /// Decides what to do after all members were started at once. `None`: no member was started yet.
-fn decide_after_joint_start(
+fn decide_after_starting_all_members(
     snapshot: &Snapshot,
     memo: &Memo,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Option<Decision> {
-    if let Some(pod) = pod_outside_range(snapshot, current_range) {
+    if let Some(pod) = pod_outside_ordinal_range(snapshot, current_range) {
         return Some(wait_decision(
             format!("{} is stopping", pod.name),
             SHUTDOWN_TIMEOUT,
@@ -169,7 +176,7 @@ fn decide_after_joint_start(
     }
 
     (current_range.replicas > 0).then(|| {
-        match verify_component_allowing_outsiders(
+        match verify_component_allowing_external_members(
             snapshot,
             &memo.original_range.ordinals().collect(),
             bootstrap_node.state_uuid,
@@ -180,8 +187,9 @@ fn decide_after_joint_start(
     })
 }
 
-/// Decides what to do after the server in the bootstrap pod has ended. The other members serve
-/// without it until all are back (safety A8). `ended_pod` is the bootstrap pod, if it still exists.
+/// Decides the next step after the server in the temporary bootstrap pod has exited. The other
+/// members keep serving clients until all members are running again (safety A8). `ended_pod` is the
+/// bootstrap pod, if it still exists.
 fn decide_without_bootstrap_pod(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -190,14 +198,14 @@ fn decide_without_bootstrap_pod(
     current_range: OrdinalRange,
     ended_pod: Option<&Pod>,
 ) -> Decision {
-    let all_joiners = all_joiners_range(memo, bootstrap_node, progress.recovery.borrowed_host);
+    let all_joiners = all_joiners_range(memo, bootstrap_node, progress.recovery.host_name_ordinal);
     let limit = if current_range == all_joiners {
         CONVERGENCE_TIMEOUT
     } else {
         JOIN_TIMEOUT
     };
 
-    match verify_component_allowing_outsiders(
+    match verify_component_allowing_external_members(
         snapshot,
         &current_range.ordinals().collect(),
         bootstrap_node.state_uuid,
@@ -207,7 +215,11 @@ fn decide_without_bootstrap_pod(
             if let Some(pod) = ended_pod {
                 steps.push(delete_ended_pod_step(pod, bootstrap_node));
             }
-            steps.extend(steps_to_full_range(snapshot, memo, current_range));
+            steps.extend(steps_to_start_remaining_ordinals(
+                snapshot,
+                memo,
+                current_range,
+            ));
             if steps.is_empty() {
                 Decision::Done
             } else {
@@ -226,7 +238,7 @@ fn decide_without_bootstrap_pod(
             restart_disconnected_joiner(snapshot, progress, current_range)
                 .unwrap_or_else(|| wait_decision(why, limit))
         }
-        Err(_) => decide_after_primary_lost(
+        Err(_) => decide_after_primary_component_lost(
             snapshot,
             memo,
             progress,
@@ -237,10 +249,10 @@ fn decide_without_bootstrap_pod(
     }
 }
 
-/// Decides what to do when no member is Primary any more. Clients may have written in the meantime,
-/// so the earlier election is void: all data directories are read again, and a new election follows
-/// (safety A8).
-fn decide_after_primary_lost(
+/// Decides the next step when a bootstrapped cluster has lost its primary component. The bootstrap
+/// node is elected anew from freshly read data directories, because clients may have written since
+/// the bootstrap (safety A8).
+fn decide_after_primary_component_lost(
     snapshot: &Snapshot,
     memo: &Memo,
     progress: &BootstrapProgress,
@@ -253,19 +265,19 @@ fn decide_after_primary_lost(
     }
 
     if current_range.replicas > 0 {
-        match choose_recovery_route(snapshot) {
-            RecoveryRoute::Wait {
+        match choose_recovery_strategy(snapshot) {
+            RecoveryStrategy::Wait {
                 reason, timeout, ..
             } => return wait_decision(reason, timeout),
-            RecoveryRoute::Refused(finding) if finding.rule == &PRIMARY_UNCERTAIN => {
+            RecoveryStrategy::Refused(finding) if finding.rule == &PRIMARY_UNCERTAIN => {
                 return wait_decision(finding.summary, CONVERGENCE_TIMEOUT);
             }
-            RecoveryRoute::Refused(finding) => {
+            RecoveryStrategy::Refused(finding) => {
                 return Decision::Refuse(Refusal::from_finding(&finding));
             }
-            RecoveryRoute::NotNeeded
-            | RecoveryRoute::Rebuild(_)
-            | RecoveryRoute::Bootstrap { .. } => {}
+            RecoveryStrategy::NotNeeded
+            | RecoveryStrategy::Rebuild(_)
+            | RecoveryStrategy::Bootstrap { .. } => {}
         }
     }
 
@@ -278,7 +290,7 @@ fn decide_after_primary_lost(
         let description = "set replicas to 0: no member is Primary any more, and no server may start during the next steps";
         steps.push(Step {
             undo_action: None,
-            ..Step::change_range(
+            ..Step::change_ordinal_range(
                 "stop every pod again",
                 description,
                 current_range,
@@ -296,8 +308,9 @@ fn decide_after_primary_lost(
     })
 }
 
-/// The steps that discard the election and read the data directories again. `ended_bootstrap_pod`
-/// is the ordinal whose bootstrap pod still exists.
+/// The steps that discard the elected bootstrap node and reread all data directories for a new
+/// election. `ended_bootstrap_pod` is the ordinal of a finished bootstrap pod that must be deleted
+/// first, if there is one.
 pub fn steps_to_repeat_election(memo: &Memo, ended_bootstrap_pod: Option<Ordinal>) -> Vec<Step> {
     let description = "discard the election: the server of the bootstrap node has ended, and no member is Primary";
     let mut steps = vec![Step::new(
@@ -313,8 +326,8 @@ pub fn steps_to_repeat_election(memo: &Memo, ended_bootstrap_pod: Option<Ordinal
     steps
 }
 
-/// The refusal after the cluster was lost twice following its bootstrap: another attempt would end
-/// the same way. `pod` is the bootstrap pod, if its server has ended.
+/// Refuses to bootstrap a third time after the cluster went down following each of two bootstraps,
+/// because it would fail in the same way. `pod` is the bootstrap pod, if its server has exited.
 fn repeated_failure_refusal(snapshot: &Snapshot, pod: Option<&Pod>) -> Refusal {
     let name = &snapshot.target.name;
     let summary = match pod {
@@ -365,8 +378,8 @@ pub fn all_joiners_range(
     }
 }
 
-/// Describes how the pod's server ended, if it has. Other containers may end at any time, because
-/// nothing restarts them in the bootstrap pod.
+/// Describes how the server container of the bootstrap pod exited, or returns `None` if it has not.
+/// Other containers are ignored: nothing restarts them in this pod, so they may exit at any time.
 fn describe_server_exit(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let name = &snapshot.objects.stateful_set.layout.server_container;
     match &pod
@@ -412,7 +425,8 @@ fn decide_with_bootstrap_pod(
         .ordinals()
         .chain([bootstrap_node.ordinal])
         .collect();
-    match verify_component_allowing_outsiders(snapshot, &members, bootstrap_node.state_uuid) {
+    match verify_component_allowing_external_members(snapshot, &members, bootstrap_node.state_uuid)
+    {
         Err(why) => restart_disconnected_joiner(snapshot, progress, current_range)
             .unwrap_or_else(|| wait_decision(why, JOIN_TIMEOUT)),
         Ok(()) => match missing_dns_name_reason(
@@ -436,9 +450,9 @@ fn decide_with_bootstrap_pod(
     }
 }
 
-/// Why a joiner would not find the bootstrap node: without `publishNotReadyAddresses`, a pod has
-/// its name in DNS only while it is Ready. A server that finds no member exits, and loses the
-/// position in its `grastate.dat`.
+/// The reason why a joining member could not resolve the bootstrap node in DNS yet, if any. Without
+/// `publishNotReadyAddresses`, a pod is in DNS only while it is Ready. A joiner that starts too
+/// early exits, and loses the position in its `grastate.dat`.
 fn missing_dns_name_reason(
     snapshot: &Snapshot,
     recovery: &RecoveryProgress,
@@ -462,9 +476,9 @@ fn missing_dns_name_reason(
     })
 }
 
-/// Restarts a joiner whose server has left the group for good and does not rejoin by itself. This
-/// is tried once. Seen on 11.8 after an SST over data with a higher seqno ("Receiving IST failed,
-/// node restart required").
+/// Restarts, at most once, a joining member whose server has left the Galera group and will not
+/// rejoin by itself. Seen on MariaDB 11.8 after an SST onto data with a higher seqno ("Receiving
+/// IST failed, node restart required").
 fn restart_disconnected_joiner(
     snapshot: &Snapshot,
     progress: &BootstrapProgress,
@@ -497,8 +511,8 @@ fn restart_disconnected_joiner(
     }))
 }
 
-/// The step that stops a second cluster at once: a joiner that is Primary without the bootstrap
-/// node.
+/// The emergency step that stops a joining member that has formed its own primary component instead
+/// of joining the bootstrap node.
 fn stop_second_cluster_step(
     snapshot: &Snapshot,
     bootstrap_node: BootstrapNode,
@@ -544,7 +558,7 @@ fn stop_second_cluster_step(
     let description = format!(
         "stop {pod} again: it bootstrapped a second cluster instead of joining{higher_pods_note}"
     );
-    let step = Step::change_range(
+    let step = Step::change_ordinal_range(
         format!("stop the second cluster in {pod}"),
         description,
         current_range,
@@ -557,7 +571,8 @@ fn stop_second_cluster_step(
     })
 }
 
-/// All steps from `current_range`, with no server running, to the running cluster.
+/// All steps that bootstrap a stopped cluster and start its members. `current_range` is the
+/// StatefulSet's present range of ordinals.
 pub fn bootstrap_sequence_steps(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -574,10 +589,10 @@ pub fn bootstrap_sequence_steps(
             current_range,
         );
     }
-    if start_program_bootstraps(progress) {
+    if is_bootstrapped_by_entrypoint(progress) {
         let description = "start all members at once: their start program waits until all have reported, and then bootstraps one of them by itself";
         return vec![
-            Step::change_range(
+            Step::change_ordinal_range(
                 "start all members",
                 description,
                 current_range,
@@ -588,15 +603,15 @@ pub fn bootstrap_sequence_steps(
     }
 
     let bootstrap_member = snapshot.pod_name(bootstrap_node.ordinal);
-    let idle_range =
-        all_joiners_range(memo, bootstrap_node, progress.recovery.borrowed_host).with_replicas(0);
+    let idle_range = all_joiners_range(memo, bootstrap_node, progress.recovery.host_name_ordinal)
+        .with_replicas(0);
     let mut steps = Vec::new();
     if current_range != idle_range {
         let description = format!(
             "set ordinals.start to {}, so that the StatefulSet leaves out {bootstrap_member}; no pod starts yet",
             idle_range.start
         );
-        steps.push(Step::change_range(
+        steps.push(Step::change_ordinal_range(
             format!("set {bootstrap_member} apart"),
             description,
             current_range,
@@ -617,7 +632,7 @@ pub fn bootstrap_sequence_steps(
     let action = Action::CreateBootstrapPod {
         ordinal: bootstrap_node.ordinal,
         holds_traffic,
-        borrowed_host: progress.recovery.borrowed_host,
+        host_name_ordinal: progress.recovery.host_name_ordinal,
     };
     steps.push(Step::new(format!("found in {pod}"), description, action).into_irreversible());
 
@@ -631,7 +646,8 @@ pub fn bootstrap_sequence_steps(
     steps
 }
 
-/// All steps from a bootstrap pod with `joiner_count` other members to the running cluster.
+/// The remaining steps until all members run, given that the bootstrap pod and `joiner_count` other
+/// members are already started.
 fn steps_to_join_members(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -649,13 +665,13 @@ fn steps_to_join_members(
         ));
     }
 
-    let all_joiners = all_joiners_range(memo, bootstrap_node, progress.recovery.borrowed_host);
+    let all_joiners = all_joiners_range(memo, bootstrap_node, progress.recovery.host_name_ordinal);
     let ist_members = members_joining_by_ist(snapshot, memo, progress, bootstrap_node);
     let mut joiner_count = joiner_count;
     while joiner_count < all_joiners.replicas {
         let from = all_joiners.with_replicas(joiner_count);
         let next = Ordinal(from.start + joiner_count);
-        steps.extend(discard_given_up_data(snapshot, memo, next));
+        steps.extend(steps_to_discard_unreadable_data(snapshot, memo, next));
         let later_joiners = all_joiners
             .ordinals()
             .skip_while(|ordinal| *ordinal <= next);
@@ -675,7 +691,7 @@ fn steps_to_join_members(
             format!("start {pods}, and wait until {they_are} Synced with {bootstrap_member}");
         steps.push(Step {
             undo_action: None,
-            ..Step::change_range(
+            ..Step::change_ordinal_range(
                 format!("start {pods}"),
                 description,
                 from,
@@ -695,12 +711,16 @@ fn steps_to_join_members(
         },
     ));
 
-    steps.extend(steps_to_full_range(snapshot, memo, all_joiners));
+    steps.extend(steps_to_start_remaining_ordinals(
+        snapshot,
+        memo,
+        all_joiners,
+    ));
     steps
 }
 
-/// The members whose state files show that they need no SST. They can join at the same time. An SST
-/// occupies its donor, so members that need one join one by one.
+/// The members that can join by IST, according to their state files. These are started together,
+/// whereas members that need an SST are started one by one, because an SST occupies its donor.
 fn members_joining_by_ist(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -728,9 +748,14 @@ fn members_joining_by_ist(
         .collect()
 }
 
-/// The steps before the start of a member whose data was given up. A volume that is lost with its
-/// node is replaced, because no pod could ever start on it.
-fn discard_given_up_data(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> Vec<Step> {
+/// The steps that discard a member's unreadable data, whose loss the user has accepted, before the
+/// member starts. If the volume was lost with its node it is replaced, because no pod could start
+/// on it.
+fn steps_to_discard_unreadable_data(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    ordinal: Ordinal,
+) -> Vec<Step> {
     if !memo
         .volume_reads
         .unreadable_directories
@@ -750,9 +775,9 @@ fn discard_given_up_data(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> 
     })
 }
 
-/// The step that invalidates the data of a member that could not be read and was given up, so that
-/// it takes an SST. With a position of its own it might take an IST and keep rows that no other
-/// member has, unnoticed. A deleted PVC is recreated empty and needs no such step.
+/// The step that marks a member's unreadable data as invalid, so that the member joins by SST.
+/// Otherwise it might join by IST and silently keep rows that no other member has. Returns `None`
+/// if its PVC was deleted, because the new one is empty.
 fn invalidate_data_step(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> Option<Step> {
     let set = &snapshot.objects.stateful_set;
     let pvc_names: Vec<String> = set.claim_names(ordinal).collect();
@@ -793,9 +818,13 @@ fn invalidate_data_step(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> O
     ))
 }
 
-/// The steps that extend the StatefulSet from the joiners' range to the full range, one ordinal at
-/// a time.
-fn steps_to_full_range(snapshot: &Snapshot, memo: &Memo, current_range: OrdinalRange) -> Vec<Step> {
+/// The steps that scale the StatefulSet back to all of its original ordinals after a bootstrap,
+/// adding one ordinal at a time.
+fn steps_to_start_remaining_ordinals(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    current_range: OrdinalRange,
+) -> Vec<Step> {
     let mut current_range = current_range;
     let mut steps = Vec::new();
     while current_range != memo.original_range
@@ -817,12 +846,16 @@ fn steps_to_full_range(snapshot: &Snapshot, memo: &Memo, current_range: OrdinalR
             )
         };
 
-        steps.extend(discard_given_up_data(snapshot, memo, next_ordinal));
+        steps.extend(steps_to_discard_unreadable_data(
+            snapshot,
+            memo,
+            next_ordinal,
+        ));
         let pod = snapshot.pod_name(next_ordinal);
         let description = format!("let the StatefulSet start {pod}, and wait until it is Synced");
         steps.push(Step {
             undo_action: None,
-            ..Step::change_range(format!("start {pod}"), description, current_range, to)
+            ..Step::change_ordinal_range(format!("start {pod}"), description, current_range, to)
         });
         current_range = to;
     }
@@ -834,7 +867,7 @@ fn steps_to_full_range(snapshot: &Snapshot, memo: &Memo, current_range: OrdinalR
 pub fn cleanup_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
     let mut steps = Vec::new();
     if memo.was_when_scaled_delete && !snapshot.objects.stateful_set.deletes_claims_when_scaled {
-        steps.push(Step::restore_when_scaled());
+        steps.push(Step::restore_pvc_retention_policy());
     }
     if !memo.is_stop_record_current {
         steps.push(Step::new(
@@ -846,8 +879,8 @@ pub fn cleanup_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
     steps
 }
 
-/// The refusal after a second cluster was stopped. The operation continues only when the user
-/// resumes it.
+/// The refusal shown after the plugin has stopped a member that bootstrapped a second cluster. The
+/// operation continues only when the user resumes it.
 pub fn second_cluster_refusal(snapshot: &Snapshot, step_id: &str) -> Refusal {
     let name = &snapshot.target.name;
     Refusal::new(

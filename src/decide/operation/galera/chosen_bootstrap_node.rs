@@ -5,8 +5,8 @@ use super::progress::BootstrapChoice;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::election::{
-    CandidateLoss, DirectoryTrust, Disqualification, Election, ElectionCandidate,
+use crate::decide::bootstrap_election::{
+    BootstrapEligibility, CandidateLoss, Disqualification, Election, ElectionCandidate,
     elect_bootstrap_node,
 };
 use crate::decide::loss_token::LossToken;
@@ -63,8 +63,9 @@ impl RecoveryRequest {
     }
 }
 
-/// Returns the chosen member as the bootstrap node, with the data that this loses, or refuses.
-/// `outside_losses` are the losses outside of the StatefulSet, each with its description.
+/// Validates the member that the user chose to bootstrap. Returns it as the bootstrap node together
+/// with the data loss that this causes, or refuses. `outside_losses` lists the data that members
+/// outside the StatefulSet would lose, each with a description.
 pub fn validate_bootstrap_choice(
     snapshot: &Snapshot,
     choice: &BootstrapChoice,
@@ -84,7 +85,7 @@ pub fn validate_bootstrap_choice(
         unusable_data_refusal(snapshot, &pod, candidate)
             .suggest_plugin(&format!("operation abort {}", snapshot.target.name))
     };
-    if candidate.trust != DirectoryTrust::Complete {
+    if candidate.eligibility != BootstrapEligibility::Complete {
         return Err(refuse_unusable());
     }
 
@@ -114,7 +115,7 @@ pub fn validate_bootstrap_choice(
         return Ok((bootstrap_node, None));
     }
 
-    let loss = total_loss(snapshot, election, &candidate.losses, outside_losses);
+    let loss = combined_loss_token(snapshot, election, &candidate.losses, outside_losses);
     if choice
         .accepted_loss
         .as_ref()
@@ -133,7 +134,7 @@ pub fn validate_bootstrap_choice(
     ))
 }
 
-fn total_loss(
+fn combined_loss_token(
     snapshot: &Snapshot,
     election: &Election,
     losses: &[CandidateLoss],
@@ -179,7 +180,7 @@ fn data_loss_refusal(
         .suggest_plugin(&bootstrap_command_line(
             pod,
             requested_members,
-            &total_loss(snapshot, election, losses, outside_losses).0,
+            &combined_loss_token(snapshot, election, losses, outside_losses).0,
         ))
 }
 
@@ -189,8 +190,8 @@ fn bootstrap_command_line(pod: &str, requested_members: Option<u32>, loss_token:
     format!("galera bootstrap {pod}{replicas_flag} --accept-data-loss={loss_token}")
 }
 
-/// Whether the user has accepted the loss of every unreadable data directory, each by its own
-/// token.
+/// Whether the user has passed an `--accept-data-loss` value for each data directory that could not
+/// be read.
 pub fn accepts_unreadable_losses(
     snapshot: &Snapshot,
     choice: &BootstrapChoice,
@@ -204,7 +205,7 @@ pub fn accepts_unreadable_losses(
     let is_choice_usable = election
         .candidates
         .get(&choice.ordinal)
-        .is_some_and(|candidate| candidate.trust == DirectoryTrust::Complete);
+        .is_some_and(|candidate| candidate.eligibility == BootstrapEligibility::Complete);
 
     is_choice_usable
         && election
@@ -213,9 +214,9 @@ pub fn accepts_unreadable_losses(
             .all(|ordinal| accepted.contains(&unreadable_loss_token(snapshot, *ordinal).as_str()))
 }
 
-/// The command to suggest if the election failed because data could not be read. It names a member
-/// to bootstrap, and accepts that loss.
-pub fn command_to_accept_unreadable(
+/// The `galera bootstrap` command to suggest when unreadable data prevents an election. The command
+/// names the best readable member and accepts the loss of the unreadable data.
+pub fn command_accepting_unreadable_data_loss(
     snapshot: &Snapshot,
     requested_members: Option<u32>,
     election: &Election,
@@ -226,7 +227,7 @@ pub fn command_to_accept_unreadable(
     let usable_candidates = election
         .candidates
         .iter()
-        .filter(|(_, candidate)| candidate.trust == DirectoryTrust::Complete);
+        .filter(|(_, candidate)| candidate.eligibility == BootstrapEligibility::Complete);
     let (ordinal, _) = usable_candidates.max_by_key(|(ordinal, candidate)| {
         (
             candidate.known_position().map(|at| at.seqno),
@@ -240,8 +241,8 @@ pub fn command_to_accept_unreadable(
     })
 }
 
-/// The loss token for unreadable data. It contains the volume's name, so that it matches neither
-/// another volume nor a replacement.
+/// The `--accept-data-loss` value for a member's unreadable data. The value contains the volume's
+/// name, so that it cannot apply to any other volume.
 fn unreadable_loss_token(snapshot: &Snapshot, ordinal: Ordinal) -> String {
     let set = &snapshot.objects.stateful_set;
     let is_data_pvc = |claim: &String| {
@@ -269,15 +270,19 @@ fn unreadable_loss_token(snapshot: &Snapshot, ordinal: Ordinal) -> String {
     format!("{}:unread:{volume}", snapshot.pod_name(ordinal))
 }
 
-/// The refusal of a chosen member that is known to be unusable before anything is changed.
-pub fn refuse_unusable_choice(snapshot: &Snapshot, choice: &BootstrapChoice) -> Option<Refusal> {
+/// Refuses early if the member that the user chose to bootstrap is not in the StatefulSet, or its
+/// data is already known to be unusable.
+pub fn refuse_unusable_chosen_member(
+    snapshot: &Snapshot,
+    choice: &BootstrapChoice,
+) -> Option<Refusal> {
     let pod = snapshot.pod_name(choice.ordinal);
     if !OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set)
         .ordinals()
         .any(|ordinal| ordinal == choice.ordinal)
     {
         return Some(
-            foreign_pod_refusal(snapshot, &pod)
+            pod_not_in_stateful_set_refusal(snapshot, &pod)
                 .suggest_plugin(&format!("status {}", snapshot.target.name)),
         );
     }
@@ -286,24 +291,28 @@ pub fn refuse_unusable_choice(snapshot: &Snapshot, choice: &BootstrapChoice) -> 
     let candidate = election
         .candidates
         .get(&choice.ordinal)
-        .filter(|candidate| matches!(candidate.trust, DirectoryTrust::Disqualified(_)))?;
+        .filter(|candidate| {
+            matches!(candidate.eligibility, BootstrapEligibility::Disqualified(_))
+        })?;
     Some(unusable_data_refusal(snapshot, &pod, candidate))
 }
 
-pub fn foreign_pod_refusal(snapshot: &Snapshot, pod: &str) -> Refusal {
+pub fn pod_not_in_stateful_set_refusal(snapshot: &Snapshot, pod: &str) -> Refusal {
     Refusal::new(
         &rules::UNUSABLE_DIRECTORY,
         format!("{pod} is not one of the pods of {}", snapshot.target.name),
     )
 }
 
-/// The refusal to bootstrap incomplete data. No accepted loss overrides it, because the data may be
-/// no database at all (safety A3).
+/// The refusal to bootstrap from an incomplete data directory. `--accept-data-loss` cannot override
+/// this refusal, because the directory may not hold a usable database at all (safety A3).
 fn unusable_data_refusal(snapshot: &Snapshot, pod: &str, candidate: &ElectionCandidate) -> Refusal {
-    let evidence: Vec<String> = match &candidate.trust {
-        DirectoryTrust::Complete => vec!["its position is unknown".to_owned()],
-        DirectoryTrust::Unread(why) => vec![format!("files: {why}")],
-        DirectoryTrust::Disqualified(defects) => defects.iter().map(describe_data_defect).collect(),
+    let evidence: Vec<String> = match &candidate.eligibility {
+        BootstrapEligibility::Complete => vec!["its position is unknown".to_owned()],
+        BootstrapEligibility::Unread(why) => vec![format!("files: {why}")],
+        BootstrapEligibility::Disqualified(defects) => {
+            defects.iter().map(describe_data_defect).collect()
+        }
     };
 
     let name = &snapshot.target.name;
@@ -334,8 +343,8 @@ fn describe_data_defect(bar: &Disqualification) -> String {
     }
 }
 
-/// The token that accepts exactly these losses. It contains positions or volume names, so that it
-/// matches no other loss.
+/// The `--accept-data-loss` value that accepts exactly these losses. The value contains positions
+/// or volume names, so that it cannot apply to any other loss.
 fn loss_token_for(snapshot: &Snapshot, election: &Election, losses: &[CandidateLoss]) -> LossToken {
     let tokens_of = |lost: &CandidateLoss| match lost {
         CandidateLoss::WriteSets {
@@ -403,7 +412,8 @@ fn describe_loss(snapshot: &Snapshot, election: &Election, lost: &CandidateLoss)
     }
 }
 
-/// Splits `ordinals` into the members whose files could not be read, and the others.
+/// Splits `ordinals` into two groups: first the members whose files could not be read, each with
+/// the reason, and then the readable members.
 fn split_by_readability(
     election: &Election,
     ordinals: &BTreeSet<Ordinal>,

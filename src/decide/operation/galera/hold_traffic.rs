@@ -14,11 +14,12 @@ use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 
-/// The refusal of `--hold-traffic` if clients could reach a pod that is not Ready, or if the other
-/// members could not find it.
+/// Refuses `--hold-traffic` if it cannot work with these Services. The option keeps the bootstrap
+/// pod NotReady, so clients must be unable to reach a NotReady pod, while the other members must
+/// still find it.
 ///
 /// # Errors
-/// The Services are not known.
+/// The Services could not be read.
 pub fn refuse_if_traffic_cannot_be_held(snapshot: &Snapshot) -> Result<Option<Refusal>, Why> {
     let set = &snapshot.objects.stateful_set;
     let services = snapshot.objects.services.known().map_err(Clone::clone)?;
@@ -61,7 +62,8 @@ pub fn refuse_if_traffic_cannot_be_held(snapshot: &Snapshot) -> Result<Option<Re
         }))
 }
 
-/// The step that pauses the operation for `--hold-traffic`, unless it has paused before.
+/// The step that pauses a `--hold-traffic` recovery so that the user can check the data. Returns
+/// `None` without that option, or if the pause has already happened.
 pub fn pause_for_data_check_step(
     snapshot: &Snapshot,
     recovery: &RecoveryProgress,

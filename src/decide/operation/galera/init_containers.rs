@@ -4,10 +4,10 @@
 //! start script. If such a member is elected, its bootstrap pod takes the host name of the first
 //! ordinal, and still uses the volume of the elected member.
 
-use super::progress::{BootstrapProgress, RecoveryProgress};
+use super::progress::RecoveryProgress;
 use std::time::Duration;
 
-use crate::decide::helper::TrialResult;
+use crate::decide::helper::BootstrapTestResult;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::galera::INIT_CONTAINER_BLOCKS;
 use crate::model::kubernetes::{ContainerState, Pod};
@@ -20,25 +20,28 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 
-/// How long an init container of the bootstrap pod may run before it counts as waiting for a
-/// member.
+/// How long an init container of the bootstrap pod may run. After this time it is assumed to be
+/// stuck waiting for another member.
 const INIT_CONTAINER_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Decides what follows from the elected member's trial start. `None`: the bootstrap can proceed.
-pub fn decide_after_trial_start(
+/// Handles a failed test start of the member that was elected for the bootstrap: either gives the
+/// bootstrap pod another host name, or refuses. Returns `None` if the bootstrap can proceed.
+pub fn handle_failed_startup_test(
     snapshot: &Snapshot,
     memo: &Memo,
     recovery: &RecoveryProgress,
     elected: Ordinal,
 ) -> Option<Decision> {
-    let trial = recovery.elected_trial_result.as_ref();
-    let (cause, is_certain) = match trial.filter(|_| recovery.borrowed_host.is_none())? {
-        TrialResult::OptionRead => return None,
-        TrialResult::OptionNotRead(cause) | TrialResult::InitFailed(cause) => (cause, true),
-        TrialResult::Inconclusive(cause) => (cause, false),
+    let trial = recovery.elected_member_startup_test.as_ref();
+    let (cause, is_certain) = match trial.filter(|_| recovery.host_name_ordinal.is_none())? {
+        BootstrapTestResult::OptionRead => return None,
+        BootstrapTestResult::OptionNotRead(cause) | BootstrapTestResult::InitFailed(cause) => {
+            (cause, true)
+        }
+        BootstrapTestResult::Inconclusive(cause) => (cause, false),
     };
 
-    if let Some(host) = host_to_borrow(snapshot, memo, recovery, elected) {
+    if let Some(host) = ordinal_to_borrow_host_name_from(snapshot, memo, recovery, elected) {
         return Some(plan_host_name_borrowing(snapshot, elected, host, cause));
     }
 
@@ -63,7 +66,7 @@ pub fn decide_after_trial_start(
 }
 
 /// What to do if an init container keeps the server of the bootstrap pod from starting.
-pub fn decide_after_blocked_start(
+pub fn handle_blocking_init_container(
     snapshot: &Snapshot,
     memo: &Memo,
     recovery: &RecoveryProgress,
@@ -80,8 +83,8 @@ pub fn decide_after_blocked_start(
     let has_failed = pod.phase == "Failed";
 
     let cause =
-        container.describe_as_init() + &failure_log_suffix(snapshot, elected, &container.name);
-    let host = host_to_borrow(snapshot, memo, recovery, elected);
+        container.describe_init_state() + &failure_log_suffix(snapshot, elected, &container.name);
+    let host = ordinal_to_borrow_host_name_from(snapshot, memo, recovery, elected);
     if let Some(host) = host.filter(|_| has_failed || is_overdue) {
         return Some(plan_host_name_borrowing(snapshot, elected, host, &cause));
     }
@@ -101,30 +104,29 @@ pub fn decide_after_blocked_start(
     has_failed.then_some(Decision::Refuse(refusal))
 }
 
-/// Whether another recovery would end in the same way, unless the pod template is changed.
+/// Whether the pod template must be changed before a recovery can succeed, because it keeps the
+/// elected member from starting alone.
 pub fn requires_template_change(
     snapshot: &Snapshot,
     memo: &Memo,
-    progress: &BootstrapProgress,
+    recovery: &RecoveryProgress,
+    elected: Ordinal,
 ) -> bool {
-    let Some(elected) = progress.bootstrap_node.map(|node| node.ordinal) else {
-        return false;
-    };
-
     let pod = snapshot
         .members
         .get(&elected)
         .and_then(|member| member.pod.as_ref());
     let decision = match pod {
-        Some(pod) => decide_after_blocked_start(snapshot, memo, &progress.recovery, elected, pod),
-        None => decide_after_trial_start(snapshot, memo, &progress.recovery, elected),
+        Some(pod) => handle_blocking_init_container(snapshot, memo, recovery, elected, pod),
+        None => handle_failed_startup_test(snapshot, memo, recovery, elected),
     };
     matches!(decision, Some(Decision::Refuse(_)))
 }
 
-/// The ordinal whose host name the bootstrap pod can take. The StatefulSet must run neither that
-/// ordinal nor the elected one until the bootstrap pod has ended, so a third member is required.
-fn host_to_borrow(
+/// The ordinal whose host name the bootstrap pod can use instead of its own, if any. This requires
+/// at least three members, because the StatefulSet can run neither that ordinal nor the elected one
+/// while the bootstrap pod exists.
+fn ordinal_to_borrow_host_name_from(
     snapshot: &Snapshot,
     memo: &Memo,
     recovery: &RecoveryProgress,
@@ -135,9 +137,9 @@ fn host_to_borrow(
 
     let is_possible = elected != first_ordinal
         && memo.original_range.replicas >= 3
-        && recovery.borrowed_host.is_none()
+        && recovery.host_name_ordinal.is_none()
         && !name_selects_data
-        && !manager::manager_bootstraps(snapshot);
+        && !manager::operator_handles_bootstrap(snapshot);
     is_possible.then_some(first_ordinal)
 }
 
@@ -164,7 +166,7 @@ fn plan_host_name_borrowing(
     })
 }
 
-/// The line of the container's log that shows why it failed, worded as the end of a sentence.
+/// The log line that shows why the container failed, formatted to be appended to a sentence.
 fn failure_log_suffix(snapshot: &Snapshot, ordinal: Ordinal, container: &str) -> String {
     let pod = snapshot.pod_name(ordinal);
     let mut starts = snapshot.failed_starts.iter();

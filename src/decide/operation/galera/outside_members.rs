@@ -4,11 +4,12 @@
 use super::progress::{BootstrapProgress, RecoveryProgress};
 use std::collections::BTreeSet;
 
-use crate::decide::data_volume::member_count_on_volumes;
-use crate::decide::election::outside::{
-    BootstrapData, LastComponent, OutsideAssessment, OutsideConflict, OutsideConflictKind,
-    assess_outside_members, is_in_primary_component,
+use crate::decide::bootstrap_election::outside::{
+    BootstrapNodeState, ExternalMemberAssessment, ExternalMemberConflict,
+    ExternalMemberConflictKind, LastPrimaryComponent, assess_external_members,
+    is_in_primary_component,
 };
+use crate::decide::data_volume::member_count_from_claims;
 use crate::decide::finding::NextCommand;
 use crate::decide::loss_token::LossToken;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
@@ -23,8 +24,9 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Step};
 
-/// The outside members in the last primary view of the servers that still respond.
-pub fn record_last_view(snapshot: &Snapshot) -> OutsideRecord {
+/// Collects the Galera members that do not belong to this StatefulSet, from the last primary view
+/// that the responding servers report.
+pub fn external_members_in_last_view(snapshot: &Snapshot) -> OutsideRecord {
     let views = snapshot
         .members
         .values()
@@ -33,7 +35,7 @@ pub fn record_last_view(snapshot: &Snapshot) -> OutsideRecord {
     let (arbitrators, servers): (Vec<_>, Vec<_>) = rows.partition(|row| row.address.is_empty());
 
     // Members may have any `wsrep_node_name`, so a foreign name alone proves nothing.
-    let own_count = (member_count_on_volumes(snapshot).unwrap_or_default() as usize)
+    let own_count = (member_count_from_claims(snapshot).unwrap_or_default() as usize)
         .max(snapshot.members.len());
     let last_view = servers
         .iter()
@@ -47,28 +49,35 @@ pub fn record_last_view(snapshot: &Snapshot) -> OutsideRecord {
         });
 
     OutsideRecord {
-        last_view: last_view.collect(),
+        members_in_last_view: last_view.collect(),
         arbitrator_count: arbitrators.len(),
         ..OutsideRecord::default()
     }
 }
 
-/// The refusal to stop pods that may still join an outside primary component.
-pub fn refuse_to_stop_pods(
+/// Refuses to stop the pods for a recovery if members outside this StatefulSet are, or may be, a
+/// primary component that the pods could still join.
+pub fn refuse_if_primary_may_exist_elsewhere(
     snapshot: &Snapshot,
     memo: &Memo,
     recovery: &RecoveryProgress,
 ) -> Option<Refusal> {
     let name = &snapshot.target.name;
     let other_members = || {
-        snapshot.outside_members.other_sets.iter().flat_map(|set| {
-            let ordinals = set.snapshot.members.keys();
-            ordinals.map(move |ordinal| (set, *ordinal))
-        })
+        snapshot
+            .members_outside_stateful_set
+            .other_stateful_sets
+            .iter()
+            .flat_map(|set| {
+                let ordinals = set.snapshot.members.keys();
+                ordinals.map(move |ordinal| (set, *ordinal))
+            })
     };
 
     let primary_members: Vec<String> = other_members()
-        .filter(|(set, ordinal)| !set.is_presumed && is_in_primary_component(set, *ordinal))
+        .filter(|(set, ordinal)| {
+            !set.is_membership_presumed && is_in_primary_component(set, *ordinal)
+        })
         .map(|(set, ordinal)| set.member_name(ordinal, &snapshot.target))
         .collect();
     if !primary_members.is_empty() {
@@ -85,8 +94,8 @@ pub fn refuse_to_stop_pods(
         .map(|(set, ordinal)| set.snapshot.pod_name(ordinal))
         .collect();
     let unobserved: Vec<&String> = recovery
-        .outside_members
-        .last_view
+        .members_outside_stateful_set
+        .members_in_last_view
         .difference(&observed)
         .collect();
     if unobserved.is_empty() || recovery.choice.is_some() {
@@ -110,29 +119,37 @@ pub fn refuse_to_stop_pods(
     )
 }
 
-/// The step that reads the volumes of other StatefulSets. A StatefulSet that has pods is not read,
-/// because its servers may start at any moment.
-pub fn read_outside_volumes_step(snapshot: &Snapshot, recovery: &RecoveryProgress) -> Option<Step> {
-    let mut sets = Vec::new();
+/// The step that reads the volumes of the other StatefulSets in the same Galera cluster.
+/// StatefulSets that have pods are skipped, because their servers may start at any moment.
+pub fn read_other_stateful_set_volumes_step(
+    snapshot: &Snapshot,
+    recovery: &RecoveryProgress,
+) -> Option<Step> {
+    let mut stateful_sets = Vec::new();
     let mut unread_members = Vec::new();
     for set in snapshot
-        .outside_members
-        .other_sets
+        .members_outside_stateful_set
+        .other_stateful_sets
         .iter()
         .filter(|set| !set.has_pods())
     {
         let ordinals = set.snapshot.members.keys();
         let unread: Vec<String> = ordinals
             .map(|ordinal| set.member_name(*ordinal, &snapshot.target))
-            .filter(|member| !recovery.outside_members.volumes.contains_key(member))
+            .filter(|member| {
+                !recovery
+                    .members_outside_stateful_set
+                    .volumes
+                    .contains_key(member)
+            })
             .collect();
         if !unread.is_empty() {
-            sets.push(set.snapshot.target.clone());
+            stateful_sets.push(set.snapshot.target.clone());
             unread_members.extend(unread);
         }
     }
 
-    (!sets.is_empty()).then(|| {
+    (!stateful_sets.is_empty()).then(|| {
         let description = format!(
             "read the state files of the members outside of this StatefulSet ({}) with helper \
              pods, and recover their positions if necessary",
@@ -141,15 +158,18 @@ pub fn read_outside_volumes_step(snapshot: &Snapshot, recovery: &RecoveryProgres
         Step::new(
             "read the other StatefulSets",
             description,
-            Action::ReadOutsideVolumes { sets },
+            Action::ReadOtherStatefulSetVolumes { stateful_sets },
         )
     })
 }
 
-/// The decision to wait for another StatefulSet that is being scaled to 0. Its volumes can be read
-/// afterwards.
-pub fn wait_for_stopping_pods(snapshot: &Snapshot) -> Option<Decision> {
-    let sets = snapshot.outside_members.other_sets.iter();
+/// Decides to wait while another StatefulSet of the same Galera cluster is being scaled to 0,
+/// because its volumes can be read only once its pods are gone.
+pub fn wait_for_other_stateful_set_to_stop(snapshot: &Snapshot) -> Option<Decision> {
+    let sets = snapshot
+        .members_outside_stateful_set
+        .other_stateful_sets
+        .iter();
     let stopping = sets
         .filter(|set| set.snapshot.objects.stateful_set.replicas == 0)
         .flat_map(|set| set.snapshot.members.values())
@@ -165,9 +185,9 @@ pub fn wait_for_stopping_pods(snapshot: &Snapshot) -> Option<Decision> {
     ))
 }
 
-/// An extra sentence of advice if the pods of the StatefulSet `name` would not find those of
-/// `other`.
-fn address_advice(name: &str, other: &OtherStatefulSet) -> String {
+/// A sentence that advises adding a pod of `other` to the `wsrep_cluster_address` of the
+/// StatefulSet `name`. Empty if the address already includes `other`.
+fn cluster_address_advice(name: &str, other: &OtherStatefulSet) -> String {
     if other.is_in_cluster_address {
         return String::new();
     }
@@ -180,27 +200,28 @@ fn address_advice(name: &str, other: &OtherStatefulSet) -> String {
     )
 }
 
-/// The outside members, compared with the member that is to be bootstrapped.
-pub struct OutsideMembersCheck<'a> {
+/// Compares the member that is about to be bootstrapped with the Galera members that do not belong
+/// to its StatefulSet.
+pub struct ExternalMembersCheck<'a> {
     snapshot: &'a Snapshot,
     memo: &'a Memo,
     progress: &'a BootstrapProgress,
     ordinal: Ordinal,
-    bootstrap_data: BootstrapData,
-    pub assessment: OutsideAssessment,
+    bootstrap_data: BootstrapNodeState,
+    pub assessment: ExternalMemberAssessment,
 }
 
-impl<'a> OutsideMembersCheck<'a> {
+impl<'a> ExternalMembersCheck<'a> {
     pub fn new(
         snapshot: &'a Snapshot,
         memo: &'a Memo,
         progress: &'a BootstrapProgress,
         ordinal: Ordinal,
-        bootstrap_data: BootstrapData,
+        bootstrap_data: BootstrapNodeState,
     ) -> Self {
-        let assessment = assess_outside_members(
+        let assessment = assess_external_members(
             snapshot,
-            &progress.recovery.outside_members,
+            &progress.recovery.members_outside_stateful_set,
             &bootstrap_data,
         );
         Self {
@@ -213,26 +234,31 @@ impl<'a> OutsideMembersCheck<'a> {
         }
     }
 
-    /// The refusal if an outside member may be Primary.
-    pub fn refuse_second_component(&self) -> Option<Refusal> {
+    /// Refuses if a member outside the StatefulSet may be Primary, because a bootstrap would then
+    /// create a second cluster.
+    pub fn refuse_second_primary_component(&self) -> Option<Refusal> {
         let mut conflicts = self.assessment.conflicts.iter();
         conflicts
-            .any(OutsideConflict::may_be_primary)
+            .any(ExternalMemberConflict::may_be_primary)
             .then(|| self.conflict_refusal())
     }
 
-    /// The refusal if there is any conflict with an outside member.
+    /// Refuses if any member outside the StatefulSet conflicts with the bootstrap, for example
+    /// because it is Primary or has newer data.
     pub fn refuse_any_conflict(&self) -> Option<Refusal> {
         (!self.assessment.conflicts.is_empty()).then(|| self.conflict_refusal())
     }
 
-    /// For each conflict: the value of `--accept-data-loss`, and what is lost.
+    /// The data that members outside the StatefulSet would lose by the bootstrap. Each entry is an
+    /// `--accept-data-loss` value and a description of the loss.
     pub fn losses(&self) -> Vec<(LossToken, String)> {
         let bootstrap_seqno = self.bootstrap_data.seqno;
-        let loss_of = |conflict: &OutsideConflict| {
+        let loss_of = |conflict: &ExternalMemberConflict| {
             let range = match conflict.kind {
-                OutsideConflictKind::Ahead { seqno } => format!("{}-{seqno}", bootstrap_seqno + 1),
-                OutsideConflictKind::Diverged { state_uuid, seqno } => {
+                ExternalMemberConflictKind::Ahead { seqno } => {
+                    format!("{}-{seqno}", bootstrap_seqno + 1)
+                }
+                ExternalMemberConflictKind::Diverged { state_uuid, seqno } => {
                     format!("{state_uuid}:{seqno}")
                 }
                 _ => format!("after-{bootstrap_seqno}"),
@@ -249,10 +275,10 @@ impl<'a> OutsideMembersCheck<'a> {
         self.assessment.conflicts.iter().map(loss_of).collect()
     }
 
-    /// What the user has to know about the outside members before the bootstrap.
+    /// Notes for the user about the members outside the StatefulSet, shown before the bootstrap.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
-        if let Some(caveat) = self.assessment.caveat() {
+        if let Some(caveat) = self.assessment.unread_members_warning() {
             notes.push(caveat + ".");
         }
 
@@ -264,7 +290,11 @@ impl<'a> OutsideMembersCheck<'a> {
             ));
         }
 
-        for set in &self.snapshot.outside_members.other_sets {
+        for set in &self
+            .snapshot
+            .members_outside_stateful_set
+            .other_stateful_sets
+        {
             let mut ordinals = set.snapshot.members.keys();
             let is_behind = ordinals.any(|ordinal| {
                 let member = set.member_name(*ordinal, &self.snapshot.target);
@@ -284,7 +314,7 @@ impl<'a> OutsideMembersCheck<'a> {
     fn conflict_refusal(&self) -> Refusal {
         let name = &self.snapshot.target.name;
         let conflicts = &self.assessment.conflicts;
-        let risk = if conflicts.iter().any(OutsideConflict::may_be_primary) {
+        let risk = if conflicts.iter().any(ExternalMemberConflict::may_be_primary) {
             "create a second primary component"
         } else {
             "lose data"
@@ -301,26 +331,30 @@ impl<'a> OutsideMembersCheck<'a> {
             .with_evidence(
                 conflicts
                     .iter()
-                    .map(OutsideConflict::describe)
+                    .map(ExternalMemberConflict::describe)
                     .chain([advice]),
             )
             .with_commands(commands)
     }
 
-    /// One sentence of advice, and the commands for it.
+    /// Advice on how to resolve the conflict with members outside the StatefulSet, and the commands
+    /// that do it.
     fn advice_and_commands(&self) -> (String, Vec<NextCommand>) {
         let own_target = &self.snapshot.target;
         let name = &self.snapshot.target.name;
         let find_conflicting_set =
-            |is_match: &dyn Fn(&OutsideConflictKind, &OtherStatefulSet) -> bool| {
+            |is_match: &dyn Fn(&ExternalMemberConflictKind, &OtherStatefulSet) -> bool| {
                 self.assessment.conflicts.iter().find_map(|conflict| {
-                    let set = &self.snapshot.outside_members.other_sets[conflict.set_index?];
+                    let set = &self
+                        .snapshot
+                        .members_outside_stateful_set
+                        .other_stateful_sets[conflict.set_index?];
                     is_match(&conflict.kind, set).then_some(set)
                 })
             };
 
         if let Some(set) = find_conflicting_set(&|kind, _| {
-            *kind == OutsideConflictKind::Primary { can_join: false }
+            *kind == ExternalMemberConflictKind::Primary { can_join: false }
         }) {
             let other = &set.snapshot.target.name;
             let advice = format!(
@@ -330,7 +364,7 @@ impl<'a> OutsideMembersCheck<'a> {
             );
             return (
                 advice,
-                vec![command_for_other_set(
+                vec![command_for_other_stateful_set(
                     set,
                     own_target,
                     &format!("status {other}"),
@@ -338,50 +372,54 @@ impl<'a> OutsideMembersCheck<'a> {
             );
         }
 
-        if let Some(set) =
-            find_conflicting_set(&|kind, _| matches!(kind, OutsideConflictKind::Primary { .. }))
-        {
+        if let Some(set) = find_conflicting_set(&|kind, _| {
+            matches!(kind, ExternalMemberConflictKind::Primary { .. })
+        }) {
             let advice =
                 format!("No bootstrap is required: the pods of {name} join when they start.");
-            return (advice + &address_advice(name, set), self.commands_to_join());
+            return (
+                advice + &cluster_address_advice(name, set),
+                self.commands_to_join(),
+            );
         }
 
         if let Some(set) =
-            find_conflicting_set(&|kind, _| *kind == OutsideConflictKind::MayBePrimary)
+            find_conflicting_set(&|kind, _| *kind == ExternalMemberConflictKind::MayBePrimary)
         {
             let status = format!("status {}", set.snapshot.target.name);
             let advice = "Bring that server back, or prove that it is off.".to_owned();
             return (
                 advice,
-                vec![command_for_other_set(set, own_target, &status)],
+                vec![command_for_other_stateful_set(set, own_target, &status)],
             );
         }
 
         // The recovery of the other StatefulSet stops its pods, and reads this one in turn.
-        let ahead =
-            find_conflicting_set(&|kind, _| matches!(kind, OutsideConflictKind::Ahead { .. }));
+        let ahead = find_conflicting_set(&|kind, _| {
+            matches!(kind, ExternalMemberConflictKind::Ahead { .. })
+        });
         if let Some(set) = ahead.or_else(|| find_conflicting_set(&|_, set| set.has_pods())) {
             let other = &set.snapshot.target.name;
             let advice =
                 format!("Recover {other} first. Then start the pods of {name}: they join it.");
             let recover =
-                command_for_other_set(set, own_target, &recovery_arguments(&set.snapshot));
+                command_for_other_stateful_set(set, own_target, &recovery_arguments(&set.snapshot));
             let commands = [vec![recover], self.commands_to_join()].concat();
-            return (advice + &address_advice(name, set), commands);
+            return (advice + &cluster_address_advice(name, set), commands);
         }
 
-        self.advice_without_other_set()
+        self.advice_for_uncheckable_members()
     }
 
-    fn advice_without_other_set(&self) -> (String, Vec<NextCommand>) {
+    fn advice_for_uncheckable_members(&self) -> (String, Vec<NextCommand>) {
         let name = &self.snapshot.target.name;
         let replicas = self.memo.original_range.replicas;
 
-        let members_with_pvcs = member_count_on_volumes(self.snapshot).unwrap_or_default();
+        let members_with_pvcs = member_count_from_claims(self.snapshot).unwrap_or_default();
         if members_with_pvcs > replicas
             && matches!(
                 self.bootstrap_data.last_component,
-                LastComponent::HasMoreMembers { .. }
+                LastPrimaryComponent::HasUnknownMembers { .. }
             )
         {
             let advice = format!(
@@ -405,12 +443,13 @@ impl<'a> OutsideMembersCheck<'a> {
              Primary, then start the pods of {name}: they join it. Bootstrap here only if none \
              runs and you accept the loss."
         );
-        let replicas_flag =
-            if self.began_at_zero() && manager::declared_members(self.snapshot).is_none() {
-                format!(" --replicas {replicas}")
-            } else {
-                String::new()
-            };
+        let replicas_flag = if self.was_scaled_to_zero_at_start()
+            && manager::declared_member_count(self.snapshot).is_none()
+        {
+            format!(" --replicas {replicas}")
+        } else {
+            String::new()
+        };
 
         let losses = self.losses();
         let bootstrap = format!(
@@ -426,7 +465,7 @@ impl<'a> OutsideMembersCheck<'a> {
     fn commands_to_join(&self) -> Vec<NextCommand> {
         let name = &self.snapshot.target.name;
         let mut commands = vec![NextCommand::plugin(&format!("operation abort {name}"))];
-        if self.began_at_zero() {
+        if self.was_scaled_to_zero_at_start() {
             let replicas = self.memo.original_range.replicas;
             commands.push(NextCommand::kubectl(&format!(
                 "scale statefulset {name} --replicas={replicas}"
@@ -436,8 +475,9 @@ impl<'a> OutsideMembersCheck<'a> {
         commands
     }
 
-    /// Whether the StatefulSet was stopped before this operation, so that an abort starts no pod.
-    const fn began_at_zero(&self) -> bool {
+    /// Whether the StatefulSet was already scaled to 0 when this operation began. If so, an abort
+    /// starts no pods.
+    const fn was_scaled_to_zero_at_start(&self) -> bool {
         self.progress.recovery.requested_members.is_some()
             || self.progress.last_stopped_grastate.is_some()
     }
@@ -453,15 +493,15 @@ pub fn recovery_arguments(snapshot: &Snapshot) -> String {
     }
 
     let is_unsized = snapshot.objects.stateful_set.replicas == 0
-        && manager::declared_members(snapshot).is_none();
-    match member_count_on_volumes(snapshot).filter(|_| is_unsized) {
+        && manager::declared_member_count(snapshot).is_none();
+    match member_count_from_claims(snapshot).filter(|_| is_unsized) {
         Some(members) => format!("galera recover {name} --replicas {members}"),
         None => format!("galera recover {name}"),
     }
 }
 
 /// A plugin command for another StatefulSet, which may be in another namespace.
-fn command_for_other_set(
+fn command_for_other_stateful_set(
     set: &OtherStatefulSet,
     own_target: &Target,
     arguments: &str,

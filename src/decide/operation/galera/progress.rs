@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::helper::TrialResult;
+use crate::decide::helper::BootstrapTestResult;
 use crate::model::names::Ordinal;
 use crate::model::outside::OutsideRecord;
 
@@ -32,11 +32,12 @@ pub struct BootstrapProgress {
     #[serde(default)]
     #[serde(rename = "stoppedAt")]
     pub last_stopped_grastate: Option<StoppedGrastate>,
-    /// A server was started on the bootstrap node's files, so what was read from them is outdated.
+    /// Whether a server has been started on the bootstrap node's data. If so, the state files that
+    /// were read beforehand are outdated.
     #[serde(default, rename = "founded")]
     pub has_bootstrapped: bool,
-    /// The bootstrap pod has ended once, and all data directories were read again for a new
-    /// election (safety A8).
+    /// Whether a bootstrap has already failed once in this operation, so that the bootstrap node
+    /// had to be elected anew (safety A8).
     #[serde(default)]
     #[serde(rename = "begunAgain")]
     pub has_discarded_election: bool,
@@ -47,7 +48,7 @@ pub struct BootstrapProgress {
     /// The result of the trial start, if one was made.
     #[serde(default)]
     #[serde(rename = "trial")]
-    pub trial_result: Option<TrialResult>,
+    pub trial_result: Option<BootstrapTestResult>,
     /// A `gvwstate.dat` that names only the single member was written.
     #[serde(default)]
     #[serde(rename = "formed")]
@@ -89,21 +90,23 @@ impl BootstrapProgress {
         self.stopped_grastates
             .extend(results.stopped_grastates.clone());
         self.recovery
-            .outside_members
+            .members_outside_stateful_set
             .volumes
-            .extend(results.outside_volumes.clone());
+            .extend(results.other_stateful_set_volumes.clone());
 
         match action {
             // The only trial that follows a successful one is that of the elected member.
-            Action::TrialStart { .. }
+            Action::TestPodStartup { .. }
                 if self.recovery.has_begun()
-                    && self.trial_result == Some(TrialResult::OptionRead) =>
+                    && self.trial_result == Some(BootstrapTestResult::OptionRead) =>
             {
                 self.recovery
-                    .elected_trial_result
-                    .clone_from(&results.trial_result);
+                    .elected_member_startup_test
+                    .clone_from(&results.startup_test_result);
             }
-            Action::TrialStart { .. } => self.trial_result.clone_from(&results.trial_result),
+            Action::TestPodStartup { .. } => {
+                self.trial_result.clone_from(&results.startup_test_result);
+            }
             Action::ElectBootstrapNode { bootstrap_node } => {
                 self.bootstrap_node = Some(*bootstrap_node);
             }
@@ -113,7 +116,7 @@ impl BootstrapProgress {
             }
             // No server has run in the bootstrap pod, so the election still holds.
             Action::BorrowHostName { host, .. } => {
-                self.recovery.borrowed_host = Some(*host);
+                self.recovery.host_name_ordinal = Some(*host);
                 self.has_bootstrapped = false;
             }
             Action::WriteGrastate { ordinal, .. } if is_aborting => {
@@ -129,10 +132,10 @@ impl BootstrapProgress {
     pub fn forget_failures(&mut self) {
         self.has_discarded_election = false;
         self.trial_result
-            .take_if(|trial| *trial != TrialResult::OptionRead);
+            .take_if(|trial| *trial != BootstrapTestResult::OptionRead);
         self.recovery
-            .elected_trial_result
-            .take_if(|trial| *trial != TrialResult::OptionRead);
+            .elected_member_startup_test
+            .take_if(|trial| *trial != BootstrapTestResult::OptionRead);
     }
 
     /// Discards the election and what it was based on. From `now` on, this is a recovery.
@@ -150,12 +153,13 @@ pub struct RecoveryProgress {
     /// The bootstrap node that the user has chosen. `None`: a node is elected.
     #[serde(default)]
     pub choice: Option<BootstrapChoice>,
-    /// The members had time to find each other again, and did not.
+    /// Whether the recovery has already waited, without success, for the members to regain quorum
+    /// by themselves.
     #[serde(default)]
     #[serde(rename = "waited")]
     pub has_waited_for_quorum: bool,
-    /// When the recovery began, if the members were proven dead at that time. Their containers keep
-    /// restarting, and may still find each other.
+    /// When the recovery began, if all servers were down at that time. The wait for quorum counts
+    /// from here, because restarting containers may still form a cluster by themselves.
     #[serde(default)]
     #[serde(rename = "began")]
     pub began_at: Option<Timestamp>,
@@ -164,7 +168,8 @@ pub struct RecoveryProgress {
     #[serde(default)]
     #[serde(rename = "holds")]
     pub holds_traffic: bool,
-    /// The operation has paused for `--hold-traffic`. A user who resumes it has checked the data.
+    /// Whether the `--hold-traffic` pause has already happened. Resuming after that pause means
+    /// that the user has checked the data.
     #[serde(default)]
     #[serde(rename = "held")]
     pub has_paused_for_data_check: bool,
@@ -179,21 +184,21 @@ pub struct RecoveryProgress {
     pub requested_members: Option<u32>,
     #[serde(default, skip_serializing_if = "OutsideRecord::is_empty")]
     #[serde(rename = "outside")]
-    pub outside_members: OutsideRecord,
+    pub members_outside_stateful_set: OutsideRecord,
     /// The result of the elected member's trial start. [`BootstrapProgress::trial_result`] holds
     /// that of the first ordinal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "electedTrial")]
-    pub elected_trial_result: Option<TrialResult>,
+    pub elected_member_startup_test: Option<BootstrapTestResult>,
     /// The ordinal whose host name the bootstrap pod has, if not its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "host")]
-    pub borrowed_host: Option<Ordinal>,
+    pub host_name_ordinal: Option<Ordinal>,
 }
 
 impl RecoveryProgress {
-    /// A copy that keeps the user's settings and drops all results. Servers without quorum get time
-    /// to find each other once more.
+    /// A copy for restarting the recovery: it keeps the user's options and drops everything that
+    /// was read. The wait for the members to regain quorum restarts at `now`.
     fn without_results(&self, now: Timestamp) -> Self {
         let choice = self.choice.clone();
         let requested_members = self.requested_members;
@@ -202,9 +207,9 @@ impl RecoveryProgress {
             requested_members,
             began_at: Some(now),
             holds_traffic: self.holds_traffic,
-            outside_members: OutsideRecord {
+            members_outside_stateful_set: OutsideRecord {
                 volumes: BTreeMap::new(),
-                ..self.outside_members.clone()
+                ..self.members_outside_stateful_set.clone()
             },
             ..Self::default()
         }

@@ -4,23 +4,23 @@ use std::collections::BTreeMap;
 
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::model::disk::Disk;
+use crate::model::disk::DataDirState;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::version::{Version, version_from_image_tag};
 
-use super::outside_members::refuse_to_stop_pods;
+use super::outside_members::refuse_if_primary_may_exist_elsewhere;
 use super::progress::RecoveryProgress;
 use crate::decide::operation::plan::memo::Memo;
 
-/// The refusal of a recovery, based on the servers that respond and the data directories that were
-/// read.
-pub fn recovery_obstacle(
+/// Refuses a recovery if the image is older than the data, or if a primary component may exist
+/// outside the StatefulSet.
+pub fn refuse_unsafe_recovery(
     snapshot: &Snapshot,
     memo: &Memo,
     recovery: &RecoveryProgress,
 ) -> Option<Refusal> {
-    let files: BTreeMap<Ordinal, &Disk> = snapshot
+    let files: BTreeMap<Ordinal, &DataDirState> = snapshot
         .members
         .iter()
         .filter_map(|(ordinal, member)| Some((*ordinal, member.files.known().ok()?)))
@@ -32,16 +32,16 @@ pub fn recovery_obstacle(
         )
         .collect();
 
-    refuse_older_image(snapshot, memo, &files).or_else(|| {
+    refuse_image_older_than_data(snapshot, memo, &files).or_else(|| {
         let has_pods = snapshot.objects.stateful_set.replicas > 0;
-        refuse_to_stop_pods(snapshot, memo, recovery).filter(|_| has_pods)
+        refuse_if_primary_may_exist_elsewhere(snapshot, memo, recovery).filter(|_| has_pods)
     })
 }
 
-fn refuse_older_image(
+fn refuse_image_older_than_data(
     snapshot: &Snapshot,
     memo: &Memo,
-    files: &BTreeMap<Ordinal, &Disk>,
+    files: &BTreeMap<Ordinal, &DataDirState>,
 ) -> Option<Refusal> {
     let set = &snapshot.objects.stateful_set;
     // The tag of a custom image may be anything.

@@ -1,7 +1,7 @@
 //! Recovers a Galera cluster whose StatefulSet was scaled to 0. There is no server to stop, and the
 //! number of members is no longer recorded.
 
-use crate::decide::data_volume::member_count_on_volumes;
+use crate::decide::data_volume::member_count_from_claims;
 use crate::decide::operation::plan::waiting::SHUTDOWN_TIMEOUT;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
@@ -12,7 +12,7 @@ use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
-use super::chosen_bootstrap_node::{RecoveryRequest, foreign_pod_refusal};
+use super::chosen_bootstrap_node::{RecoveryRequest, pod_not_in_stateful_set_refusal};
 use super::progress::RecoveryProgress;
 use crate::decide::manager;
 use crate::decide::operation::checks::preflight::ORDINAL_LIMIT;
@@ -20,22 +20,23 @@ use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::stop_record::ClusterStopRecord;
 
-/// Decides how the recovery of a StatefulSet at 0 replicas begins. `None`: `replicas` shows the
-/// number of members, so the normal recovery applies.
+/// Decides how to begin the recovery of a StatefulSet that is scaled to 0. Returns `None` if the
+/// number of members can be read from the cluster, in which case the normal recovery applies.
 ///
 /// # Errors
-/// The PVCs are not known.
+/// The PVCs could not be read.
 pub fn begin_recovery_from_zero(
     request: &RecoveryRequest,
     snapshot: &Snapshot,
     stop_record: Option<&ClusterStopRecord>,
 ) -> Result<Option<BeginDecision<RecoveryProgress>>, Why> {
     let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
-    let operator_members = manager::declared_members(snapshot);
+    let operator_members = manager::declared_member_count(snapshot);
     let Some(members) = request.requested_members else {
         let is_size_unknown = current_range.replicas == 0 && operator_members.is_none();
-        return Ok(is_size_unknown
-            .then(|| BeginDecision::Refuse(unknown_size_refusal(request, snapshot, stop_record))));
+        return Ok(is_size_unknown.then(|| {
+            BeginDecision::Refuse(unknown_member_count_refusal(request, snapshot, stop_record))
+        }));
     };
 
     let declared_size = match operator_members {
@@ -66,7 +67,7 @@ pub fn begin_recovery_from_zero(
         return Ok(Some(decision));
     }
     let original_range = current_range.with_replicas(members);
-    if let Some(refusal) = refuse_choice_outside_range(request, snapshot, original_range) {
+    if let Some(refusal) = refuse_chosen_ordinal_out_of_range(request, snapshot, original_range) {
         return Ok(Some(BeginDecision::Refuse(refusal)));
     }
 
@@ -103,7 +104,7 @@ pub fn begin_recovery_from_zero(
                 Some(stop_record) => Memo {
                     is_stop_record_current: false,
                     was_when_scaled_delete: memo.was_when_scaled_delete
-                        || stop_record.was_when_scaled_delete,
+                        || stop_record.had_delete_on_scale_policy,
                     ..memo
                 },
                 None => memo,
@@ -112,9 +113,9 @@ pub fn begin_recovery_from_zero(
     ))
 }
 
-/// Waits or refuses if pods still exist. The controller stops them one by one, and under
-/// `OrderedReady` it waits at the first pod that is not Ready. The remaining servers may then be
-/// the running cluster.
+/// Waits or refuses if a StatefulSet that is scaled to 0 still has pods, because their servers may
+/// be the running cluster. Pods can remain for long: under `OrderedReady`, the controller stops
+/// deleting at the first pod that is not Ready.
 fn check_remaining_pods(snapshot: &Snapshot) -> Option<BeginDecision<RecoveryProgress>> {
     let pods: Vec<&Pod> = snapshot
         .members
@@ -133,7 +134,7 @@ fn check_remaining_pods(snapshot: &Snapshot) -> Option<BeginDecision<RecoveryPro
         return Some(BeginDecision::Wait {
             why,
             limit: SHUTDOWN_TIMEOUT,
-            after_limit: None,
+            operation_after_timeout: None,
         });
     }
 
@@ -155,7 +156,7 @@ fn check_remaining_pods(snapshot: &Snapshot) -> Option<BeginDecision<RecoveryPro
     Some(BeginDecision::Refuse(refusal))
 }
 
-fn refuse_choice_outside_range(
+fn refuse_chosen_ordinal_out_of_range(
     request: &RecoveryRequest,
     snapshot: &Snapshot,
     range: OrdinalRange,
@@ -164,11 +165,11 @@ fn refuse_choice_outside_range(
         .choice
         .as_ref()
         .filter(|choice| !range.ordinals().any(|ordinal| ordinal == choice.ordinal))?;
-    let refusal = foreign_pod_refusal(snapshot, &snapshot.pod_name(choice.ordinal));
+    let refusal = pod_not_in_stateful_set_refusal(snapshot, &snapshot.pod_name(choice.ordinal));
     Some(refusal.suggest_plugin(&format!("galera grastate {}", snapshot.target.name)))
 }
 
-fn unknown_size_refusal(
+fn unknown_member_count_refusal(
     request: &RecoveryRequest,
     snapshot: &Snapshot,
     stop_record: Option<&ClusterStopRecord>,
@@ -184,7 +185,7 @@ fn unknown_size_refusal(
     let refusal = Refusal::new(&SCALED_TO_ZERO, summary)
         .with_evidence([format!("spec.replicas of statefulset/{name}: 0")]);
     if snapshot.objects.stateful_set.claim_templates.is_empty()
-        && member_count_on_volumes(snapshot) == Some(1)
+        && member_count_from_claims(snapshot) == Some(1)
     {
         return refusal.suggest_kubectl(&format!("scale statefulset {name} --replicas=1"));
     }

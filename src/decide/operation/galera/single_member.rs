@@ -5,14 +5,14 @@
 use super::progress::BootstrapProgress;
 use std::collections::BTreeSet;
 
-use crate::decide::component::verify_component_allowing_outsiders;
+use crate::decide::component::verify_component_allowing_external_members;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
-use crate::decide::operation::checks::gates::pod_outside_range;
+use crate::decide::operation::checks::gates::pod_outside_ordinal_range;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Step};
@@ -23,12 +23,12 @@ pub const fn is_single_member(memo: &Memo) -> bool {
 }
 
 /// Decides what to do after the single member was started. `None`: it was not started yet.
-pub fn decide_after_single_start(
+pub fn decide_after_single_member_start(
     snapshot: &Snapshot,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Option<Decision> {
-    if let Some(pod) = pod_outside_range(snapshot, current_range) {
+    if let Some(pod) = pod_outside_ordinal_range(snapshot, current_range) {
         return Some(wait_decision(
             format!("{} is stopping", pod.name),
             SHUTDOWN_TIMEOUT,
@@ -45,7 +45,7 @@ pub fn decide_after_single_start(
             galera.status.cluster_state_uuid
         });
     Some(
-        match verify_component_allowing_outsiders(
+        match verify_component_allowing_external_members(
             snapshot,
             &BTreeSet::from([bootstrap_node.ordinal]),
             state_uuid,
@@ -83,7 +83,7 @@ pub fn single_member_start_steps(
 
     let description = format!("start {pod}, and wait until it is Synced");
     steps.push(
-        Step::change_range(
+        Step::change_ordinal_range(
             format!("start {pod}"),
             description,
             current_range,
@@ -94,7 +94,8 @@ pub fn single_member_start_steps(
     steps
 }
 
-/// The path of the data directory that was read, or else the first mount path.
+/// The path of the member's data directory, if a helper pod has read it. Otherwise the path of the
+/// first volume mount.
 fn datadir_path(
     snapshot: &Snapshot,
     memo: &Memo,

@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::data_volume::member_count_on_volumes;
-use crate::decide::election::outside::{BootstrapData, LastComponent};
+use crate::decide::bootstrap_election::outside::{BootstrapNodeState, LastPrimaryComponent};
+use crate::decide::data_volume::member_count_from_claims;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
@@ -16,7 +16,7 @@ use super::bootstrap_sequence::{
     bootstrap_sequence_steps, cleanup_steps, decide_after_bootstrap, running_cluster_summary,
     second_cluster_refusal, steps_to_repeat_election,
 };
-use super::outside_members::OutsideMembersCheck;
+use super::outside_members::ExternalMembersCheck;
 use super::progress::BootstrapProgress;
 use super::single_member::is_single_member;
 use super::{outside_members, trial_start};
@@ -47,7 +47,7 @@ pub fn begin_start(
         });
     };
 
-    if current_range != stop_record.original_range
+    if current_range != stop_record.original_ordinals
         && (current_range.replicas > 0 || !snapshot.members.is_empty())
     {
         let summary = format!(
@@ -74,10 +74,10 @@ pub fn begin_start(
     // The state files of the other members show whether they can join at the same time. Those of
     // the bootstrap node are read again.
     let mut stopped_grastates = stop_record.grastates.clone();
-    let last_stopped_grastate = stopped_grastates.remove(&stop_record.last_stopped);
+    let last_stopped_grastate = stopped_grastates.remove(&stop_record.last_stopped_member);
     let progress = BootstrapProgress {
         bootstrap_node: Some(BootstrapNode {
-            ordinal: stop_record.last_stopped,
+            ordinal: stop_record.last_stopped_member,
             state_uuid: stop_record.state_uuid,
         }),
         stopped_grastates,
@@ -87,8 +87,8 @@ pub fn begin_start(
 
     Ok(
         BeginDecision::from_snapshot(snapshot, StartProcedure { progress }).map_memo(|memo| Memo {
-            original_range: stop_record.original_range,
-            was_when_scaled_delete: stop_record.was_when_scaled_delete,
+            original_range: stop_record.original_ordinals,
+            was_when_scaled_delete: stop_record.had_delete_on_scale_policy,
             is_stop_record_current: false,
             original_operator_settings: stop_record.original_operator_settings.clone(),
             pod_images: stop_record.pod_images.clone(),
@@ -97,8 +97,9 @@ pub fn begin_start(
     )
 }
 
-/// The refusal to start a cluster without a record of its stop. A single server can be started at
-/// once. With several Galera members, the state files show which one must start first.
+/// The refusal to start a cluster that `kubectl mariadb stop` did not stop. The advice depends on
+/// its size: a single server can simply be started, while several Galera members need their state
+/// files read to find which must start first.
 fn missing_stop_record_refusal(snapshot: &Snapshot) -> Refusal {
     let name = &snapshot.target.name;
     let summary = format!(
@@ -106,7 +107,7 @@ fn missing_stop_record_refusal(snapshot: &Snapshot) -> Refusal {
     );
     let refusal = Refusal::new(&rules::NO_STOP_RECORD, summary);
 
-    match member_count_on_volumes(snapshot) {
+    match member_count_from_claims(snapshot) {
         Some(1) => refusal
             .with_evidence([
                 "it has the volumes of a single server, which can start at once".to_owned(),
@@ -153,7 +154,7 @@ impl Procedure for StartProcedure {
         let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
         let progress = &self.progress;
         let bootstrap_node = BootstrapNode::require(progress.bootstrap_node)?;
-        if let Some(step_id) = &memo.second_cluster_step {
+        if let Some(step_id) = &memo.second_cluster_stop_step_id {
             return Ok(Decision::Refuse(second_cluster_refusal(snapshot, step_id)));
         }
         if let Some(decision) = check_external_changes(snapshot, memo) {
@@ -212,7 +213,7 @@ fn decide_while_stopped(
     current_range: OrdinalRange,
 ) -> Decision {
     let mut steps = Vec::new();
-    if let Some(refusal) = trial_start::refuse_after_failed_trial(
+    if let Some(refusal) = trial_start::refuse_if_startup_test_failed(
         snapshot,
         progress.trial_result.as_ref(),
         Goal::Start,
@@ -221,7 +222,7 @@ fn decide_while_stopped(
     }
 
     if !is_single_member(memo) && progress.trial_result.is_none() {
-        steps.extend(trial_start::trial_step_if_required(
+        steps.extend(trial_start::startup_test_step_if_required(
             snapshot,
             memo,
             bootstrap_node.ordinal,
@@ -256,7 +257,7 @@ fn decide_while_stopped(
             });
         }
         Some(current_grastate) => {
-            return Decision::Refuse(changed_files_refusal(
+            return Decision::Refuse(state_files_changed_refusal(
                 snapshot,
                 memo,
                 progress,
@@ -265,18 +266,18 @@ fn decide_while_stopped(
             ));
         }
     }
-    steps.extend(outside_members::read_outside_volumes_step(
+    steps.extend(outside_members::read_other_stateful_set_volumes_step(
         snapshot,
         &progress.recovery,
     ));
 
-    let bootstrap_data = BootstrapData {
+    let bootstrap_data = BootstrapNodeState {
         state_uuid: bootstrap_node.state_uuid,
-        seqno: stopped_seqno(progress, bootstrap_node),
-        was_alone: true,
-        last_component: LastComponent::AllMembersRead,
+        seqno: last_stopped_member_seqno(progress, bootstrap_node),
+        was_sole_member: true,
+        last_component: LastPrimaryComponent::AllMembersRead,
     };
-    let outside = OutsideMembersCheck::new(
+    let outside = ExternalMembersCheck::new(
         snapshot,
         memo,
         progress,
@@ -288,10 +289,11 @@ fn decide_while_stopped(
     }
 
     // Members that are about to be read require no caveat.
-    let notes = match outside_members::read_outside_volumes_step(snapshot, &progress.recovery) {
-        Some(_) => Vec::new(),
-        None => outside.notes(),
-    };
+    let notes =
+        match outside_members::read_other_stateful_set_volumes_step(snapshot, &progress.recovery) {
+            Some(_) => Vec::new(),
+            None => outside.notes(),
+        };
 
     steps.extend(bootstrap_sequence_steps(
         snapshot,
@@ -308,8 +310,9 @@ fn decide_while_stopped(
     })
 }
 
-/// The seqno of the member that stopped last: as it was read again, or else as it was recorded.
-fn stopped_seqno(progress: &BootstrapProgress, bootstrap_node: BootstrapNode) -> u64 {
+/// The seqno of the member that stopped last. Uses its current state file if that has been read,
+/// and otherwise the value that `stop` saved in the journal.
+fn last_stopped_member_seqno(progress: &BootstrapProgress, bootstrap_node: BootstrapNode) -> u64 {
     let grastate = progress
         .stopped_grastates
         .get(&bootstrap_node.ordinal)
@@ -319,7 +322,7 @@ fn stopped_seqno(progress: &BootstrapProgress, bootstrap_node: BootstrapNode) ->
         .unwrap_or_default()
 }
 
-fn changed_files_refusal(
+fn state_files_changed_refusal(
     snapshot: &Snapshot,
     memo: &Memo,
     progress: &BootstrapProgress,
@@ -352,8 +355,9 @@ fn changed_files_refusal(
     ))
 }
 
-/// Whether the state files are as the stop left them, or ahead because only this member has run
-/// since and was shut down gracefully.
+/// Whether the member that stopped last is still safe to bootstrap. Its state files must show a
+/// graceful shutdown, the `recorded` state UUID, and at least the `recorded` seqno. The seqno is
+/// higher if this member has run alone since the cluster was stopped.
 fn may_bootstrap(current_grastate: &StoppedGrastate, recorded: &StoppedGrastate) -> bool {
     current_grastate.safe_to_bootstrap
         && !current_grastate.has_gvwstate

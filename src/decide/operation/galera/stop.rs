@@ -22,9 +22,9 @@ use crate::model::topology::Topology;
 use super::single_member::is_single_member;
 use super::trial_start;
 use crate::decide::goal::Goal;
-use crate::decide::helper::TrialResult;
+use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::checks::gates::{
-    check_external_changes, pod_outside_range, require_complete_snapshot,
+    check_external_changes, pod_outside_ordinal_range, require_complete_snapshot,
 };
 use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
 use crate::decide::operation::plan::action::Action;
@@ -91,7 +91,7 @@ pub fn begin_stop(
             snapshot.pod_name(Ordinal(range.start))
         ));
     };
-    if let Some(pod) = pod_outside_range(snapshot, range) {
+    if let Some(pod) = pod_outside_ordinal_range(snapshot, range) {
         return refuse_unhealthy(format!(
             "{} still exists, but its ordinal is not in the StatefulSet any more",
             pod.name
@@ -152,7 +152,7 @@ pub struct StopProcedure {
     pub stopped_grastates: BTreeMap<Ordinal, StoppedGrastate>,
     /// The result of the trial start, if one was made.
     #[serde(default, rename = "trial")]
-    pub trial_result: Option<TrialResult>,
+    pub trial_result: Option<BootstrapTestResult>,
 }
 
 impl Procedure for StopProcedure {
@@ -164,9 +164,12 @@ impl Procedure for StopProcedure {
         if let Some(decision) = check_external_changes(snapshot, memo) {
             return Ok(decision);
         }
-        if let Some(refusal) =
-            trial_start::refuse_after_failed_trial(snapshot, self.trial_result.as_ref(), Goal::Stop)
-                .filter(|_| current_range.replicas > 0)
+        if let Some(refusal) = trial_start::refuse_if_startup_test_failed(
+            snapshot,
+            self.trial_result.as_ref(),
+            Goal::Stop,
+        )
+        .filter(|_| current_range.replicas > 0)
         {
             return Ok(Decision::Refuse(refusal));
         }
@@ -185,14 +188,14 @@ impl Procedure for StopProcedure {
                     current_range,
                 ))
             } else {
-                Decision::Refuse(when_scaled_changed_refusal(snapshot))
+                Decision::Refuse(retention_policy_changed_refusal(snapshot))
             });
         }
 
         if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)? {
             return Ok(Decision::Refuse(refusal));
         }
-        if let Some(pod) = pod_outside_range(snapshot, current_range) {
+        if let Some(pod) = pod_outside_ordinal_range(snapshot, current_range) {
             return Ok(wait_decision(
                 format!("{} is stopping", pod.name),
                 SHUTDOWN_TIMEOUT,
@@ -200,7 +203,7 @@ impl Procedure for StopProcedure {
         }
 
         if current_range.replicas > 0 {
-            if let Some(refusal) = refuse_after_kill(snapshot, self, current_range) {
+            if let Some(refusal) = refuse_if_member_was_killed(snapshot, self, current_range) {
                 return Ok(Decision::Refuse(refusal));
             }
             // Read the files before the other members are checked: without quorum they would never
@@ -247,7 +250,9 @@ impl Procedure for StopProcedure {
                 current_range,
             )));
         }
-        if let Some(refusal) = refuse_unless_last_has_all_data(snapshot, memo, self, last_member) {
+        if let Some(refusal) =
+            refuse_if_last_member_may_lack_data(snapshot, memo, self, last_member)
+        {
             return Ok(Decision::Refuse(refusal));
         }
         Ok(if memo.is_stop_record_current {
@@ -273,10 +278,10 @@ impl Procedure for StopProcedure {
             return OperationSummary::new(format!("{name} is stopped."));
         };
 
-        let last_pod = stop_record.last_stopped.pod_name(name);
+        let last_pod = stop_record.last_stopped_member.pod_name(name);
         let position = stop_record
             .grastates
-            .get(&stop_record.last_stopped)
+            .get(&stop_record.last_stopped_member)
             .map_or_else(String::new, |grastate| {
                 format!(" at {}", grastate.describe())
             });
@@ -301,14 +306,14 @@ impl Procedure for StopProcedure {
     fn record_result(&mut self, action: &Action, results: &ActionResults, _is_aborting: bool) {
         self.stopped_grastates
             .extend(results.stopped_grastates.clone());
-        if matches!(action, Action::TrialStart { .. }) {
-            self.trial_result.clone_from(&results.trial_result);
+        if matches!(action, Action::TestPodStartup { .. }) {
+            self.trial_result.clone_from(&results.startup_test_result);
         }
     }
 
     fn forget_failures(&mut self) {
         self.trial_result
-            .take_if(|trial| *trial != TrialResult::OptionRead);
+            .take_if(|trial| *trial != BootstrapTestResult::OptionRead);
     }
 
     fn forget_state_files(&mut self) {
@@ -328,9 +333,9 @@ fn unread_stopped_members(
     })
 }
 
-/// The refusal if a server was killed: the next one might end in the same way, and the others would
-/// lose quorum.
-fn refuse_after_kill(
+/// Refuses to stop more members if one was killed instead of shut down. The next one might be
+/// killed too, and the remaining members could then lose quorum.
+fn refuse_if_member_was_killed(
     snapshot: &Snapshot,
     stop: &StopProcedure,
     current_range: OrdinalRange,
@@ -363,7 +368,7 @@ fn plan_remaining_steps(
 ) -> Plan {
     let mut steps = Vec::new();
     if current_range.replicas > 0 && !is_single_member(memo) && stop.trial_result.is_none() {
-        steps.extend(trial_start::trial_step_if_required(
+        steps.extend(trial_start::startup_test_step_if_required(
             snapshot,
             memo,
             last_member.ordinal,
@@ -384,14 +389,14 @@ fn plan_remaining_steps(
         let from = current_range.with_replicas(remaining + 1);
         let to = current_range.with_replicas(remaining);
         let step = if remaining > 0 {
-            Step::change_range(
+            Step::change_ordinal_range(
                 format!("stop {pod}"),
                 format!("stop {pod}, and wait until the others agree that it has left"),
                 from,
                 to,
             )
         } else {
-            Step::change_range(
+            Step::change_ordinal_range(
                 format!("stop {pod}"),
                 format!("stop {pod}, the last member: no client can read or write after this step"),
                 from,
@@ -463,9 +468,9 @@ fn build_stop_record(
     ClusterStopRecord {
         stopped_at: snapshot.taken_at,
         stopped_by: String::new(),
-        original_range: memo.original_range,
-        was_when_scaled_delete: memo.was_when_scaled_delete,
-        last_stopped: last_member.ordinal,
+        original_ordinals: memo.original_range,
+        had_delete_on_scale_policy: memo.was_when_scaled_delete,
+        last_stopped_member: last_member.ordinal,
         state_uuid: last_member.state_uuid,
         grastates: stop.stopped_grastates.clone(),
         pod_images: memo.pod_images.clone(),
@@ -474,8 +479,8 @@ fn build_stop_record(
     }
 }
 
-/// The refusal unless the files of the last member show that it has all data.
-fn refuse_unless_last_has_all_data(
+/// Refuses unless the state files prove that the member that stopped last has all the data.
+fn refuse_if_last_member_may_lack_data(
     snapshot: &Snapshot,
     memo: &Memo,
     stop: &StopProcedure,
@@ -525,7 +530,7 @@ fn refuse_unless_last_has_all_data(
 }
 
 /// The refusal after another client has set `whenScaled` to `Delete`.
-pub fn when_scaled_changed_refusal(snapshot: &Snapshot) -> Refusal {
+pub fn retention_policy_changed_refusal(snapshot: &Snapshot) -> Refusal {
     let name = &snapshot.target.name;
     let summary = format!(
         "another client changed {name} during this operation: stopping a member would delete its PVC"

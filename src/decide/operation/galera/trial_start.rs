@@ -1,7 +1,7 @@
 //! The trial start: before anything is stopped, the pods' start program is run to see whether the
 //! cluster can be bootstrapped afterwards.
 
-use crate::decide::helper::{TrialResult, exclusive_mount_conflict};
+use crate::decide::helper::{BootstrapTestResult, exclusive_mount_conflict};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::names::Ordinal;
@@ -16,32 +16,33 @@ use crate::decide::operation::plan::memo::Memo;
 /// The step that makes a trial start for `ordinal`. It also reads the files of `ordinals_to_read`,
 /// with the same kind of helper pods that must read them later. `None`: no trial is necessary,
 /// because the Bitnami images bootstrap through a variable of their own.
-pub fn trial_step_if_required(
+pub fn startup_test_step_if_required(
     snapshot: &Snapshot,
     memo: &Memo,
     ordinal: Ordinal,
     ordinals_to_read: impl Iterator<Item = Ordinal>,
 ) -> Option<Step> {
     let is_required = snapshot.objects.stateful_set.layout.chart.is_none();
-    is_required.then(|| trial_start_step(snapshot, memo, ordinal, ordinals_to_read))
+    is_required.then(|| startup_test_step(snapshot, memo, ordinal, ordinals_to_read))
 }
 
-/// The step that repeats a successful trial for the elected member: start programs and init
-/// containers often depend on the ordinal.
-pub fn trial_step_for_elected(
+/// The step that tests whether the elected member's pod can start alone. A successful test of the
+/// first ordinal is not enough, because entrypoints and init containers often depend on the
+/// ordinal.
+pub fn elected_member_startup_test_step(
     snapshot: &Snapshot,
     memo: &Memo,
     progress: &BootstrapProgress,
     elected: Ordinal,
 ) -> Option<Step> {
-    let is_required = progress.trial_result == Some(TrialResult::OptionRead)
-        && progress.recovery.elected_trial_result.is_none()
-        && progress.recovery.borrowed_host.is_none()
+    let is_required = progress.trial_result == Some(BootstrapTestResult::OptionRead)
+        && progress.recovery.elected_member_startup_test.is_none()
+        && progress.recovery.host_name_ordinal.is_none()
         && elected != Ordinal(memo.original_range.start);
 
     let pod = snapshot.pod_name(elected);
     is_required.then(|| {
-        let action = trial_start_step(snapshot, memo, elected, std::iter::empty()).action;
+        let action = startup_test_step(snapshot, memo, elected, std::iter::empty()).action;
         let description = format!(
             "test in a helper pod without data that {pod} starts while no other member runs"
         );
@@ -49,7 +50,7 @@ pub fn trial_step_for_elected(
     })
 }
 
-fn trial_start_step(
+fn startup_test_step(
     snapshot: &Snapshot,
     memo: &Memo,
     ordinal: Ordinal,
@@ -73,7 +74,7 @@ fn trial_start_step(
         "test in helper pods whether {} can be bootstrapped later: its start program must pass the bootstrap switch to the server",
         snapshot.pod_name(ordinal)
     );
-    let action = Action::TrialStart {
+    let action = Action::TestPodStartup {
         ordinal,
         datadir: datadir.unwrap_or_default(),
         ordinals_to_read,
@@ -84,28 +85,31 @@ fn trial_start_step(
     }
 }
 
-/// The refusal to stop or start the cluster because the trial start has failed.
-pub fn refuse_after_failed_trial(
+/// Refuses to stop or start the cluster if a test start in a helper pod has shown that it could not
+/// be bootstrapped.
+pub fn refuse_if_startup_test_failed(
     snapshot: &Snapshot,
-    trial_result: Option<&TrialResult>,
+    trial_result: Option<&BootstrapTestResult>,
     goal: Goal,
 ) -> Option<Refusal> {
     let name = &snapshot.target.name;
     let (why, summary) = match trial_result? {
-        TrialResult::OptionRead => return None,
-        TrialResult::OptionNotRead(why) if goal == Goal::Stop => (
+        BootstrapTestResult::OptionRead => return None,
+        BootstrapTestResult::OptionNotRead(why) if goal == Goal::Stop => (
             why,
             format!("{name} could not be started again, so it is not stopped"),
         ),
-        TrialResult::OptionNotRead(why) => (
+        BootstrapTestResult::OptionNotRead(why) => (
             why,
             format!("{name} cannot be bootstrapped from its pod template"),
         ),
         // No server runs, so a failed start interrupts nothing.
-        TrialResult::Inconclusive(_) | TrialResult::InitFailed(_) if goal != Goal::Stop => {
+        BootstrapTestResult::Inconclusive(_) | BootstrapTestResult::InitFailed(_)
+            if goal != Goal::Stop =>
+        {
             return None;
         }
-        TrialResult::Inconclusive(why) | TrialResult::InitFailed(why) => (
+        BootstrapTestResult::Inconclusive(why) | BootstrapTestResult::InitFailed(why) => (
             why,
             format!(
                 "{name} might not start again, so it is not stopped: in a trial its start program started no server"

@@ -38,8 +38,8 @@ pub fn plan_operation_abort(snapshot: &Snapshot, operation: &Operation) -> Decis
     task.plan_abort(snapshot, memo, started_steps)
 }
 
-/// Removes those suggested commands from a refusal that would be refused too, because the operation
-/// is irreversible by now.
+/// Removes from a refusal the suggested commands that cannot work once the operation has become
+/// irreversible.
 #[must_use]
 pub fn drop_unavailable_commands(
     snapshot: &Snapshot,

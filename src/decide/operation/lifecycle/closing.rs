@@ -10,7 +10,7 @@ use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::procedure::OperationSummary;
-use crate::decide::operation::procedure::undo::step_to_restore_when_scaled;
+use crate::decide::operation::procedure::undo::step_to_restore_retention_policy;
 use crate::decide::stop_record::ClusterStopRecord;
 
 impl Operation {
@@ -32,10 +32,11 @@ impl Operation {
         self.task.completion_summary(snapshot, stop_record)
     }
 
-    /// The steps to run before a refusal ends the operation. `None`: the operation has work to
-    /// resume or to abort, or has changed nothing at all.
+    /// The steps that restore the original settings when a refusal ends an operation that has only
+    /// made preparations, such as suspending mariadb-operator. Returns `None` if the operation has
+    /// changed nothing, or if it must stay open to be resumed or aborted.
     #[must_use]
-    pub fn closing_steps(&self, snapshot: &Snapshot) -> Option<Vec<Step>> {
+    pub fn cleanup_steps_after_refusal(&self, snapshot: &Snapshot) -> Option<Vec<Step>> {
         let memo = &self.memo;
 
         let started_actions = self.started_steps.iter().map(|step| &step.action);
@@ -60,12 +61,16 @@ impl Operation {
         should_close.then(|| self.steps_to_restore_settings(snapshot))
     }
 
-    /// The closing steps that remain. The operator may change the StatefulSet as soon as it is
-    /// resumed, so this does not depend on the state of the cluster.
+    /// The remaining steps that restore `whenScaled` and the settings of mariadb-operator. They do
+    /// not depend on the health of the cluster, because a resumed operator may change the
+    /// StatefulSet at once.
     #[must_use]
     pub fn steps_to_restore_settings(&self, snapshot: &Snapshot) -> Vec<Step> {
         let mut steps = Vec::new();
-        steps.extend(step_to_restore_when_scaled(snapshot, &self.started_steps));
+        steps.extend(step_to_restore_retention_policy(
+            snapshot,
+            &self.started_steps,
+        ));
         steps.extend(operator_settings::restore_operator_settings_step(
             snapshot, &self.memo,
         ));

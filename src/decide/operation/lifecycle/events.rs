@@ -18,7 +18,7 @@ pub enum OperationEvent<'a> {
     Waiting {
         why: &'a str,
     },
-    /// A write has failed for this reason, and is tried again.
+    /// A change to the cluster has failed for the reason `why`, and is being retried.
     Retrying {
         why: &'a str,
     },

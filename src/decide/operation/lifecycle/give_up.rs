@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use crate::decide::finding::NextCommand;
-use crate::decide::helper::{GrastateChange, TrialResult};
+use crate::decide::helper::{BootstrapTestResult, GrastateChange};
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::model::fact::Fact;
 use crate::model::galera::GaleraComponents;
@@ -24,11 +24,12 @@ use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::manager;
 use crate::decide::operation::galera::bootstrap_sequence::all_joiners_range;
 use crate::decide::operation::galera::init_containers::requires_template_change;
+use crate::decide::operation::galera::progress::RecoveryProgress;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::rebuild::replica::{RebuildReplica, has_parking_finalizer};
+use crate::decide::operation::rebuild::replica::{ReplicaRebuild, has_hold_finalizer};
 
-/// The state in which a given-up operation leaves the cluster, and the commands that finish it
-/// manually.
+/// What the user needs after abandoning an operation with `--give-up`: the current state of the
+/// cluster, and the commands that finish the operation manually.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ManualCompletion {
     /// One line for each change and for each pod.
@@ -74,7 +75,7 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
         )
     }) {
         Some((Task::PhysicalRestore(replacing), members)) if replacing.is_incomplete() => {
-            builder.push_plugin(&[
+            builder.push_plugin_command(&[
                 "restore",
                 &snapshot.target.name,
                 "--method",
@@ -85,12 +86,12 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
                 &members,
             ]);
         }
-        _ => builder.push_range_commands(operation, has_stop_record),
+        _ => builder.push_commands_to_start_members(operation, has_stop_record),
     }
     if let Some(operation) = operation {
         builder.push_remaining_commands(operation);
     }
-    builder.push_plugin(&["status", &snapshot.target.name]);
+    builder.push_plugin_command(&["status", &snapshot.target.name]);
 
     ManualCompletion {
         state_lines,
@@ -167,11 +168,11 @@ fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
         lines.push(format!(
             "databases {}: may be incomplete; before: as in {}",
             restoring.database_names(),
-            restoring.save_to
+            restoring.old_data_file
         ));
     }
     if let Task::StagedRestore(restore) = &operation.task {
-        lines.extend(restore.leftovers());
+        lines.extend(restore.describe_leftovers());
     }
     if let Task::PhysicalRestore(replacing) = &operation.task {
         if replacing.is_incomplete() {
@@ -231,7 +232,7 @@ fn describe_pod(snapshot: &Snapshot, ordinal: Ordinal, member: &Member) -> Strin
     };
     let blocking_init =
         pod.blocking_init_container(&snapshot.objects.stateful_set.layout.server_container);
-    let status = blocking_init.map_or(status, Container::describe_as_init);
+    let status = blocking_init.map_or(status, Container::describe_init_state);
 
     let galera = match &member.server {
         Fact::Known(server) => server
@@ -251,13 +252,13 @@ struct ManualCommandList<'a> {
 }
 
 impl ManualCommandList<'_> {
-    fn push_plugin(&mut self, arguments: &[&str]) {
+    fn push_plugin_command(&mut self, arguments: &[&str]) {
         self.commands.push(NextCommand::Plugin(
             arguments.iter().map(|word| (*word).to_owned()).collect(),
         ));
     }
 
-    fn push_kubectl(&mut self, arguments: &[&str]) {
+    fn push_kubectl_command(&mut self, arguments: &[&str]) {
         self.commands.push(NextCommand::Kubectl(
             arguments.iter().map(|word| (*word).to_owned()).collect(),
         ));
@@ -265,7 +266,7 @@ impl ManualCommandList<'_> {
 
     fn push_spec_patch(&mut self, spec: &serde_json::Value) {
         let spec = json!({"spec": spec}).to_string();
-        self.push_kubectl(&[
+        self.push_kubectl_command(&[
             "patch",
             "statefulset",
             &self.snapshot.target.name,
@@ -275,7 +276,7 @@ impl ManualCommandList<'_> {
         ]);
     }
 
-    fn push_range_patch(&mut self, to: OrdinalRange) {
+    fn push_ordinal_range_patch(&mut self, to: OrdinalRange) {
         let ordinals = if to.start == 0 {
             json!(null)
         } else {
@@ -284,8 +285,12 @@ impl ManualCommandList<'_> {
         self.push_spec_patch(&json!({"replicas": to.replicas, "ordinals": ordinals}));
     }
 
-    /// Adds the commands that lead from the running members to the full range.
-    fn push_range_commands(&mut self, operation: Option<&Operation>, has_stop_record: bool) {
+    /// Adds the commands that get all members of the StatefulSet running again.
+    fn push_commands_to_start_members(
+        &mut self,
+        operation: Option<&Operation>,
+        has_stop_record: bool,
+    ) {
         let snapshot = self.snapshot;
         let set = &self.snapshot.objects.stateful_set;
         let name = snapshot.target.name.as_str();
@@ -316,17 +321,17 @@ impl ManualCommandList<'_> {
                 .and_then(|member| member.pod.as_ref())
             && pod.name == bootstrap_pod_name(name, bootstrap_node.ordinal)
         {
-            let borrowed_host = progress.and_then(|progress| progress.recovery.borrowed_host);
+            let borrowed_host = progress.and_then(|progress| progress.recovery.host_name_ordinal);
             let all_joiners_range =
                 all_joiners_range(&operation.memo, bootstrap_node, borrowed_host);
             if has_primary {
                 // The other members must have the data before the bootstrap pod is deleted.
                 if current_range != all_joiners_range {
-                    self.push_range_patch(all_joiners_range);
+                    self.push_ordinal_range_patch(all_joiners_range);
                 }
-                self.push_plugin(&["wait", name, "--for=synced"]);
+                self.push_plugin_command(&["wait", name, "--for=synced"]);
             }
-            self.push_kubectl(&["delete", "pod", &pod.name]);
+            self.push_kubectl_command(&["delete", "pod", &pod.name]);
         }
 
         // After an unclear trial, the start program waits until all members run, and then
@@ -335,38 +340,38 @@ impl ManualCommandList<'_> {
             && operation.is_some_and(|operation| {
                 matches!(
                     operation.task.trial_result(),
-                    Some(TrialResult::Inconclusive(_))
+                    Some(BootstrapTestResult::Inconclusive(_))
                 )
             })
         {
-            return self.push_range_patch(original_range);
+            return self.push_ordinal_range_patch(original_range);
         }
 
         if is_galera && !has_primary {
-            if operation
-                .zip(progress)
-                .is_some_and(|(operation, progress)| {
-                    requires_template_change(snapshot, &operation.memo, progress)
-                })
+            let no_recovery = RecoveryProgress::default();
+            let recovery = progress.map_or(&no_recovery, |progress| &progress.recovery);
+            if let Some(operation) = operation
+                && let Some(node) = operation.task.bootstrap_node()
+                && requires_template_change(snapshot, &operation.memo, recovery, node.ordinal)
             {
-                self.push_kubectl(&["edit", "statefulset", name]);
+                self.push_kubectl_command(&["edit", "statefulset", name]);
             }
             if current_range.replicas == 0 && current_range.start != original_range.start {
                 current_range.start = original_range.start;
-                self.push_range_patch(current_range);
+                self.push_ordinal_range_patch(current_range);
             }
             let members = original_range.replicas.to_string();
-            let operator_bootstraps = manager::manager_bootstraps(snapshot);
+            let operator_bootstraps = manager::operator_handles_bootstrap(snapshot);
             return match current_range.replicas {
-                0 if has_stop_record => self.push_plugin(&["start", name]),
+                0 if has_stop_record => self.push_plugin_command(&["start", name]),
                 0 if !operator_bootstraps => {
-                    self.push_plugin(&["galera", "recover", name, "--replicas", &members]);
+                    self.push_plugin_command(&["galera", "recover", name, "--replicas", &members]);
                 }
                 _ => {
                     if current_range != original_range && !operator_bootstraps {
-                        self.push_range_patch(original_range);
+                        self.push_ordinal_range_patch(original_range);
                     }
-                    self.push_plugin(&["galera", "recover", name]);
+                    self.push_plugin_command(&["galera", "recover", name]);
                 }
             };
         }
@@ -374,11 +379,12 @@ impl ManualCommandList<'_> {
         if current_range != original_range
             && !operation.is_some_and(|operation| operation.goal == Goal::Scale)
         {
-            self.push_range_patch(original_range);
+            self.push_ordinal_range_patch(original_range);
         }
     }
 
-    /// Adds the commands for everything except the range that differs from the original state.
+    /// Adds the commands that restore all changed settings other than `replicas` and
+    /// `ordinals.start`.
     fn push_remaining_commands(&mut self, operation: &Operation) {
         let snapshot = self.snapshot;
         let set = &self.snapshot.objects.stateful_set;
@@ -391,7 +397,7 @@ impl ManualCommandList<'_> {
             } else {
                 primary_move.from
             };
-            self.push_plugin(&[
+            self.push_plugin_command(&[
                 "sql",
                 name,
                 "--on",
@@ -407,17 +413,17 @@ impl ManualCommandList<'_> {
             .iter()
             .find_map(|step| step.action.rollout_change())
         {
-            self.push_plugin(&["upgrade", name, "--image", &to.image]);
+            self.push_plugin_command(&["upgrade", name, "--image", &to.image]);
         }
 
         match &operation.task {
             Task::Rebuild(rebuild) => {
-                self.push_plugin(&["rebuild", &snapshot.pod_name(rebuild.ordinal)]);
+                self.push_plugin_command(&["rebuild", &snapshot.pod_name(rebuild.ordinal)]);
             }
             Task::RebuildReplica(renewed) => self.push_rebuild_commands(renewed, operation),
             Task::InPlaceRestore(restoring) => {
-                for ordinal in restoring.still_read_only(snapshot) {
-                    self.push_plugin(&[
+                for ordinal in restoring.servers_still_read_only(snapshot) {
+                    self.push_plugin_command(&[
                         "sql",
                         name,
                         "--on",
@@ -428,11 +434,16 @@ impl ManualCommandList<'_> {
                     ]);
                 }
                 if restoring
-                    .saved
+                    .saved_databases
                     .as_ref()
                     .is_some_and(|saved| saved.dump.is_some())
                 {
-                    self.push_plugin(&["restore", name, "--from", &restoring.save_to]);
+                    self.push_plugin_command(&[
+                        "restore",
+                        name,
+                        "--from",
+                        &restoring.old_data_file,
+                    ]);
                 }
             }
             Task::StagedRestore(restore) => {
@@ -440,10 +451,15 @@ impl ManualCommandList<'_> {
                     "SHOW DATABASES LIKE '{}%'",
                     restore.job.scope.control_database
                 );
-                self.push_plugin(&["sql", name, "-e", &query]);
+                self.push_plugin_command(&["sql", name, "-e", &query]);
             }
             Task::Scale(scale) => {
-                self.push_plugin(&["scale", name, "--replicas", &scale.replicas.to_string()]);
+                self.push_plugin_command(&[
+                    "scale",
+                    name,
+                    "--replicas",
+                    &scale.replicas.to_string(),
+                ]);
             }
             _ => {}
         }
@@ -460,26 +476,26 @@ impl ManualCommandList<'_> {
             .is_some_and(|before| !before.is_suspended)
             && manager::operator_settings(snapshot).is_some_and(|now| now.is_suspended)
         {
-            self.push_plugin(&["unsuspend", name]);
+            self.push_plugin_command(&["unsuspend", name]);
         }
     }
 }
 
 impl ManualCommandList<'_> {
-    /// Adds the commands for an unfinished replica rebuild. The server must not start on data that
-    /// is being replaced. In every other case its pod must be released, or it would never start.
-    fn push_rebuild_commands(&mut self, renewed: &RebuildReplica, operation: &Operation) {
-        let pod = self.snapshot.pod_name(renewed.ordinal);
-        let is_replacing_data = !renewed.lost_claims.is_empty()
+    /// Adds the commands that finish an interrupted replica rebuild. They remove the finalizer that
+    /// keeps the pod from restarting, unless its data may be only partly replaced.
+    fn push_rebuild_commands(&mut self, rebuild: &ReplicaRebuild, operation: &Operation) {
+        let pod = self.snapshot.pod_name(rebuild.ordinal);
+        let is_replacing_data = !rebuild.lost_claims.is_empty()
             || operation
                 .started_steps
                 .iter()
                 .any(|step| matches!(step.action, Action::ReplaceDataWithCopy { .. }));
 
-        if has_parking_finalizer(self.snapshot, renewed.ordinal)
-            && (renewed.is_data_replaced || !is_replacing_data)
+        if has_hold_finalizer(self.snapshot, rebuild.ordinal)
+            && (rebuild.is_data_replaced || !is_replacing_data)
         {
-            self.push_kubectl(&[
+            self.push_kubectl_command(&[
                 "patch",
                 "pod",
                 &pod,
@@ -488,8 +504,8 @@ impl ManualCommandList<'_> {
                 r#"{"metadata":{"finalizers":null}}"#,
             ]);
         }
-        if !renewed.is_data_replaced {
-            self.push_plugin(&["rebuild", &pod]);
+        if !rebuild.is_data_replaced {
+            self.push_plugin_command(&["rebuild", &pod]);
         }
     }
 }

@@ -135,16 +135,17 @@ impl Intent {
         format!("{} {subject}{flags}", self.goal().command_name())
     }
 
-    /// Whether this command may replace an unfinished operation. It may replace a preemptible one.
-    /// If no client holds the lock, an upgrade to another image may also replace an upgrade, and a
-    /// failover may replace one that has not promoted a server yet.
+    /// Whether this command may replace an unfinished operation. A PVC prune or expansion can
+    /// generally be replaced. Two more cases apply if no client holds the lock: an upgrade to
+    /// another image replaces an upgrade, and a failover replaces a failover that has not promoted
+    /// a server yet.
     #[must_use]
     pub fn can_replace(&self, unfinished: &Operation) -> bool {
         let supersedes = match (self, &unfinished.task) {
             (Self::Upgrade(request), _) => {
                 request.image.is_some() && unfinished.goal == Goal::Upgrade
             }
-            (Self::Failover(_), Task::Switchover(old)) => old.is_urgent(),
+            (Self::Failover(_), Task::Switchover(old)) => old.is_failover_before_promotion(),
             _ => false,
         };
 
@@ -156,15 +157,15 @@ impl Intent {
             || (supersedes && unfinished.holder.is_none() && !unfinished.is_aborting)
     }
 
-    /// Decides on the first check whether the operation begins, and returns the state that it
-    /// stores in the journal.
+    /// Decides from the first snapshot whether the operation begins. If it does, the result holds
+    /// the initial state to store in the journal.
     ///
     /// # Errors
-    /// A required fact is not known.
+    /// Required information about the cluster could not be read.
     pub fn decide_begin(
         &self,
         snapshot: &Snapshot,
-        custody: &OtherControllers,
+        controllers: &OtherControllers,
         stop_record: Option<&ClusterStopRecord>,
     ) -> Result<BeginDecision<Task>, Why> {
         let goal = self.goal();
@@ -188,7 +189,9 @@ impl Intent {
             command_line,
         };
 
-        if let Some(refusal) = preflight::common_refusal(&preflight_request, snapshot, custody) {
+        if let Some(refusal) =
+            preflight::run_shared_preflight_checks(&preflight_request, snapshot, controllers)
+        {
             return Ok(BeginDecision::Refuse(refusal));
         }
         if goal.stops_or_starts_pods()
@@ -197,7 +200,7 @@ impl Intent {
             return Ok(BeginDecision::Refuse(refusal));
         }
 
-        let decision = self.begin_procedure(snapshot, custody, stop_record)?;
+        let decision = self.begin_procedure(snapshot, controllers, stop_record)?;
         // Staging changes no setting that the operator would revert.
         let is_staged = matches!(decision, BeginDecision::Begin(_, Task::StagedRestore(_)));
         Ok(if goal.suspends_operator() && !is_staged {
@@ -210,7 +213,7 @@ impl Intent {
     fn begin_procedure(
         &self,
         snapshot: &Snapshot,
-        custody: &OtherControllers,
+        controllers: &OtherControllers,
         stop_record: Option<&ClusterStopRecord>,
     ) -> Result<BeginDecision<Task>, Why> {
         Ok(match self {
@@ -259,7 +262,7 @@ impl Intent {
                     .map(|procedure| Task::PhysicalRestore(Box::new(procedure)))
             }
             Self::PrunePvcs(accepted) => {
-                prune::begin_prune(accepted.as_ref(), snapshot, custody, stop_record)?
+                prune::begin_prune(accepted.as_ref(), snapshot, controllers, stop_record)?
                     .map(|procedure| Task::PrunePvcs(Box::new(procedure)))
             }
             Self::ExpandPvcs(size) => expand::begin_expand(size, snapshot)?

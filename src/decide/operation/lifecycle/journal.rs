@@ -26,8 +26,8 @@ use crate::decide::wait_reason::WaitReason;
 /// The maximum number of finished operations in the history.
 pub const HISTORY_LIMIT: usize = 10;
 
-/// The stored state of one cluster's operations: the current one, the record of a stop, and the
-/// history.
+/// The stored state of a cluster's operations: the current operation, how the cluster was stopped,
+/// and the finished operations.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Journal {
@@ -40,7 +40,8 @@ pub struct Journal {
     /// Finished operations, the latest first.
     #[serde(default)]
     pub history: Vec<FinishedOperation>,
-    /// The server whose promotion was begun last. Unlike the history, this is never truncated.
+    /// The server that the most recent promotion targeted. Stored separately because old entries
+    /// drop out of the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "primary")]
     pub last_promoted: Option<Ordinal>,
@@ -58,7 +59,8 @@ pub struct Operation {
     /// The client that carries out the operation. `None`: the lock was released, and any client may
     /// resume at once.
     pub holder: Option<LockHolder>,
-    /// A counter that grows with every write of the holder: a heartbeat that needs no clock.
+    /// A counter that the lock holder increments with every journal write. It shows other clients
+    /// that the holder is alive, without relying on clocks.
     #[serde(rename = "beat")]
     pub heartbeat: u64,
     /// The holder is asked to stop after its current step.
@@ -68,7 +70,7 @@ pub struct Operation {
     #[serde(rename = "started")]
     pub started_at: Timestamp,
     #[serde(rename = "renewed")]
-    pub renewed_at: Timestamp,
+    pub lock_renewed_at: Timestamp,
     /// The plan that the user confirmed.
     #[serde(rename = "plan")]
     pub confirmed_plan: Plan,
@@ -106,7 +108,7 @@ impl Operation {
         }
     }
 
-    /// Whether no step has begun that could be reverted or would have to be completed.
+    /// Whether the operation has not yet started any step that changes the cluster.
     #[must_use]
     pub fn has_changed_nothing(&self) -> bool {
         !self
@@ -115,15 +117,22 @@ impl Operation {
             .any(|step| step.action.properties().counts_as_change)
     }
 
-    /// Compares two checks that both lead to the same step, to see whether the step may run.
+    /// Decides whether the next step may run, by comparing two snapshots that both call for that
+    /// step.
     ///
     /// # Errors
-    /// What is not confirmed yet, worded to follow "waiting: ".
-    pub fn verify_two_checks(&self, first: &Snapshot, second: &Snapshot) -> Result<(), WaitReason> {
-        self.task.verify_two_checks(first, second, self.is_aborting)
+    /// A message for the user that says what the operation is still waiting for.
+    pub fn verify_stable_between(
+        &self,
+        first: &Snapshot,
+        second: &Snapshot,
+    ) -> Result<(), WaitReason> {
+        self.task
+            .verify_stable_between(first, second, self.is_aborting)
     }
 
-    /// The step that reverts, after a timeout, a change on which the controller has not acted.
+    /// The step that withdraws a change that Kubernetes or the operator has not acted on within the
+    /// time limit.
     #[must_use]
     pub fn revert_after_timeout(&self, snapshot: &Snapshot) -> Option<Step> {
         self.task
@@ -149,7 +158,8 @@ impl Operation {
             .steps_to_restore_writes(snapshot, &self.started_steps)
     }
 
-    /// Records facts that only this snapshot shows. Returns whether anything new was recorded.
+    /// Saves in the journal what this snapshot shows and later snapshots may no longer show.
+    /// Returns whether anything new was saved.
     pub fn record_observations(&mut self, snapshot: &Snapshot) -> bool {
         let previous_task = self.task.clone();
         self.task.record_observations(snapshot);
@@ -208,7 +218,7 @@ impl Operation {
             });
         }
 
-        if let Some((from, to)) = step.action.range_change() {
+        if let Some((from, to)) = step.action.ordinal_range_change() {
             self.memo.expected_ranges = vec![from, to];
         }
         if let Some((from, to)) = step.action.operator_settings_change() {
@@ -217,7 +227,7 @@ impl Operation {
 
         self.task.record_step_start(step, at);
         if step.is_emergency {
-            self.memo.second_cluster_step = Some(step.id.clone());
+            self.memo.second_cluster_stop_step_id = Some(step.id.clone());
         }
     }
 
@@ -262,18 +272,18 @@ pub struct FinishedOperation {
     pub outcome: Outcome,
     #[serde(rename = "steps")]
     pub step_count: u32,
-    /// After an upgrade that stopped at a partition: the update strategy of mariadb-operator to
-    /// restore when the rollout is complete.
+    /// The original update strategy of mariadb-operator, to be restored when the rollout completes.
+    /// Set only for an upgrade that paused at a partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "strategy")]
     pub strategy_to_restore: Option<String>,
-    /// The operation was ended by `--give-up`. Its outcome is `aborted`, because older versions
-    /// know that value.
+    /// The operation was ended by `--give-up`. Its `outcome` is still stored as `aborted`, so that
+    /// older versions of the plugin can read the journal.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "givenUp")]
     pub was_given_up: bool,
-    /// After an upgrade that stopped at a partition, without an operator: the StatefulSet
-    /// originally had no `updateStrategy.rollingUpdate`.
+    /// The StatefulSet originally had no `updateStrategy.rollingUpdate`. Set only for an upgrade
+    /// that paused at a partition, in a cluster without an operator.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "noRollingUpdate")]
     pub omits_rolling_update: bool,
@@ -325,9 +335,10 @@ impl Journal {
         }
     }
 
-    /// Whether only preemptible operations have run since the journal was in the state `earlier`.
+    /// Whether no operation other than a PVC prune or expansion has run since the journal was in
+    /// the state `earlier`.
     #[must_use]
-    pub fn has_only_preemptible_since(&self, earlier: &Self) -> bool {
+    pub fn has_only_pvc_operations_since(&self, earlier: &Self) -> bool {
         self.current
             .as_ref()
             .is_none_or(|operation| operation.goal.is_preemptible())
@@ -360,7 +371,8 @@ impl Journal {
         }
     }
 
-    /// The record of the stop, unless a server has written to the data since.
+    /// The saved details of how `stop` stopped the cluster. Returns `None` if there are none, or if
+    /// a later bootstrap has made them outdated.
     #[must_use]
     pub fn valid_stop_record(&self) -> Option<&ClusterStopRecord> {
         let is_outdated = self
@@ -371,9 +383,11 @@ impl Journal {
         self.stop_record.as_ref().filter(|_| !is_outdated)
     }
 
-    /// Ends the current operation and adds it to the history. A preemptible operation is not added:
-    /// a scheduled `pvc prune` would displace the record of an upgrade that is paused at a
-    /// partition, and versions that do not know its goal could not read the journal any more.
+    /// Ends the current operation and adds it to the history.
+    ///
+    /// A PVC prune or expansion is left out of the history, for two reasons. A scheduled `pvc
+    /// prune` would push out the entry of a paused upgrade, and older versions of the plugin could
+    /// not read such an entry.
     pub fn end_operation(&mut self, outcome: Outcome, ended_by: &str, at: Timestamp) {
         let Some(operation) = self
             .current
@@ -444,7 +458,8 @@ impl Journal {
 }
 
 impl Operation {
-    /// Discards the election and what it was based on. A start continues as a recovery.
+    /// Discards the elected bootstrap node and the data that was read to elect it. If the operation
+    /// is a `start`, it becomes a recovery.
     pub fn discard_election(&mut self, now: Timestamp) {
         let Some(progress) = self.task.bootstrap_progress_mut() else {
             return;
@@ -486,7 +501,7 @@ impl Operation {
 }
 
 /// The ConfigMap key that keeps an operation that `--give-up` ended.
-pub const GIVEN_UP_KEY: &str = "givenUp";
+pub const GIVEN_UP_OPERATION_KEY: &str = "givenUp";
 
 /// The name of the ConfigMap that holds the journal of a StatefulSet.
 #[must_use]

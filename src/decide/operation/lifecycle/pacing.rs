@@ -24,7 +24,7 @@ impl Operation {
     /// Decides what the operation, or its abort, does next.
     ///
     /// # Errors
-    /// A required fact is not known.
+    /// Required information about the cluster could not be read.
     pub fn decide_next(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
         if self.is_aborting {
             return Ok(plan_operation_abort(snapshot, self));
@@ -40,8 +40,8 @@ impl Operation {
         )
     }
 
-    /// Whether a member that the last step started is still joining. If all are Synced in the next
-    /// check, a message has just reached every member, so none is partitioned.
+    /// Whether a member that the last step started is still joining. A join that then completes
+    /// proves that there is no network partition, because it needs a message to reach every member.
     #[must_use]
     pub fn is_waiting_for_joiner(&self, snapshot: &Snapshot) -> bool {
         self.goal.bootstraps_cluster()
@@ -52,8 +52,8 @@ impl Operation {
             && is_member_joining(snapshot)
     }
 
-    /// The checks that must lead to `step` before it runs. `has_waited_for_joiner` is the result of
-    /// [`Self::is_waiting_for_joiner`] during the last wait.
+    /// How many snapshots must agree on `step` before it runs. `has_waited_for_joiner` says that a
+    /// member has just finished joining, which rules out a network partition.
     #[must_use]
     pub fn required_checks_for_step(
         &self,
@@ -80,10 +80,12 @@ impl Operation {
         }
     }
 
-    /// The checks that prove a state of the whole cluster. For 6.3 s after a network partition
-    /// begins, servers on both sides report that all is well (safety G1). A single server cannot be
-    /// partitioned, but it must keep running before other copies of its data are deleted (safety
-    /// D5).
+    /// How many snapshots are needed to trust the state of the whole cluster.
+    ///
+    /// Usually two, several seconds apart: for 6.3 s after a network partition begins, servers on
+    /// both sides still report that all is well (safety G1). A single server cannot be partitioned,
+    /// but gets the same delay before other copies of its data are deleted, to prove that it keeps
+    /// running (safety D5).
     #[must_use]
     pub fn required_checks_for_cluster(
         &self,
@@ -99,7 +101,7 @@ impl Operation {
         if has_waited_for_joiner
             || (responding_count < 2 && self.goal != Goal::PrunePvcs)
             || self.task.is_partition_safe()
-            || self.goal.is_proven_by_positions(snapshot)
+            || self.goal.can_skip_delay_between_checks(snapshot)
         {
             RequiredChecks::TwoConsecutive
         } else {
@@ -107,9 +109,11 @@ impl Operation {
         }
     }
 
-    /// How soon a step must run after its journal entry. Later, another client may have taken over,
-    /// which takes `heartbeat_timeout` (safety E1). The successor of a preemptible operation begins
-    /// at once, but checks the cluster for several seconds before it uses a volume.
+    /// The time within which a step must run after it was written to the journal. It is shorter
+    /// than `heartbeat_timeout`, after which another client may take over (safety E1).
+    ///
+    /// A PVC prune or expansion gets only a few seconds: another operation may replace it at once,
+    /// and use a volume after several seconds of checks.
     #[must_use]
     pub fn lease_duration(&self, heartbeat_timeout: Duration) -> Duration {
         if self.goal.is_preemptible() {
@@ -119,34 +123,34 @@ impl Operation {
         }
     }
 
-    /// How long [`Self::verify_two_checks`] may keep failing. `None`: until the deadline of the
-    /// command.
+    /// How long the operation waits for two snapshots to confirm its next step. `None` means that
+    /// it waits until the command's deadline.
     #[must_use]
     pub fn verification_timeout(&self) -> Option<Duration> {
         (self.task.primary_move().is_some() || self.goal.is_preemptible())
             .then_some(WRITE_OUTAGE_TIMEOUT)
     }
 
-    /// Whether, after this many attempts, the operation continues without the files that could not
-    /// be read.
+    /// Whether the operation should stop retrying after this many failed reads, and continue
+    /// without the unreadable files.
     #[must_use]
-    pub const fn can_skip_unreadable(&self, attempts: u32) -> bool {
+    pub const fn can_skip_unreadable_files(&self, attempts: u32) -> bool {
         self.goal.elects_bootstrap_node() && attempts >= MAX_READ_ATTEMPTS
     }
 
-    /// Whether a statement that makes a server read-only may still be waiting for a locked table,
-    /// after its response was lost.
+    /// Whether a server may still turn read-only because of the last step. The statement may be
+    /// waiting for a table lock even though its response was lost.
     #[must_use]
-    pub fn may_become_read_only(&self) -> bool {
+    pub fn may_have_pending_read_only_change(&self) -> bool {
         self.started_steps
             .last()
             .is_some_and(|last| !last.is_done && last.action.waits_for_locks())
     }
 
-    /// The move of the primary, if no client can write from `step` until another server is
-    /// promoted. Those steps run without checks in between.
+    /// Returns the switchover or failover in progress if `step` begins its write outage. The steps
+    /// from there to the promotion then run without checks in between, to keep the outage short.
     #[must_use]
-    pub fn uninterrupted_primary_move(
+    pub fn primary_move_if_outage_begins(
         &self,
         snapshot: &Snapshot,
         plan: &Plan,

@@ -28,16 +28,17 @@ pub enum OperationPreview {
     /// The goal of the operation is already reached.
     AlreadyReached {
         task: Task,
-        /// The goal of the unfinished operation is reached too: an earlier run was interrupted
-        /// after its last step.
+        /// Whether the unfinished operation in the journal can be closed as well, because it was
+        /// interrupted only after its last step.
         ends_current_operation: bool,
     },
     /// The cluster is expected to recover by itself within `limit`.
     Wait {
         why: String,
         limit: Duration,
-        /// Whether an operation begins after the limit.
-        begins_after_limit: bool,
+        /// Whether an operation begins if the cluster has not recovered when the time limit
+        /// expires.
+        begins_after_timeout: bool,
     },
     Refused(Refusal),
     Ready(Box<PreparedOperation>),
@@ -56,13 +57,13 @@ impl OperationPreview {
     /// Makes the first decision of a new operation.
     ///
     /// # Errors
-    /// A required fact is not known.
+    /// Required information about the cluster could not be read.
     pub fn new(
         goal: Goal,
         begin_decision: BeginDecision<Task>,
         snapshot: Snapshot,
         journal: &Journal,
-        custody: &OtherControllers,
+        controllers: &OtherControllers,
     ) -> Result<Self, Why> {
         let (mut memo, mut task) = match begin_decision {
             BeginDecision::NothingToDo(why) => return Ok(Self::NothingToDo(why)),
@@ -70,12 +71,12 @@ impl OperationPreview {
             BeginDecision::Wait {
                 why,
                 limit,
-                after_limit,
+                operation_after_timeout,
             } => {
                 return Ok(Self::Wait {
                     why,
                     limit,
-                    begins_after_limit: after_limit.is_some(),
+                    begins_after_timeout: operation_after_timeout.is_some(),
                 });
             }
             BeginDecision::Begin(memo, task) => (*memo, task),
@@ -105,7 +106,7 @@ impl OperationPreview {
             }
             Decision::Proceed(mut plan) => {
                 if goal.effect() != GoalEffect::ChangesPvcs {
-                    plan.notes.extend(controller_notes(custody));
+                    plan.notes.extend(other_controller_notes(controllers));
                 }
                 Self::Ready(Box::new(PreparedOperation {
                     goal,
@@ -120,10 +121,10 @@ impl OperationPreview {
 }
 
 impl PreparedOperation {
-    /// The creation of the bootstrap pod that will be required after this plan. The API server must
-    /// accept that too (safety C3).
+    /// The action that will create the bootstrap pod at a later stage, if one will be needed. It is
+    /// returned now so that a dry run can confirm that the API server would accept it (safety C3).
     #[must_use]
-    pub fn later_bootstrap_action(&self) -> Option<Action> {
+    pub fn future_bootstrap_pod_action(&self) -> Option<Action> {
         // Before an election, any ordinal can be used for this check.
         let ordinal = self
             .task
@@ -138,7 +139,7 @@ impl PreparedOperation {
                 .task
                 .bootstrap_progress()
                 .is_some_and(|progress| progress.recovery.holds_traffic),
-            borrowed_host: None,
+            host_name_ordinal: None,
         })
     }
 
@@ -161,7 +162,7 @@ impl PreparedOperation {
             heartbeat: 0,
             is_stop_requested: false,
             started_at: now,
-            renewed_at: now,
+            lock_renewed_at: now,
             confirmed_plan,
             memo,
             task,
@@ -177,8 +178,8 @@ fn cluster_changing_refusal(target: &Target, why: &str) -> Refusal {
         .suggest_plugin(&format!("status {}", target.name))
 }
 
-fn controller_notes(custody: &OtherControllers) -> Vec<String> {
-    let helm = custody.helm_release.as_ref().map(|release| {
+fn other_controller_notes(controllers: &OtherControllers) -> Vec<String> {
+    let helm = controllers.helm_release.as_ref().map(|release| {
         format!(
             "It belongs to the Helm release {release}: a `helm upgrade` before the cluster runs again would set replicas back."
         )
@@ -190,9 +191,12 @@ fn controller_notes(custody: &OtherControllers) -> Vec<String> {
             .err()
             .map(|why| format!("It is unknown whether a {kind} targets it: {why}."))
     };
-    let horizontal =
-        unknown_autoscaler_note("HorizontalPodAutoscaler", &custody.horizontal_autoscalers);
-    let vertical = unknown_autoscaler_note("VerticalPodAutoscaler", &custody.vertical_autoscalers);
+    let horizontal = unknown_autoscaler_note(
+        "HorizontalPodAutoscaler",
+        &controllers.horizontal_autoscalers,
+    );
+    let vertical =
+        unknown_autoscaler_note("VerticalPodAutoscaler", &controllers.vertical_autoscalers);
 
     helm.into_iter().chain(horizontal).chain(vertical).collect()
 }

@@ -28,7 +28,7 @@ impl Operation {
         self.is_stop_requested = false;
 
         // The user has corrected what stopped the operation.
-        self.memo.second_cluster_step = None;
+        self.memo.second_cluster_stop_step_id = None;
         self.task.forget_failures();
 
         self.record_observations(snapshot);
@@ -40,10 +40,14 @@ impl Operation {
 
         match self.decide_next(snapshot)? {
             // The loop runs once more, so that the refusal ends the operation.
-            Decision::Refuse(_) if self.closing_steps(snapshot).is_some() => Ok(Plan {
-                steps: self.closing_steps(snapshot).unwrap_or_default(),
-                ..Plan::default()
-            }),
+            Decision::Refuse(_) if self.cleanup_steps_after_refusal(snapshot).is_some() => {
+                Ok(Plan {
+                    steps: self
+                        .cleanup_steps_after_refusal(snapshot)
+                        .unwrap_or_default(),
+                    ..Plan::default()
+                })
+            }
             Decision::Refuse(refusal) => Err(CheckFailure::Refused(
                 match self.blocked_writes_warning(snapshot) {
                     Some(warning) => refusal
@@ -68,14 +72,19 @@ impl Operation {
         }
     }
 
-    /// Discards earlier results that may be outdated: servers may have started and ended since,
-    /// even if the StatefulSet has the same values as before. Reads that failed are tried again.
+    /// Discards results that may have become outdated while the operation was interrupted: servers
+    /// may have run in that time, even if the StatefulSet looks unchanged. Also forgets failed
+    /// reads, so that they are retried.
     fn discard_outdated_results(&mut self, snapshot: &Snapshot) {
         let are_volume_results_outdated = self
             .task
             .adopt_external_changes(snapshot, &self.started_steps);
         if let Some(progress) = self.task.bootstrap_progress_mut() {
-            progress.recovery.outside_members.volumes.clear();
+            progress
+                .recovery
+                .members_outside_stateful_set
+                .volumes
+                .clear();
         }
 
         let memo = &mut self.memo;
@@ -103,7 +112,8 @@ impl Operation {
         }
     }
 
-    /// Adopts the values that other clients have set. The user then sees and confirms the new plan.
+    /// Accepts the changes that other clients made during the interruption as the new starting
+    /// point. The user then confirms a new plan.
     fn adopt_external_changes(&mut self, snapshot: &Snapshot) {
         let memo = &mut self.memo;
         let set = &snapshot.objects.stateful_set;

@@ -4,7 +4,7 @@ use std::ops::{Deref, DerefMut};
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::helper::TrialResult;
+use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::galera::progress::BootstrapProgress;
 use crate::decide::operation::galera::recover::RecoverProcedure;
 use crate::decide::operation::galera::start::StartProcedure;
@@ -15,7 +15,7 @@ use crate::decide::operation::procedure::Procedure;
 use crate::decide::operation::pvc::expand::ExpandProcedure;
 use crate::decide::operation::pvc::prune::PruneProcedure;
 use crate::decide::operation::rebuild::GaleraRebuild;
-use crate::decide::operation::rebuild::replica::RebuildReplica;
+use crate::decide::operation::rebuild::replica::ReplicaRebuild;
 use crate::decide::operation::restore::LogicalRestore;
 use crate::decide::operation::restore::in_place::InPlaceRestore;
 use crate::decide::operation::restore::physical::PhysicalRestore;
@@ -26,8 +26,8 @@ use crate::decide::operation::scale::Scale;
 use crate::decide::operation::switchover::Switchover;
 use crate::decide::stop_record::BootstrapNode;
 
-/// The kind of an operation, with the state that only this kind needs. State common to all kinds is
-/// in the memo.
+/// The kind of an operation, with the state that only this kind needs. State that all kinds share
+/// is kept in `Memo`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Task {
@@ -41,7 +41,7 @@ pub enum Task {
     Rebuild(GaleraRebuild),
     /// Gives a replica a new copy of the data.
     #[serde(rename = "renewed")]
-    RebuildReplica(RebuildReplica),
+    RebuildReplica(ReplicaRebuild),
     Upgrade(Box<Upgrade>),
     Restart(RestartProcedure),
     Scale(Box<Scale>),
@@ -97,7 +97,7 @@ impl Task {
 
     /// The result of the trial start, if one was made.
     #[must_use]
-    pub fn trial_result(&self) -> Option<&TrialResult> {
+    pub fn trial_result(&self) -> Option<&BootstrapTestResult> {
         match self {
             Self::Stop(stop) => stop.trial_result.as_ref(),
             _ => self.bootstrap_progress()?.trial_result.as_ref(),

@@ -3,26 +3,30 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The time that a command has waited under each time limit.
+/// Tracks how long a command has waited, separately for each time limit.
 ///
-/// The reason for waiting changes, and its limit with it. A ten-minute SST must not use up the two
-/// minutes allowed for the membership change that follows it. The times add up, so that the wait
-/// also ends for a member that keeps joining and crashing.
+/// Each reason for waiting has its own limit, so a ten-minute SST does not use up the two minutes
+/// allowed for the membership change after it. Repeated waits under one limit add up, so that a
+/// member that keeps joining and crashing still causes a timeout.
 #[derive(Default)]
 pub struct WaitTimes {
-    spent_by_limit: BTreeMap<Duration, Duration>,
-    /// The limit at the previous check, and the time of that check.
+    time_spent_per_limit: BTreeMap<Duration, Duration>,
+    /// The time limit that applied at the previous check, and the elapsed time at which that check
+    /// was made.
     previous_check: Option<(Duration, Duration)>,
 }
 
 impl WaitTimes {
-    /// Records a check, made `elapsed` after the start, whose reason for waiting has this `limit`.
-    /// Returns the time spent under that limit so far.
+    /// Records that the command is waiting under the time limit `limit`, at `elapsed` since it
+    /// started. Returns the total time waited under that limit so far.
     pub fn record_check(&mut self, limit: Duration, elapsed: Duration) -> Duration {
         if let Some((limit, since)) = self.previous_check.replace((limit, elapsed)) {
-            *self.spent_by_limit.entry(limit).or_default() += elapsed.saturating_sub(since);
+            *self.time_spent_per_limit.entry(limit).or_default() += elapsed.saturating_sub(since);
         }
-        self.spent_by_limit.get(&limit).copied().unwrap_or_default()
+        self.time_spent_per_limit
+            .get(&limit)
+            .copied()
+            .unwrap_or_default()
     }
 }
 

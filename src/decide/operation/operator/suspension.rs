@@ -18,7 +18,7 @@ use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
 use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
-use crate::model::operator::{ClusterMode, OperatorControls, OperatorView};
+use crate::model::operator::{ClusterMode, MariaDbObject, OperatorControls};
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
@@ -32,7 +32,7 @@ use crate::decide::operation::operator_settings::{
 pub fn begin_suspend_or_unsuspend(
     goal: Goal,
     snapshot: &Snapshot,
-    stopped: Option<&ClusterStopRecord>,
+    stop_record: Option<&ClusterStopRecord>,
 ) -> Result<BeginDecision<()>, Why> {
     let name = &snapshot.target.name;
     let Some(view) = mariadb_object(snapshot) else {
@@ -53,7 +53,7 @@ pub fn begin_suspend_or_unsuspend(
         Goal::Unsuspend if !view.spec.is_suspended => Ok(BeginDecision::NothingToDo(format!(
             "mariadb-operator is not suspended for {name}"
         ))),
-        Goal::Unsuspend => Ok(match unsuspend_refusal(snapshot, view, stopped) {
+        Goal::Unsuspend => Ok(match unsuspend_refusal(snapshot, view, stop_record) {
             Some(refusal) => BeginDecision::Refuse(refusal),
             None => BeginDecision::from_snapshot(snapshot, ()),
         }),
@@ -72,7 +72,7 @@ impl Procedure for SuspendOperator {
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
-        _stopped: Option<&ClusterStopRecord>,
+        _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
         let name = &snapshot.target.name;
         OperationSummary::new(format!(
@@ -97,7 +97,7 @@ impl Procedure for UnsuspendOperator {
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
-        _stopped: Option<&ClusterStopRecord>,
+        _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
         OperationSummary::new(format!(
             "mariadb-operator manages {} again, and reports that it is ready.",
@@ -106,12 +106,12 @@ impl Procedure for UnsuspendOperator {
     }
 }
 
-fn require_mariadb_object(snapshot: &Snapshot) -> Result<&OperatorView, Why> {
+fn require_mariadb_object(snapshot: &Snapshot) -> Result<&MariaDbObject, Why> {
     mariadb_object(snapshot)
         .ok_or_else(|| Why::Failed("the MariaDB object cannot be read".to_owned()))
 }
 
-fn decide_suspend(snapshot: &Snapshot, view: &OperatorView) -> Decision {
+fn decide_suspend(snapshot: &Snapshot, view: &MariaDbObject) -> Decision {
     if !view.spec.is_suspended {
         return Decision::Proceed(Plan {
             steps: vec![suspend_operator_step(view)],
@@ -126,7 +126,7 @@ fn decide_suspend(snapshot: &Snapshot, view: &OperatorView) -> Decision {
     )
 }
 
-fn decide_unsuspend(snapshot: &Snapshot, view: &OperatorView, memo: &Memo) -> Decision {
+fn decide_unsuspend(snapshot: &Snapshot, view: &MariaDbObject, memo: &Memo) -> Decision {
     let final_settings = OperatorControls {
         is_suspended: false,
         force_bootstrap_pod: None,
@@ -192,7 +192,7 @@ fn suspension_notes(snapshot: &Snapshot) -> Vec<String> {
 
 /// Notes on changes that were requested during the suspension, and that the operator applies as
 /// soon as it is resumed.
-fn pending_change_notes(snapshot: &Snapshot, view: &OperatorView) -> Vec<String> {
+fn pending_change_notes(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<String> {
     let mut notes = Vec::new();
 
     let desired = view.spec.primary_index;
@@ -236,14 +236,14 @@ fn ensure_all_synced(snapshot: &Snapshot) -> Result<(), WaitReason> {
 /// Refuses in the states in which the operator must not be resumed (safety F4).
 fn unsuspend_refusal(
     snapshot: &Snapshot,
-    view: &OperatorView,
-    stopped: Option<&ClusterStopRecord>,
+    view: &MariaDbObject,
+    stop_record: Option<&ClusterStopRecord>,
 ) -> Option<Refusal> {
     let name = &snapshot.target.name;
     let set = &snapshot.objects.stateful_set;
     let refuse = |summary: String| Refusal::new(&rules::UNSAFE_TO_UNSUSPEND, summary);
 
-    if stopped.is_some() && set.replicas == 0 {
+    if stop_record.is_some() && set.replicas == 0 {
         let summary = format!(
             "{name} was stopped with `kubectl mariadb stop`: mariadb-operator would start members in any order"
         );

@@ -1,6 +1,6 @@
 //! Suspends mariadb-operator while members are stopped and started, and resumes it when the cluster
 //! is healthy (safety F4). A recovery that the operator would do correctly is left to it: see
-//! [`check_operator_recovery`].
+//! [`ensure_operator_recovery_is_lossless`].
 //!
 //! The operator's forced bootstrap is not used for a recovery. A server that has tried to start has
 //! lost its position, and the operator writes none, so all members would get a new state UUID and
@@ -18,25 +18,25 @@ use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
-use crate::decide::recover::{RecoveryRoute, are_all_members_synced, choose_recovery_route};
+use crate::decide::recover::{RecoveryStrategy, are_all_members_synced, choose_recovery_strategy};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
 use crate::decide::rules::operations as rules;
 use crate::decide::stop_record::ClusterStopRecord;
 use crate::decide::wait_reason::WaitReason;
 use crate::model::names::Ordinal;
-use crate::model::operator::{ClusterMode, OperatorControls, OperatorView};
+use crate::model::operator::{ClusterMode, MariaDbObject, OperatorControls};
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
-use recovery_forecast::check_operator_recovery;
+use recovery_forecast::ensure_operator_recovery_is_lossless;
 
 use crate::decide::manager::mariadb_object;
 
-/// How long the operator may take to finish what it was doing when it was suspended: it waits for
-/// pods to stop and for jobs.
+/// How long mariadb-operator may take to finish its current work after it is suspended. That work
+/// can include waiting for Jobs and for pods to stop.
 pub const OPERATOR_SUSPEND_TIMEOUT: Duration = Duration::from_secs(600);
-/// How long the operator may take for a recovery of its own: it starts again after 10 minutes
-/// (`clusterBootstrapTimeout`).
+/// How long to wait for mariadb-operator to recover a Galera cluster. The operator restarts its
+/// recovery after 10 minutes (`clusterBootstrapTimeout`).
 const OPERATOR_RECOVERY_TIMEOUT: Duration = Duration::from_secs(900);
 /// The file in which the operator's agent writes the bootstrap option. The agent removes it when
 /// all pods are Ready.
@@ -60,8 +60,8 @@ pub fn with_operator_settings(snapshot: &Snapshot, mut memo: Memo) -> Memo {
     memo
 }
 
-/// Waits until the `MariaDB` object can be read. Until then no step is taken, and none counts as
-/// complete.
+/// The decision to wait because the `MariaDB` object cannot be read. Without that object, the
+/// operation can neither run a step nor confirm one.
 pub fn wait_for_operator_object() -> Decision {
     wait_decision(
         "the MariaDB object of the cluster cannot be read",
@@ -118,7 +118,7 @@ pub fn suspend_operator_first(snapshot: &Snapshot, memo: &Memo, decision: Decisi
     };
     if !view.spec.is_suspended {
         plan.notes.extend(
-            check_operator_recovery(snapshot)
+            ensure_operator_recovery_is_lossless(snapshot)
                 .err()
                 .map(|risk| risk.to_string()),
         );
@@ -130,7 +130,7 @@ pub fn suspend_operator_first(snapshot: &Snapshot, memo: &Memo, decision: Decisi
     Decision::Proceed(plan)
 }
 
-pub fn suspend_operator_step(view: &OperatorView) -> Step {
+pub fn suspend_operator_step(view: &MariaDbObject) -> Step {
     let from = OperatorControls::from_view(view);
     let to = OperatorControls {
         is_suspended: true,
@@ -152,12 +152,12 @@ pub fn suspend_operator_step(view: &OperatorView) -> Step {
     }
 }
 
-/// Checks that the operator has finished what it was doing when it was suspended. It sets the
-/// condition Ready at that point.
+/// Checks that the suspended mariadb-operator has finished its current work, which it reports
+/// through the Ready condition.
 ///
 /// # Errors
-/// It has not finished. The text follows "waiting: ".
-pub fn ensure_operator_suspended(view: &OperatorView) -> Result<(), WaitReason> {
+/// A message for the user that says that the operator has not finished yet.
+pub fn ensure_operator_suspended(view: &MariaDbObject) -> Result<(), WaitReason> {
     if view.status.is_suspended() {
         return Ok(());
     }
@@ -171,16 +171,16 @@ pub fn ensure_operator_suspended(view: &OperatorView) -> Result<(), WaitReason> 
     )))
 }
 
-/// Decides how a recovery begins on a cluster of mariadb-operator. `None`: it begins as on any
-/// other cluster.
+/// Decides how a recovery begins on a cluster managed by mariadb-operator. Returns `None` if the
+/// operator makes no difference, so that the normal recovery applies.
 pub fn begin_operator_recovery(
     snapshot: &Snapshot,
-    stopped: Option<&ClusterStopRecord>,
+    stop_record: Option<&ClusterStopRecord>,
 ) -> Option<BeginDecision<()>> {
     let view = mariadb_object(snapshot)?;
     let replicas = snapshot.objects.stateful_set.replicas;
     let name = &snapshot.target.name;
-    if stopped.is_some() && replicas == 0 {
+    if stop_record.is_some() && replicas == 0 {
         let summary =
             format!("{name} was stopped with `kubectl mariadb stop`: there is nothing to recover");
         return Some(BeginDecision::Refuse(
@@ -199,7 +199,7 @@ pub fn begin_operator_recovery(
         Some(BeginDecision::Wait {
             why,
             limit: OPERATOR_RECOVERY_TIMEOUT,
-            after_limit: None,
+            operation_after_timeout: None,
         })
     };
 
@@ -207,20 +207,24 @@ pub fn begin_operator_recovery(
     // findings.
     let is_recovering = replicas == 0 || view.status.is_condition_false("GaleraReady");
 
-    match choose_recovery_route(snapshot) {
-        RecoveryRoute::NotNeeded => None,
-        RecoveryRoute::Bootstrap { .. }
-        | RecoveryRoute::Wait {
+    match choose_recovery_strategy(snapshot) {
+        RecoveryStrategy::NotNeeded => None,
+        RecoveryStrategy::Bootstrap { .. }
+        | RecoveryStrategy::Wait {
             bootstrap_after_timeout: Some(_),
             ..
-        } if operator_recovers && check_operator_recovery(snapshot).is_ok() => leave_to_operator(),
-        RecoveryRoute::Refused(_)
-            if operator_recovers && is_recovering && check_operator_recovery(snapshot).is_ok() =>
+        } if operator_recovers && ensure_operator_recovery_is_lossless(snapshot).is_ok() => {
+            leave_to_operator()
+        }
+        RecoveryStrategy::Refused(_)
+            if operator_recovers
+                && is_recovering
+                && ensure_operator_recovery_is_lossless(snapshot).is_ok() =>
         {
             leave_to_operator()
         }
         // The operator has scaled the StatefulSet to 0 for its recovery.
-        RecoveryRoute::Refused(finding)
+        RecoveryStrategy::Refused(finding)
             if finding.rule == &SCALED_TO_ZERO && view.spec.replicas > 0 =>
         {
             Some(BeginDecision::from_snapshot(snapshot, ()))
@@ -230,7 +234,7 @@ pub fn begin_operator_recovery(
 }
 
 /// The progress of the operator's recovery, as the `MariaDB` object reports it.
-fn describe_operator_recovery(view: &OperatorView) -> String {
+fn describe_operator_recovery(view: &MariaDbObject) -> String {
     let recovery = view
         .status
         .recovery
@@ -247,15 +251,17 @@ fn describe_operator_recovery(view: &OperatorView) -> String {
     }
 }
 
-/// Whether the operator considers the Galera cluster lost. If so, it scales even a healthy cluster
-/// to 0 as soon as it is resumed. A forced bootstrap prevents that: the operator then reads no
-/// positions, finds every pod Synced and restarts none (observed with 25.10.4).
-pub fn operator_considers_cluster_lost(view: &OperatorView) -> bool {
+/// Whether mariadb-operator considers the Galera cluster to be down.
+///
+/// An operator in that state scales even a healthy cluster to 0 as soon as it is resumed. Setting
+/// `forceClusterBootstrapInPod` prevents this: the operator then finds every pod Synced and
+/// restarts none (observed with 25.10.4).
+pub fn operator_considers_cluster_lost(view: &MariaDbObject) -> bool {
     view.spec.mode == ClusterMode::Galera && view.status.is_condition_false("GaleraReady")
 }
 
-/// The settings to give the operator once the cluster is healthy: the original ones, but without a
-/// forced bootstrap, which would lose rows at the next outage.
+/// The settings to give mariadb-operator once the cluster is healthy. These are the original
+/// settings without `forceClusterBootstrapInPod`, which would lose rows at the next outage.
 fn final_operator_settings(original: &OperatorControls) -> OperatorControls {
     OperatorControls {
         force_bootstrap_pod: None,
@@ -323,8 +329,8 @@ pub fn resume_operator_last(
     }
 }
 
-/// The step that restores the operator's original settings in one change. `None`: it has them
-/// already.
+/// The step that restores the original settings of mariadb-operator in a single change. Returns
+/// `None` if they are already in effect.
 pub fn restore_operator_settings_step(snapshot: &Snapshot, memo: &Memo) -> Option<Step> {
     let from = OperatorControls::from_view(mariadb_object(snapshot)?);
     let to = final_operator_settings(memo.original_operator_settings.as_ref()?);
@@ -341,7 +347,7 @@ pub fn restore_operator_settings_step(snapshot: &Snapshot, memo: &Memo) -> Optio
 /// Forecasts all steps that lead from a suspended operator to one with `final_settings`.
 pub fn resume_operator_steps(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     final_settings: OperatorControls,
     range: OrdinalRange,
 ) -> Vec<Step> {
@@ -364,7 +370,7 @@ pub fn resume_operator_steps(
 /// healthy.
 pub fn remaining_resume_steps(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     final_settings: OperatorControls,
     range: OrdinalRange,
 ) -> Vec<Step> {
@@ -381,10 +387,11 @@ pub fn remaining_resume_steps(
     }
 }
 
-/// Describes what the resumed operator has not finished yet. The text follows "waiting: ".
+/// Describes what mariadb-operator still has to finish after being resumed, for the message shown
+/// while waiting.
 pub fn pending_operator_work(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     final_settings: &OperatorControls,
 ) -> Option<String> {
     if view.spec.is_suspended {
@@ -412,7 +419,7 @@ fn stays_suspended_note(name: &str) -> String {
 
 fn resume_operator_step(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     final_settings: &OperatorControls,
     range: OrdinalRange,
 ) -> Step {
@@ -440,10 +447,10 @@ fn resume_operator_step(
     )
 }
 
-/// The step that removes `forceClusterBootstrapInPod`. It requires no confirmation, because even a
-/// suspended operator can declare the cluster lost at any moment of an operation (observed with
-/// 25.10.4).
-fn remove_forced_bootstrap_step(view: &OperatorView, final_settings: OperatorControls) -> Step {
+/// The step that removes `forceClusterBootstrapInPod`. It runs without confirmation because the
+/// need for it cannot be planned: even a suspended operator can declare the cluster down at any
+/// moment (observed with 25.10.4).
+fn remove_forced_bootstrap_step(view: &MariaDbObject, final_settings: OperatorControls) -> Step {
     let description =
         "remove forceClusterBootstrapInPod: if it stayed, rows could be lost at the next outage";
     Step {
@@ -507,15 +514,15 @@ pub fn pod_with_bootstrap_config(snapshot: &Snapshot) -> Option<String> {
         .map(|ordinal| snapshot.pod_name(*ordinal))
 }
 
-/// The steps of an abort that restore the operator's settings. They come last, because the operator
-/// acts at once.
+/// The steps of an abort that restore the settings of mariadb-operator. They must run last, because
+/// the operator starts changing the cluster as soon as it is resumed.
 pub fn revert_operator_settings_steps(
     snapshot: &Snapshot,
     memo: &Memo,
-    begun: &[StartedStep],
+    started_steps: &[StartedStep],
     state_uuid: Option<Uuid>,
 ) -> Vec<Step> {
-    let mut changes = begun
+    let mut changes = started_steps
         .iter()
         .filter_map(|step| step.action.operator_settings_change());
     let (Some(view), Some((original, _))) = (mariadb_object(snapshot), changes.clone().next())

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::decide::election::{
-    DirectoryTrust, Election, ElectionOutcome, NoElectionReason, OperatorChoice,
+use crate::decide::bootstrap_election::{
+    BootstrapEligibility, Election, ElectionOutcome, NoElectionReason, OperatorBootstrapChoice,
     elect_bootstrap_node,
 };
 use crate::decide::manager::mariadb_object;
@@ -53,12 +53,14 @@ pub enum BootstrapRisk {
     PositionsUnknown,
 }
 
-/// Predicts whether the operator would bootstrap a member without data loss. Files that cannot be
-/// read here cannot be read by the operator either, so it would wait.
+/// Predicts whether mariadb-operator would bootstrap a member without losing data. Unreadable files
+/// are not counted as a risk, because the operator cannot read them either and would wait.
 ///
 /// # Errors
 /// The reason why the operator's choice would be wrong.
-pub fn check_operator_recovery(snapshot: &Snapshot) -> Result<(), UnsafeOperatorRecovery> {
+pub fn ensure_operator_recovery_is_lossless(
+    snapshot: &Snapshot,
+) -> Result<(), UnsafeOperatorRecovery> {
     let election = elect_bootstrap_node(snapshot, &BTreeMap::new());
     let recovery = mariadb_object(snapshot)
         .filter(|view| view.status.is_condition_false("GaleraReady"))
@@ -68,7 +70,7 @@ pub fn check_operator_recovery(snapshot: &Snapshot) -> Result<(), UnsafeOperator
     });
 
     match (&election.operator_choice, chosen) {
-        (OperatorChoice::Forced(ordinal), _) => ensure_bootstrap_loses_nothing(
+        (OperatorBootstrapChoice::Forced(ordinal), _) => ensure_bootstrap_loses_nothing(
             snapshot,
             &election,
             *ordinal,
@@ -88,19 +90,21 @@ pub fn check_operator_recovery(snapshot: &Snapshot) -> Result<(), UnsafeOperator
             ordinal,
             OperatorChoiceBasis::AlreadyChosen,
         ),
-        (OperatorChoice::BySafeToBootstrap(ordinal), _) => ensure_bootstrap_loses_nothing(
+        (OperatorBootstrapChoice::BySafeToBootstrap(ordinal), _) => ensure_bootstrap_loses_nothing(
             snapshot,
             &election,
             *ordinal,
             OperatorChoiceBasis::SafeToBootstrap,
         ),
-        (OperatorChoice::BySeqno { ordinal, .. }, _) => ensure_bootstrap_loses_nothing(
+        (OperatorBootstrapChoice::BySeqno { ordinal, .. }, _) => ensure_bootstrap_loses_nothing(
             snapshot,
             &election,
             *ordinal,
             OperatorChoiceBasis::HighestSeqno,
         ),
-        (OperatorChoice::RecoversFirst(_), _) => ensure_single_state_uuid(&election),
+        (OperatorBootstrapChoice::AfterPositionRecovery(_), _) => {
+            ensure_single_state_uuid(&election)
+        }
     }
 }
 
@@ -164,11 +168,9 @@ fn ensure_bootstrap_loses_nothing(
         Err(UnsafeOperatorRecovery::WrongBootstrapNode { pod, basis, risk })
     };
 
-    if election
-        .candidates
-        .get(&ordinal)
-        .is_some_and(|candidate| matches!(candidate.trust, DirectoryTrust::Disqualified(_)))
-    {
+    if election.candidates.get(&ordinal).is_some_and(|candidate| {
+        matches!(candidate.eligibility, BootstrapEligibility::Disqualified(_))
+    }) {
         return reject(BootstrapRisk::Untrusted);
     }
     ensure_single_state_uuid(election)?;
@@ -184,7 +186,7 @@ fn ensure_bootstrap_loses_nothing(
         }),
         // A forced bootstrap happens in any case.
         ElectionOutcome::Refused(reasons)
-            if matches!(election.operator_choice, OperatorChoice::Forced(_))
+            if matches!(election.operator_choice, OperatorBootstrapChoice::Forced(_))
                 || reasons
                     .iter()
                     .any(|reason| matches!(reason, NoElectionReason::PositionUnknown(_))) =>

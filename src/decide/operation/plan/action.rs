@@ -35,27 +35,28 @@ pub struct PrimaryMove {
     /// Replicas whose server was not running when the move began.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "away")]
-    pub absent_replicas: BTreeSet<Ordinal>,
+    pub down_replicas: BTreeSet<Ordinal>,
     /// In a failover: the replicas that cannot replicate from the new primary and are left
     /// unchanged, each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "detached")]
     pub detached_replicas: Vec<(Ordinal, String)>,
-    /// In a failover: the user has accepted the loss of the transactions that only these replicas
-    /// have received.
+    /// In a failover: the replicas that have received transactions that the new primary lacks. The
+    /// user has accepted the loss of those transactions.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "forfeited")]
-    pub forfeited_replicas: BTreeSet<Ordinal>,
-    /// The old primary's semi-synchronous replication settings, if the new primary does not have it
-    /// enabled.
+    pub replicas_with_accepted_loss: BTreeSet<Ordinal>,
+    /// The semi-synchronous replication settings to copy from the old primary to the new one.
+    /// `None` if there is nothing to copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub semi_sync: Option<SemiSyncWait>,
+    pub semi_sync: Option<SemiSyncWaitSettings>,
 }
 
-/// How a primary waits for the acknowledgement of a replica.
+/// The settings of semi-synchronous replication that control how a primary waits for a replica's
+/// acknowledgement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct SemiSyncWait {
+pub struct SemiSyncWaitSettings {
     pub timeout_ms: u64,
     #[serde(rename = "afterSync")]
     pub waits_after_sync: bool,
@@ -87,18 +88,22 @@ pub enum Action {
         #[serde(rename = "stopped")]
         stop_record: Box<ClusterStopRecord>,
     },
-    /// Removes the record of the stop, because the cluster is running again.
+    /// Removes the saved details of the last `stop` from the journal, because the cluster is
+    /// running again.
     #[serde(rename = "forget")]
     RemoveStopRecord,
     /// Deletes pods of the StatefulSet, each only if it is still the pod that was observed (safety
     /// B1).
     DeletePods { ordinals: Vec<Ordinal> },
-    /// Reads all facts about the data directories of stopped members with helper pods.
+    /// Reads the data directories of stopped members in full detail, using helper pods.
     #[serde(rename = "read")]
     ReadDataDirectories { ordinals: Vec<Ordinal> },
     /// Reads the volumes of other StatefulSets of the same Galera cluster (safety A11).
     #[serde(rename = "readOutside")]
-    ReadOutsideVolumes { sets: Vec<Target> },
+    ReadOtherStatefulSetVolumes {
+        #[serde(rename = "sets")]
+        stateful_sets: Vec<Target>,
+    },
     /// Runs position recovery in these data directories (safety A4).
     #[serde(rename = "recover")]
     RecoverPositions { datadirs: BTreeMap<Ordinal, String> },
@@ -130,8 +135,8 @@ pub enum Action {
         #[serde(rename = "seconds")]
         timeout_seconds: u64,
     },
-    /// Creates the bootstrap pod, which runs outside of the StatefulSet on the volume of `ordinal`
-    /// (safety A6). With `holds_traffic`, no Service sends clients to it.
+    /// Creates the bootstrap pod, a temporary pod that the StatefulSet does not own, on the volume
+    /// of `ordinal` (safety A6). If `holds_traffic` is set, no Service sends clients to that pod.
     #[serde(rename = "bootstrap")]
     CreateBootstrapPod {
         ordinal: Ordinal,
@@ -141,10 +146,10 @@ pub enum Action {
         /// The ordinal whose host name the bootstrap pod takes. `None`: it uses its own.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[serde(rename = "host")]
-        borrowed_host: Option<Ordinal>,
+        host_name_ordinal: Option<Ordinal>,
     },
-    /// Records in the journal that the bootstrap pod of `ordinal` takes the host name of `host`,
-    /// and deletes the bootstrap pod that did not start.
+    /// Deletes a bootstrap pod that failed to start, and records in the journal that the next one
+    /// for `ordinal` uses the host name of the ordinal `host`.
     #[serde(rename = "borrowHost")]
     BorrowHostName { ordinal: Ordinal, host: Ordinal },
     /// Pauses the operation until the user has checked the data of the bootstrap node and resumes
@@ -154,17 +159,17 @@ pub enum Action {
     /// Deletes the bootstrap pod, whose server shuts down gracefully.
     #[serde(rename = "endBootstrap")]
     DeleteBootstrapPod { ordinal: Ordinal },
-    /// Discards the election and the data it was based on, so that the operation continues as a
-    /// recovery (safety A8). The bootstrap pod of the ordinal `ended_bootstrap_pod` is deleted
-    /// first.
+    /// Discards the elected bootstrap node and the data that was read to elect it, so that the
+    /// operation continues as a new recovery (safety A8). If `ended_bootstrap_pod` is set, the
+    /// bootstrap pod of that ordinal is deleted first.
     #[serde(rename = "beginAgain")]
     DiscardElection {
         #[serde(rename = "ended")]
         ended_bootstrap_pod: Option<Ordinal>,
     },
-    /// Removes the position from a data directory, so that the next start takes an SST. A server
-    /// may be running on the directory (safety B10). `pod_uid` identifies the existing pod, if
-    /// there is one.
+    /// Removes the Galera position from a data directory, so that the member takes an SST at its
+    /// next start. This works even while a server runs on the directory (safety B10). `pod_uid`
+    /// identifies the member's current pod, if it has one.
     #[serde(rename = "reset")]
     InvalidatePosition {
         ordinal: Ordinal,
@@ -175,7 +180,7 @@ pub enum Action {
     /// Deletes a PVC, but only if it still has the observed uid.
     #[serde(rename = "deleteClaim")]
     DeletePvc { name: String, uid: String },
-    /// Requests another size for a PVC, only if it still requests `from`.
+    /// Changes the requested size of a PVC to `to`, provided that it is still `from`.
     #[serde(rename = "expandClaim")]
     ExpandPvc {
         name: String,
@@ -183,16 +188,17 @@ pub enum Action {
         from: String,
         to: String,
     },
-    /// Reads the volumes of ordinals that are not members, as far as helper pods can.
+    /// Reads, with helper pods, the leftover volumes of ordinals that the StatefulSet no longer
+    /// runs.
     #[serde(rename = "readVolumes")]
     ReadLeftoverVolumes { ordinals: Vec<Ordinal> },
-    /// Creates the PVCs of a new ordinal, as large as those of `sized_like`. `operation_marker`
-    /// identifies the operation that creates them.
+    /// Creates the PVCs of a new ordinal, with the same sizes as those of `size_source_ordinal`.
+    /// `operation_marker` identifies the operation that creates them.
     #[serde(rename = "claim")]
     CreatePvcs {
         ordinal: Ordinal,
         #[serde(rename = "like")]
-        sized_like: Ordinal,
+        size_source_ordinal: Ordinal,
         #[serde(rename = "mark")]
         operation_marker: String,
     },
@@ -212,10 +218,11 @@ pub enum Action {
     /// Sets `safe_to_bootstrap` to 0 in the `grastate.dat` of a running member.
     #[serde(rename = "unflag")]
     ClearSafeToBootstrap { ordinal: Ordinal, datadir: String },
-    /// Runs the StatefulSet's start program in a pod without its data. Also reads the files of
-    /// `ordinals_to_read`, with helper pods beside the running servers.
+    /// Tests how the pod of `ordinal` starts, by running its entrypoint in a helper pod without its
+    /// data. Also reads the files of `ordinals_to_read` with helper pods, while their servers keep
+    /// running.
     #[serde(rename = "tryStart")]
-    TrialStart {
+    TestPodStartup {
         ordinal: Ordinal,
         datadir: String,
         #[serde(rename = "reads")]
@@ -231,8 +238,8 @@ pub enum Action {
         #[serde(rename = "provider")]
         provider_path: Option<String>,
     },
-    /// Sets the image in the pod template and the partition in one change. `revision` is the
-    /// revision that the template had at that time, if the rollout is to continue with it.
+    /// Sets the pod template's image and the rollout partition in a single change. If `revision` is
+    /// set, the rollout is meant to continue with that revision of the template.
     #[serde(rename = "rollout")]
     SetRollout {
         from: RolloutSettings,
@@ -297,7 +304,7 @@ pub enum Action {
     PromoteReplica {
         ordinal: Ordinal,
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        semi_sync: Option<SemiSyncWait>,
+        semi_sync: Option<SemiSyncWaitSettings>,
     },
     /// Deletes the pod of a server that does not respond, with a grace period of 1 s, and waits
     /// until it is gone.
@@ -323,8 +330,8 @@ pub enum Action {
     /// Deletes the copy that [`Self::CopyFromDonor`] made.
     #[serde(rename = "discard")]
     DiscardDonorCopy { ordinal: Ordinal, datadir: String },
-    /// Stops the server of a pod and keeps the Pod object with a finalizer, so that the StatefulSet
-    /// cannot create a new pod.
+    /// Stops a pod's server, and keeps the Pod object in place with a finalizer so that the
+    /// StatefulSet cannot create a replacement.
     #[serde(rename = "park")]
     StopAndHoldPod { ordinal: Ordinal },
     /// Removes the finalizer of [`Self::StopAndHoldPod`], so that the StatefulSet creates a new
@@ -389,33 +396,35 @@ pub enum Action {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActionProperties {
     pub required_checks: RequiredChecks,
-    /// Whether the action counts as a change. An operation that has begun no such action has
-    /// nothing to revert or to complete.
+    /// Whether the action counts as a change to the cluster. An operation that has started no such
+    /// action can end without an abort.
     pub counts_as_change: bool,
-    /// No client can write until the action is done, so an interrupt takes effect only afterwards.
+    /// Whether Ctrl-C takes effect only after this action, because clients cannot write until the
+    /// action is done.
     pub defers_interrupt: bool,
     /// A server-side dry run shows whether the API server would accept the action.
     pub supports_dry_run: bool,
     /// The action can safely be tried again after any error.
     pub is_repeatable: bool,
-    /// The action has a result that the cluster does not show afterwards, so the journal must store
-    /// it.
+    /// Whether the action's result must be stored in the journal, because it cannot be read from
+    /// the cluster later.
     pub has_result_to_store: bool,
 }
 
-/// How many checks of the cluster must lead to the same step before it runs.
+/// How many snapshots of the cluster must call for the same step before that step runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequiredChecks {
-    /// One check: the step only changes the journal, according to what the servers report.
+    /// One snapshot is enough, because the step only writes to the journal what the servers report.
     One,
-    /// Two consecutive checks: the step changes nothing, or a network partition cannot produce the
-    /// state that leads to it.
+    /// Two snapshots, with no delay between them. Used if the step changes nothing, or if a network
+    /// partition cannot make the step look necessary.
     TwoConsecutive,
-    /// Two checks that are several seconds apart.
+    /// Two snapshots taken several seconds apart, so that a network partition that has just begun
+    /// is noticed.
     TwoSpacedApart,
 }
 
-const OBJECT_CHANGE: ActionProperties = ActionProperties {
+const OBJECT_CHANGE_PROPERTIES: ActionProperties = ActionProperties {
     required_checks: RequiredChecks::TwoSpacedApart,
     counts_as_change: true,
     defers_interrupt: false,
@@ -423,31 +432,31 @@ const OBJECT_CHANGE: ActionProperties = ActionProperties {
     is_repeatable: false,
     has_result_to_store: false,
 };
-const HELPER_POD_READ: ActionProperties = ActionProperties {
+const VOLUME_READ_PROPERTIES: ActionProperties = ActionProperties {
     required_checks: RequiredChecks::TwoConsecutive,
     counts_as_change: false,
     is_repeatable: true,
     has_result_to_store: true,
-    ..OBJECT_CHANGE
+    ..OBJECT_CHANGE_PROPERTIES
 };
-const HELPER_POD_WRITE: ActionProperties = ActionProperties {
+const VOLUME_WRITE_PROPERTIES: ActionProperties = ActionProperties {
     has_result_to_store: true,
-    ..OBJECT_CHANGE
+    ..OBJECT_CHANGE_PROPERTIES
 };
-const SQL_STATEMENT: ActionProperties = ActionProperties {
+const SQL_ACTION_PROPERTIES: ActionProperties = ActionProperties {
     supports_dry_run: false,
     is_repeatable: true,
-    ..OBJECT_CHANGE
+    ..OBJECT_CHANGE_PROPERTIES
 };
-const WRITE_ENABLING_STATEMENT: ActionProperties = ActionProperties {
+const WRITE_ENABLING_SQL_PROPERTIES: ActionProperties = ActionProperties {
     required_checks: RequiredChecks::TwoConsecutive,
     defers_interrupt: true,
-    ..SQL_STATEMENT
+    ..SQL_ACTION_PROPERTIES
 };
-const JOURNAL_ENTRY: ActionProperties = ActionProperties {
+const JOURNAL_WRITE_PROPERTIES: ActionProperties = ActionProperties {
     supports_dry_run: false,
     has_result_to_store: true,
-    ..OBJECT_CHANGE
+    ..OBJECT_CHANGE_PROPERTIES
 };
 
 impl Action {
@@ -465,30 +474,30 @@ impl Action {
             | Self::FencePod { .. }
             | Self::SetOperatorReplicas { .. }
             | Self::StopAndHoldPod { .. }
-            | Self::ReleaseHeldPod { .. } => OBJECT_CHANGE,
+            | Self::ReleaseHeldPod { .. } => OBJECT_CHANGE_PROPERTIES,
             // No dry run is possible: the bootstrap pod does not exist yet when the plan is
             // validated.
             Self::DeleteBootstrapPod { .. } => ActionProperties {
                 supports_dry_run: false,
-                ..OBJECT_CHANGE
+                ..OBJECT_CHANGE_PROPERTIES
             },
             Self::ExpandPvc { .. } => ActionProperties {
                 has_result_to_store: true,
-                ..OBJECT_CHANGE
+                ..OBJECT_CHANGE_PROPERTIES
             },
             Self::ReadStateFiles { .. }
             | Self::ReadLeftoverVolumes { .. }
             | Self::ReadDataDirectories { .. }
-            | Self::TrialStart { .. }
-            | Self::TestImage { .. } => HELPER_POD_READ,
-            Self::ReadOutsideVolumes { .. } => ActionProperties {
+            | Self::TestPodStartup { .. }
+            | Self::TestImage { .. } => VOLUME_READ_PROPERTIES,
+            Self::ReadOtherStatefulSetVolumes { .. } => ActionProperties {
                 supports_dry_run: false,
-                ..HELPER_POD_READ
+                ..VOLUME_READ_PROPERTIES
             },
             // Position recovery writes no more than any start of the server does.
             Self::RecoverPositions { .. } => ActionProperties {
                 counts_as_change: false,
-                ..HELPER_POD_WRITE
+                ..VOLUME_WRITE_PROPERTIES
             },
             Self::WriteGrastate { .. }
             | Self::CreatePvcs { .. }
@@ -496,22 +505,22 @@ impl Action {
             | Self::CopyFromDonor { .. }
             | Self::ReplaceDataWithCopy { .. }
             | Self::DiscardDonorCopy { .. }
-            | Self::OperatorSwitchover { .. } => HELPER_POD_WRITE,
+            | Self::OperatorSwitchover { .. } => VOLUME_WRITE_PROPERTIES,
             Self::PhysicalRestoreStep {
                 action: PhysicalRestoreAction::EnableEvents { .. },
                 ..
             } => ActionProperties {
                 required_checks: RequiredChecks::TwoConsecutive,
                 has_result_to_store: true,
-                ..SQL_STATEMENT
+                ..SQL_ACTION_PROPERTIES
             },
             Self::PhysicalRestoreStep { .. } => ActionProperties {
                 required_checks: RequiredChecks::TwoConsecutive,
-                ..HELPER_POD_WRITE
+                ..VOLUME_WRITE_PROPERTIES
             },
             Self::WriteGvwstate { .. } | Self::InvalidatePosition { .. } => ActionProperties {
                 is_repeatable: true,
-                ..HELPER_POD_WRITE
+                ..VOLUME_WRITE_PROPERTIES
             },
             Self::ClearSafeToBootstrap { .. }
             | Self::MakeReadOnly { .. }
@@ -519,55 +528,55 @@ impl Action {
             | Self::SetQuorumWeight { .. }
             | Self::SetReadOnly {
                 read_only: true, ..
-            } => SQL_STATEMENT,
+            } => SQL_ACTION_PROPERTIES,
             // A replica applies its relay log by itself anyway.
             Self::ApplyRelayLog { .. } => ActionProperties {
                 counts_as_change: false,
-                ..SQL_STATEMENT
+                ..SQL_ACTION_PROPERTIES
             },
             Self::UpgradeSystemTables { .. } => ActionProperties {
                 has_result_to_store: true,
-                ..SQL_STATEMENT
+                ..SQL_ACTION_PROPERTIES
             },
             Self::DrainConnections { .. } => ActionProperties {
                 required_checks: RequiredChecks::TwoConsecutive,
                 has_result_to_store: true,
-                ..SQL_STATEMENT
+                ..SQL_ACTION_PROPERTIES
             },
             Self::MakeWritable { .. }
             | Self::RepointReplicas { .. }
             | Self::PromoteReplica { .. }
             | Self::SetReadOnly {
                 read_only: false, ..
-            } => WRITE_ENABLING_STATEMENT,
+            } => WRITE_ENABLING_SQL_PROPERTIES,
             Self::RepointServices { .. } | Self::AddPodLabels { .. } => ActionProperties {
                 supports_dry_run: true,
                 is_repeatable: false,
-                ..WRITE_ENABLING_STATEMENT
+                ..WRITE_ENABLING_SQL_PROPERTIES
             },
             Self::RecordStop { .. }
             | Self::ElectBootstrapNode { .. }
             | Self::PauseForDataCheck { .. }
             | Self::DiscardElection { .. }
             | Self::BorrowHostName { .. }
-            | Self::LoadDump { .. } => JOURNAL_ENTRY,
+            | Self::LoadDump { .. } => JOURNAL_WRITE_PROPERTIES,
             Self::RemoveStopRecord | Self::FinishPrimaryMove { .. } => ActionProperties {
                 required_checks: RequiredChecks::One,
-                ..JOURNAL_ENTRY
+                ..JOURNAL_WRITE_PROPERTIES
             },
             Self::BeginPrimaryMove { .. } => ActionProperties {
                 required_checks: RequiredChecks::One,
                 counts_as_change: false,
-                ..JOURNAL_ENTRY
+                ..JOURNAL_WRITE_PROPERTIES
             },
             Self::StagedRestoreStep { .. } => ActionProperties {
                 required_checks: RequiredChecks::One,
-                ..JOURNAL_ENTRY
+                ..JOURNAL_WRITE_PROPERTIES
             },
             Self::DumpDatabases { .. } => ActionProperties {
                 required_checks: RequiredChecks::TwoConsecutive,
                 counts_as_change: false,
-                ..JOURNAL_ENTRY
+                ..JOURNAL_WRITE_PROPERTIES
             },
         }
     }
@@ -583,7 +592,7 @@ impl Action {
 
     /// The ordinal range before and after this action, if the action changes it.
     #[must_use]
-    pub const fn range_change(&self) -> Option<(OrdinalRange, OrdinalRange)> {
+    pub const fn ordinal_range_change(&self) -> Option<(OrdinalRange, OrdinalRange)> {
         match self {
             Self::SetOrdinalRange { from, to } => Some((*from, *to)),
             _ => None,
@@ -608,9 +617,10 @@ impl Action {
         }
     }
 
-    /// Whether this action can run in parallel with adjacent independent actions. Writing the
-    /// position of a stopped member depends on no other member. Removing a position runs alone,
-    /// because the reason for it is then visible only in the files of the other members.
+    /// Whether this action can run at the same time as adjacent steps that also allow it.
+    ///
+    /// Writing a stopped member's position can, because no other member is involved. Removing a
+    /// position cannot: afterwards, only the other members' files still show why it was removed.
     #[must_use]
     pub fn can_run_in_parallel(&self) -> bool {
         let writes_position = |change: &GrastateChange| {
@@ -623,21 +633,22 @@ impl Action {
         match self {
             Self::WriteGrastate { change, .. } => writes_position(change),
             // A trial start mounts no data.
-            Self::TrialStart {
+            Self::TestPodStartup {
                 ordinals_to_read, ..
             } => ordinals_to_read.is_empty(),
             _ => false,
         }
     }
 
-    /// Whether this action only lets the StatefulSet start more members. A joiner does no harm,
-    /// even if the network was partitioned a moment ago.
+    /// Whether this action only makes the StatefulSet start more members. That is harmless even if
+    /// a network partition has just begun.
     #[must_use]
     pub const fn only_starts_members(&self) -> bool {
         matches!(self, Self::SetOrdinalRange { from, to } if to.replicas > from.replicas && to.start <= from.start && to.end() >= from.end())
     }
 
-    /// Whether this action runs after members have joined, and relies on them.
+    /// Whether this action is safe only once the other members have joined, such as deleting the
+    /// bootstrap pod.
     #[must_use]
     pub const fn relies_on_joined_members(&self) -> bool {
         matches!(
@@ -653,7 +664,7 @@ impl Action {
         matches!(
             self,
             Self::StagedRestoreStep {
-                step: RestoreStep::Stage,
+                step: RestoreStep::LoadIntoStaging,
                 ..
             }
         )

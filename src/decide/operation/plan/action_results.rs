@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::helper::TrialResult;
+use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::model::backup::BackupFileInfo;
-use crate::model::disk::Disk;
+use crate::model::disk::DataDirState;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
-use crate::model::outside::OutsideVolume;
+use crate::model::outside::ExternalMemberVolume;
 use crate::model::recovered::RecoveredPosition;
 use crate::model::version::Version;
 
@@ -21,21 +21,21 @@ use crate::decide::stop_record::StoppedGrastate;
 #[derive(Default)]
 pub struct ActionResults {
     pub stopped_grastates: BTreeMap<Ordinal, StoppedGrastate>,
-    pub data_directories: BTreeMap<Ordinal, Disk>,
+    pub data_directories: BTreeMap<Ordinal, DataDirState>,
     /// The data directories that could not be read: the name of the pod, and the reason.
     pub unreadable_directories: BTreeMap<Ordinal, (String, Why)>,
     /// The files of volumes that belong to no member.
-    pub leftover_volumes: BTreeMap<Ordinal, Fact<Disk>>,
-    /// Jobs whose deletion is not confirmed.
-    pub undeleted_jobs: Vec<String>,
+    pub leftover_volumes: BTreeMap<Ordinal, Fact<DataDirState>>,
+    /// The names of helper Jobs that may still exist, because their deletion was not confirmed.
+    pub leftover_helper_jobs: Vec<String>,
     pub recovered_positions: BTreeMap<Ordinal, RecoveredPosition>,
-    /// The volumes of other StatefulSets, by member.
-    pub outside_volumes: BTreeMap<String, OutsideVolume>,
+    /// The volumes that were read in other StatefulSets of the same Galera cluster, by member name.
+    pub other_stateful_set_volumes: BTreeMap<String, ExternalMemberVolume>,
     pub image_test: Option<ImageTestResult>,
-    pub trial_result: Option<TrialResult>,
+    pub startup_test_result: Option<BootstrapTestResult>,
     /// How long no client could write during a switchover.
     pub write_downtime: Option<Duration>,
-    /// The dump of the databases as they were before a restore.
+    /// The dump of the databases that a restore is about to replace.
     pub saved_databases: Option<SavedDatabases>,
     pub restore_step_result: Option<RestoreStepResult>,
     /// The uids of the PVCs that were created, by name.

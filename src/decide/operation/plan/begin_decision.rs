@@ -7,25 +7,26 @@ use crate::model::snapshot::Snapshot;
 
 use super::memo::Memo;
 
-/// The decision on the first check, before the user is asked. `T` is the state that only this kind
-/// of operation stores.
+/// The decision whether to begin an operation, made from the first snapshot before the user is
+/// asked to confirm. `T` is the state specific to that kind of operation.
 #[derive(Debug)]
 pub enum BeginDecision<T> {
     /// Nothing to do, and why.
     NothingToDo(String),
-    /// The cluster is expected to recover by itself within `limit`. If it does not, the operation
-    /// in `after_limit` begins.
+    /// The cluster is expected to recover by itself within `limit`. If it does not,
+    /// `operation_after_timeout` begins.
     Wait {
         why: String,
         limit: Duration,
-        after_limit: Option<(Box<Memo>, T)>,
+        operation_after_timeout: Option<(Box<Memo>, T)>,
     },
     Begin(Box<Memo>, T),
     Refuse(Refusal),
 }
 
 impl<T> BeginDecision<T> {
-    /// Begins the operation with a memo of the current state of the cluster.
+    /// The decision to begin the operation, remembering the cluster's current settings as the
+    /// original ones.
     #[must_use]
     pub fn from_snapshot(snapshot: &Snapshot, procedure: T) -> Self {
         Self::Begin(Box::new(Memo::new(snapshot)), procedure)
@@ -38,24 +39,25 @@ impl<T> BeginDecision<T> {
             Self::Wait {
                 why,
                 limit,
-                after_limit,
+                operation_after_timeout,
             } => BeginDecision::Wait {
                 why,
                 limit,
-                after_limit: after_limit.map(|(memo, procedure)| (memo, convert(procedure))),
+                operation_after_timeout: operation_after_timeout
+                    .map(|(memo, procedure)| (memo, convert(procedure))),
             },
             Self::Begin(memo, procedure) => BeginDecision::Begin(memo, convert(procedure)),
             Self::Refuse(refusal) => BeginDecision::Refuse(refusal),
         }
     }
 
-    /// The decision once the time limit of a wait has passed: the operation that was to follow
-    /// begins.
+    /// The decision that applies once a wait has timed out: to begin the operation that was planned
+    /// for that case.
     #[must_use]
     pub fn after_waiting(self) -> Self {
         match self {
             Self::Wait {
-                after_limit: Some((memo, procedure)),
+                operation_after_timeout: Some((memo, procedure)),
                 ..
             } => Self::Begin(memo, procedure),
             other => other,
@@ -70,11 +72,11 @@ impl<T> BeginDecision<T> {
             Self::Wait {
                 why,
                 limit,
-                after_limit: Some((memo, procedure)),
+                operation_after_timeout: Some((memo, procedure)),
             } => Self::Wait {
                 why,
                 limit,
-                after_limit: Some((Box::new(change(*memo)), procedure)),
+                operation_after_timeout: Some((Box::new(change(*memo)), procedure)),
             },
             other => other,
         }

@@ -9,7 +9,7 @@ use super::action_results::ActionResults;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::operation::plan::pod_termination::PodTermination;
-use crate::model::disk::{Disk, StateFile};
+use crate::model::disk::{DataDirState, StateFile};
 use crate::model::fact::Why;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Ordinal;
@@ -18,24 +18,26 @@ use crate::model::ordinal_range::OrdinalRange;
 use crate::model::recovered::RecoveredPosition;
 use crate::model::snapshot::Snapshot;
 
-/// The facts that an operation needs and cannot read from the cluster. They are stored in the
-/// journal, and never include a secret (safety E2).
+/// What an operation has to remember because it cannot be read from the cluster later. It is stored
+/// in the journal, and never includes a secret (safety E2).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Memo {
-    /// The ordinal range before the first step. For `start`: the range before the stop.
+    /// The StatefulSet's ordinals before the operation began. For `start`, these are the ordinals
+    /// from before the cluster was stopped.
     #[serde(rename = "range")]
     pub original_range: OrdinalRange,
-    /// `whenScaled` was `Delete` before the first step. For `start`: before the stop.
+    /// Whether the PVC retention policy `whenScaled` was `Delete` before the operation began. For
+    /// `start`, this is the value from before the cluster was stopped.
     #[serde(rename = "deletedClaims")]
     pub was_when_scaled_delete: bool,
-    /// The ranges that the StatefulSet may have because of this operation: the last one written,
-    /// and the previous one if the result of that write is unknown. Any other value was written by
-    /// another client.
+    /// The ordinal ranges that this operation expects the StatefulSet to have: the last one that it
+    /// wrote, plus the previous one if that write is unconfirmed. Any other range means that
+    /// another client has changed the StatefulSet.
     #[serde(rename = "ranges")]
     pub expected_ranges: Vec<OrdinalRange>,
-    /// The settings of mariadb-operator before the first step (for `start`: before the stop).
-    /// `None`: the operation does not change them.
+    /// The settings that mariadb-operator had before the operation began, or, for `start`, before
+    /// the cluster was stopped. `None` if the operation does not change them.
     #[serde(default)]
     #[serde(rename = "steering")]
     pub original_operator_settings: Option<OperatorControls>,
@@ -44,14 +46,15 @@ pub struct Memo {
     #[serde(default)]
     #[serde(rename = "steerings")]
     pub expected_operator_settings: Vec<OperatorControls>,
-    /// The record of the stop is up to date: it was written or removed as this operation requires.
+    /// Whether this operation has already saved, or removed, the journal entry that describes how
+    /// the cluster was stopped.
     #[serde(default)]
     #[serde(rename = "recorded")]
     pub is_stop_record_current: bool,
     /// The id of the step that stopped a pod because the pod had bootstrapped a second cluster.
     #[serde(default)]
     #[serde(rename = "stray")]
-    pub second_cluster_step: Option<String>,
+    pub second_cluster_stop_step_id: Option<String>,
     /// By pod name, the image that the database container really ran before the operation (safety
     /// B8).
     #[serde(default)]
@@ -72,8 +75,8 @@ pub struct Memo {
     pub original_spec_form: OriginalSpecForm,
 }
 
-/// The form that the spec of a StatefulSet without an operator had before the first step. Restored
-/// fields are written in the same form.
+/// How the StatefulSet's spec was written before the operation, such as which optional fields it
+/// omitted. Used to restore the spec exactly. Applies only to clusters without an operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OriginalSpecForm {
@@ -105,7 +108,7 @@ impl OriginalSpecForm {
 }
 
 impl Memo {
-    /// The memo of a new operation: the current state of the cluster, and no results yet.
+    /// The initial state of a new operation: the cluster's current settings, and no results yet.
     #[must_use]
     pub fn new(snapshot: &Snapshot) -> Self {
         let set = &snapshot.objects.stateful_set;
@@ -118,7 +121,7 @@ impl Memo {
             original_operator_settings: None,
             expected_operator_settings: Vec::new(),
             is_stop_record_current: true,
-            second_cluster_step: None,
+            second_cluster_stop_step_id: None,
             pod_images: running_images(snapshot),
             update_revision: set.update_revision.clone(),
             volume_reads: VolumeReads::default(),
@@ -151,11 +154,11 @@ fn running_images(snapshot: &Snapshot) -> BTreeMap<String, String> {
 /// and a physical restore all rely on it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct VolumeReads {
-    /// The data directories as read while no server was running, including the changes written
-    /// since.
+    /// The contents of the data directories, read while all servers were stopped and updated with
+    /// the changes that this recovery has written.
     #[serde(default)]
     #[serde(rename = "files")]
-    pub data_directories: BTreeMap<Ordinal, Disk>,
+    pub data_directories: BTreeMap<Ordinal, DataDirState>,
     /// Data directories that could not be read after several attempts, and why.
     #[serde(default)]
     #[serde(rename = "unread")]
@@ -164,8 +167,8 @@ pub struct VolumeReads {
     #[serde(default)]
     #[serde(rename = "positions")]
     pub recovered_positions: BTreeMap<Ordinal, RecoveredPosition>,
-    /// `metadata.generation` of the StatefulSet when the files were read. If it changes, servers
-    /// may have run on them since.
+    /// The StatefulSet's `metadata.generation` when the data directories were read. A different
+    /// generation means that servers may have run and changed the data.
     #[serde(default)]
     #[serde(rename = "generation")]
     pub generation_when_read: Option<i64>,

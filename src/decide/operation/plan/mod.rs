@@ -28,8 +28,8 @@ use physical_restore::PhysicalRestoreAction;
 pub enum Decision {
     /// The cluster shows that the goal is reached.
     Done,
-    /// The cluster is still changing. `why` is for the user, and may differ between checks; `limit`
-    /// counts from the last step.
+    /// The cluster is still changing, so the operation waits. `why` is the reason shown to the
+    /// user, and `limit` is the longest wait, counted from the last step.
     Wait {
         why: String,
         limit: Duration,
@@ -69,13 +69,13 @@ pub struct Plan {
     /// What else the user should know before the confirmation.
     #[serde(default)]
     pub notes: Vec<String>,
-    /// The state of the servers before the first step. Shown only at the confirmation, and not
-    /// stored.
+    /// A summary of each server's state before a switchover or failover. It is shown when the user
+    /// confirms the plan, and is not stored.
     #[serde(skip)]
     pub scorecards: Vec<ServerScorecard>,
 }
 
-/// The checks that speak for and against a server when the primary changes.
+/// The results of the checks on one server, shown to the user before a switchover or failover.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerScorecard {
     pub pod: String,
@@ -94,7 +94,7 @@ impl Plan {
                     step.action,
                     Action::LoadDump { .. }
                         | Action::StagedRestoreStep {
-                            step: RestoreStep::SaveReplaced,
+                            step: RestoreStep::SaveReplacedTables,
                             ..
                         }
                         | Action::PhysicalRestoreStep {
@@ -105,8 +105,9 @@ impl Plan {
             })
     }
 
-    /// Whether the `confirmed` plan covers this one: the steps that need confirmation are the same
-    /// and in the same order, perhaps fewer, and there is no new loss.
+    /// Whether the user's confirmation of the plan `confirmed` also applies to this plan. It does
+    /// if this plan adds no data loss, and its steps that need confirmation all appear in
+    /// `confirmed` in the same order.
     #[must_use]
     pub fn is_covered_by(&self, confirmed: &Self) -> bool {
         let starts_without_confirmation = self
@@ -145,8 +146,8 @@ pub struct Step {
     pub description: String,
     #[serde(rename = "act")]
     pub action: Action,
-    /// The action that reverts this step, provided that the field still has the value that was
-    /// written.
+    /// The action that reverts this step. It applies only if no other client has since changed what
+    /// the step wrote.
     #[serde(rename = "undo")]
     pub undo_action: Option<Action>,
     /// After this step the operation can only be completed, not aborted (safety E3).
@@ -163,7 +164,8 @@ pub struct Step {
     #[serde(default)]
     #[serde(rename = "emergency")]
     pub is_emergency: bool,
-    /// The step reverts an earlier step after a timeout, so an abort must not revert it in turn.
+    /// Whether this step undoes an earlier step after a timeout. An abort does not undo such a
+    /// step.
     #[serde(skip)]
     pub is_reversal: bool,
 }
@@ -183,7 +185,7 @@ impl Step {
     }
 
     /// A step that changes the ordinal range, with the opposite change as its undo action.
-    pub fn change_range(
+    pub fn change_ordinal_range(
         id: impl Into<String>,
         description: impl Into<String>,
         from: OrdinalRange,
@@ -215,7 +217,7 @@ impl Step {
     }
 
     #[must_use]
-    pub fn restore_when_scaled() -> Self {
+    pub fn restore_pvc_retention_policy() -> Self {
         Self::new(
             "restore whenScaled",
             "set whenScaled to Delete again, as it was before",

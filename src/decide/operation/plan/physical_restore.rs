@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::decide::route::MemberTraffic;
+use crate::decide::route::MemberTrafficEncryption;
 use crate::model::backup::BackupDescription;
 use crate::model::names::Ordinal;
 
@@ -27,7 +27,7 @@ pub struct RestorePoint {
 
 impl RestorePoint {
     #[must_use]
-    pub fn as_of(&self) -> Timestamp {
+    pub fn data_timestamp(&self) -> Timestamp {
         self.until.unwrap_or(self.backup.as_of())
     }
 }
@@ -44,21 +44,23 @@ pub struct RestoreVolumes {
     pub datadir: String,
     #[serde(rename = "data")]
     pub data_claims: BTreeMap<Ordinal, String>,
-    /// Whether the members encrypt their traffic, as the servers showed it before they stopped.
+    /// Whether the Galera members encrypt the traffic between them, as read from the servers before
+    /// the restore stopped them.
     #[serde(default)]
-    pub member_traffic: MemberTraffic,
+    #[serde(rename = "memberTraffic")]
+    pub member_traffic_encryption: MemberTrafficEncryption,
 }
 
 impl RestoreVolumes {
-    /// The PVC on which the backup is restored first.
+    /// The name of the temporary PVC to which the backup is restored before it replaces any data.
     #[must_use]
-    pub fn staging_claim(&self) -> String {
+    pub fn staging_pvc_name(&self) -> String {
         format!("{}-restore-{}", self.stateful_set, self.restore_id)
     }
 
-    /// The PVC for the old data of a server.
+    /// The name of the PVC that keeps a copy of a server's old data.
     #[must_use]
-    pub fn archive_claim(&self, ordinal: Ordinal) -> String {
+    pub fn old_data_pvc_name(&self, ordinal: Ordinal) -> String {
         format!(
             "{}-before-{}",
             ordinal.pod_name(&self.stateful_set),
@@ -71,26 +73,27 @@ impl RestoreVolumes {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum PhysicalRestoreAction {
-    /// Restores the backup to the staging PVC with a temporary server, which gets the current
-    /// accounts of the server `accounts_source`.
+    /// Restores the backup to the staging PVC, using a temporary server. The current user accounts
+    /// are copied into it from the server `accounts_source`.
     #[serde(rename = "stage")]
     StageBackup {
         point: Box<RestorePoint>,
         #[serde(rename = "accounts")]
         accounts_source: Option<Ordinal>,
     },
-    /// Creates the PVCs for the archives, and mounts each beside its data. Unless the topology is
-    /// known, the files must show whether this is Galera.
+    /// Creates the PVCs that will keep a copy of the old data, and mounts each one together with
+    /// its server's data volume. If `is_topology_known` is false, the data files must reveal
+    /// whether this is a Galera cluster.
     #[serde(rename = "reserve")]
-    CreateArchiveClaims {
+    CreateOldDataPvcs {
         #[serde(rename = "isKindKnown")]
         is_topology_known: bool,
     },
-    /// Archives each data directory as `file`.
+    /// Saves each server's old data directory in an archive file named `file`.
     #[serde(rename = "archive")]
-    ArchiveData { file: String },
-    /// Replaces each data directory that is archived as `file`. With Galera, the first member gets
-    /// this state UUID, and the others none.
+    ArchiveOldData { file: String },
+    /// Replaces each data directory with the restored backup, provided that its old contents are
+    /// saved in the archive `file`. In a Galera cluster, only the first member gets `state_uuid`.
     #[serde(rename = "replace")]
     ReplaceData {
         file: String,
@@ -98,10 +101,11 @@ pub enum PhysicalRestoreAction {
     },
     /// Enables the scheduled events of the backup on one server.
     EnableEvents { ordinal: Ordinal },
-    /// Deletes the staging PVC and, in an abort, the archive PVCs.
+    /// Deletes the staging PVC. An abort also deletes the PVCs that were created for copies of the
+    /// old data.
     #[serde(rename = "release")]
     DeleteClaims {
         #[serde(rename = "archives")]
-        includes_archives: bool,
+        includes_old_data_pvcs: bool,
     },
 }

@@ -10,7 +10,7 @@ use crate::model::snapshot::{Member, Snapshot};
 /// The exit code of a killed process: 128 plus the number of SIGKILL.
 const SIGKILL_EXIT_CODE: i32 = 137;
 
-/// The record of a pod that is being deleted or was deleted.
+/// What was observed about the termination of one deleted pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PodTermination {
@@ -28,8 +28,8 @@ pub struct PodTermination {
     #[serde(default)]
     #[serde(rename = "end")]
     pub server_exit: Option<TerminatedServerExit>,
-    /// This termination says nothing about the next pods: the node did not respond, or the pod was
-    /// deleted with a grace period other than its own.
+    /// Whether this termination is useless for predicting how long other pods take to stop. That is
+    /// so if the node did not respond, or if the pod was deleted with a custom grace period.
     #[serde(default)]
     #[serde(rename = "apart")]
     pub is_unrepresentative: bool,
@@ -58,12 +58,12 @@ pub struct TerminationTiming {
     pub duration_seconds: i64,
     /// The pod still existed when its grace period ended.
     #[serde(rename = "late")]
-    pub is_late: bool,
+    pub outlived_grace_period: bool,
 }
 
 impl PodTermination {
-    /// Starts the record for a member's pod. `None`: the pod is not being deleted, or no server
-    /// runs in it.
+    /// Starts tracking the termination of a member's pod. Returns `None` if the pod is not being
+    /// deleted, or has no server to stop.
     pub fn new(snapshot: &Snapshot, member: &Member) -> Option<Self> {
         let pod = member.pod.as_ref()?;
         let deadline = pod.deletion_timestamp?;
@@ -137,7 +137,7 @@ impl PodTermination {
 
         self.timing = Some(TerminationTiming {
             duration_seconds,
-            is_late: duration_seconds >= grace_seconds,
+            outlived_grace_period: duration_seconds >= grace_seconds,
         });
     }
 
@@ -147,12 +147,14 @@ impl PodTermination {
             end.exit_code == SIGKILL_EXIT_CODE && end.reason != "OOMKilled"
         };
         !self.is_unrepresentative
-            && self.timing.is_some_and(|timing| timing.is_late)
+            && self
+                .timing
+                .is_some_and(|timing| timing.outlived_grace_period)
             && self.server_exit.as_ref().is_none_or(was_killed)
     }
 
-    /// Describes the exceeded grace period, worded to follow the name of the pod.
-    pub fn describe_overrun(&self) -> String {
+    /// Describes how the pod exceeded its grace period, as a phrase to put after the pod's name.
+    pub fn describe_grace_period_overrun(&self) -> String {
         format!(
             "did not stop within its grace period of {} s",
             self.grace_seconds

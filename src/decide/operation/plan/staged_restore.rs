@@ -7,30 +7,38 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 pub enum RestoreStep {
     /// Loads the dump into the staging databases.
-    Stage,
-    /// Exchanges the tables, and creates programs and accounts.
-    Swap,
-    /// Dumps what was replaced to a local file.
-    SaveReplaced,
-    /// Adds rows to tables that the cluster keeps.
-    Append,
-    /// Drops the scratch databases after a restore.
+    #[serde(rename = "stage")]
+    LoadIntoStaging,
+    /// Swaps the staged tables with the live ones, and creates the stored programs and user
+    /// accounts.
+    #[serde(rename = "swap")]
+    SwapTables,
+    /// Dumps the tables that the restore replaced to a local file.
+    #[serde(rename = "saveReplaced")]
+    SaveReplacedTables,
+    /// Inserts the dump's rows into the tables that the restore does not replace.
+    #[serde(rename = "append")]
+    AppendRows,
+    /// Drops the staging databases after a successful restore.
     Finish,
     /// Reverts the swap.
     SwapBack,
-    /// Dumps the restored tables after the swap was reverted, because clients may have written to
-    /// them.
-    SaveReverted,
-    /// Drops the scratch databases after an abort.
-    Discard,
+    /// During an abort, dumps the tables that had been restored to a local file, because clients
+    /// may have written to them.
+    #[serde(rename = "saveReverted")]
+    SaveRevertedTables,
+    /// Drops the staging databases after an abort.
+    #[serde(rename = "discard")]
+    DiscardStaging,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoreStepResult {
     /// The step is complete. Holds remarks for the user.
     Done(Vec<String>),
-    /// The step is complete, but the next one is not the usual one: it is an earlier one that a new
-    /// primary lacks, a later one, or none. Also holds remarks for the user.
+    /// The step is complete, and the restore jumps to the given step, or ends if that is `None`. It
+    /// jumps back if a new primary lacks the result of an earlier step. The second field holds
+    /// remarks for the user.
     ContinueAt(Option<RestoreStep>, Vec<String>),
     /// The server has rejected a statement of the file.
     Rejected(String),
@@ -40,13 +48,13 @@ impl RestoreStep {
     /// The step that usually follows. `None`: this is the last one.
     pub const fn successor(self) -> Option<Self> {
         match self {
-            Self::Stage => Some(Self::Swap),
-            Self::Swap => Some(Self::SaveReplaced),
-            Self::SaveReplaced => Some(Self::Append),
-            Self::Append => Some(Self::Finish),
-            Self::SwapBack => Some(Self::SaveReverted),
-            Self::SaveReverted => Some(Self::Discard),
-            Self::Finish | Self::Discard => None,
+            Self::LoadIntoStaging => Some(Self::SwapTables),
+            Self::SwapTables => Some(Self::SaveReplacedTables),
+            Self::SaveReplacedTables => Some(Self::AppendRows),
+            Self::AppendRows => Some(Self::Finish),
+            Self::SwapBack => Some(Self::SaveRevertedTables),
+            Self::SaveRevertedTables => Some(Self::DiscardStaging),
+            Self::Finish | Self::DiscardStaging => None,
         }
     }
 }

@@ -33,7 +33,9 @@ impl PrimaryMove {
         }
 
         // The old primary was not changed: so far, the failover has only moved the clients.
-        if responding_server(snapshot, self.from).is_none() && !self.may_be_read_only(begun_steps) {
+        if responding_server(snapshot, self.from).is_none()
+            && !self.may_old_primary_be_read_only(begun_steps)
+        {
             return Ok(self
                 .reversed()
                 .repoint_services_step(snapshot)?
@@ -55,14 +57,14 @@ impl PrimaryMove {
     }
 
     /// Whether the old primary may have been made read-only.
-    fn may_be_read_only(&self, begun_steps: &[StartedStep]) -> bool {
+    fn may_old_primary_be_read_only(&self, begun_steps: &[StartedStep]) -> bool {
         begun_steps
             .iter()
             .any(|step| step.action == Action::MakeReadOnly { ordinal: self.from })
     }
 
-    /// The steps that make the old primary the primary again. It has every transaction, so it is
-    /// made writable first, whatever state the others are in.
+    /// The steps that give the primary role back to the old primary. That server is made writable
+    /// first, without waiting for the others, because it has every transaction.
     fn steps_to_restore_old_primary(
         &self,
         snapshot: &Snapshot,
@@ -99,8 +101,8 @@ impl PrimaryMove {
         Ok(steps)
     }
 
-    /// The steps that make the old primary writable again after a timeout. Empty if it is writable,
-    /// or must not be.
+    /// The steps that make the old primary writable again after a switchover has timed out. Empty
+    /// if it is already writable, or if making it writable is unsafe.
     #[must_use]
     pub fn steps_to_restore_writes(
         &self,
@@ -118,7 +120,7 @@ impl PrimaryMove {
 
         match responding_server(snapshot, self.from) {
             Some(old) if !old.read_only => Vec::new(),
-            None if self.may_be_read_only(begun_steps) => {
+            None if self.may_old_primary_be_read_only(begun_steps) => {
                 vec![self.promote_step(snapshot, self.from)]
             }
             None => Vec::new(),
@@ -139,7 +141,8 @@ impl PrimaryMove {
         }
     }
 
-    /// The warning when the command ends while neither of the two servers was seen writable.
+    /// The warning to print if the command ends while neither the old nor the new primary is known
+    /// to be writable.
     #[must_use]
     pub fn no_writable_server_warning(
         &self,

@@ -38,8 +38,8 @@ impl FailedReplicaLogin {
     }
 }
 
-/// The DNS names of the pod of `source`, beginning with the one that has the form of
-/// `example_host`. A certificate may contain any of them.
+/// All DNS names of the pod `source`, since a TLS certificate may contain any of them. The name
+/// with the same form as `example_host` comes first.
 #[must_use]
 pub fn pod_host_names(snapshot: &Snapshot, example_host: &str, source: Ordinal) -> Vec<String> {
     let Some(preferred) = source_host_name(snapshot, example_host, source) else {
@@ -61,11 +61,12 @@ impl PrimaryMove {
     /// The servers that will replicate from the new primary, the old primary among them.
     #[must_use]
     pub fn future_replicas(&self, snapshot: &Snapshot) -> Vec<Ordinal> {
-        self.participants_except(snapshot, self.to)
+        self.participating_servers_except(snapshot, self.to)
     }
 
-    /// Whether the replicas reach their source through a Service that is moved. They may need that
-    /// name for the new primary, too, so the Service is moved before their source is changed.
+    /// Whether the replicas connect to the primary through one of the Services that the switchover
+    /// repoints. If so, the Service is repointed before the replicas are, because they may need it
+    /// to reach the new primary.
     pub(super) fn replicates_through_service(&self, snapshot: &Snapshot) -> bool {
         upstream_channel(snapshot, self.to)
             .and_then(|channel| service_for_host(snapshot, &channel.source_host))

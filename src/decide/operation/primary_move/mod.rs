@@ -31,10 +31,10 @@ use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
 use crate::decide::operation::plan::Step;
-use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWait};
+use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWaitSettings};
 
 pub use obstacle::{
-    PrimaryMoveError, PromotionObstacle, find_absent_replicas, needs_binlog_start,
+    PrimaryMoveError, PromotionObstacle, find_down_replicas, needs_binlog_start_position,
     replica_repair_commands, source_host_name, why_cannot_replicate_from, why_data_may_differ,
     why_not_promotable,
 };
@@ -46,7 +46,7 @@ use obstacle::{find_promotion_obstacle, no_service_obstacle};
 pub const WRITE_OUTAGE_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl PrimaryMove {
-    /// A move from one server to another, of which no step has begun.
+    /// Creates a move of the primary role from `from` to `to` that has not started yet.
     #[must_use]
     pub const fn new(from: Ordinal, to: Ordinal) -> Self {
         Self {
@@ -55,9 +55,9 @@ impl PrimaryMove {
             services: Vec::new(),
             role_label: None,
             has_begun_promotion: false,
-            absent_replicas: BTreeSet::new(),
+            down_replicas: BTreeSet::new(),
             detached_replicas: Vec::new(),
-            forfeited_replicas: BTreeSet::new(),
+            replicas_with_accepted_loss: BTreeSet::new(),
             semi_sync: None,
         }
     }
@@ -91,16 +91,16 @@ impl PrimaryMove {
         snapshot: &Snapshot,
         from: Ordinal,
         to: Ordinal,
-        absent_replicas: BTreeSet<Ordinal>,
+        down_replicas: BTreeSet<Ordinal>,
     ) -> Result<Self, PromotionObstacle> {
         if let Some(promotion_obstacle) =
-            find_promotion_obstacle(snapshot, from, to, &absent_replicas)
+            find_promotion_obstacle(snapshot, from, to, &down_replicas)
         {
             return Err(promotion_obstacle);
         }
 
         Ok(Self {
-            absent_replicas,
+            down_replicas,
             semi_sync: inherited_semi_sync(snapshot, from, to),
             ..Self::new(from, to)
         })
@@ -151,8 +151,8 @@ impl PrimaryMove {
         steps
     }
 
-    /// The remaining steps when the new server stays the primary, whatever state the others are in.
-    /// `status` then shows what is wrong with them.
+    /// The steps that complete the move to the new primary without waiting for the other servers.
+    /// Any problem left on those servers shows up in `status`.
     pub fn steps_to_keep_new_primary(
         &self,
         snapshot: &Snapshot,
@@ -196,8 +196,9 @@ impl PrimaryMove {
         Ok(steps)
     }
 
-    /// The steps that complete a promotion that has begun. They wait for no other server: every
-    /// replica had applied everything before, and no client can write now.
+    /// The steps that complete a promotion that has already begun. They do not wait for the other
+    /// servers, because the replicas caught up before the promotion began and clients cannot write
+    /// until it ends.
     fn finish_promotion_steps(&self, snapshot: &Snapshot) -> Result<Vec<Step>, PrimaryMoveWait> {
         self.ensure_can_become_writable(snapshot, self.to)?;
         Ok(vec![
@@ -340,8 +341,9 @@ impl PrimaryMove {
         self.has_begun_promotion || self.is_promoted(snapshot)
     }
 
-    /// Checks that two snapshots show no new transactions on the read-only old primary, where some
-    /// accounts can still write. After the promotion this no longer matters.
+    /// Checks that the old primary, now read-only, logged no new transactions between two
+    /// snapshots. Privileged accounts can write despite `read_only`. The check is skipped once the
+    /// promotion has begun.
     ///
     /// # Errors
     /// There are new transactions.
@@ -380,8 +382,9 @@ impl PrimaryMove {
         }
     }
 
-    /// Checks that every server has applied what the read-only old primary has logged. An empty
-    /// position would prove nothing (V38).
+    /// Checks that every replica has applied all transactions in the binary log of the read-only
+    /// old primary. An unexplained empty GTID position on the old primary fails the check, because
+    /// it proves nothing (V38).
     fn ensure_replicas_caught_up(
         &self,
         snapshot: &Snapshot,
@@ -398,7 +401,7 @@ impl PrimaryMove {
             return Err(PrimaryMoveWait::CurrentPositionNotLogged { old: source });
         }
 
-        for ordinal in self.participants_except(snapshot, self.from) {
+        for ordinal in self.participating_servers_except(snapshot, self.from) {
             let other = require_server(snapshot, ordinal)?;
             if self.must_catch_up(snapshot, ordinal)
                 && !other.gtid.applied_position().covers(old_position)
@@ -413,8 +416,9 @@ impl PrimaryMove {
         Ok(())
     }
 
-    /// Whether this server must have applied everything before the promotion. A delayed replica
-    /// gets the rest from the new primary.
+    /// Whether this server must have applied all of the old primary's transactions before the
+    /// promotion. A replica that is delayed on purpose need not: it gets the rest from the new
+    /// primary.
     #[must_use]
     pub fn must_catch_up(&self, snapshot: &Snapshot, ordinal: Ordinal) -> bool {
         ordinal == self.to
@@ -423,36 +427,37 @@ impl PrimaryMove {
                 && !responding_server(snapshot, ordinal).is_some_and(Server::is_delayed))
     }
 
-    /// All servers except `excluded`, detached replicas, and absent replicas that still run no
-    /// server.
-    fn participants_except(&self, snapshot: &Snapshot, excluded: Ordinal) -> Vec<Ordinal> {
+    /// The servers that take part in the move of the primary, other than `excluded`. Replicas that
+    /// are down, or that cannot replicate from the new primary, do not take part.
+    fn participating_servers_except(&self, snapshot: &Snapshot, excluded: Ordinal) -> Vec<Ordinal> {
         snapshot
             .expected_members()
             .map(|(ordinal, _)| ordinal)
             .filter(|ordinal| {
                 *ordinal != excluded
                     && (*ordinal == self.to || self.is_future_replica(*ordinal))
-                    && !self.is_absent(snapshot, *ordinal)
+                    && !self.is_replica_still_down(snapshot, *ordinal)
             })
             .collect()
     }
 
-    /// Whether this replica ran no server when the move began, and still runs none.
+    /// Whether this replica was down when the move of the primary began, and still is.
     #[must_use]
-    pub fn is_absent(&self, snapshot: &Snapshot, ordinal: Ordinal) -> bool {
-        (self.absent_replicas.contains(&ordinal) || self.forfeited_replicas.contains(&ordinal))
+    pub fn is_replica_still_down(&self, snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+        (self.down_replicas.contains(&ordinal)
+            || self.replicas_with_accepted_loss.contains(&ordinal))
             && responding_server(snapshot, ordinal).is_none()
     }
 
-    /// Returns the servers that still have to be pointed to the new primary, and the reason why one
-    /// that already was does not replicate yet.
+    /// Checks how far the replicas have switched to the new primary. Returns the servers that still
+    /// have to be repointed and, if a repointed server is not replicating yet, the reason.
     fn check_replicas(
         &self,
         snapshot: &Snapshot,
     ) -> Result<(Vec<Ordinal>, Option<PrimaryMoveWait>), PrimaryMoveWait> {
         let mut replicas_to_repoint = Vec::new();
         let mut pending_reason = None;
-        for ordinal in self.participants_except(snapshot, self.to) {
+        for ordinal in self.participating_servers_except(snapshot, self.to) {
             require_server(snapshot, ordinal)?;
             match replication_progress(snapshot, ordinal, self.to) {
                 ReplicationProgress::NotStarted => replicas_to_repoint.push(ordinal),
@@ -497,7 +502,7 @@ impl PrimaryMove {
 
 /// A note on what happens to the replicas that run no server. `None`: there are none.
 #[must_use]
-pub fn absent_replicas_note(
+pub fn down_replicas_note(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Ordinal,
@@ -560,8 +565,8 @@ fn require_server(snapshot: &Snapshot, ordinal: Ordinal) -> Result<&Server, Prim
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicationProgress {
     Replicating,
-    /// The server is not configured for that source, or its replication was stopped by a statement
-    /// and not by an error.
+    /// The server is not configured to replicate from that source, or its replication was stopped
+    /// deliberately rather than by an error.
     NotStarted,
     /// The server is configured for that source, but does not replicate yet.
     Pending(PrimaryMoveWait),
@@ -579,8 +584,9 @@ pub fn replication_progress(
         resolve_channel_source(snapshot, ordinal, channel) == ReplicationSource::Pod(source)
     });
 
-    match channel.filter(|channel| !was_stopped(channel) && !has_reached_itself(snapshot, channel))
-    {
+    match channel.filter(|channel| {
+        !was_stopped_without_error(channel) && !has_connected_to_itself(snapshot, channel)
+    }) {
         None => ReplicationProgress::NotStarted,
         Some(channel) if channel.is_running() => ReplicationProgress::Replicating,
         Some(channel) => ReplicationProgress::Pending(PrimaryMoveWait::NotReplicating {
@@ -591,9 +597,9 @@ pub fn replication_progress(
     }
 }
 
-/// Whether the IO thread has stopped because a Service, which is moved with a delay, still led to
-/// the replica itself.
-fn has_reached_itself(snapshot: &Snapshot, channel: &ReplicationChannel) -> bool {
+/// Whether the replica's IO thread stopped because the replica connected to itself. This happens
+/// when its source is a Service that has not switched to the new primary yet.
+fn has_connected_to_itself(snapshot: &Snapshot, channel: &ReplicationChannel) -> bool {
     const SAME_SERVER_ID: u32 = 1593;
     let error = channel
         .io_error
@@ -603,7 +609,7 @@ fn has_reached_itself(snapshot: &Snapshot, channel: &ReplicationChannel) -> bool
         && service_for_host(snapshot, &channel.source_host).is_some()
 }
 
-fn was_stopped(channel: &ReplicationChannel) -> bool {
+fn was_stopped_without_error(channel: &ReplicationChannel) -> bool {
     let stopped = channel.io_thread == IoThreadState::No || !channel.is_sql_thread_running;
     stopped && channel.io_error.is_none() && channel.sql_error.is_none()
 }
@@ -625,21 +631,21 @@ pub fn make_read_only_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
     )
 }
 
-/// The semi-sync settings that `to` inherits from `from`, so that commits still wait for a replica.
-/// If every server has semi-synchronous replication enabled, nothing is changed, because a later
-/// failover relies on that.
+/// The semi-sync settings to copy from the old primary `from` to the new primary `to`, so that
+/// commits still wait for a replica. Returns `None` if `from` does not use semi-sync, or if `to`
+/// already has it enabled. The latter setup is left alone because a later failover relies on it.
 #[must_use]
 pub fn inherited_semi_sync(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Ordinal,
-) -> Option<SemiSyncWait> {
+) -> Option<SemiSyncWaitSettings> {
     let old = responding_server(snapshot, from)?;
     let new = responding_server(snapshot, to)?;
     let timeout_ms = old
         .semi_sync_timeout_ms
         .filter(|_| old.semi_sync.is_enabled_as_primary && !new.semi_sync.is_enabled_as_primary)?;
-    Some(SemiSyncWait {
+    Some(SemiSyncWaitSettings {
         timeout_ms,
         waits_after_sync: old.semi_sync.waits_after_sync,
     })
@@ -657,8 +663,8 @@ fn record_new_primary_step(snapshot: &Snapshot, ordinal: Ordinal, from: Ordinal)
     )
 }
 
-/// The transactions that `server` has written itself and `other` lacks. Those from third servers do
-/// not count: they may have arrived after `other` was queried.
+/// The transactions that originated on `server` and are missing on `other`. Transactions that
+/// originated elsewhere are ignored, because they may have reached `other` after it was queried.
 pub fn own_errant_transactions(server: &Server, other: &Server) -> Option<ErrantRange> {
     server
         .errant_against(other)

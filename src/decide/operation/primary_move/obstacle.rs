@@ -25,9 +25,9 @@ pub enum PromotionObstacle {
     /// This server cannot become the primary; another one may.
     UnfitCandidate(String),
     /// The old primary or another replica prevents the promotion.
-    UnfitOtherServer(String),
+    BlockedByOtherServer(String),
     /// The old primary would accept writes after its next restart.
-    StartsWritable(String),
+    OldPrimaryStartsWritable(String),
 }
 
 impl PromotionObstacle {
@@ -36,8 +36,8 @@ impl PromotionObstacle {
         match self {
             Self::NoService(why)
             | Self::UnfitCandidate(why)
-            | Self::UnfitOtherServer(why)
-            | Self::StartsWritable(why) => why,
+            | Self::BlockedByOtherServer(why)
+            | Self::OldPrimaryStartsWritable(why) => why,
         }
     }
 }
@@ -57,8 +57,8 @@ pub(super) fn no_service_obstacle(pod: &str) -> PromotionObstacle {
     ))
 }
 
-/// The host name by which a replica reaches `source`, given that it reaches another pod of the
-/// StatefulSet as `example_host`.
+/// The host name that a replica should use to reach the pod `source`. It has the same form as
+/// `example_host`, a name by which the replica already reaches another pod.
 #[must_use]
 pub fn source_host_name(
     snapshot: &Snapshot,
@@ -86,10 +86,10 @@ pub fn source_host_name(
     has_headless_service.then(|| format!("{pod}.{service}"))
 }
 
-/// Replicas that run no server now. A switchover leaves them out: they continue from the old
-/// primary when they are back.
+/// The replicas that are down. A switchover skips them, and they resume replicating from the old
+/// primary when they come back.
 #[must_use]
-pub fn find_absent_replicas(
+pub fn find_down_replicas(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Option<Ordinal>,
@@ -130,7 +130,7 @@ pub(super) fn find_promotion_obstacle(
             return Some(if ordinal == to {
                 PromotionObstacle::UnfitCandidate(why)
             } else {
-                PromotionObstacle::UnfitOtherServer(why)
+                PromotionObstacle::BlockedByOtherServer(why)
             });
         };
         if ordinal == to {
@@ -138,7 +138,9 @@ pub(super) fn find_promotion_obstacle(
                 return Some(PromotionObstacle::UnfitCandidate(format!("{pod} {why}")));
             }
         } else if let Some(why) = why_setup_is_unsupported(snapshot, ordinal, replica, from) {
-            return Some(PromotionObstacle::UnfitOtherServer(format!("{pod} {why}")));
+            return Some(PromotionObstacle::BlockedByOtherServer(format!(
+                "{pod} {why}"
+            )));
         } else if let Some(why) =
             why_binlog_is_insufficient(snapshot, ordinal, to).filter(|_| replica.is_delayed())
         {
@@ -160,7 +162,7 @@ pub(super) fn find_promotion_obstacle(
         let why = format!(
             "gtid_current_pos of {old} is not the last position in its binary log, so it could not continue from there as a replica"
         );
-        return Some(PromotionObstacle::UnfitOtherServer(why));
+        return Some(PromotionObstacle::BlockedByOtherServer(why));
     }
 
     let files = snapshot
@@ -169,17 +171,17 @@ pub(super) fn find_promotion_obstacle(
         .and_then(|member| member.files.known().ok());
     match files.and_then(|disk| disk.starts_read_only) {
         Some(true) => None,
-        Some(false) => Some(PromotionObstacle::StartsWritable(format!(
+        Some(false) => Some(PromotionObstacle::OldPrimaryStartsWritable(format!(
             "read_only at the next start of {old}, by its configuration: OFF"
         ))),
-        None => Some(PromotionObstacle::UnfitOtherServer(format!(
+        None => Some(PromotionObstacle::BlockedByOtherServer(format!(
             "it is unknown whether the configuration of {old} starts it read-only"
         ))),
     }
 }
 
-/// Why this replica of `primary` cannot be promoted, regardless of its position. The text follows
-/// the name of its pod.
+/// The reason why this replica of `primary` cannot be promoted even if it has caught up, as a
+/// phrase to put after its pod's name.
 pub fn why_not_promotable(
     snapshot: &Snapshot,
     ordinal: Ordinal,
@@ -196,8 +198,8 @@ pub fn why_not_promotable(
         .or_else(|| (!logs_replicated_writes).then(unlogged_reason))
 }
 
-/// Why the data of a replica may differ from that of its primary, whatever its position is. Such a
-/// server can stay a replica.
+/// The reason why a replica's data may differ from its primary's even when it has caught up, if
+/// any. Such a server can stay a replica, but should not be promoted.
 #[must_use]
 pub fn why_data_may_differ(replica: &Server) -> Option<String> {
     let [channel] = &replica.channels[..] else {
@@ -239,10 +241,10 @@ pub fn why_cannot_replicate_from(
         .or_else(|| why_binlog_is_insufficient(snapshot, ordinal, source))
 }
 
-/// Whether it matters where the binary logs begin: a server may change its source while it is
-/// behind, or may have errant transactions.
+/// Whether the GTID position at which each server's binary logs begin has to be queried. It is
+/// needed if a server may change its source while it is behind, or may have errant transactions.
 #[must_use]
-pub fn needs_binlog_start(snapshot: &Snapshot) -> bool {
+pub fn needs_binlog_start_position(snapshot: &Snapshot) -> bool {
     let servers = || {
         snapshot
             .members
@@ -258,7 +260,7 @@ pub fn needs_binlog_start(snapshot: &Snapshot) -> bool {
         })
     };
     let may_have_errant_transactions =
-        |subject: &Server| servers().any(|other| subject.needs_log_start(other));
+        |subject: &Server| servers().any(|other| subject.needs_source_binlog_start(other));
     // In the middle of a switchover, the old primary has a source, too.
     let is_mid_switchover = servers().all(|subject| !subject.channels.is_empty());
 
@@ -297,8 +299,8 @@ fn why_binlog_is_insufficient(
     }
 }
 
-/// The statements that correct the settings of the replicas of `primary`, where that cannot lose or
-/// repeat a transaction.
+/// SQL commands for the user that correct the settings of the replicas of `primary`. Only
+/// corrections that can neither lose nor repeat a transaction are included.
 #[must_use]
 pub fn replica_repair_commands(snapshot: &Snapshot, primary: Ordinal) -> Vec<NextCommand> {
     let mut commands = Vec::new();
@@ -341,9 +343,9 @@ pub fn replica_repair_commands(snapshot: &Snapshot, primary: Ordinal) -> Vec<Nex
     commands
 }
 
-/// Whether `gtid_current_pos`, from which a primary continues as a replica, is the last position
-/// that it has logged. While clients write, the server reads the two values at different moments,
-/// but its own last write is known to be in both.
+/// Whether the primary could become a replica at the right position: its `gtid_current_pos` must
+/// match the end of its binary log. A difference is tolerated if both are the primary's own writes,
+/// because the two values are read at different moments while clients write.
 fn can_continue_as_replica(primary: &Server) -> bool {
     let is_same_position = |last: &Gtid, current: &Gtid| {
         current == last || (last.server == primary.server_id && current.server == primary.server_id)

@@ -30,8 +30,8 @@ pub struct RoleLabelChange {
     pub value: Option<String>,
 }
 
-/// The role labels that still have to change. The new primary comes first, so that after an
-/// interruption the old one still shows that work remains.
+/// The changes to the pods' role labels that are still pending. The new primary is relabelled
+/// first, so that after an interruption the old primary's label shows that the work is unfinished.
 #[must_use]
 pub fn pending_label_changes(
     snapshot: &Snapshot,
@@ -116,9 +116,8 @@ pub fn ensure_endpoints_updated(
 }
 
 impl PrimaryMove {
-    /// Adds the Services to move, and the primary's role label. The label is recorded now, because
-    /// once the old pod is deleted, a Service that selects it may not show which cluster it belongs
-    /// to.
+    /// Adds the Services to repoint, and the role label of the primary's pod. The label is saved up
+    /// front because it may be impossible to determine once the old primary's pod is deleted.
     #[must_use]
     pub fn with_services(self, snapshot: &Snapshot, services: Vec<String>) -> Self {
         Self {

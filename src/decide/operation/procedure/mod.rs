@@ -6,7 +6,7 @@ pub mod undo;
 use jiff::Timestamp;
 
 use crate::decide::finding::NextCommand;
-use crate::decide::volumes::report::{VolumeOutcome, VolumeReport};
+use crate::decide::volumes::report::{PvcOperationOutcome, PvcOperationReport};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -17,20 +17,20 @@ use super::plan::memo::Memo;
 use super::plan::{Decision, StartedStep, Step};
 use crate::decide::stop_record::ClusterStopRecord;
 use crate::decide::wait_reason::WaitReason;
-use undo::{plan_revert, step_to_match_pods};
+use undo::{plan_revert, step_to_match_replicas_to_pods};
 
 /// The rules of one kind of operation. The implementing type holds what the journal stores for that
 /// kind.
 pub trait Procedure {
-    /// Decides what to do next, in any state that a killed command can leave behind. The result
-    /// must depend only on the snapshot and the journal.
+    /// Decides what to do next. The result must depend only on the snapshot and the journal, and
+    /// must be correct in any state that a killed command can leave behind.
     ///
     /// # Errors
-    /// A required fact is not known.
+    /// Required information about the cluster could not be read.
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why>;
 
-    /// The summary to print when the operation has completed. `stop_record` is the journal's record
-    /// of the stop at that time.
+    /// The summary to print when the operation has completed. `stop_record` describes how the
+    /// cluster was stopped, if the journal has such an entry.
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
@@ -48,24 +48,25 @@ pub trait Procedure {
         default_summary
     }
 
-    /// Why the operation failed and reverted itself. Asked once nothing is left to do.
+    /// The reason why the operation failed and rolled itself back, if it did. Called when no steps
+    /// remain.
     fn failure_message(&self) -> Option<String> {
         None
     }
 
-    /// The result for each PVC of the cluster `name`, shown instead of any other summary. `why` is
-    /// the reason for an early end.
+    /// For an operation on PVCs: the report with the result for each PVC of the cluster `name`,
+    /// which replaces the usual summary. `why` is the reason if the operation ended early.
     fn volume_report(
         &self,
         _name: &str,
-        _outcome: VolumeOutcome,
+        _outcome: PvcOperationOutcome,
         _why: Option<&str>,
-    ) -> Option<VolumeReport> {
+    ) -> Option<PvcOperationReport> {
         None
     }
 
-    /// Whether the remaining steps are safe even if a network partition has just begun, so that
-    /// their checks need not be seconds apart.
+    /// Whether the remaining steps are safe even during an undetected network partition. If so, the
+    /// two snapshots before each step need no delay between them.
     fn is_partition_safe(&self) -> bool {
         false
     }
@@ -80,12 +81,13 @@ pub trait Procedure {
         plan_revert(snapshot, memo, started_steps)
     }
 
-    /// Compares two checks that both lead to the same step, to see whether the step may run. The
-    /// difference between them may show what neither shows alone.
+    /// Decides whether the next step may run, by comparing two snapshots that both call for that
+    /// step. The comparison can reveal problems that a single snapshot cannot, such as a replica
+    /// that makes no progress.
     ///
     /// # Errors
-    /// What is not confirmed yet, worded to follow "waiting: ".
-    fn verify_two_checks(
+    /// A message for the user that says what the operation is still waiting for.
+    fn verify_stable_between(
         &self,
         _first: &Snapshot,
         _second: &Snapshot,
@@ -94,16 +96,16 @@ pub trait Procedure {
         Ok(())
     }
 
-    /// The step that reverts, after a timeout, a change on which the controller has not acted: it
-    /// might still act hours later (safety B7). `None`: there is no such change, or another client
-    /// has overwritten it.
+    /// The step that withdraws a change that the controller has not acted on within the time limit.
+    /// Otherwise the controller might act on it hours later (safety B7). Returns `None` if there is
+    /// no such change, or if another client has overwritten it.
     fn revert_after_timeout(
         &self,
         snapshot: &Snapshot,
         memo: &Memo,
         started_steps: &[StartedStep],
     ) -> Option<Step> {
-        step_to_match_pods(snapshot, memo, started_steps, None)
+        step_to_match_replicas_to_pods(snapshot, memo, started_steps, None)
     }
 
     /// The steps that let clients write again if the command ends early.
@@ -137,8 +139,8 @@ pub trait Procedure {
         None
     }
 
-    /// Whether the operation replaces pods one by one, so that the first pods show how long the
-    /// next ones take to stop.
+    /// Whether the operation should measure how long pods take to stop. Operations that replace
+    /// pods one by one use this to predict the time for the remaining pods.
     fn measures_pod_termination(&self) -> bool {
         false
     }
@@ -153,7 +155,8 @@ pub trait Procedure {
         None
     }
 
-    /// The queries to run before the first step, in addition to the usual check.
+    /// The extra queries that this operation needs before its first step, in addition to the usual
+    /// snapshot.
     fn preflight_queries(&self, _snapshot: &Snapshot) -> Vec<PreflightQuery> {
         Vec::new()
     }
@@ -163,7 +166,8 @@ pub trait Procedure {
         Vec::new()
     }
 
-    /// Records facts from a snapshot, before the decision on that snapshot is made.
+    /// Saves what the operation must remember from a snapshot. Called before the next step is
+    /// decided from that snapshot.
     fn record_observations(&mut self, _snapshot: &Snapshot) {}
 
     /// Records that a step begins.
@@ -179,8 +183,9 @@ pub trait Procedure {
     /// Forgets the state files that were read, because servers may have run on them since.
     fn forget_state_files(&mut self) {}
 
-    /// Adopts the changes that other clients have made. The user then sees and confirms the plan
-    /// from the new state. Returns whether earlier results about volumes are outdated.
+    /// Accepts the changes that other clients made during an interruption as the new starting
+    /// point, for which the user then confirms a new plan. Returns whether the volumes have to be
+    /// reread.
     fn adopt_external_changes(
         &mut self,
         _snapshot: &Snapshot,
@@ -218,12 +223,13 @@ impl OperationSummary {
 pub enum PreflightQuery {
     /// Whether the possible donors accept the SST account, so that this member can receive an SST.
     DonorLogins(Ordinal),
-    /// Whether it is certain that this server is not running on a node that does not respond.
+    /// Asks whether any node is unresponsive, because this server might still be running on such a
+    /// node.
     UnresponsiveNodes(Ordinal),
     /// Whether client statements would keep this server from becoming read-only.
     BlockingStatements(Ordinal),
-    /// What clients are doing on the primary `from`, which `to` is to replace. Shown in the
-    /// scorecards.
+    /// Asks what clients are doing on the primary `from`, which `to` is about to replace. The
+    /// answer is shown to the user before the switchover.
     ClientActivity { from: Ordinal, to: Ordinal },
     /// Whether the future replicas can log in to the server that the plan promotes.
     ReplicaLogins,

@@ -80,7 +80,7 @@ pub fn plan_galera_revert(
             .into_iter()
             .map(|(from, to)| revert_range_step(snapshot, from, to)),
     );
-    steps.extend(step_to_restore_when_scaled(snapshot, started_steps));
+    steps.extend(step_to_restore_retention_policy(snapshot, started_steps));
     steps.extend(operator_settings::revert_operator_settings_steps(
         snapshot,
         memo,
@@ -99,7 +99,7 @@ pub fn plan_galera_revert(
 }
 
 /// The step that restores `whenScaled`, if this operation has changed it.
-pub fn step_to_restore_when_scaled(
+pub fn step_to_restore_retention_policy(
     snapshot: &Snapshot,
     started_steps: &[StartedStep],
 ) -> Option<Step> {
@@ -110,11 +110,12 @@ pub fn step_to_restore_when_scaled(
             }
     });
     (was_changed && !snapshot.objects.stateful_set.deletes_claims_when_scaled)
-        .then(Step::restore_when_scaled)
+        .then(Step::restore_pvc_retention_policy)
 }
 
-/// The range changes that lead from `current_range` back to the original range, in order. `None`:
-/// this operation neither wrote nor found `current_range`.
+/// The changes, as `(from, to)` pairs in order, that take the StatefulSet's ordinals from
+/// `current_range` back to the original range. Returns `None` if `current_range` was set by another
+/// client.
 pub fn range_changes_to_revert(
     memo: &Memo,
     started_steps: &[StartedStep],
@@ -124,7 +125,7 @@ pub fn range_changes_to_revert(
     for change in started_steps
         .iter()
         .filter(|step| !step.is_reversal)
-        .filter_map(|step| step.action.range_change())
+        .filter_map(|step| step.action.ordinal_range_change())
     {
         if !changes.contains(&change) {
             changes.push(change);
@@ -151,7 +152,7 @@ pub fn range_changes_to_revert(
 }
 
 /// Formats a range for the description of a step.
-pub fn describe_range(range: OrdinalRange) -> String {
+pub fn describe_ordinal_range(range: OrdinalRange) -> String {
     format!(
         "replicas {}, ordinals.start {}",
         range.replicas, range.start
@@ -165,19 +166,20 @@ fn revert_range_step(snapshot: &Snapshot, from: OrdinalRange, to: OrdinalRange) 
             snapshot.pod_name(Ordinal(to.start + to.replicas - 1))
         )
     } else {
-        format!("set the StatefulSet back to {}", describe_range(to))
+        format!("set the StatefulSet back to {}", describe_ordinal_range(to))
     };
 
     Step::new(
-        format!("back to {}", describe_range(to)),
+        format!("back to {}", describe_ordinal_range(to)),
         description,
         Action::SetOrdinalRange { from, to },
     )
 }
 
-/// The step that, after a timeout, sets the range to match the existing pods, or else to
-/// `fallback`. `None`: the range matches already, or another client has changed it.
-pub fn step_to_match_pods(
+/// The step that, after a timeout, sets the StatefulSet's ordinals to match the pods that actually
+/// exist. If they already match, it uses `fallback` instead. Returns `None` if there is nothing to
+/// set, or if another client has changed the ordinals.
+pub fn step_to_match_replicas_to_pods(
     snapshot: &Snapshot,
     memo: &Memo,
     started_steps: &[StartedStep],
@@ -189,7 +191,7 @@ pub fn step_to_match_pods(
     // A pod that is missing for any reason other than a change by this operation must come back.
     let was_changed = started_steps
         .iter()
-        .any(|step| step.action.range_change().is_some());
+        .any(|step| step.action.ordinal_range_change().is_some());
     if !was_changed || !memo.expected_ranges.contains(&from) {
         return None;
     }
@@ -205,7 +207,8 @@ pub fn step_to_match_pods(
     )
 }
 
-/// The range that matches the existing pods. `None`: the StatefulSet already has that range.
+/// The ordinal range that matches the existing pods. Returns `None` if the StatefulSet already has
+/// that range.
 pub fn range_matching_pods(snapshot: &Snapshot) -> Option<OrdinalRange> {
     let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     let is_staying = |ordinal: &Ordinal, pod: &Pod| {

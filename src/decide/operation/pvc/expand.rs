@@ -16,7 +16,8 @@ use crate::decide::volumes::expand::{
     ExpansionDecision, decide_expansion, has_file_system_grown, has_reached_size,
 };
 use crate::decide::volumes::report::{
-    ClaimChangeState, ClaimReport, VolumeOutcome, VolumeReport, format_volume_count, was_or_were,
+    ClaimChangeState, ClaimReport, PvcOperationOutcome, PvcOperationReport, format_volume_count,
+    was_or_were,
 };
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
@@ -40,7 +41,8 @@ const EXPANSION_TIMEOUT: Duration = Duration::from_secs(600);
 #[serde(rename_all = "camelCase")]
 pub struct ExpandProcedure {
     size: Quantity,
-    items: Vec<ClaimReport>,
+    #[serde(rename = "items")]
+    pvc_reports: Vec<ClaimReport>,
     /// The requested size of each PVC before the first step.
     #[serde(rename = "requests")]
     original_requests: BTreeMap<Ordinal, String>,
@@ -50,7 +52,8 @@ pub struct ExpandProcedure {
     /// The size in the claim template, if it is smaller than the new size.
     #[serde(rename = "template")]
     smaller_template_size: Option<Quantity>,
-    /// Which claim template to change. `None` while a rollout is unfinished.
+    /// The volume claim template that the user should change to the new size. `None` while a
+    /// rollout is unfinished.
     #[serde(default)]
     #[serde(rename = "replaceable")]
     template_to_replace: Option<ClaimTemplate>,
@@ -77,7 +80,7 @@ pub fn begin_expand(
         ExpansionDecision::Expand(growths) => growths,
     };
 
-    let mut items = Vec::new();
+    let mut pvc_reports = Vec::new();
     let mut original_requests = BTreeMap::new();
     let mut original_file_system_sizes = BTreeMap::new();
     for growth in growths {
@@ -87,7 +90,7 @@ pub fn begin_expand(
         } else {
             format!("from {requested_size} to {size}")
         };
-        items.push(ClaimReport::new(
+        pvc_reports.push(ClaimReport::new(
             &growth.volume,
             growth.ordinal,
             ClaimChangeState::WouldExpand,
@@ -116,7 +119,7 @@ pub fn begin_expand(
         snapshot,
         ExpandProcedure {
             size: size.clone(),
-            items,
+            pvc_reports,
             original_requests,
             original_file_system_sizes,
             smaller_template_size,
@@ -223,15 +226,15 @@ impl ExpandProcedure {
         }
     }
 
-    fn failed_item(&self) -> Option<&ClaimReport> {
-        self.items
+    fn first_failed_pvc(&self) -> Option<&ClaimReport> {
+        self.pvc_reports
             .iter()
             .find(|item| item.state == ClaimChangeState::Failed)
     }
 
     fn describe_result(&self, name: &str) -> String {
         let expanded_count = self
-            .items
+            .pvc_reports
             .iter()
             .filter(|item| {
                 matches!(
@@ -240,7 +243,7 @@ impl ExpandProcedure {
                 )
             })
             .count();
-        if expanded_count == self.items.len() {
+        if expanded_count == self.pvc_reports.len() {
             return format!(
                 "{} of {name} {} {} now.",
                 format_volume_count(expanded_count),
@@ -251,14 +254,14 @@ impl ExpandProcedure {
 
         format!(
             "{expanded_count} of {} of {name} {} expanded. Kubernetes continues an expansion that was requested.",
-            format_volume_count(self.items.len()),
+            format_volume_count(self.pvc_reports.len()),
             was_or_were(expanded_count)
         )
     }
 
     /// The note that a new member would get a smaller volume, because the claim template cannot be
     /// changed.
-    fn template_note(&self, name: &str) -> Option<String> {
+    fn smaller_template_note(&self, name: &str) -> Option<String> {
         let template_size = self.smaller_template_size.as_ref()?;
         let size = &self.size;
         let fact = format!(
@@ -281,15 +284,16 @@ impl ExpandProcedure {
     }
 }
 
-/// A new StatefulSet knows no earlier revision, so a pod that a partition holds back would get the
-/// newest template at its next start. That is why no replacement is offered during a rollout.
+/// The volume claim template that the user could enlarge by recreating the StatefulSet. Returns
+/// `None` during a rollout, because a recreated StatefulSet would give the newest pod template even
+/// to pods that the partition holds back.
 fn replaceable_template(snapshot: &Snapshot) -> Option<ClaimTemplate> {
     ClaimTemplate::for_data_directory(snapshot).filter(|_| !is_rolling_out(snapshot))
 }
 
 impl Procedure for ExpandProcedure {
     fn decide(&self, snapshot: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
-        if let Some(item) = self.failed_item() {
+        if let Some(item) = self.first_failed_pvc() {
             let refusal = Refusal::new(
                 &NOT_EXPANDED,
                 format!("{} was not expanded: {}", item.name, item.reason),
@@ -300,7 +304,7 @@ impl Procedure for ExpandProcedure {
         }
 
         let mut steps = Vec::new();
-        for item in self.items.iter().filter(|item| item.is_unfinished()) {
+        for item in self.pvc_reports.iter().filter(|item| item.is_unfinished()) {
             let from = find_pvc(snapshot, item)?
                 .and_then(|claim| claim.requested_size.clone())
                 .unwrap_or_default();
@@ -324,7 +328,7 @@ impl Procedure for ExpandProcedure {
         }
 
         let notes = self
-            .template_note(&snapshot.target.name)
+            .smaller_template_note(&snapshot.target.name)
             .into_iter()
             .collect();
         Ok(Decision::Proceed(Plan {
@@ -361,7 +365,7 @@ impl Procedure for ExpandProcedure {
         self.completion_summary(snapshot, None)
     }
 
-    /// An expansion does not depend on the servers.
+    /// Always true, because expanding a volume does not depend on the state of the servers.
     fn is_partition_safe(&self) -> bool {
         true
     }
@@ -370,15 +374,15 @@ impl Procedure for ExpandProcedure {
         self.template_to_replace = replaceable_template(snapshot);
 
         while let Some(index) = self
-            .items
+            .pvc_reports
             .iter()
             .position(ClaimReport::is_unfinished)
-            .filter(|_| self.failed_item().is_none())
+            .filter(|_| self.first_failed_pvc().is_none())
         {
-            let Ok(status) = self.expansion_status(snapshot, &self.items[index]) else {
+            let Ok(status) = self.expansion_status(snapshot, &self.pvc_reports[index]) else {
                 return;
             };
-            let item = &mut self.items[index];
+            let item = &mut self.pvc_reports[index];
             (item.state, item.reason) = status;
             if item.is_unfinished() {
                 return;
@@ -388,7 +392,7 @@ impl Procedure for ExpandProcedure {
 
     fn record_result(&mut self, action: &Action, _results: &ActionResults, _is_aborting: bool) {
         if let Some(item) = self
-            .items
+            .pvc_reports
             .iter_mut()
             .find(|item| action.pvc_name() == Some(&item.name))
         {
@@ -399,27 +403,27 @@ impl Procedure for ExpandProcedure {
     fn volume_report(
         &self,
         name: &str,
-        outcome: VolumeOutcome,
+        outcome: PvcOperationOutcome,
         why: Option<&str>,
-    ) -> Option<VolumeReport> {
-        let (outcome, why) = if self.failed_item().is_some() {
-            (VolumeOutcome::Failed, None)
+    ) -> Option<PvcOperationReport> {
+        let (outcome, why) = if self.first_failed_pvc().is_some() {
+            (PvcOperationOutcome::Failed, None)
         } else {
             (outcome, why)
         };
 
-        let mut report = VolumeReport::new(outcome, &self.items, why);
+        let mut report = PvcOperationReport::new(outcome, &self.pvc_reports, why);
         report.message = match outcome {
-            VolumeOutcome::Declined | VolumeOutcome::NoTerminal => {
-                return Some(VolumeReport {
+            PvcOperationOutcome::Declined | PvcOperationOutcome::NoTerminal => {
+                return Some(PvcOperationReport {
                     message: "Nothing was changed.".to_owned(),
                     ..report
                 });
             }
-            VolumeOutcome::NothingToDo => {
+            PvcOperationOutcome::NothingToDo => {
                 format!("Every volume of {name} already has {} or more.", self.size)
             }
-            VolumeOutcome::Planned | VolumeOutcome::Denied => {
+            PvcOperationOutcome::Planned | PvcOperationOutcome::Denied => {
                 format!(
                     "{} would be expanded to {}, one after the other.",
                     format_volume_count(report.count_in_state(ClaimChangeState::WouldExpand)),
@@ -439,11 +443,14 @@ impl Procedure for ExpandProcedure {
                 vec![NextCommand::kubectl(&format!("describe pvc {}", item.name))],
             );
         } else if let Some(note) = self
-            .template_note(name)
-            .filter(|_| outcome != VolumeOutcome::Stopped)
+            .smaller_template_note(name)
+            .filter(|_| outcome != PvcOperationOutcome::Stopped)
         {
             report.notes = vec![note];
-            let is_expanded = matches!(outcome, VolumeOutcome::Done | VolumeOutcome::NothingToDo);
+            let is_expanded = matches!(
+                outcome,
+                PvcOperationOutcome::Done | PvcOperationOutcome::NothingToDo
+            );
             if let Some(template) = self.template_to_replace.as_ref().filter(|_| is_expanded) {
                 report.next_commands = template.resize_commands(name, &self.size);
             }

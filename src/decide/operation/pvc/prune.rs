@@ -13,14 +13,16 @@ use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::volumes::{CHANGED_MEANWHILE, NO_DELETABLE_VOLUME};
 use crate::decide::volumes::prune::{
-    LeftoverDecision, LeftoverVolumes, SurvivingData, autoscaler_refusal, confirm_surviving_data,
-    decide_leftover, find_isolated_leftover, find_leftovers, is_same_history, stateful_set_refusal,
-    surviving_data, unhealthy_cluster_refusal,
+    DataOnAllMembers, LeftoverDecision, LeftoverVolumes, autoscaler_refusal,
+    confirm_data_on_all_members, data_on_all_members, decide_leftover, find_leftovers,
+    find_possibly_diverged_leftover, is_same_history, stateful_set_refusal,
+    unhealthy_cluster_refusal,
 };
 use crate::decide::volumes::report::{
-    ClaimChangeState, ClaimReport, VolumeOutcome, VolumeReport, format_volume_count, was_or_were,
+    ClaimChangeState, ClaimReport, PvcOperationOutcome, PvcOperationReport, format_volume_count,
+    was_or_were,
 };
-use crate::model::disk::Disk;
+use crate::model::disk::DataDirState;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::other_controllers::OtherControllers;
@@ -44,58 +46,62 @@ const NOT_READ_YET_REASON: &str = "its contents are not read yet";
 pub struct PruneProcedure {
     #[serde(rename = "accepted")]
     accepted_loss: Option<LossToken>,
-    /// The uid and `metadata.generation` of the StatefulSet: after a change, a server may have run
-    /// on the volumes.
+    /// The StatefulSet's uid and `metadata.generation` when the prune began. If either changes, a
+    /// server may have run on the volumes.
     #[serde(rename = "set")]
-    set_identity: (String, i64),
+    stateful_set_uid_and_generation: (String, i64),
     /// The PVCs, sorted by ordinal. For each ordinal, the data PVC comes first.
-    items: Vec<ClaimReport>,
-    /// What the helper pods have read, kept until the volumes are assessed.
+    #[serde(rename = "items")]
+    pvc_reports: Vec<ClaimReport>,
+    /// The files that helper pods have read from each volume, kept until it is decided whether to
+    /// delete that volume.
     #[serde(rename = "files")]
-    unassessed_files: BTreeMap<Ordinal, Fact<Disk>>,
-    /// The members' data when the operation began. A volume that was ahead must not be deleted just
-    /// because the members have passed its seqno since.
+    unassessed_files: BTreeMap<Ordinal, Fact<DataDirState>>,
+    /// The position of the running members when the prune began. Volumes are compared with this
+    /// position, so that a volume that was ahead is not deleted just because the members later
+    /// reach its seqno.
     #[serde(rename = "survivors")]
-    original_member_data: Option<SurvivingData>,
-    /// A deletion has begun, so two checks some seconds apart have shown healthy members.
+    original_member_data: Option<DataOnAllMembers>,
+    /// Whether a PVC deletion has begun. If so, the members were already confirmed healthy by two
+    /// snapshots several seconds apart.
     #[serde(rename = "deleting")]
     has_begun_deletion: bool,
     notes: Vec<String>,
-    /// Jobs whose deletion is not confirmed.
+    /// The names of helper Jobs that may still exist, because their deletion was not confirmed.
     #[serde(rename = "left")]
-    undeleted_jobs: Vec<String>,
+    leftover_helper_jobs: Vec<String>,
 }
 
 pub fn begin_prune(
     accepted_loss: Option<&LossToken>,
     snapshot: &Snapshot,
-    custody: &OtherControllers,
+    controllers: &OtherControllers,
     stop_record: Option<&ClusterStopRecord>,
 ) -> Result<BeginDecision<PruneProcedure>, Why> {
     let set = &snapshot.objects.stateful_set;
     if let Some(refusal) = stateful_set_refusal(snapshot, stop_record)?
-        .or_else(|| autoscaler_refusal(&set.name, custody))
+        .or_else(|| autoscaler_refusal(&set.name, controllers))
     {
         return Ok(BeginDecision::Refuse(refusal));
     }
 
-    let mut items = Vec::new();
-    for leftover in known_leftovers(snapshot)? {
+    let mut pvc_reports = Vec::new();
+    for leftover in require_leftover_volumes(snapshot)? {
         for claim in &leftover.claims {
             let reclaim_policy = claim.reclaim_policy(&snapshot.storage.reclaim_policies);
             let (status, reason) = pods_using_volume(&leftover).map_or(
                 (ClaimChangeState::WouldRead, NOT_READ_YET_REASON.to_owned()),
                 |pods| (ClaimChangeState::Kept, format!("it is used by {pods}")),
             );
-            items.push(ClaimReport {
+            pvc_reports.push(ClaimReport {
                 reclaim_policy,
                 ..ClaimReport::new(claim, leftover.ordinal, status, reason)
             });
         }
     }
 
-    let original_member_data = match surviving_data(snapshot) {
-        Err(problems) if !items.is_empty() => {
+    let original_member_data = match data_on_all_members(snapshot) {
+        Err(problems) if !pvc_reports.is_empty() => {
             return Ok(BeginDecision::Refuse(unhealthy_cluster_refusal(
                 snapshot, &problems,
             )));
@@ -105,38 +111,41 @@ pub fn begin_prune(
 
     let mut notes = Vec::new();
     if set.deletes_claims_when_scaled {
-        let older = if items.is_empty() {
+        let older = if pvc_reports.is_empty() {
             ""
         } else {
             "; these are from before"
         };
         notes.push(format!("Kubernetes itself deletes the PVCs of {} after a scale-in (whenScaled: Delete){older}.", set.name));
     }
-    if let (Err(why), false) = (custody.horizontal_autoscalers.known(), items.is_empty()) {
+    if let (Err(why), false) = (
+        controllers.horizontal_autoscalers.known(),
+        pvc_reports.is_empty(),
+    ) {
         notes.push(format!(
             "It is unknown whether an autoscaler could use these volumes again: {why}."
         ));
     }
 
     let accepted_loss = accepted_loss.cloned();
-    let set_identity = (set.uid.clone(), set.generation);
+    let stateful_set_uid_and_generation = (set.uid.clone(), set.generation);
     let unassessed_files = BTreeMap::new();
     Ok(BeginDecision::from_snapshot(
         snapshot,
         PruneProcedure {
             accepted_loss,
-            set_identity,
-            items,
+            stateful_set_uid_and_generation,
+            pvc_reports,
             unassessed_files,
             original_member_data,
             has_begun_deletion: false,
             notes,
-            undeleted_jobs: Vec::new(),
+            leftover_helper_jobs: Vec::new(),
         },
     ))
 }
 
-fn known_leftovers(snapshot: &Snapshot) -> Result<Vec<LeftoverVolumes>, Why> {
+fn require_leftover_volumes(snapshot: &Snapshot) -> Result<Vec<LeftoverVolumes>, Why> {
     snapshot.storage.mounts.known().map_err(Clone::clone)?;
     Ok(find_leftovers(
         snapshot,
@@ -158,8 +167,10 @@ fn pods_using_volume(leftover: &LeftoverVolumes) -> Option<String> {
 }
 
 impl PruneProcedure {
-    fn items_with_status(&self, status: ClaimChangeState) -> impl Iterator<Item = &ClaimReport> {
-        self.items.iter().filter(move |item| item.state == status)
+    fn pvcs_in_state(&self, status: ClaimChangeState) -> impl Iterator<Item = &ClaimReport> {
+        self.pvc_reports
+            .iter()
+            .filter(move |item| item.state == status)
     }
 
     /// Checks that the state on which the decision about `item` is based has not changed.
@@ -169,7 +180,7 @@ impl PruneProcedure {
         item: &ClaimReport,
     ) -> Result<(), CheckFailure> {
         let set = &snapshot.objects.stateful_set;
-        let (uid, generation) = &self.set_identity;
+        let (uid, generation) = &self.stateful_set_uid_and_generation;
         let refuse_changed = |reason: String| {
             let refusal = Refusal::new(
                 &CHANGED_MEANWHILE,
@@ -191,7 +202,7 @@ impl PruneProcedure {
             return Err(refusal.into());
         }
 
-        let members = match surviving_data(snapshot) {
+        let members = match data_on_all_members(snapshot) {
             Ok(members) => members,
             Err(problems) => return Err(unhealthy_cluster_refusal(snapshot, &problems).into()),
         };
@@ -203,7 +214,7 @@ impl PruneProcedure {
             return refuse_changed("the members have another history now".to_owned());
         }
 
-        match known_leftovers(snapshot)?
+        match require_leftover_volumes(snapshot)?
             .iter()
             .find(|leftover| leftover.claims.iter().any(|claim| claim.uid == item.uid))
             .map(pods_using_volume)
@@ -220,16 +231,17 @@ impl PruneProcedure {
         }
     }
 
-    /// Decides which of the volumes that were read are deleted. `None`: that is not possible yet.
+    /// Decides for each volume that was read whether to delete or keep it. Returns `None` if that
+    /// cannot be decided yet.
     fn assess_volumes(&mut self, snapshot: &Snapshot) -> Option<()> {
         let first_unread = self
-            .items_with_status(ClaimChangeState::WouldRead)
+            .pvcs_in_state(ClaimChangeState::WouldRead)
             .next()
             .filter(|_| !self.unassessed_files.is_empty())?;
         self.verify_unchanged(snapshot, first_unread).ok()?;
 
         let members = self.original_member_data.as_ref()?;
-        let mut all_leftovers = known_leftovers(snapshot).ok()?;
+        let mut all_leftovers = require_leftover_volumes(snapshot).ok()?;
         for leftover in &mut all_leftovers {
             leftover.files = self
                 .unassessed_files
@@ -238,7 +250,7 @@ impl PruneProcedure {
         }
 
         for item in self
-            .items
+            .pvc_reports
             .iter_mut()
             .filter(|item| item.state == ClaimChangeState::WouldRead)
         {
@@ -250,7 +262,7 @@ impl PruneProcedure {
             };
             (item.state, item.reason, item.loss) = match decide_leftover(
                 leftover,
-                find_isolated_leftover(&all_leftovers, members),
+                find_possibly_diverged_leftover(&all_leftovers, members),
                 members,
                 self.accepted_loss.as_slice(),
             ) {
@@ -270,11 +282,11 @@ impl PruneProcedure {
         Some(())
     }
 
-    /// The plan of all deletions. Those of unread volumes are only a forecast and have different
-    /// ids, so that the user has to confirm the real ones.
+    /// The plan with all PVC deletions. A volume that has not been read yet gets a placeholder step
+    /// with a different id, so that the user is asked again before the real deletion.
     fn deletion_plan(&self, snapshot: &Snapshot) -> Plan {
         let mut ordinals: Vec<Ordinal> = self
-            .items_with_status(ClaimChangeState::WouldRead)
+            .pvcs_in_state(ClaimChangeState::WouldRead)
             .map(|item| item.ordinal)
             .collect();
         ordinals.dedup();
@@ -295,7 +307,7 @@ impl PruneProcedure {
         });
 
         let deletions = self
-            .items
+            .pvc_reports
             .iter()
             .filter(|item| item.is_unfinished())
             .map(|item| {
@@ -322,15 +334,15 @@ impl PruneProcedure {
             });
 
         let mut losses: Vec<LossToken> = self
-            .items_with_status(ClaimChangeState::WouldDelete)
+            .pvcs_in_state(ClaimChangeState::WouldDelete)
             .filter_map(|item| item.loss.clone())
             .collect();
         losses.dedup();
         let redundant = self
-            .items_with_status(ClaimChangeState::WouldDelete)
+            .pvcs_in_state(ClaimChangeState::WouldDelete)
             .map(|item| format!("{}: {}.", item.name, item.reason));
         let kept = self
-            .items_with_status(ClaimChangeState::Kept)
+            .pvcs_in_state(ClaimChangeState::Kept)
             .map(|item| format!("{} is kept: {}.", item.name, item.reason));
         let notes = redundant.chain(kept).chain(self.notes.clone()).collect();
 
@@ -342,11 +354,11 @@ impl PruneProcedure {
         }
     }
 
-    /// The commands that accept a loss, one for each kept volume, so that no loss is accepted
-    /// unread.
+    /// The `pvc prune --accept-data-loss` commands that would delete the kept volumes. There is one
+    /// command per volume, so that the user accepts each loss separately.
     fn commands_to_accept_losses(&self, name: &str) -> Vec<NextCommand> {
         let mut losses: Vec<&LossToken> = self
-            .items_with_status(ClaimChangeState::Kept)
+            .pvcs_in_state(ClaimChangeState::Kept)
             .filter_map(|item| item.loss.as_ref())
             .collect();
         losses.dedup();
@@ -367,13 +379,13 @@ impl PruneProcedure {
                 .join(", ")
         };
         let reasons = self
-            .items
+            .pvc_reports
             .chunk_by(|a, b| a.ordinal == b.ordinal)
             .map(|ordinal_items| format!("{}: {}", names(ordinal_items), ordinal_items[0].reason));
 
         let summary = format!(
             "no left-over volume of {name} can be deleted: {}",
-            names(&self.items)
+            names(&self.pvc_reports)
         );
         let refusal = Refusal::new(&NO_DELETABLE_VOLUME, summary)
             .with_evidence(reasons)
@@ -389,8 +401,8 @@ impl PruneProcedure {
 impl Procedure for PruneProcedure {
     fn decide(&self, snapshot: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
         if let Some(item) = self
-            .items_with_status(ClaimChangeState::WouldRead)
-            .chain(self.items_with_status(ClaimChangeState::WouldDelete))
+            .pvcs_in_state(ClaimChangeState::WouldRead)
+            .chain(self.pvcs_in_state(ClaimChangeState::WouldDelete))
             .next()
         {
             return match self.verify_unchanged(snapshot, item) {
@@ -399,16 +411,16 @@ impl Procedure for PruneProcedure {
             };
         }
 
-        if let Some(item) = self.items_with_status(ClaimChangeState::Terminating).next() {
+        if let Some(item) = self.pvcs_in_state(ClaimChangeState::Terminating).next() {
             return Ok(wait_decision(
                 format!("the PVC {} still exists", item.name),
                 PVC_DELETION_TIMEOUT,
             ));
         }
 
-        let are_all_kept = !self.items.is_empty()
+        let are_all_kept = !self.pvc_reports.is_empty()
             && self
-                .items_with_status(ClaimChangeState::Deleted)
+                .pvcs_in_state(ClaimChangeState::Deleted)
                 .next()
                 .is_none();
         Ok(if are_all_kept {
@@ -425,7 +437,7 @@ impl Procedure for PruneProcedure {
     ) -> OperationSummary {
         OperationSummary::new(describe_prune_result(
             &snapshot.target.name,
-            &VolumeReport::new(VolumeOutcome::Done, &self.items, None),
+            &PvcOperationReport::new(PvcOperationOutcome::Done, &self.pvc_reports, None),
         ))
     }
 
@@ -452,25 +464,25 @@ impl Procedure for PruneProcedure {
         self.has_begun_deletion
     }
 
-    fn verify_two_checks(
+    fn verify_stable_between(
         &self,
         first: &Snapshot,
         second: &Snapshot,
         _is_aborting: bool,
     ) -> Result<(), WaitReason> {
-        confirm_surviving_data(first, second)
+        confirm_data_on_all_members(first, second)
             .map(drop)
             .map_err(|refusal| WaitReason::new(refusal.summary_with_evidence()))
     }
 
-    /// A deletion counts only when the PVC is gone (safety G6).
+    /// Marks a PVC as deleted only when the snapshot shows that it is gone (safety G6).
     fn record_observations(&mut self, snapshot: &Snapshot) {
         self.assess_volumes(snapshot);
         let Ok(claims) = snapshot.storage.volumes.known() else {
             return;
         };
 
-        for item in self.items.iter_mut().filter(|item| {
+        for item in self.pvc_reports.iter_mut().filter(|item| {
             matches!(
                 item.state,
                 ClaimChangeState::WouldDelete | ClaimChangeState::Terminating
@@ -492,11 +504,13 @@ impl Procedure for PruneProcedure {
 
     fn record_result(&mut self, _action: &Action, results: &ActionResults, _is_aborting: bool) {
         self.unassessed_files.clone_from(&results.leftover_volumes);
-        self.undeleted_jobs.extend(results.undeleted_jobs.clone());
+        self.leftover_helper_jobs
+            .extend(results.leftover_helper_jobs.clone());
     }
 
-    /// The volumes are read again, because another pod may have written to them since. The other
-    /// PVCs of an ordinal whose data PVC is already deleted cannot be read again.
+    /// Marks the volumes to be reread when the prune is resumed, because another pod may have
+    /// written to them during the interruption. An ordinal whose data PVC is already deleted is
+    /// skipped, because it can no longer be read.
     fn adopt_external_changes(
         &mut self,
         _snapshot: &Snapshot,
@@ -506,7 +520,7 @@ impl Procedure for PruneProcedure {
         self.has_begun_deletion = false;
 
         let rereadable = self
-            .items
+            .pvc_reports
             .chunk_by_mut(|a, b| a.ordinal == b.ordinal)
             .filter(|ordinal_items| ordinal_items[0].state == ClaimChangeState::WouldDelete);
         for item in rereadable.flatten() {
@@ -519,11 +533,11 @@ impl Procedure for PruneProcedure {
     fn volume_report(
         &self,
         name: &str,
-        outcome: VolumeOutcome,
+        outcome: PvcOperationOutcome,
         why: Option<&str>,
-    ) -> Option<VolumeReport> {
-        if outcome == VolumeOutcome::Stopped
-            && self.items.iter().all(|item| {
+    ) -> Option<PvcOperationReport> {
+        if outcome == PvcOperationOutcome::Stopped
+            && self.pvc_reports.iter().all(|item| {
                 matches!(
                     item.state,
                     ClaimChangeState::Kept | ClaimChangeState::WouldRead
@@ -533,7 +547,7 @@ impl Procedure for PruneProcedure {
             return None;
         }
 
-        let mut report = VolumeReport::new(outcome, &self.items, why);
+        let mut report = PvcOperationReport::new(outcome, &self.pvc_reports, why);
         for item in report
             .items
             .iter_mut()
@@ -541,17 +555,18 @@ impl Procedure for PruneProcedure {
         {
             item.reason = "it is being deleted, but a finalizer keeps it".to_owned();
         }
-        if outcome == VolumeOutcome::TimedOut && !self.items.iter().any(ClaimReport::is_unfinished)
+        if outcome == PvcOperationOutcome::TimedOut
+            && !self.pvc_reports.iter().any(ClaimReport::is_unfinished)
         {
-            report.outcome = VolumeOutcome::Failed;
+            report.outcome = PvcOperationOutcome::Failed;
         }
 
         report.message = match outcome {
-            VolumeOutcome::NothingToDo => format!("No volume of {name} is left over."),
-            VolumeOutcome::Planned | VolumeOutcome::Denied => {
+            PvcOperationOutcome::NothingToDo => format!("No volume of {name} is left over."),
+            PvcOperationOutcome::Planned | PvcOperationOutcome::Denied => {
                 "The contents of the volumes decide. Helper pods would read them first.".to_owned()
             }
-            VolumeOutcome::Declined | VolumeOutcome::NoTerminal
+            PvcOperationOutcome::Declined | PvcOperationOutcome::NoTerminal
                 if report.count_in_state(ClaimChangeState::Deleted) == 0 =>
             {
                 "Nothing was deleted.".to_owned()
@@ -559,16 +574,16 @@ impl Procedure for PruneProcedure {
             _ => describe_prune_result(name, &report),
         };
 
-        Some(VolumeReport {
+        Some(PvcOperationReport {
             notes: self.notes.clone(),
             next_commands: self.commands_to_accept_losses(name),
-            leftover_jobs: self.undeleted_jobs.clone(),
+            leftover_jobs: self.leftover_helper_jobs.clone(),
             ..report
         })
     }
 }
 
-fn describe_prune_result(name: &str, report: &VolumeReport) -> String {
+fn describe_prune_result(name: &str, report: &PvcOperationReport) -> String {
     let deleted = report.count_in_state(ClaimChangeState::Deleted);
     let others = [
         (report.count_in_state(ClaimChangeState::Kept), "kept"),

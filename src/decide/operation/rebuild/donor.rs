@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 
 use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
 use crate::decide::exit::{ServerAvailability, database_container, server_availability};
-use crate::decide::operation::checks::gates::{ordered_ready_blocker, reasons_against_stop};
+use crate::decide::operation::checks::gates::{
+    reasons_against_stop, why_pod_would_not_be_recreated,
+};
 use crate::decide::recover::find_death_proof;
 use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::operations as rules;
@@ -163,8 +165,8 @@ pub fn find_donor_component(
     })
 }
 
-/// Refuses if the log of a donor says that it has just rejected the login of the SST account, so
-/// that no member can receive an SST.
+/// Refuses if a donor's recent log shows a rejected login of the SST account, because no member can
+/// then receive an SST.
 pub fn sst_login_refusal_from_logs(snapshot: &Snapshot) -> Option<Refusal> {
     let mut failures = snapshot
         .failed_starts
@@ -182,8 +184,8 @@ pub fn sst_login_refusal_from_logs(snapshot: &Snapshot) -> Option<Refusal> {
     )]))
 }
 
-/// The refusal if a donor rejects the login of the SST account, which is the same for every joining
-/// member.
+/// The refusal because a donor rejects the login of the SST account. All members use that account,
+/// so none can receive an SST.
 pub fn sst_login_refusal(donor: &str, error: &str) -> Refusal {
     let summary = format!(
         "no member can receive an SST: {donor} rejects the login of the SST account (wsrep_sst_auth)"
@@ -193,7 +195,7 @@ pub fn sst_login_refusal(donor: &str, error: &str) -> Refusal {
     refusal.suggest_plugin(&format!("explain {}", TRANSFER_REFUSED.code))
 }
 
-/// The members that may become the donor for `member` and log in with the SST account then.
+/// The possible donors for `member` that would log in with the SST account to send their data.
 pub fn donors_using_sst_account(
     snapshot: &Snapshot,
     member: Ordinal,
@@ -206,8 +208,9 @@ pub fn donors_using_sst_account(
     })
 }
 
-/// Whether the member's server is crash-looping. It may or may not respond while its container runs
-/// for a moment: that is temporary and proves nothing.
+/// Whether the member's server is crash-looping: its container has restarted and is not ready, and
+/// the server does not respond. The container may be running for a moment between crashes, which
+/// proves nothing.
 pub fn is_crash_looping(snapshot: &Snapshot, member: Ordinal) -> bool {
     let database_container = snapshot
         .members
@@ -250,7 +253,7 @@ fn no_donor_refusal(snapshot: &Snapshot, summary: String, because: Vec<String>) 
         .suggest_plugin(&format!("status {}", snapshot.target.name))
 }
 
-/// The refusal if the state UUID of the others has changed.
+/// The refusal because the state UUID of the other members has changed during the rebuild.
 pub fn state_uuid_changed_refusal(snapshot: &Snapshot) -> Refusal {
     no_donor_refusal(
         snapshot,
@@ -262,10 +265,11 @@ pub fn state_uuid_changed_refusal(snapshot: &Snapshot) -> Refusal {
     )
 }
 
-/// Refuses if the member cannot be stopped now. Inside the component, the rules of `can-stop` apply
-/// (safety D1). Outside it, only a state transfer or a membership negotiation among the others is a
-/// reason. `load` is the limit for the others (safety D7), which applies only before the first
-/// step.
+/// Refuses if the member cannot be stopped now.
+///
+/// If the member is in the primary component, the rules of `can-stop` apply (safety D1). Otherwise
+/// it only has to wait for a state transfer or a membership change among the other members. `load`
+/// is the load allowed on those members, which is limited only before the first step (safety D7).
 pub fn member_stop_refusal(
     snapshot: &Snapshot,
     source: &DonorComponent,
@@ -284,7 +288,7 @@ pub fn member_stop_refusal(
     } else {
         component_busy_reasons(snapshot, source)
     };
-    reasons.extend(ordered_ready_blocker(snapshot, member));
+    reasons.extend(why_pod_would_not_be_recreated(snapshot, member));
     if reasons.is_empty() {
         return Ok(None);
     }

@@ -13,9 +13,9 @@ use crate::model::wsrep::ClusterStatus;
 
 use super::{GaleraRebuild, member_files};
 
-/// The loss of rows that no other member has, as far as positions show it. Spelled as
-/// `--accept-data-loss` requires.
-pub fn rebuild_loss(
+/// The `--accept-data-loss` value for rows that only the rebuilt member has. Returns `None` if the
+/// Galera positions show no such rows.
+pub fn rebuild_loss_token(
     snapshot: &Snapshot,
     memo: &Memo,
     rebuild: &GaleraRebuild,
@@ -62,7 +62,8 @@ pub fn rebuild_loss(
         })
 }
 
-/// The positions that the member's server and files report, except those that must not be trusted.
+/// The Galera positions of the member being rebuilt, from its running server and from its
+/// `grastate.dat`. Unreliable values are left out.
 fn member_positions(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -100,7 +101,7 @@ pub fn unaccepted_loss_refusal(
     memo: &Memo,
     rebuild: &GaleraRebuild,
 ) -> Option<Refusal> {
-    let loss = rebuild_loss(snapshot, memo, rebuild)?;
+    let loss = rebuild_loss_token(snapshot, memo, rebuild)?;
     if rebuild
         .accepted_loss
         .as_ref()

@@ -28,14 +28,14 @@ use crate::decide::refusal::{CheckFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::ONE_POD_ONLY;
 use crate::decide::wait_reason::WaitReason;
-use crate::model::disk::{Disk, StateFile, TransferSide};
+use crate::model::disk::{DataDirState, StateFile, TransferSide};
 use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
 use crate::model::member_lookup::member_pod;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::checks::gates::{check_external_changes, ordered_ready_blocker};
+use super::checks::gates::{check_external_changes, why_pod_would_not_be_recreated};
 use super::checks::member_volume;
 use super::plan::action::Action;
 use super::plan::action_results::ActionResults;
@@ -64,12 +64,13 @@ pub struct GaleraRebuild {
     pub old_pod_uid: Option<String>,
     /// The data directory, as read in the server's container. `None`: it could not be read.
     pub datadir: Option<String>,
-    /// The position was removed from the data directory.
+    /// Whether the Galera position has been removed from the data directory, which forces an SST at
+    /// the next start.
     #[serde(default)]
     #[serde(rename = "reset")]
     pub is_position_reset: bool,
-    /// The names and uids of the PVCs that were lost with their node and are replaced. If empty,
-    /// the volume stays.
+    /// The names and uids of the PVCs that were lost with their node and must be replaced. Empty if
+    /// the member keeps its volume.
     #[serde(default)]
     #[serde(rename = "claims")]
     pub lost_claims: BTreeMap<String, String>,
@@ -85,7 +86,7 @@ pub struct RebuildRequest {
     pub ordinal: Ordinal,
     /// Whether the member's volume was lost with its node and has to be replaced.
     pub needs_new_volume: bool,
-    /// The data loss that the user accepts, spelled as in the refusal that named it.
+    /// The value of `--accept-data-loss`, if the user gave one.
     pub accepted_loss: Option<LossToken>,
 }
 
@@ -138,7 +139,7 @@ pub fn begin_galera_rebuild(
             return Ok(BeginDecision::Wait {
                 why: why.to_string(),
                 limit: CONVERGENCE_TIMEOUT,
-                after_limit: None,
+                operation_after_timeout: None,
             });
         }
         Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
@@ -178,7 +179,7 @@ impl Procedure for GaleraRebuild {
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
-        _stopped: Option<&ClusterStopRecord>,
+        _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
         let pod = snapshot.pod_name(self.ordinal);
         let name = &snapshot.target.name;
@@ -195,7 +196,7 @@ impl Procedure for GaleraRebuild {
         vec![PreflightQuery::DonorLogins(self.ordinal)]
     }
 
-    fn record_result(&mut self, action: &Action, _learned: &ActionResults, _aborting: bool) {
+    fn record_result(&mut self, action: &Action, _results: &ActionResults, _aborting: bool) {
         if let Action::InvalidatePosition { pod_uid, .. } = action {
             (self.is_position_reset, self.old_pod_uid) = (true, pod_uid.clone());
         }
@@ -207,7 +208,7 @@ fn decide_galera_rebuild(
     memo: &Memo,
     rebuild: &GaleraRebuild,
 ) -> Result<Decision, Why> {
-    if memo.second_cluster_step.is_some() {
+    if memo.second_cluster_stop_step_id.is_some() {
         return Ok(Decision::Refuse(second_cluster_refusal(snapshot, rebuild)));
     }
     if let Some(decision) = check_external_changes(snapshot, memo) {
@@ -267,7 +268,7 @@ fn decide_galera_rebuild(
         return Ok(Decision::Refuse(refusal));
     }
 
-    let losses = loss::rebuild_loss(snapshot, memo, rebuild)
+    let losses = loss::rebuild_loss_token(snapshot, memo, rebuild)
         .into_iter()
         .collect();
     Ok(Decision::Proceed(Plan {
@@ -349,7 +350,7 @@ fn forecast_rebuild_steps(
         )?);
     }
 
-    if must_restart(snapshot, rebuild) {
+    if must_restart_pod(snapshot, rebuild) {
         let description = format!(
             "delete the pod {name} with its own grace period, and wait until it has received an SST and is Synced"
         );
@@ -362,9 +363,9 @@ fn forecast_rebuild_steps(
     Ok(steps)
 }
 
-/// Whether the pod runs on the old data. A container that crashed may have restarted after the mark
-/// was set; it is not disturbed while it receives its SST.
-fn must_restart(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> bool {
+/// Whether the member's pod must be restarted because its server still runs on the old data. A pod
+/// that is already receiving its SST, for example after a crash of its container, is left alone.
+fn must_restart_pod(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> bool {
     let Some(pod) =
         member_pod(snapshot, rebuild.ordinal).filter(|pod| pod.deletion_timestamp.is_none())
     else {
@@ -386,7 +387,7 @@ fn must_restart(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> bool {
         || rebuild.old_pod_uid.as_ref() == Some(&pod.uid) && !is_receiving_sst(snapshot, rebuild)
 }
 
-/// Whether the member is receiving an SST that began after its data was marked.
+/// Whether the member is receiving an SST, after this rebuild has removed its Galera position.
 fn is_receiving_sst(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> bool {
     let copying =
         member_files(snapshot, rebuild.ordinal).and_then(|disk| disk.sst_process.as_ref());
@@ -397,7 +398,7 @@ fn is_receiving_sst(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> bool {
 fn ensure_sst_received(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(), WaitReason> {
     let name = snapshot.pod_name(rebuild.ordinal);
     let Some(pod) = member_pod(snapshot, rebuild.ordinal) else {
-        let why = ordered_ready_blocker(snapshot, rebuild.ordinal)
+        let why = why_pod_would_not_be_recreated(snapshot, rebuild.ordinal)
             .map(|why| format!(": {why}"))
             .unwrap_or_default();
         return Err(WaitReason::new(format!("{name} has no pod yet{why}")));
@@ -432,8 +433,8 @@ fn ensure_sst_received(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(
     }
 }
 
-/// Checks that the member is in the primary component again, with all members that were in it
-/// before (safety A7).
+/// Checks that the rebuilt member has rejoined the primary component, and that the component still
+/// has all the members it had when the rebuild began (safety A7).
 fn ensure_rejoined(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(), WaitReason> {
     ensure_sst_received(snapshot, rebuild)?;
 
@@ -461,8 +462,8 @@ fn ensure_rejoined(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(), W
     }
 }
 
-/// The step that stops the member at once if it is Primary without the others, because it has then
-/// bootstrapped a second cluster (safety A7).
+/// The emergency step that stops the rebuilt member if it has bootstrapped a second cluster instead
+/// of joining the others (safety A7).
 fn stop_second_cluster_step(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Option<Step> {
     let pod =
         member_pod(snapshot, rebuild.ordinal).filter(|pod| pod.deletion_timestamp.is_none())?;
@@ -539,7 +540,7 @@ fn galera_rebuild_notes(
     notes
 }
 
-fn member_files(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Disk> {
+fn member_files(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&DataDirState> {
     snapshot.members.get(&ordinal)?.files.known().ok()
 }
 
@@ -564,7 +565,8 @@ fn describe_access_modes(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<String> {
         .collect()
 }
 
-/// Whether a server that starts on this data directory would trust its own position.
-fn has_trusted_position(disk: &Disk) -> bool {
+/// Whether the `grastate.dat` in this data directory has a state UUID, so that a server starting on
+/// it would try to reuse the data.
+fn has_trusted_position(disk: &DataDirState) -> bool {
     matches!(&disk.grastate, StateFile::Parsed(state) if !state.uuid.is_nil())
 }

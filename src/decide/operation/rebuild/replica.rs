@@ -4,13 +4,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::disputed_primary::dispute_refusal;
-use crate::decide::errant::primary_of_set;
+use crate::decide::disputed_primary::ambiguous_primary_refusal;
+use crate::decide::errant::find_replication_primary;
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::{
-    MAX_LAG_SECONDS, POD_RETURN_TIMEOUT, verify_lag_within,
+    MAX_LAG_SECONDS, POD_STARTUP_TIMEOUT, verify_lag_within,
 };
-use crate::decide::operation::checks::gates::ordered_ready_blocker;
+use crate::decide::operation::checks::gates::why_pod_would_not_be_recreated;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
@@ -23,7 +23,7 @@ use crate::decide::operation::primary_move::{
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::operation::rebuild::replica_checks::{
     bytes_needed_for_copy, choose_donor, copy_obstacle_refusal, find_rebuild_primary,
-    lost_account_refusal, replica_loss, writable_refusal,
+    lost_replication_account_refusal, replica_loss_token, writable_replica_refusal,
 };
 use crate::decide::operation::rolling::pod_labels::AddedPodLabels;
 use crate::decide::refusal::{CheckFailure, Refusal};
@@ -45,18 +45,20 @@ use crate::decide::operation::checks::member_volume::ClaimUids;
 /// The rebuild of one replica, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct RebuildReplica {
+pub struct ReplicaRebuild {
     pub ordinal: Ordinal,
     pub primary: Ordinal,
     pub datadir: String,
-    /// Distinguishes the copy made by this operation from that of another one.
+    /// Identifies the data copy that this rebuild makes, so that it is not confused with a copy
+    /// left by another operation.
     #[serde(rename = "mark")]
     pub copy_id: String,
     /// The names and uids of the PVCs that were lost with their node. They are replaced first.
     #[serde(default, skip_serializing_if = "ClaimUids::is_empty")]
     #[serde(rename = "lost")]
     pub lost_claims: ClaimUids,
-    /// A complete copy exists beside the old data.
+    /// Whether a complete copy of the donor's data is on the replica's volume, next to the old
+    /// data.
     #[serde(default)]
     #[serde(rename = "copied")]
     pub has_copy: bool,
@@ -72,7 +74,7 @@ pub struct RebuildReplica {
 pub fn begin_replica_rebuild(
     request: &RebuildRequest,
     snapshot: &Snapshot,
-) -> Result<Option<BeginDecision<RebuildReplica>>, Why> {
+) -> Result<Option<BeginDecision<ReplicaRebuild>>, Why> {
     let ordinal = request.ordinal;
     let prepared = match find_rebuild_primary(snapshot, ordinal) {
         Ok(None) => return Ok(None),
@@ -92,7 +94,7 @@ fn prepare_replica_rebuild(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     primary: Ordinal,
-) -> Result<RebuildReplica, CheckFailure> {
+) -> Result<ReplicaRebuild, CheckFailure> {
     if let Some(refusal) = manager::rebuild::operator_rebuild_refusal(
         snapshot,
         request.ordinal,
@@ -116,13 +118,13 @@ fn prepare_replica_rebuild(
             .suggest_plugin(&format!("status {name}"))
             .into());
     }
-    if let Some(refusal) = writable_refusal(snapshot, ordinal, primary) {
+    if let Some(refusal) = writable_replica_refusal(snapshot, ordinal, primary) {
         return Err(refusal
             .suggest_plugin(&format!("rebuild {}", snapshot.pod_name(ordinal)))
             .into());
     }
 
-    if let Some(why) = ordered_ready_blocker(snapshot, ordinal) {
+    if let Some(why) = why_pod_would_not_be_recreated(snapshot, ordinal) {
         let summary = format!(
             "{} would not start again after its rebuild",
             snapshot.pod_name(ordinal)
@@ -141,13 +143,13 @@ fn prepare_replica_rebuild(
             return Err(refusal.into());
         }
     } else if donor == primary {
-        return Err(lost_account_refusal(snapshot, ordinal).into());
+        return Err(lost_replication_account_refusal(snapshot, ordinal).into());
     }
 
     let datadir = member_files(snapshot, ordinal)
         .map_or(datadir, |disk| &disk.datadir)
         .to_owned();
-    Ok(RebuildReplica {
+    Ok(ReplicaRebuild {
         ordinal,
         primary,
         datadir,
@@ -159,11 +161,12 @@ fn prepare_replica_rebuild(
     })
 }
 
-/// The refusal if the roles have changed since the rebuild began, while the old data still exists.
-fn changed_roles_refusal(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Option<Refusal> {
+/// Refuses if the servers' roles have changed since the rebuild began. Checked only until the
+/// replica's old data is replaced.
+fn changed_roles_refusal(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Option<Refusal> {
     let name = &snapshot.target.name;
     let abort = format!("operation abort {name}");
-    if let Some(refusal) = dispute_refusal(snapshot) {
+    if let Some(refusal) = ambiguous_primary_refusal(snapshot) {
         return Some(
             Refusal {
                 suggested_commands: Vec::new(),
@@ -172,7 +175,9 @@ fn changed_roles_refusal(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Optio
             .suggest_plugin(&abort),
         );
     }
-    if let Some(primary) = primary_of_set(snapshot).filter(|primary| *primary != rebuild.primary) {
+    if let Some(primary) =
+        find_replication_primary(snapshot).filter(|primary| *primary != rebuild.primary)
+    {
         let current = snapshot.pod_name(primary);
         let expected = snapshot.pod_name(rebuild.primary);
         let summary =
@@ -180,14 +185,14 @@ fn changed_roles_refusal(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Optio
         return Some(Refusal::new(&CHANGED_OUTSIDE, summary).suggest_plugin(&abort));
     }
 
-    let refusal = writable_refusal(snapshot, rebuild.ordinal, rebuild.primary)?;
+    let refusal = writable_replica_refusal(snapshot, rebuild.ordinal, rebuild.primary)?;
     Some(refusal.suggest_plugin(&format!("operation resume {name}")))
 }
 
-/// The step that points the replica to the current primary. A copy of the primary starts with the
-/// replica's `master.info`. If that named a former primary, the copy would receive the transactions
-/// that only the former primary has.
-fn repoint_step(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Option<Step> {
+/// The step that points the replica to the current primary before its data is replaced. The new
+/// data keeps the replica's `master.info`, so a former primary left in that file could send
+/// transactions that the current primary lacks.
+fn repoint_to_primary_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Option<Step> {
     let ordinal = rebuild.ordinal;
     let primary = rebuild.primary;
     let channel = upstream_channel(snapshot, ordinal).filter(|channel| channel.uses_gtid)?;
@@ -199,7 +204,7 @@ fn repoint_step(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Option<Step> {
     })
 }
 
-impl Procedure for RebuildReplica {
+impl Procedure for ReplicaRebuild {
     fn decide(&self, snapshot: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
         decide_replica_rebuild(snapshot, self)
     }
@@ -207,7 +212,7 @@ impl Procedure for RebuildReplica {
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
-        _stopped: Option<&ClusterStopRecord>,
+        _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
         let pod = snapshot.pod_name(self.ordinal);
         let primary = snapshot.pod_name(self.primary);
@@ -216,8 +221,13 @@ impl Procedure for RebuildReplica {
         ))
     }
 
-    fn plan_abort(&self, snapshot: &Snapshot, _memo: &Memo, begun: &[StartedStep]) -> Decision {
-        plan_replica_rebuild_abort(snapshot, self, begun)
+    fn plan_abort(
+        &self,
+        snapshot: &Snapshot,
+        _memo: &Memo,
+        started_steps: &[StartedStep],
+    ) -> Decision {
+        plan_replica_rebuild_abort(snapshot, self, started_steps)
     }
 
     fn record_observations(&mut self, snapshot: &Snapshot) {
@@ -228,7 +238,7 @@ impl Procedure for RebuildReplica {
         Some(self.ordinal)
     }
 
-    fn record_result(&mut self, action: &Action, _learned: &ActionResults, _aborting: bool) {
+    fn record_result(&mut self, action: &Action, _results: &ActionResults, _aborting: bool) {
         if matches!(
             action,
             Action::CopyFromDonor { .. }
@@ -241,15 +251,15 @@ impl Procedure for RebuildReplica {
     }
 }
 
-fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Result<Decision, Why> {
+fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Result<Decision, Why> {
     let ordinal = rebuild.ordinal;
-    if rebuild.is_data_replaced && !has_parking_finalizer(snapshot, ordinal) {
+    if rebuild.is_data_replaced && !has_hold_finalizer(snapshot, ordinal) {
         return Ok(decide_after_restart(snapshot, rebuild));
     }
 
     // On a new volume there is no old data, and once the pod is parked no client reaches it.
     if rebuild.lost_claims.is_empty()
-        && !is_parked(snapshot, ordinal)
+        && !is_pod_stopped_and_held(snapshot, ordinal)
         && !rebuild.is_data_replaced
         && let Some(refusal) = changed_roles_refusal(snapshot, rebuild)
     {
@@ -270,16 +280,16 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Resu
         if !rebuild.has_copy {
             let donor = match choose_donor(snapshot, ordinal, rebuild.primary) {
                 Ok((donor, _)) => donor,
-                Err(refusal) => return Ok(wait_decision(refusal.summary, POD_RETURN_TIMEOUT)),
+                Err(refusal) => return Ok(wait_decision(refusal.summary, POD_STARTUP_TIMEOUT)),
             };
             if donor == rebuild.primary {
-                copy_and_stop.extend(repoint_step(snapshot, rebuild));
+                copy_and_stop.extend(repoint_to_primary_step(snapshot, rebuild));
             }
             copy_and_stop.push(copy_data_step(snapshot, rebuild, donor));
             notes.splice(0..0, replica_rebuild_notes(snapshot, rebuild, donor));
         }
 
-        if !is_parked(snapshot, ordinal) {
+        if !is_pod_stopped_and_held(snapshot, ordinal) {
             // What the StatefulSet starts on an empty volume is no replica, and clients must not
             // use it: it stops before the copy begins.
             let stop_index = if rebuild.lost_claims.is_empty() {
@@ -293,21 +303,21 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Resu
             if steps.is_empty() && stop_index == 0 && is_stopping {
                 return Ok(wait_decision(
                     format!("{} is stopping", snapshot.pod_name(ordinal)),
-                    POD_RETURN_TIMEOUT,
+                    POD_STARTUP_TIMEOUT,
                 ));
             }
-            copy_and_stop.insert(stop_index, park_pod_step(snapshot, ordinal));
+            copy_and_stop.insert(stop_index, stop_and_hold_pod_step(snapshot, ordinal));
             if rebuild.lost_claims.is_empty()
                 && responding_server(snapshot, rebuild.primary).is_none()
             {
                 return Ok(wait_decision(
                     format!("{} does not respond", snapshot.pod_name(rebuild.primary)),
-                    POD_RETURN_TIMEOUT,
+                    POD_STARTUP_TIMEOUT,
                 ));
             }
             // Until it stops, the replica may get transactions that were not accepted as a loss.
             if rebuild.lost_claims.is_empty() {
-                losses.extend(replica_loss(snapshot, ordinal, rebuild.primary));
+                losses.extend(replica_loss_token(snapshot, ordinal, rebuild.primary));
             }
         }
 
@@ -320,7 +330,7 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Resu
         rebuild,
         "on the copy, and wait until it has caught up",
     ));
-    steps.extend(rebuild.labels.planned_step(snapshot, ordinal));
+    steps.extend(rebuild.labels.planned_label_step(snapshot, ordinal));
     Ok(Decision::Proceed(Plan {
         steps,
         losses,
@@ -330,7 +340,7 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Resu
 }
 
 /// The steps that replace a lost volume.
-fn replace_volume_steps(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Result<Vec<Step>, Halt> {
+fn replace_volume_steps(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Result<Vec<Step>, Halt> {
     let ordinal = rebuild.ordinal;
     let lost_claims = &rebuild.lost_claims;
     let name = snapshot.pod_name(ordinal);
@@ -364,24 +374,24 @@ fn replace_volume_steps(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Result
     }
 
     if let Err(why) = member_volume::ensure_claims_replaced(snapshot, ordinal, lost_claims) {
-        return Err(Halt::wait(why, POD_RETURN_TIMEOUT));
+        return Err(Halt::wait(why, POD_STARTUP_TIMEOUT));
     }
     match member_pod(snapshot, ordinal) {
         None => Err(Halt::wait(
             format!("{name} has no pod yet"),
-            POD_RETURN_TIMEOUT,
+            POD_STARTUP_TIMEOUT,
         )),
         Some(pod) => match &pod.unscheduled_reason {
             Some(why) => Err(Halt::wait(
                 format!("{name} cannot be scheduled: {why}"),
-                POD_RETURN_TIMEOUT,
+                POD_STARTUP_TIMEOUT,
             )),
             None => Ok(steps),
         },
     }
 }
 
-fn park_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
+fn stop_and_hold_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
     let pod = snapshot.pod_name(ordinal);
     let description = format!(
         "stop the server of {pod}, and keep the StatefulSet from starting it again meanwhile"
@@ -394,17 +404,17 @@ fn park_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
 }
 
 /// Whether the plugin's finalizer keeps the Pod object, so that the StatefulSet creates no new pod.
-pub fn has_parking_finalizer(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+pub fn has_hold_finalizer(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     member_pod(snapshot, ordinal).is_some_and(|pod| pod.has_parked_finalizer)
 }
 
 /// Whether the plugin's finalizer keeps the Pod object, and the server in it has exited.
-fn is_parked(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+fn is_pod_stopped_and_held(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     member_pod(snapshot, ordinal)
         .is_some_and(|pod| pod.is_parked(&snapshot.objects.stateful_set.layout.server_container))
 }
 
-fn copy_data_step(snapshot: &Snapshot, rebuild: &RebuildReplica, donor: Ordinal) -> Step {
+fn copy_data_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild, donor: Ordinal) -> Step {
     let pod = snapshot.pod_name(rebuild.ordinal);
     let source = snapshot.pod_name(donor);
     let volume_kind = if rebuild.lost_claims.is_empty() {
@@ -430,7 +440,7 @@ fn copy_data_step(snapshot: &Snapshot, rebuild: &RebuildReplica, donor: Ordinal)
     )
 }
 
-fn replace_data_step(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Step {
+fn replace_data_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Step {
     let pod = snapshot.pod_name(rebuild.ordinal);
     let replaced_data = if rebuild.lost_claims.is_empty() {
         "old data"
@@ -449,7 +459,7 @@ fn replace_data_step(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Step {
     Step::new(format!("replace the data of {pod}"), description, action).into_irreversible()
 }
 
-fn start_replica_step(snapshot: &Snapshot, rebuild: &RebuildReplica, detail: &str) -> Step {
+fn start_replica_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild, detail: &str) -> Step {
     let pod = snapshot.pod_name(rebuild.ordinal);
     Step::new(
         format!("start {pod}"),
@@ -460,13 +470,14 @@ fn start_replica_step(snapshot: &Snapshot, rebuild: &RebuildReplica, detail: &st
     )
 }
 
-/// Makes the restarted server a replica, regardless of what the copy and its configuration say.
-fn decide_after_restart(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Decision {
+/// Decides the next step after the rebuilt server has started. It is made read-only and pointed to
+/// the primary, whatever its copied data and its configuration say.
+fn decide_after_restart(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Decision {
     let ordinal = rebuild.ordinal;
     let primary = rebuild.primary;
     let pod = snapshot.pod_name(ordinal);
     let Some(replica) = responding_server(snapshot, ordinal) else {
-        return wait_decision(format!("{pod} is starting"), POD_RETURN_TIMEOUT);
+        return wait_decision(format!("{pod} is starting"), POD_STARTUP_TIMEOUT);
     };
 
     let run_unconfirmed = |step: Step| {
@@ -498,24 +509,23 @@ fn decide_after_restart(snapshot: &Snapshot, rebuild: &RebuildReplica) -> Decisi
             };
             run_unconfirmed(primary_move.repoint_replicas_step(snapshot, vec![ordinal]))
         }
-        ReplicationProgress::Pending(why) => wait_decision(why, POD_RETURN_TIMEOUT),
+        ReplicationProgress::Pending(why) => wait_decision(why, POD_STARTUP_TIMEOUT),
         ReplicationProgress::Replicating => {
             match verify_lag_within(snapshot, ordinal, MAX_LAG_SECONDS) {
-                Err(why) => wait_decision(why, POD_RETURN_TIMEOUT),
+                Err(why) => wait_decision(why, POD_STARTUP_TIMEOUT),
                 // Only now may Services send clients to it.
-                Ok(()) => {
-                    Decision::Done.with_steps_appended(rebuild.labels.correction_steps(snapshot))
-                }
+                Ok(()) => Decision::Done
+                    .with_steps_appended(rebuild.labels.steps_to_restore_labels(snapshot)),
             }
         }
     }
 }
 
-/// The next step of an abort. While the old data exists, the copy is deleted and the old server
-/// starts again.
+/// Decides the next step in aborting a replica rebuild. If the old data has not been replaced yet,
+/// the abort deletes the new copy and restarts the server on the old data.
 fn plan_replica_rebuild_abort(
     snapshot: &Snapshot,
-    rebuild: &RebuildReplica,
+    rebuild: &ReplicaRebuild,
     begun_steps: &[StartedStep],
 ) -> Decision {
     let has_begun = |matches_action: fn(&Action) -> bool| {
@@ -525,7 +535,7 @@ fn plan_replica_rebuild_abort(
         || has_begun(|action| matches!(action, Action::ReplaceDataWithCopy { .. }))
     {
         return decide_replica_rebuild(snapshot, rebuild)
-            .unwrap_or_else(|why| wait_decision(why.to_string(), POD_RETURN_TIMEOUT));
+            .unwrap_or_else(|why| wait_decision(why.to_string(), POD_STARTUP_TIMEOUT));
     }
 
     let mut steps = Vec::new();
@@ -545,7 +555,7 @@ fn plan_replica_rebuild_abort(
             action,
         ));
     }
-    if has_parking_finalizer(snapshot, rebuild.ordinal) {
+    if has_hold_finalizer(snapshot, rebuild.ordinal) {
         steps.push(start_replica_step(
             snapshot,
             rebuild,
@@ -568,7 +578,7 @@ fn plan_replica_rebuild_abort(
 
 fn replica_rebuild_notes(
     snapshot: &Snapshot,
-    rebuild: &RebuildReplica,
+    rebuild: &ReplicaRebuild,
     donor: Ordinal,
 ) -> Vec<String> {
     let pod = snapshot.pod_name(rebuild.ordinal);
@@ -597,7 +607,7 @@ fn replica_rebuild_notes(
             "{pod} {what}. Unless its configuration sets that, set it up again after the rebuild."
         )
     });
-    let archive_note = manager::binary_log_archive(snapshot).map(|archive_note| {
+    let archive_note = manager::point_in_time_recovery_name(snapshot).map(|archive_note| {
         format!(
             "The binary logs of {pod} begin at 1 again. If it was the primary before and becomes it again, mariadb-operator skips \
              the numbers that are in PointInTimeRecovery {archive_note} already: begin a new archive then (`kubectl mariadb explain MDB606`)."

@@ -1,7 +1,7 @@
 //! Checks whether a replica can be rebuilt, what that would lose, and which server is copied.
 
-use crate::decide::disputed_primary::{dispute_refusal, read_only_command};
-use crate::decide::errant::primary_of_set;
+use crate::decide::disputed_primary::{ambiguous_primary_refusal, read_only_command};
+use crate::decide::errant::find_replication_primary;
 use crate::decide::helper::exclusive_mount_conflict;
 use crate::decide::loss_token::LossToken;
 use crate::decide::operation::primary_move::{ReplicationProgress, replication_progress};
@@ -13,7 +13,7 @@ use crate::decide::rules::volumes as rules;
 use crate::model::member_lookup::{member_pod, responding_server};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 /// The primary whose data the replica will get. `None`: this is a Galera cluster, or no server
 /// responds.
@@ -23,17 +23,17 @@ pub fn find_rebuild_primary(
 ) -> Result<Option<Ordinal>, Refusal> {
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(ordinal);
-    if let Some(refusal) = dispute_refusal(snapshot) {
+    if let Some(refusal) = ambiguous_primary_refusal(snapshot) {
         return Err(refusal);
     }
 
     let found = match Topology::from_snapshot(snapshot) {
         Topology::Galera => None,
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } => Some(primary),
         Topology::Replication {
-            primary: Primary::Outside { host, port },
+            primary: ReplicationPrimary::OutsideStatefulSet { host, port },
         } => {
             let summary = format!(
                 "{pod} replicates from {host}:{port}, and `rebuild` copies only within a StatefulSet"
@@ -50,7 +50,7 @@ pub fn find_rebuild_primary(
         {
             None
         }
-        _ => Some(primary_of_set(snapshot).ok_or_else(|| {
+        _ => Some(find_replication_primary(snapshot).ok_or_else(|| {
             let summary =
                 format!("{name} has no single primary from which {pod} could get its data");
             Refusal::new(&CANNOT_REBUILD_REPLICA, summary).suggest_plugin(&format!("status {name}"))
@@ -68,9 +68,10 @@ pub fn find_rebuild_primary(
     }
 }
 
-/// The refusal if clients can commit on the server. Every pod is selected at least by the governing
-/// Service of its StatefulSet, so this does not depend on which Services can be read.
-pub fn writable_refusal(
+/// Refuses to rebuild a replica that is writable, because the rebuild would delete what clients
+/// write there. Clients can always reach a pod through the StatefulSet's governing Service, so the
+/// other Services do not matter.
+pub fn writable_replica_refusal(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     primary: Ordinal,
@@ -97,9 +98,9 @@ pub fn writable_refusal(
     Some(refusal.with_commands(vec![read_only_command(snapshot, ordinal)]))
 }
 
-/// The refusal if only the primary could be the donor for a new volume. It has no replication
-/// account to pass on, and the replica's own is lost with its volume.
-pub fn lost_account_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Refusal {
+/// The refusal to rebuild a replica on a new volume when there is no other replica to copy. The
+/// replication credentials were lost with the old volume, and the primary does not store them.
+pub fn lost_replication_account_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Refusal {
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(ordinal);
     let claims: Vec<String> = snapshot.objects.stateful_set.claim_names(ordinal).collect();
@@ -111,8 +112,8 @@ pub fn lost_account_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Refusal {
         .suggest_plugin(&format!("rebuild {pod}"))
 }
 
-/// Refuses if no copy can be written beside the replica's data, or if replacing that data would
-/// cause a loss that was not accepted.
+/// Refuses if the donor's data cannot be copied to the replica's volume, or if replacing the
+/// replica's data would cause a loss that the user has not accepted.
 pub fn copy_obstacle_refusal(
     request: &RebuildRequest,
     snapshot: &Snapshot,
@@ -138,12 +139,12 @@ pub fn copy_obstacle_refusal(
         );
     }
     if let Some(refusal) = no_space_refusal(snapshot, ordinal, donor)
-        .or_else(|| external_files_refusal(snapshot, ordinal))
+        .or_else(|| files_outside_datadir_refusal(snapshot, ordinal))
     {
         return Some(refusal);
     }
 
-    let lost_transactions = replica_loss(snapshot, ordinal, primary)?;
+    let lost_transactions = replica_loss_token(snapshot, ordinal, primary)?;
     if request
         .accepted_loss
         .as_ref()
@@ -175,9 +176,9 @@ pub fn copy_obstacle_refusal(
     )))
 }
 
-/// Refuses if files of the old data would remain outside the data directory: binary logs with other
-/// transactions, or a redo log.
-fn external_files_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Refusal> {
+/// Refuses if the replica keeps binary logs or a redo log outside its data directory. A rebuild
+/// would not replace those files, and they would not match the new data.
+fn files_outside_datadir_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Refusal> {
     let persistent_folder = snapshot
         .server_folders(ordinal)
         .into_iter()
@@ -221,9 +222,13 @@ pub fn bytes_needed_for_copy(snapshot: &Snapshot, donor: Ordinal) -> Option<u64>
         .map(|bytes| bytes + bytes / 10)
 }
 
-/// The loss of the transactions that only this replica has, up to the last one. Spelled as
-/// `--accept-data-loss` requires.
-pub fn replica_loss(snapshot: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Option<LossToken> {
+/// The `--accept-data-loss` value for the transactions that only this replica has. Returns `None`
+/// if there are none.
+pub fn replica_loss_token(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    primary: Ordinal,
+) -> Option<LossToken> {
     let pod = snapshot.pod_name(ordinal);
     let Some(replica) = responding_server(snapshot, ordinal) else {
         return Some(LossToken(format!("{pod}:unread")));
@@ -262,10 +267,12 @@ pub fn choose_donor(
                 ));
             }
             // A copy starts a new binary log, so its errant rows could no longer be detected.
-            Ok(_) if replica_loss(snapshot, other, primary).is_some() => reasons.push(format!(
-                "{} has transactions that the primary lacks",
-                snapshot.pod_name(other)
-            )),
+            Ok(_) if replica_loss_token(snapshot, other, primary).is_some() => {
+                reasons.push(format!(
+                    "{} has transactions that the primary lacks",
+                    snapshot.pod_name(other)
+                ));
+            }
             Ok(datadir)
                 if replication_progress(snapshot, other, primary)
                     == ReplicationProgress::Replicating =>

@@ -759,7 +759,7 @@ fn a_member_that_bootstraps_a_cluster_of_its_own_is_stopped_at_once() {
         "{plan:?}"
     );
 
-    operation.second_cluster_step = Some(plan.steps[0].id.clone());
+    operation.second_cluster_stop_step_id = Some(plan.steps[0].id.clone());
     let Ok(Decision::Refuse(refusal)) = operation.decide_next(&snapshot) else {
         panic!("it continues")
     };

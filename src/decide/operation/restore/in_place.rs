@@ -16,7 +16,7 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::undo::plan_revert;
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
-use crate::decide::restore::job::{RestoreJob, RestoreSituation, StagingObstacle};
+use crate::decide::restore::job::{RestoreInputs, RestoreJob, StagingObstacle};
 use crate::decide::stop_record::ClusterStopRecord;
 use crate::model::backup::{BackupFileInfo, join_database_names};
 use crate::model::fact::Why;
@@ -32,7 +32,8 @@ use super::{RestoreRequest, describe_backup, server_to_load_into};
 pub struct InPlaceRestore {
     pub file: String,
     pub dump: BackupFileInfo,
-    /// `None` in the journals of earlier releases, which loaded only whole backups of their own.
+    /// What the restore loads, and how. `None` in journals written by earlier releases, which could
+    /// only load a whole backup made by this plugin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<RestoreJob>,
     /// The cluster that the backup was taken from, or the name of a dump made by another program.
@@ -40,50 +41,54 @@ pub struct InPlaceRestore {
     source_name: String,
     /// When the backup was made. Empty if it is not known.
     #[serde(rename = "of")]
-    as_of: String,
-    /// The notes for the plan. The journal stores them with the plan, and not here again.
+    backup_time: String,
+    /// The notes to show with the plan. They are not serialized here, because the journal stores
+    /// them as part of the plan.
     #[serde(skip)]
     notes: Vec<String>,
     #[serde(default)]
     remarks: Vec<String>,
     pub databases: Vec<String>,
-    pub save_to: String,
+    #[serde(rename = "saveTo")]
+    pub old_data_file: String,
     /// The saved former contents of the databases. `None`: they have not been saved yet.
     #[serde(default)]
-    pub saved: Option<SavedDatabases>,
-    /// The servers that accepted writes before.
+    #[serde(rename = "saved")]
+    pub saved_databases: Option<SavedDatabases>,
+    /// The servers that were writable when the restore began.
     #[serde(rename = "writable")]
     pub writable_servers: BTreeSet<Ordinal>,
     /// Whether a load has begun, so that the databases may be incomplete.
     #[serde(default)]
     #[serde(rename = "loading")]
     pub has_load_begun: bool,
-    /// Whether the saved data was loaded again after a failed load, so that the backup can be
-    /// loaded once more.
+    /// Whether the databases have been reset to their saved contents after a failed load, so that
+    /// loading the backup can be retried.
     #[serde(default)]
-    is_reset: bool,
+    #[serde(rename = "isReset")]
+    is_reset_to_saved_data: bool,
     #[serde(default)]
     #[serde(rename = "loaded")]
-    pub is_loaded: bool,
-    /// Whether an abort has loaded the saved data again.
+    pub is_backup_loaded: bool,
+    /// Whether an abort has put the saved contents of the databases back.
     #[serde(default)]
     #[serde(rename = "reverted")]
     pub is_reverted: bool,
-    /// Whether clients may have written after the load began, because a server has restarted. Those
-    /// writes are saved before the next load.
+    /// Whether clients may have written to the half-loaded databases, which is possible if a server
+    /// restarted and became writable. Those writes are saved to a file before the next load.
     #[serde(default)]
     #[serde(rename = "written")]
     pub may_have_new_writes: bool,
-    /// The files in which writes made after the start of the load were saved.
+    /// The local files that hold what clients wrote while the databases were only partly loaded.
     #[serde(default)]
     #[serde(rename = "later")]
-    pub later_write_files: Vec<String>,
+    pub files_with_writes_during_load: Vec<String>,
 }
 
 impl InPlaceRestore {
     pub(super) fn new(
         request: &RestoreRequest,
-        situation: &RestoreSituation,
+        situation: &RestoreInputs,
         job: RestoreJob,
         reason: &StagingObstacle,
         snapshot: &Snapshot,
@@ -97,7 +102,7 @@ impl InPlaceRestore {
         ]);
 
         Self {
-            file: job.file.clone(),
+            file: job.dump_path.clone(),
             dump: job.dump.clone(),
             databases: job
                 .scope
@@ -107,29 +112,29 @@ impl InPlaceRestore {
                 .collect(),
             job: Some(job),
             source_name: request.source_name.clone(),
-            as_of: request.as_of.clone(),
+            backup_time: request.backup_time.clone(),
             notes,
             remarks: Vec::new(),
-            save_to: request.save_to.clone(),
-            saved: None,
+            old_data_file: request.old_data_file.clone(),
+            saved_databases: None,
             writable_servers: currently_writable_servers(snapshot).collect(),
             has_load_begun: false,
-            is_reset: false,
-            is_loaded: false,
+            is_reset_to_saved_data: false,
+            is_backup_loaded: false,
             is_reverted: false,
             may_have_new_writes: false,
-            later_write_files: Vec::new(),
+            files_with_writes_during_load: Vec::new(),
         }
     }
 
-    /// The step that loads the databases as they were before.
+    /// The step that reloads the contents that the databases had before the restore.
     fn load_saved_data_step(
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
         saved: &SavedDatabases,
     ) -> Step {
-        let file = self.save_to.clone();
+        let file = self.old_data_file.clone();
         let description = format!(
             "load {file} on {}: the databases as they were before",
             snapshot.pod_name(ordinal)
@@ -149,8 +154,9 @@ impl InPlaceRestore {
         Step::new("load what was saved", description, action)
     }
 
-    /// Whether loading the dump again, on top of a partial load, gives the right result.
-    fn can_load_again(&self) -> bool {
+    /// Whether a partial load can simply be repeated, which is the case if the dump replaces every
+    /// database completely.
+    fn can_repeat_partial_load(&self) -> bool {
         let mut databases = self.job.iter().flat_map(|job| &job.scope.databases);
         databases.all(|database| database.is_replaced)
     }
@@ -168,21 +174,25 @@ impl InPlaceRestore {
     }
 
     /// The servers that accepted writes before the restore, and are read-only now.
-    pub fn still_read_only(&self, snapshot: &Snapshot) -> Vec<Ordinal> {
+    pub fn servers_still_read_only(&self, snapshot: &Snapshot) -> Vec<Ordinal> {
         servers_to_make_writable(snapshot, self).collect()
     }
 
     /// Whether a load has begun and has been neither completed nor reverted.
     pub const fn is_incomplete(&self) -> bool {
-        self.has_load_begun && !self.is_loaded && !self.is_reverted
+        self.has_load_begun && !self.is_backup_loaded && !self.is_reverted
     }
 
-    /// The step that saves what clients wrote since the load began. `is_writable`: a server accepts
-    /// writes now.
-    fn save_later_writes_step(&self, target: Ordinal, is_writable: bool) -> Option<Step> {
+    /// The step that dumps the partly loaded databases to a file, if clients may have written to
+    /// them. `is_writable` says whether any server currently accepts writes.
+    fn save_writes_during_load_step(&self, target: Ordinal, is_writable: bool) -> Option<Step> {
         (self.is_incomplete() && (self.may_have_new_writes || is_writable)).then(|| {
             let databases = self.databases.clone();
-            let file = format!("{}.{}", self.save_to, self.later_write_files.len() + 2);
+            let file = format!(
+                "{}.{}",
+                self.old_data_file,
+                self.files_with_writes_during_load.len() + 2
+            );
             let description = format!(
                 "save what clients have written to {} since the load began to {file}",
                 self.database_names()
@@ -217,13 +227,13 @@ impl Procedure for InPlaceRestore {
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
-        _stopped: Option<&ClusterStopRecord>,
+        _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
         OperationSummary::new(format!(
             "Restored {} on {} from {}.",
             self.database_names(),
             snapshot.target.name,
-            describe_backup(&self.source_name, &self.as_of)
+            describe_backup(&self.source_name, &self.backup_time)
         ))
     }
 
@@ -236,8 +246,13 @@ impl Procedure for InPlaceRestore {
         plan_in_place_abort(snapshot, memo, begun_steps, self)
     }
 
-    /// Returns no steps while the databases may be incomplete.
-    fn steps_to_restore_writes(&self, snapshot: &Snapshot, _begun: &[StartedStep]) -> Vec<Step> {
+    /// The steps that make the servers writable again. Empty while the databases may be only partly
+    /// loaded.
+    fn steps_to_restore_writes(
+        &self,
+        snapshot: &Snapshot,
+        _started_steps: &[StartedStep],
+    ) -> Vec<Step> {
         if self.is_incomplete() {
             Vec::new()
         } else {
@@ -250,7 +265,7 @@ impl Procedure for InPlaceRestore {
     fn blocked_writes_warning(
         &self,
         snapshot: &Snapshot,
-        _begun: &[StartedStep],
+        _started_steps: &[StartedStep],
     ) -> Option<String> {
         read_only_warning(snapshot, self)
     }
@@ -266,20 +281,20 @@ impl Procedure for InPlaceRestore {
         }
     }
 
-    /// Tells the user where the former contents are.
+    /// Tells the user which files hold the contents that the databases had before the restore.
     fn final_remarks(&self, _snapshot: &Snapshot) -> Vec<String> {
         let mut lines = Vec::new();
         if self
-            .saved
+            .saved_databases
             .as_ref()
             .is_some_and(|saved| saved.dump.is_some())
         {
             lines.push(format!(
                 "What was replaced is in {}, which `restore` accepts as well.",
-                self.save_to
+                self.old_data_file
             ));
         }
-        for file in &self.later_write_files {
+        for file in &self.files_with_writes_during_load {
             lines.push(format!(
                 "A server had restarted during the load: what clients wrote then is in {file}."
             ));
@@ -291,34 +306,34 @@ impl Procedure for InPlaceRestore {
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
         if matches!(step.action, Action::LoadDump { .. }) {
             self.has_load_begun = true;
-            self.is_reset = false;
+            self.is_reset_to_saved_data = false;
         }
     }
 
-    fn record_result(&mut self, action: &Action, learned: &ActionResults, aborting: bool) {
+    fn record_result(&mut self, action: &Action, results: &ActionResults, aborting: bool) {
         match action {
-            Action::DumpDatabases { file, .. } if *file == self.save_to => {
-                self.saved.clone_from(&learned.saved_databases);
+            Action::DumpDatabases { file, .. } if *file == self.old_data_file => {
+                self.saved_databases.clone_from(&results.saved_databases);
             }
             Action::DumpDatabases { file, .. } => {
                 self.may_have_new_writes = false;
-                if learned
+                if results
                     .saved_databases
                     .as_ref()
                     .is_some_and(|saved| saved.dump.is_some())
                 {
-                    self.later_write_files.push(file.clone());
+                    self.files_with_writes_during_load.push(file.clone());
                 }
             }
             Action::SetReadOnly {
                 read_only: true, ..
             } => self.may_have_new_writes |= self.is_incomplete(),
-            Action::LoadDump { file, .. } if *file == self.save_to && !aborting => {
-                self.is_reset = true;
+            Action::LoadDump { file, .. } if *file == self.old_data_file && !aborting => {
+                self.is_reset_to_saved_data = true;
             }
             Action::LoadDump { .. } => {
-                (self.is_loaded, self.is_reverted) = (!aborting, aborting);
-                if let Some(RestoreStepResult::Done(remarks)) = &learned.restore_step_result {
+                (self.is_backup_loaded, self.is_reverted) = (!aborting, aborting);
+                if let Some(RestoreStepResult::Done(remarks)) = &results.restore_step_result {
                     self.remarks.clone_from(remarks);
                 }
             }
@@ -328,7 +343,7 @@ impl Procedure for InPlaceRestore {
 }
 
 fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Result<Decision, Why> {
-    if restore.is_loaded {
+    if restore.is_backup_loaded {
         return Ok(decide_restoring_writes(snapshot, restore));
     }
     if let Some(wait) = wait_for_unresponsive_server(snapshot, restore) {
@@ -339,14 +354,15 @@ fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Res
     let make_read_only = block_writes_step(snapshot, restore);
     // If clients have been able to write since, the saved data is outdated. But once the databases
     // may be incomplete, it is the only complete copy.
-    let is_saved = restore.saved.is_some() && (restore.has_load_begun || make_read_only.is_none());
-    let save_writes = restore.save_later_writes_step(target, make_read_only.is_some());
+    let is_saved =
+        restore.saved_databases.is_some() && (restore.has_load_begun || make_read_only.is_none());
+    let save_writes = restore.save_writes_during_load_step(target, make_read_only.is_some());
 
     let mut steps: Vec<Step> = make_read_only.into_iter().chain(save_writes).collect();
     let names = restore.database_names();
     if !is_saved {
         let databases = restore.databases.clone();
-        let file = restore.save_to.clone();
+        let file = restore.old_data_file.clone();
         let description = format!("save {names}, as they are now, to {file}");
         steps.push(Step::new(
             "save the databases",
@@ -359,10 +375,10 @@ fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Res
         ));
     }
 
-    if let Some(saved) = &restore.saved
+    if let Some(saved) = &restore.saved_databases
         && restore.has_load_begun
-        && !restore.is_reset
-        && !restore.can_load_again()
+        && !restore.is_reset_to_saved_data
+        && !restore.can_repeat_partial_load()
     {
         steps.push(Step {
             skips_confirmation: true,
@@ -372,7 +388,7 @@ fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Res
 
     let description = format!(
         "load {} into {names} on {}",
-        describe_backup(&restore.source_name, &restore.as_of),
+        describe_backup(&restore.source_name, &restore.backup_time),
         snapshot.pod_name(target)
     );
     let file = restore.file.clone();
@@ -401,8 +417,8 @@ fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Res
     }))
 }
 
-/// The next step of an abort: loads the saved data again, unless the databases were never touched.
-/// mariadb-operator is resumed last.
+/// Decides the next step in aborting an in-place restore. If the databases were changed, their
+/// saved contents are reloaded. mariadb-operator is resumed last.
 fn plan_in_place_abort(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -410,7 +426,7 @@ fn plan_in_place_abort(
     restore: &InPlaceRestore,
 ) -> Decision {
     let Some(saved) = restore
-        .saved
+        .saved_databases
         .as_ref()
         .filter(|_| restore.has_load_begun && !restore.is_reverted)
     else {
@@ -429,7 +445,7 @@ fn plan_in_place_abort(
     };
 
     let make_read_only = block_writes_step(snapshot, restore);
-    let save_writes = restore.save_later_writes_step(target, make_read_only.is_some());
+    let save_writes = restore.save_writes_during_load_step(target, make_read_only.is_some());
     let mut steps: Vec<Step> = make_read_only.into_iter().chain(save_writes).collect();
     steps.push(restore.load_saved_data_step(snapshot, target, saved));
     steps.extend(allow_writes_step(
@@ -451,7 +467,7 @@ fn read_only_warning(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<St
         );
         return Some(format!(
             "the databases may be incomplete, and {clients}: `operation resume` completes the restore, and `operation abort` loads {} again",
-            restore.save_to
+            restore.old_data_file
         ));
     }
 
@@ -466,8 +482,9 @@ fn read_only_warning(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<St
     })
 }
 
-/// Makes the responding servers writable again, and waits for the others: a server that restarts is
-/// writable afterwards, but one that hangs may still be read-only.
+/// Makes the responding servers writable again, then waits for any that do not respond. The wait is
+/// needed because a hung server may still be read-only, whereas a restarted one comes back
+/// writable.
 fn decide_restoring_writes(snapshot: &Snapshot, restore: &InPlaceRestore) -> Decision {
     match allow_writes_step(snapshot, servers_to_make_writable(snapshot, restore)) {
         None => wait_for_unresponsive_server(snapshot, restore).unwrap_or(Decision::Done),
@@ -478,8 +495,8 @@ fn decide_restoring_writes(snapshot: &Snapshot, restore: &InPlaceRestore) -> Dec
     }
 }
 
-/// Waits if a formerly writable server does not respond, so that it is unknown whether it accepts
-/// writes.
+/// Decides to wait if a server that was writable before the restore does not respond, because it
+/// may still be read-only.
 fn wait_for_unresponsive_server(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<Decision> {
     let ordinal = restore
         .writable_servers

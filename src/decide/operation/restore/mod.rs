@@ -9,7 +9,7 @@ pub mod staged;
 mod tests;
 
 use crate::decide::refusal::Refusal;
-use crate::decide::restore::job::{RestoreJob, RestoreSituation};
+use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::decide::rules::restore as rules;
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::failure::Failure;
@@ -20,7 +20,7 @@ use crate::model::snapshot::Snapshot;
 use crate::model::transfer::ByteSize;
 use crate::model::version::Version;
 
-use super::checks::standby::standby_refusal;
+use super::checks::standby::refuse_restore_into_standby;
 use super::plan::begin_decision::BeginDecision;
 
 use in_place::InPlaceRestore;
@@ -34,13 +34,14 @@ pub struct RestoreRequest {
     /// The cluster that the backup was taken from, or the name of a dump made by another program.
     pub source_name: String,
     /// The point in time of the restored data. Empty if it is not known.
-    pub as_of: String,
+    pub backup_time: String,
     /// The backup's description. `None`: another program has made the dump.
     pub description: Option<BackupDescription>,
     /// The local file in which the replaced data is saved.
-    pub save_to: String,
-    /// What the dump and the cluster contain, or the refusal if the cluster could not be queried.
-    pub situation: Result<RestoreSituation, Refusal>,
+    pub old_data_file: String,
+    /// The contents of the dump and of the cluster, from which the restore is planned. Holds a
+    /// refusal if the cluster could not be queried.
+    pub dump_and_cluster_contents: Result<RestoreInputs, Refusal>,
 }
 
 /// The procedure that loads a dump.
@@ -73,14 +74,17 @@ fn choose_procedure(
     snapshot: &Snapshot,
 ) -> Result<LogicalRestore, Refusal> {
     let target = target_server(snapshot)?;
-    let situation = request.situation.as_ref().map_err(Clone::clone)?;
+    let situation = request
+        .dump_and_cluster_contents
+        .as_ref()
+        .map_err(Clone::clone)?;
     let job = RestoreJob::new(situation, snapshot, target);
-    let bytes = recorded_bytes(request, &job).max(job.staged_bytes(&situation.inventory));
+    let bytes = restored_database_bytes(request, &job).max(job.staged_bytes(&situation.inventory));
     check_compatibility(request, snapshot, target, bytes)?;
 
     let Some(reason) = situation.obstacle_to_staging(snapshot, bytes) else {
         // A member that applies `CREATE FUNCTION` without this setting would stop, or leave.
-        if job.needs_function_trust() {
+        if job.needs_trust_function_creators() {
             require_all_servers(
                 snapshot,
                 "cannot be prepared for the functions of the backup",
@@ -105,13 +109,14 @@ fn choose_procedure(
 /// # Errors
 /// No dump can be loaded now.
 pub fn target_server(snapshot: &Snapshot) -> Result<Ordinal, Refusal> {
-    if let Some(refusal) = standby_refusal(snapshot) {
+    if let Some(refusal) = refuse_restore_into_standby(snapshot) {
         return Err(refusal);
     }
     server_to_load_into(snapshot).map_err(|failure| cannot_load_refusal(snapshot, failure.message))
 }
 
-/// The primary, from which all other servers get the dump.
+/// The server to load a dump into. This is the primary, so that all other servers get the data by
+/// replication.
 fn server_to_load_into(snapshot: &Snapshot) -> Result<Ordinal, Failure> {
     choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)
         .map(|choice| choice.ordinal)
@@ -140,8 +145,9 @@ fn cannot_load_refusal(snapshot: &Snapshot, reason: String) -> Refusal {
     .suggest_plugin(&format!("status {name}"))
 }
 
-/// The size of the restored databases on a server, as far as the backup has recorded it.
-fn recorded_bytes(request: &RestoreRequest, job: &RestoreJob) -> u64 {
+/// The size in bytes of the databases that are restored in full, according to the backup's
+/// description. Databases without a stated size count as 0.
+fn restored_database_bytes(request: &RestoreRequest, job: &RestoreJob) -> u64 {
     let described = request
         .description
         .iter()

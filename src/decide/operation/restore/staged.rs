@@ -11,7 +11,7 @@ use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepRes
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
-use crate::decide::restore::job::{RestoreJob, RestoreSituation};
+use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::decide::stop_record::ClusterStopRecord;
 use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
@@ -25,8 +25,10 @@ pub struct StagedRestore {
     pub job: RestoreJob,
     #[serde(rename = "label")]
     backup_label: String,
-    pub save_to: String,
-    /// The notes for the plan. The journal stores them with the plan, and not here again.
+    #[serde(rename = "saveTo")]
+    pub old_data_file: String,
+    /// The notes to show with the plan. They are not serialized here, because the journal stores
+    /// them as part of the plan.
     #[serde(skip)]
     notes: Vec<String>,
     #[serde(rename = "replaces")]
@@ -39,18 +41,21 @@ pub struct StagedRestore {
     /// The last step of the restore that was begun.
     #[serde(rename = "begun")]
     last_begun_step: Option<RestoreStep>,
-    /// Whether the step `Finish` was begun before, and may have dropped the scratch databases.
+    /// Whether the final step is being retried. If so, its first attempt may already have dropped
+    /// the staging databases.
     #[serde(rename = "repeatsFinish")]
-    pub is_repeating_finish: bool,
-    /// The server's error that makes the restore revert itself.
-    rejection: Option<String>,
+    pub is_retrying_final_step: bool,
+    /// The error with which the server rejected the dump, if it did. The restore then rolls itself
+    /// back.
+    #[serde(rename = "rejection")]
+    rejection_error: Option<String>,
     remarks: Vec<String>,
 }
 
 impl StagedRestore {
     pub(super) fn new(
         request: &RestoreRequest,
-        situation: &RestoreSituation,
+        situation: &RestoreInputs,
         job: RestoreJob,
     ) -> Self {
         let replaces_data = situation.replaces_anything();
@@ -64,34 +69,35 @@ impl StagedRestore {
         }
 
         Self {
-            backup_label: describe_backup(&request.source_name, &request.as_of),
-            save_to: request.save_to.clone(),
+            backup_label: describe_backup(&request.source_name, &request.backup_time),
+            old_data_file: request.old_data_file.clone(),
             notes,
             replaces_data,
             appends_rows: job.appends_rows(&situation.inventory) || job.copies_system_tables,
             job,
-            next_step: Some(RestoreStep::Stage),
+            next_step: Some(RestoreStep::LoadIntoStaging),
             last_begun_step: None,
-            is_repeating_finish: false,
-            rejection: None,
+            is_retrying_final_step: false,
+            rejection_error: None,
             remarks: Vec::new(),
         }
     }
 
     /// Whether tables may have been exchanged.
     #[must_use]
-    pub fn may_have_swapped(&self) -> bool {
-        self.last_begun_step >= Some(RestoreStep::Swap)
+    pub fn may_have_swapped_tables(&self) -> bool {
+        self.last_begun_step >= Some(RestoreStep::SwapTables)
     }
 
-    /// What stays on the servers if the restore is given up.
+    /// Describes the databases and settings that stay on the servers if the restore is abandoned
+    /// with `--give-up`.
     #[must_use]
-    pub fn leftovers(&self) -> Vec<String> {
+    pub fn describe_leftovers(&self) -> Vec<String> {
         let control = &self.job.scope.control_database;
         let mut lines = vec![format!(
             "databases {control}*: drop them when you do not need their tables any more"
         )];
-        if self.may_have_swapped() {
+        if self.may_have_swapped_tables() {
             lines.push(format!(
                 "databases {}: may have the tables of the backup, without its views and programs; the former tables are in {control}_old*",
                 self.job.scope.target_names()
@@ -110,37 +116,44 @@ impl StagedRestore {
 
     /// The file that a step saves tables to.
     #[must_use]
-    pub fn save_file_of(&self, step: RestoreStep) -> String {
+    pub fn output_file_for_step(&self, step: RestoreStep) -> String {
         match step {
-            RestoreStep::SaveReverted => format!("{}.2", self.save_to),
-            _ => self.save_to.clone(),
+            RestoreStep::SaveRevertedTables => format!("{}.2", self.old_data_file),
+            _ => self.old_data_file.clone(),
         }
     }
 
     fn remaining_restore_steps(&self) -> Vec<RestoreStep> {
-        use RestoreStep::{Append, Finish, SaveReplaced, Stage, Swap};
+        use RestoreStep::{AppendRows, Finish, LoadIntoStaging, SaveReplacedTables, SwapTables};
 
         // A client may create a table during the load: then it is saved without a step in the plan.
-        let should_save = self.replaces_data || self.next_step == Some(SaveReplaced);
-        [Stage, Swap, SaveReplaced, Append, Finish]
-            .into_iter()
-            .filter(|step| {
-                (*step != SaveReplaced || should_save) && (*step != Append || self.appends_rows)
-            })
-            .filter(|step| self.next_step.is_some_and(|next| *step >= next))
-            .collect()
+        let should_save = self.replaces_data || self.next_step == Some(SaveReplacedTables);
+        [
+            LoadIntoStaging,
+            SwapTables,
+            SaveReplacedTables,
+            AppendRows,
+            Finish,
+        ]
+        .into_iter()
+        .filter(|step| {
+            (*step != SaveReplacedTables || should_save)
+                && (*step != AppendRows || self.appends_rows)
+        })
+        .filter(|step| self.next_step.is_some_and(|next| *step >= next))
+        .collect()
     }
 
     fn remaining_revert_steps(&self) -> Vec<RestoreStep> {
-        use RestoreStep::{Discard, SaveReverted, SwapBack};
+        use RestoreStep::{DiscardStaging, SaveRevertedTables, SwapBack};
 
-        [SwapBack, SaveReverted, Discard]
+        [SwapBack, SaveRevertedTables, DiscardStaging]
             .into_iter()
             .filter(|step| {
-                if *step == Discard {
+                if *step == DiscardStaging {
                     self.last_begun_step.is_some()
                 } else {
-                    self.may_have_swapped()
+                    self.may_have_swapped_tables()
                 }
             })
             .filter(|step| self.next_step.is_some_and(|next| *step >= next))
@@ -166,7 +179,7 @@ impl StagedRestore {
             Step {
                 is_irreversible: step == RestoreStep::Finish,
                 skips_confirmation: step > RestoreStep::Finish
-                    || (step == RestoreStep::SaveReplaced && !self.replaces_data),
+                    || (step == RestoreStep::SaveReplacedTables && !self.replaces_data),
                 ..Step::new(id, description, Action::StagedRestoreStep { ordinal, step })
             }
         });
@@ -179,55 +192,60 @@ impl StagedRestore {
 
     fn id_and_description(&self, step: RestoreStep, pod: &str) -> (&'static str, String) {
         let names = self.job.scope.target_names();
-        let file = self.save_file_of(step);
+        let file = self.output_file_for_step(step);
         match step {
-            RestoreStep::Stage => (
+            RestoreStep::LoadIntoStaging => (
                 "stage the backup",
                 format!("load {} into staging databases on {pod}", self.backup_label),
             ),
-            RestoreStep::Swap => (
+            RestoreStep::SwapTables => (
                 "swap the tables",
                 format!("swap the staged tables into {names}"),
             ),
-            RestoreStep::SaveReplaced => (
+            RestoreStep::SaveReplacedTables => (
                 "save what was replaced",
                 format!("save what was replaced to {file}"),
             ),
-            RestoreStep::Append if self.job.copies_system_tables => (
+            RestoreStep::AppendRows if self.job.copies_system_tables => (
                 "add rows",
                 "add missing accounts and routines, and the rows for tables that stay".to_owned(),
             ),
-            RestoreStep::Append => ("add rows", "add the rows for tables that stay".to_owned()),
+            RestoreStep::AppendRows => ("add rows", "add the rows for tables that stay".to_owned()),
             RestoreStep::Finish => ("finish", "drop the staging databases".to_owned()),
             RestoreStep::SwapBack => (
                 "swap back",
                 format!("swap the former tables back into {names}"),
             ),
-            RestoreStep::SaveReverted => (
+            RestoreStep::SaveRevertedTables => (
                 "save what was restored",
                 format!("save the restored tables, with later writes, to {file}"),
             ),
-            RestoreStep::Discard => ("discard", "drop the staging databases".to_owned()),
+            RestoreStep::DiscardStaging => ("discard", "drop the staging databases".to_owned()),
         }
     }
 }
 
 impl Procedure for StagedRestore {
     fn decide(&self, snapshot: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
-        Ok(match self.rejection {
+        Ok(match self.rejection_error {
             Some(_) => self.plan_steps(snapshot, self.remaining_revert_steps(), Vec::new()),
             None => self.plan_steps(snapshot, self.remaining_restore_steps(), self.notes.clone()),
         })
     }
 
-    fn plan_abort(&self, snapshot: &Snapshot, _memo: &Memo, _begun: &[StartedStep]) -> Decision {
+    fn plan_abort(
+        &self,
+        snapshot: &Snapshot,
+        _memo: &Memo,
+        _started_steps: &[StartedStep],
+    ) -> Decision {
         self.plan_steps(snapshot, self.remaining_revert_steps(), Vec::new())
     }
 
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
-        _stopped: Option<&ClusterStopRecord>,
+        _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
         let names = self.job.scope.target_names();
         OperationSummary::new(format!(
@@ -237,8 +255,8 @@ impl Procedure for StagedRestore {
     }
 
     fn failure_message(&self) -> Option<String> {
-        let rejection = self.rejection.as_ref()?;
-        let state = if self.may_have_swapped() {
+        let rejection = self.rejection_error.as_ref()?;
+        let state = if self.may_have_swapped_tables() {
             "the swap was reverted"
         } else {
             "nothing was changed"
@@ -254,7 +272,7 @@ impl Procedure for StagedRestore {
         ))
     }
 
-    /// No step depends on what the members report about each other.
+    /// Always true, because no step of this restore depends on which members can reach each other.
     fn is_partition_safe(&self) -> bool {
         true
     }
@@ -267,14 +285,14 @@ impl Procedure for StagedRestore {
         if let Action::StagedRestoreStep { step, .. } = step.action
             && step <= RestoreStep::Finish
         {
-            self.is_repeating_finish = self.last_begun_step == Some(RestoreStep::Finish);
+            self.is_retrying_final_step = self.last_begun_step == Some(RestoreStep::Finish);
             self.last_begun_step = self.last_begun_step.max(Some(step));
         }
     }
 
-    fn record_result(&mut self, action: &Action, learned: &ActionResults, _aborting: bool) {
+    fn record_result(&mut self, action: &Action, results: &ActionResults, _aborting: bool) {
         let (Action::StagedRestoreStep { step, .. }, Some(result)) =
-            (action, &learned.restore_step_result)
+            (action, &results.restore_step_result)
         else {
             return;
         };
@@ -288,7 +306,7 @@ impl Procedure for StagedRestore {
                 self.next_step = *next;
                 self.remarks.extend(remarks.iter().cloned());
             }
-            RestoreStepResult::Rejected(error) => self.rejection = Some(error.clone()),
+            RestoreStepResult::Rejected(error) => self.rejection_error = Some(error.clone()),
         }
     }
 }

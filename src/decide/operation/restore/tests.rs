@@ -48,10 +48,10 @@ fn restore_intent(file: &str, version: &str) -> Intent {
     let request = RestoreRequest {
         flags: String::new(),
         source_name: "dump.sql".to_owned(),
-        as_of: String::new(),
+        backup_time: String::new(),
         description: Some(backup),
-        save_to: "/before".to_owned(),
-        situation: Ok(build_situation(file, RestoreSelection::default()).unwrap()),
+        old_data_file: "/before".to_owned(),
+        dump_and_cluster_contents: Ok(build_situation(file, RestoreSelection::default()).unwrap()),
     };
 
     Intent::LogicalRestore(Box::new(request))
@@ -131,7 +131,7 @@ fn a_new_primary_without_the_staged_tables_gets_them_again() {
     complete_next_step(
         &mut restore,
         &snapshot,
-        RestoreStepResult::ContinueAt(Some(RestoreStep::Stage), Vec::new()),
+        RestoreStepResult::ContinueAt(Some(RestoreStep::LoadIntoStaging), Vec::new()),
     );
 
     assert_eq!(next_step_ids(&restore, &snapshot), STAGED_STEP_IDS);
@@ -158,7 +158,7 @@ fn in_place_nothing_is_written_between_the_saved_copy_and_the_backup() {
 
         make_all_read_only(&mut snapshot);
         assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[1..]);
-        restore.restoring().saved = Some(nothing.clone());
+        restore.restoring().saved_databases = Some(nothing.clone());
         assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[2..]);
 
         // A server has restarted, and clients have written.
@@ -195,7 +195,7 @@ fn in_place_nothing_is_written_between_the_saved_copy_and_the_backup() {
         };
         restore.task.record_result(&save, &saved, false);
         assert_eq!(next_step_ids(&restore, &snapshot), with_later_writes[2..]);
-        restore.restoring().is_loaded = true;
+        restore.restoring().is_backup_loaded = true;
         assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[3..]);
     }
 }
@@ -210,7 +210,7 @@ fn a_script_that_has_stopped_halfway_runs_again_on_what_was_saved() {
     );
     server_report_mut(&mut snapshot, 0).read_only = true;
     restore.restoring().has_load_begun = true;
-    restore.restoring().saved = Some(SavedDatabases {
+    restore.restoring().saved_databases = Some(SavedDatabases {
         dump: None,
         databases: Vec::new(),
     });
@@ -260,7 +260,7 @@ fn the_servers_that_respond_are_made_writable_without_the_others() {
     let mut snapshot = healthy_galera();
     let mut restore = begin_test_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6");
     restore.restoring().has_load_begun = true;
-    restore.restoring().is_loaded = true;
+    restore.restoring().is_backup_loaded = true;
     for ordinal in [0, 1] {
         server_report_mut(&mut snapshot, ordinal).read_only = true;
     }

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::errant::primary_of_set;
+use crate::decide::errant::find_replication_primary;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::model::kubernetes::{LabelledRole, Pod, RoleLabel};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use crate::decide::manager;
-use crate::decide::operation::checks::expected_topology::POD_RETURN_TIMEOUT;
+use crate::decide::operation::checks::expected_topology::POD_STARTUP_TIMEOUT;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{Decision, Step};
 
@@ -43,8 +43,8 @@ impl AddedPodLabels {
         self.0.is_empty()
     }
 
-    /// Updates the stored labels after a change such as a switchover. Labels that a new pod still
-    /// lacks are kept.
+    /// Updates the stored labels from the current pods, for example after a switchover. If a
+    /// replacement pod has not received its labels yet, the stored ones are kept.
     pub fn update(&mut self, snapshot: &Snapshot) {
         for ordinal in snapshot.members.keys() {
             let Some(pod) = running_pod(snapshot, *ordinal) else {
@@ -64,33 +64,35 @@ impl AddedPodLabels {
         }
     }
 
-    /// The labelling step that a plan lists after the replacement of a pod.
+    /// The step, listed in the plan after a pod's replacement, that puts the stored labels on the
+    /// new pod.
     #[must_use]
-    pub fn planned_step(&self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<Step> {
+    pub fn planned_label_step(&self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<Step> {
         let labels = labels_matching_role(snapshot, ordinal, &self.0.get(&ordinal)?.labels);
         label_step(snapshot, ordinal, labels)
     }
 
     /// One step for each new pod that lacks its labels.
     #[must_use]
-    pub fn correction_steps(&self, snapshot: &Snapshot) -> Vec<Step> {
+    pub fn steps_to_restore_labels(&self, snapshot: &Snapshot) -> Vec<Step> {
         let step = |ordinal: &Ordinal| {
             label_step(snapshot, *ordinal, self.missing_labels(snapshot, *ordinal))
         };
         self.0.keys().filter_map(step).collect()
     }
 
-    /// What an abort has to do or wait for before the labels are restored. `None`: nothing.
+    /// Decides how an abort restores the labels of replaced pods: it either adds them, or waits for
+    /// the new pod. Returns `None` if no labels are missing.
     #[must_use]
     pub fn plan_abort(&self, snapshot: &Snapshot) -> Option<Decision> {
-        if let Some(step) = self.correction_steps(snapshot).into_iter().next() {
+        if let Some(step) = self.steps_to_restore_labels(snapshot).into_iter().next() {
             return Some(Decision::Done.with_steps_appended([step]));
         }
 
         let pod = snapshot.pod_name(self.ordinal_awaiting_pod(snapshot)?);
         Some(wait_decision(
             format!("{pod} has no new pod yet that could get its labels"),
-            POD_RETURN_TIMEOUT,
+            POD_STARTUP_TIMEOUT,
         ))
     }
 
@@ -116,8 +118,8 @@ impl AddedPodLabels {
         })
     }
 
-    /// The labels that an ordinal's pod lacks because it is a new pod. A value that another client
-    /// has set on it is kept.
+    /// The stored labels that a replacement pod does not have yet. A label that another client has
+    /// already set on that pod is not included.
     fn missing_labels(&self, snapshot: &Snapshot, ordinal: Ordinal) -> LabelMap {
         let template = &snapshot.objects.stateful_set.layout.pod_labels;
         let stored_and_running = self.0.get(&ordinal).zip(running_pod(snapshot, ordinal));
@@ -141,10 +143,11 @@ fn running_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
     pod.filter(|pod| pod.deletion_timestamp.is_none())
 }
 
-/// The labels of a pod that do not come from the template, and that name a role or are selected by
-/// a Service. mariadb-operator labels its pods itself.
+/// The labels that a pod would lose when it is replaced, and that matter because they name a role
+/// or a Service selects them. Pods of mariadb-operator are left out, because the operator labels
+/// them itself.
 fn added_labels(snapshot: &Snapshot, pod: &Pod) -> LabelMap {
-    if manager::manager_sets_labels(snapshot) {
+    if manager::operator_manages_role_labels(snapshot) {
         return LabelMap::new();
     }
 
@@ -164,7 +167,7 @@ fn added_labels(snapshot: &Snapshot, pod: &Pod) -> LabelMap {
 
 /// Returns `labels` without any role label that contradicts the server's role.
 fn labels_matching_role(snapshot: &Snapshot, ordinal: Ordinal, labels: &LabelMap) -> LabelMap {
-    let primary = primary_of_set(snapshot);
+    let primary = find_replication_primary(snapshot);
     let mut labels = labels.clone();
     labels.retain(
         |key, value| match (RoleLabel::from_label(key, value), primary) {

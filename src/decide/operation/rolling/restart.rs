@@ -16,13 +16,13 @@ use crate::model::kubernetes::Pod;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::pod_labels::AddedPodLabels;
 use super::restarted_primary::{RestartedPrimary, single_writable_server, still_read_only_note};
 use super::termination::apply_grace_period_check;
 use crate::decide::operation::checks::expected_topology::{
-    ExpectedTopology, POD_RETURN_TIMEOUT, permanent_start_failure,
+    ExpectedTopology, POD_STARTUP_TIMEOUT, permanent_start_failure,
 };
 use crate::decide::operation::checks::gates::{
     check_external_changes, refuse_if_bootstrapped_alone,
@@ -52,7 +52,8 @@ pub struct RestartProcedure {
     pub topology: ExpectedTopology,
     /// The only server, if it accepted writes when the operation began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub single_writer: Option<Ordinal>,
+    #[serde(rename = "singleWriter")]
+    pub writable_standalone_server: Option<Ordinal>,
     #[serde(default, skip_serializing_if = "AddedPodLabels::is_empty")]
     #[serde(rename = "labels")]
     pub added_labels: AddedPodLabels,
@@ -60,11 +61,12 @@ pub struct RestartProcedure {
 
 impl RestartProcedure {
     fn writable_primary(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
-        RestartedPrimary::from_topology(snapshot, self.topology, self.single_writer)
+        RestartedPrimary::from_topology(snapshot, self.topology, self.writable_standalone_server)
     }
 
-    /// The primary, once its old pod is being deleted. If it is read-only before that, another
-    /// client has made it so, perhaps for a switchover.
+    /// The primary to make writable again, returned only once its original pod is being deleted or
+    /// is gone. A primary that turns read-only earlier is left alone, because another client did
+    /// that, perhaps for a switchover.
     fn restarted_primary(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
         let primary = self.writable_primary(snapshot)?;
         let old_uid = self.old_pod_uids.get(&primary.0)?;
@@ -79,10 +81,10 @@ impl RestartProcedure {
 
     /// The steps that restore the labels and the write access that the replaced pods had.
     fn correction_steps(&self, snapshot: &Snapshot) -> Vec<Step> {
-        let mut steps = self.added_labels.correction_steps(snapshot);
+        let mut steps = self.added_labels.steps_to_restore_labels(snapshot);
         steps.extend(
             self.restarted_primary(snapshot)
-                .and_then(|primary| primary.correction_step(snapshot)),
+                .and_then(|primary| primary.make_writable_step_if_needed(snapshot)),
         );
         steps
     }
@@ -149,7 +151,7 @@ pub fn begin_restart(
             old_pod_uids,
             named_pod,
             topology,
-            single_writer: single_writable_server(snapshot, topology),
+            writable_standalone_server: single_writable_server(snapshot, topology),
             added_labels: AddedPodLabels::from_snapshot(snapshot),
         },
     ))
@@ -174,8 +176,8 @@ pub fn refuse_overlapping_budgets(
     })
 }
 
-/// The pod that the user named, if its server does not respond or does not start. The restart is
-/// meant to repair it.
+/// The pod that the user named for the restart, if its server does not respond or cannot start.
+/// Empty otherwise.
 fn pods_to_repair(
     snapshot: &Snapshot,
     old_pod_uids: &BTreeMap<Ordinal, String>,
@@ -193,8 +195,8 @@ fn pods_to_repair(
         .collect()
 }
 
-/// The topology of a StatefulSet whose primary or only server is down, so that restarting its pod
-/// interrupts nothing. `None`: the server is running, or its state is unknown.
+/// The topology to assume when the pod to restart is the primary or the only server, and is already
+/// down. Returns `None` if that server is running or its state is unknown.
 fn topology_with_primary_down(
     snapshot: &Snapshot,
     broken_pods: &BTreeSet<Ordinal>,
@@ -208,10 +210,10 @@ fn topology_with_primary_down(
     let ordinal = *broken_pods.first().filter(is_down)?;
 
     match Topology::from_snapshot(snapshot) {
-        Topology::Unknown { .. } => Some(ExpectedTopology::OnlyPod { ordinal }),
+        Topology::Unknown { .. } => Some(ExpectedTopology::UnknownWithServerDown { ordinal }),
         // All other servers replicate from it, so it was writable.
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } if primary == ordinal => Some(ExpectedTopology::Replication {
             primary,
             was_writable: true,
@@ -220,8 +222,8 @@ fn topology_with_primary_down(
     }
 }
 
-/// Like [`ExpectedTopology::verify_healthy`], but passes if the primary itself is to be repaired:
-/// the replicas cannot be in sync then.
+/// Checks that the cluster is healthy apart from `broken_pods`. The check is skipped if the primary
+/// is among them, because the replicas cannot be in sync then.
 fn verify_healthy_for_restart(
     topology: ExpectedTopology,
     snapshot: &Snapshot,
@@ -237,8 +239,8 @@ fn verify_healthy_for_restart(
     }
 }
 
-/// Whether the restart is meant to repair the primary itself. There is then no server to compare
-/// the replicas with.
+/// Whether the restart targets a primary that is down or broken. In that case the replicas cannot
+/// be compared with the primary.
 fn is_repairing_primary(snapshot: &Snapshot, restart: &RestartProcedure) -> bool {
     restart.named_pod.is_some()
         && restart.named_pod == restart.topology.primary()
@@ -314,7 +316,7 @@ impl Procedure for RestartProcedure {
 
     fn interrupts_writes(&self) -> bool {
         self.topology.primary().is_some()
-            || self.single_writer.is_some()
+            || self.writable_standalone_server.is_some()
             || !self.added_labels.is_empty()
     }
 
@@ -328,9 +330,9 @@ impl Procedure for RestartProcedure {
             .collect()
     }
 
-    fn verify_two_checks(
+    fn verify_stable_between(
         &self,
-        next_pod: &Snapshot,
+        first: &Snapshot,
         second: &Snapshot,
         _is_aborting: bool,
     ) -> Result<(), WaitReason> {
@@ -338,7 +340,7 @@ impl Procedure for RestartProcedure {
         if is_repairing_primary(second, self) || !self.correction_steps(second).is_empty() {
             Ok(())
         } else {
-            self.topology.verify_two_checks(next_pod, second)
+            self.topology.verify_stable_between(first, second)
         }
     }
 
@@ -393,9 +395,11 @@ fn decide_restart(
         return Ok(Decision::Refuse(refusal));
     }
     let correction = restart.correction_steps(snapshot).into_iter().next();
-    if let Some(step) =
-        correction.or_else(|| restart.topology.correction_step(snapshot, is_restarted))
-    {
+    if let Some(step) = correction.or_else(|| {
+        restart
+            .topology
+            .settings_correction_step(snapshot, is_restarted)
+    }) {
         return Ok(Decision::Proceed(Plan {
             steps: vec![step],
             ..Plan::default()
@@ -403,7 +407,7 @@ fn decide_restart(
     }
 
     if let Err(why) = verify_healthy_for_restart(restart.topology, snapshot, &broken_pods) {
-        return Ok(wait_decision(why, POD_RETURN_TIMEOUT));
+        return Ok(wait_decision(why, POD_STARTUP_TIMEOUT));
     }
     let Some(next_pod) = pending_pods.first() else {
         return Ok(Decision::Done);
@@ -413,7 +417,7 @@ fn decide_restart(
         .reason_not_to_stop(snapshot, *next_pod)
         .filter(|_| !broken_pods.contains(next_pod))
     {
-        return Ok(wait_decision(why, POD_RETURN_TIMEOUT));
+        return Ok(wait_decision(why, POD_STARTUP_TIMEOUT));
     }
 
     let mut steps = Vec::new();
@@ -433,11 +437,11 @@ fn decide_restart(
             restart,
             broken_pods.contains(ordinal),
         ));
-        steps.extend(restart.added_labels.planned_step(snapshot, *ordinal));
+        steps.extend(restart.added_labels.planned_label_step(snapshot, *ordinal));
         let primary = restart
             .writable_primary(snapshot)
             .filter(|primary| primary.0 == *ordinal);
-        steps.extend(primary.map(|primary| primary.planned_step(snapshot)));
+        steps.extend(primary.map(|primary| primary.planned_make_writable_step(snapshot)));
     }
 
     let notes = restart
@@ -507,7 +511,7 @@ fn restart_pod_step(
         ExpectedTopology::SingleServer => {
             "until its server responds again; there is no other one for clients until then"
         }
-        ExpectedTopology::OnlyPod { .. } => "until its server responds again",
+        ExpectedTopology::UnknownWithServerDown { .. } => "until its server responds again",
     };
 
     let id = format!("restart {pod}");

@@ -1,21 +1,22 @@
 //! A primary that `restart` or `upgrade` replaces. Its configuration may start it read-only, and
 //! the operation then makes it writable again, however it ends (safety E5).
 
-use crate::decide::errant::primary_of_set;
+use crate::decide::errant::find_replication_primary;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::verdict::lost_by_primary;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::all_chains_end_in;
+use crate::model::topology::all_replicas_follow;
 
 use crate::decide::manager;
-use crate::decide::operation::checks::expected_topology::{ExpectedTopology, POD_RETURN_TIMEOUT};
+use crate::decide::operation::checks::expected_topology::{ExpectedTopology, POD_STARTUP_TIMEOUT};
 use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{Decision, Step};
 
-/// The server that accepted the writes when the operation began.
+/// The server that was writable when a restart or upgrade began, and must be writable again after
+/// its pod is replaced.
 #[derive(Clone, Copy, Debug)]
 pub struct RestartedPrimary(pub Ordinal);
 
@@ -35,14 +36,14 @@ impl RestartedPrimary {
             _ => single_writer,
         };
         ordinal
-            .filter(|_| !manager::manager_sets_roles(snapshot))
+            .filter(|_| !manager::operator_manages_roles(snapshot))
             .map(Self)
     }
 
-    /// The step that a plan lists to make the primary writable. It is always listed: the next pod's
-    /// configuration may come from a ConfigMap that has changed, so the running pod does not show
-    /// whether the step is needed.
-    pub fn planned_step(self, snapshot: &Snapshot) -> Step {
+    /// The step, listed in the plan, that makes the primary writable after its restart. It is
+    /// always listed, because a changed ConfigMap could make the new pod start read-only even if
+    /// the current one did not.
+    pub fn planned_make_writable_step(self, snapshot: &Snapshot) -> Step {
         let pod = snapshot.pod_name(self.0);
         let step = Step::new(
             format!("open {pod}"),
@@ -55,24 +56,25 @@ impl RestartedPrimary {
         }
     }
 
-    /// The step that makes the server writable, if it is back, is read-only, and is still the
+    /// The step that makes the primary writable if it has restarted read-only and is still the
     /// primary.
-    pub fn correction_step(self, snapshot: &Snapshot) -> Option<Step> {
+    pub fn make_writable_step_if_needed(self, snapshot: &Snapshot) -> Option<Step> {
         let is_read_only =
             responding_server(snapshot, self.0).is_some_and(|server| server.read_only);
         (is_read_only
             && !self.is_stopping(snapshot)
             && self.reason_to_stay_read_only(snapshot).is_none())
-        .then(|| self.planned_step(snapshot))
+        .then(|| self.planned_make_writable_step(snapshot))
     }
 
-    /// What an abort has to do or wait for before the primary is writable again. `None`: nothing.
+    /// Decides how an abort makes the restarted primary writable: it either waits for the server to
+    /// start, or changes `read_only`. Returns `None` if there is nothing to do.
     pub fn plan_abort(self, snapshot: &Snapshot) -> Option<Decision> {
         if self.is_starting(snapshot) && self.other_writable_server(snapshot).is_none() {
             let why = format!("the primary {} is restarting", snapshot.pod_name(self.0));
-            return Some(wait_decision(why, POD_RETURN_TIMEOUT));
+            return Some(wait_decision(why, POD_STARTUP_TIMEOUT));
         }
-        self.correction_step(snapshot)
+        self.make_writable_step_if_needed(snapshot)
             .map(|step| Decision::Done.with_steps_appended([step]))
     }
 
@@ -104,13 +106,14 @@ impl RestartedPrimary {
         self.is_stopping(snapshot) || responding_server(snapshot, self.0).is_none()
     }
 
-    /// Why the server must not be made writable. Replicas that have not reconnected yet are no
-    /// reason: that takes up to `MASTER_CONNECT_RETRY`, 60 s by default.
+    /// The reason why the restarted primary must not be made writable, if any. It does not wait for
+    /// replicas to reconnect, which can take up to `MASTER_CONNECT_RETRY` (60 s by default).
     fn reason_to_stay_read_only(self, snapshot: &Snapshot) -> Option<String> {
         let has_source =
             responding_server(snapshot, self.0).is_some_and(|server| !server.channels.is_empty());
         let is_primary = snapshot.members.len() == 1
-            || (primary_of_set(snapshot) == Some(self.0) && all_chains_end_in(snapshot, self.0));
+            || (find_replication_primary(snapshot) == Some(self.0)
+                && all_replicas_follow(snapshot, self.0));
 
         if let Some(other_writer) = self.other_writable_server(snapshot) {
             Some(format!(
@@ -128,7 +131,8 @@ impl RestartedPrimary {
         }
     }
 
-    /// Another writable server, except a replica that is writable by its configuration.
+    /// A writable server other than the primary, if any. Replicas that are configured to be
+    /// writable are ignored.
     fn other_writable_server(self, snapshot: &Snapshot) -> Option<Ordinal> {
         snapshot.members.keys().copied().find(|other| {
             *other != self.0
@@ -147,7 +151,7 @@ pub fn single_writable_server(snapshot: &Snapshot, topology: ExpectedTopology) -
     let is_single = set.replicas == 1
         && matches!(
             topology,
-            ExpectedTopology::SingleServer | ExpectedTopology::OnlyPod { .. }
+            ExpectedTopology::SingleServer | ExpectedTopology::UnknownWithServerDown { .. }
         );
 
     (is_single && responding_server(snapshot, ordinal).is_none_or(|server| !server.read_only))
@@ -163,7 +167,7 @@ pub fn still_read_only_note(snapshot: &Snapshot, topology: ExpectedTopology) -> 
         _ => return None,
     };
     responding_server(snapshot, ordinal)
-        .filter(|server| server.read_only && !manager::manager_sets_roles(snapshot))?;
+        .filter(|server| server.read_only && !manager::operator_manages_roles(snapshot))?;
 
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(ordinal);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
 use crate::decide::operation::checks::gates::{
-    pod_outside_range, reasons_against_stop, wait_for_controller,
+    pod_outside_ordinal_range, reasons_against_stop, wait_for_controller,
 };
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
@@ -13,7 +13,7 @@ use crate::decide::operation::plan::waiting::{
 };
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::undo::{
-    describe_range, range_changes_to_revert, step_to_restore_when_scaled,
+    describe_ordinal_range, range_changes_to_revert, step_to_restore_retention_policy,
 };
 use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
@@ -43,8 +43,8 @@ pub fn plan_scale_abort(
 
     if range_changes.is_some()
         && current.end() >= memo.original_range.end()
-        && let Some(step) =
-            state_uuid.and_then(|state_uuid| joiner::deletion_step(snapshot, current, state_uuid))
+        && let Some(step) = state_uuid
+            .and_then(|state_uuid| joiner::delete_joiner_pod_step(snapshot, current, state_uuid))
     {
         return Decision::Proceed(Plan {
             steps: vec![step],
@@ -58,8 +58,8 @@ pub fn plan_scale_abort(
         .next()
         .is_some_and(|(from, to)| to.replicas < from.replicas);
     let before_removal = state_uuid
-        .filter(|_| removes_newest && pod_outside_range(snapshot, current).is_none())
-        .and_then(|state_uuid| joiner::steps_before_removal(snapshot, current, state_uuid));
+        .filter(|_| removes_newest && pod_outside_ordinal_range(snapshot, current).is_none())
+        .and_then(|state_uuid| joiner::steps_before_removing_joiner(snapshot, current, state_uuid));
     if before_removal.is_none()
         && let Some(wait) =
             wait_before_abort_step(snapshot, scale, begun_steps, range_changes.as_deref())
@@ -85,9 +85,9 @@ pub fn plan_scale_abort(
             .into_iter()
             .map(|(from, to)| revert_range_step(snapshot, scale, from, to)),
     );
-    steps.extend(joiner::weight_restoration_step(snapshot, begun_steps));
+    steps.extend(joiner::restore_quorum_weight_step(snapshot, begun_steps));
     steps.extend(seeding::delete_unused_claims_steps(snapshot, scale));
-    steps.extend(step_to_restore_when_scaled(snapshot, begun_steps));
+    steps.extend(step_to_restore_retention_policy(snapshot, begun_steps));
 
     if steps.is_empty() {
         Decision::Done
@@ -99,8 +99,9 @@ pub fn plan_scale_abort(
     }
 }
 
-/// The wait that is required before the next step of the abort, if any. `range_changes` are the
-/// changes that revert the scale, or `None` if another client has changed the range.
+/// Decides whether the abort of a scale has to wait before its next step. `range_changes` are the
+/// `(from, to)` ordinal ranges that undo the scale, or `None` if another client has changed the
+/// StatefulSet's ordinals.
 fn wait_before_abort_step(
     snapshot: &Snapshot,
     scale: &Scale,
@@ -110,7 +111,7 @@ fn wait_before_abort_step(
     let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     // The retention policy is restored only when all these pods are gone: it would delete their
     // volumes (safety B2).
-    if let Some(pod) = pod_outside_range(snapshot, current) {
+    if let Some(pod) = pod_outside_ordinal_range(snapshot, current) {
         return Some(wait_decision(
             format!("{} is stopping", pod.name),
             SHUTDOWN_TIMEOUT,
@@ -118,7 +119,7 @@ fn wait_before_abort_step(
     }
     if begun_steps
         .iter()
-        .all(|step| step.action.range_change().is_none())
+        .all(|step| step.action.ordinal_range_change().is_none())
     {
         return None;
     }
@@ -190,14 +191,15 @@ fn revert_range_step(
     };
 
     Step::new(
-        format!("back to {}", describe_range(to)),
+        format!("back to {}", describe_ordinal_range(to)),
         description,
         Action::SetOrdinalRange { from, to },
     )
 }
 
-/// The range without a new pod that could not be scheduled. It is set after a timeout (safety B7):
-/// otherwise that pod might be scheduled hours later, and join while no command checks it.
+/// The ordinal range to set after a timeout if the newest pod could not be scheduled: the current
+/// range without that pod. Otherwise the pod might join hours later, when no command is checking it
+/// (safety B7).
 pub fn range_without_unscheduled_pod(snapshot: &Snapshot, memo: &Memo) -> Option<OrdinalRange> {
     let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     let pod = snapshot

@@ -6,7 +6,7 @@ use crate::model::snapshot::Snapshot;
 
 use super::steps::{format_member_count, pods_with_kept_volumes};
 
-pub fn scale_completion(snapshot: &Snapshot, is_galera: bool) -> OperationSummary {
+pub fn scale_completion_summary(snapshot: &Snapshot, is_galera: bool) -> OperationSummary {
     let name = &snapshot.target.name;
     let replicas = snapshot.objects.stateful_set.replicas;
     let members = format_member_count(replicas);
@@ -16,14 +16,14 @@ pub fn scale_completion(snapshot: &Snapshot, is_galera: bool) -> OperationSummar
         (false, _) => "",
     };
 
-    with_kept_volumes(
+    with_kept_volumes_note(
         snapshot,
         OperationSummary::new(format!("{name} has {members}{synced}.")),
     )
 }
 
-/// Adds to the message which volumes are kept although their ordinals have left the StatefulSet.
-pub fn with_kept_volumes(
+/// Adds to the summary a list of the volumes that remain from removed pods.
+pub fn with_kept_volumes_note(
     snapshot: &Snapshot,
     mut completion: OperationSummary,
 ) -> OperationSummary {

@@ -9,18 +9,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use crate::decide::election::{
-    DirectoryTrust, Disqualification, ElectionCandidate, ReportedPosition,
+use crate::decide::bootstrap_election::{
+    BootstrapEligibility, Disqualification, ElectionCandidate, ReportedPosition,
 };
 use crate::decide::loss_token::LossToken;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, Halt};
-use crate::decide::recover::elect_at_rest;
+use crate::decide::recover::elect_among_stopped_members;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes as rules;
-use crate::model::disk::Disk;
+use crate::model::disk::DataDirState;
 use crate::model::fact::Why;
 use crate::model::galera::is_ist_possible;
 use crate::model::kubernetes::Claim;
@@ -42,16 +42,17 @@ pub struct StaleVolumePlan {
     pub notes: Vec<String>,
 }
 
-/// What a volume has, compared with the cluster.
+/// How the data on an existing volume compares with the data of the running cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VolumeComparison {
-    /// The volume has no acknowledged data of its own. Holds a description of what it has instead.
+    /// The volume holds no committed data that could be lost. The text says what it holds instead,
+    /// such as an incomplete SST.
     NoData(&'static str),
     /// The volume has the cluster's history up to `seqno`.
     SameHistory { seqno: u64, can_join_by_ist: bool },
-    /// The members have passed this position, but perhaps with other rows. The server on the volume
-    /// of `isolated_member` (this one or another one) was alone in a primary component when it
-    /// ended, and no file shows which servers were in that component before.
+    /// The volume is not ahead of the cluster, but may hold different rows for the same seqnos.
+    /// This is suspected because the server of `isolated_member` ended as the only member of a
+    /// primary component, and this volume's server is that server or may have been with it.
     MayHaveDiverged {
         uuid: Uuid,
         seqno: u64,
@@ -96,20 +97,22 @@ impl<'a> MemberStates<'a> {
     }
 }
 
-/// Compares one data directory with the cluster. `isolated_member` is the ordinal whose server [was
-/// alone](Disk::was_alone): this one, or another one with the same history.
+/// Compares the data directory on an existing volume with the running cluster. `isolated_member` is
+/// an ordinal with the same history whose server [ended alone in a primary
+/// component](Disk::was_alone), if there is one. It may be the ordinal of this volume.
 pub fn compare_volume(
     candidate: &ElectionCandidate,
     isolated_member: Option<Ordinal>,
     members: &MemberStates<'_>,
 ) -> VolumeComparison {
-    let bars: &[Disqualification] = if let DirectoryTrust::Disqualified(bars) = &candidate.trust {
-        bars
-    } else {
-        &[]
-    };
+    let bars: &[Disqualification] =
+        if let BootstrapEligibility::Disqualified(bars) = &candidate.eligibility {
+            bars
+        } else {
+            &[]
+        };
 
-    if let DirectoryTrust::Unread(why) = &candidate.trust {
+    if let BootstrapEligibility::Unread(why) = &candidate.eligibility {
         return VolumeComparison::Unknown(why.to_string());
     }
     if !candidate.may_have_unique_data() {
@@ -174,15 +177,16 @@ pub fn compare_volume(
     }
 }
 
-/// The bound PVCs at the new ordinals that this operation has not created, by ordinal.
-fn find_stale_claims<'a>(
+/// The bound PVCs that already exist for the ordinals that a scale-out adds, by ordinal. PVCs that
+/// this operation created are left out.
+fn find_preexisting_pvcs<'a>(
     snapshot: &'a Snapshot,
     scale: &Scale,
     current: OrdinalRange,
 ) -> Result<BTreeMap<Ordinal, Vec<&'a Claim>>, Why> {
     let set = &snapshot.objects.stateful_set;
-    let new_ordinals =
-        current.end().max(scale.highest_end)..current.with_replicas(scale.replicas).end();
+    let new_ordinals = current.end().max(scale.highest_ordinal_range_end)
+        ..current.with_replicas(scale.replicas).end();
 
     let mut by_ordinal: BTreeMap<Ordinal, Vec<&Claim>> = BTreeMap::new();
     for claim in snapshot.objects.claims.known().map_err(Clone::clone)? {
@@ -200,15 +204,15 @@ fn find_stale_claims<'a>(
     Ok(by_ordinal)
 }
 
-/// Records the volumes that exist when the operation begins. Refuses if no flag says what becomes
-/// of them.
-pub fn record_stale_claims(
+/// Saves in `scale` the PVCs that already exist for the new ordinals. Refuses if there are any and
+/// the user has not chosen to reuse or delete them.
+pub fn record_preexisting_pvcs(
     snapshot: &Snapshot,
     request: &ScaleRequest,
     scale: &mut Scale,
     current: OrdinalRange,
 ) -> Result<Option<Refusal>, Why> {
-    let stale_claims = find_stale_claims(snapshot, scale, current)?;
+    let stale_claims = find_preexisting_pvcs(snapshot, scale, current)?;
     if stale_claims.is_empty() {
         return Ok(None);
     }
@@ -244,7 +248,7 @@ pub fn record_stale_claims(
         ));
     }
 
-    scale.stale_claims = stale_claims
+    scale.preexisting_pvcs = stale_claims
         .values()
         .flatten()
         .map(|claim| (claim.name.clone(), claim.uid.clone()))
@@ -253,16 +257,16 @@ pub fn record_stale_claims(
 }
 
 impl Scale {
-    /// Adds the volumes that have appeared since the operation began, when it is resumed. They have
-    /// to be read as well, because other clients may have run servers on them. Volumes of the
-    /// `seeded` ordinals are skipped, because this operation creates them itself. Returns whether
-    /// any were added.
+    /// When a scale is resumed, adds the PVCs that appeared for the new ordinals during the
+    /// interruption, so that they are checked too. Other clients may have run servers on them. The
+    /// `seeded` ordinals are skipped, because this operation creates their PVCs. Returns whether
+    /// any PVC was added.
     pub fn adopt_new_claims(&mut self, snapshot: &Snapshot, seeded: &BTreeSet<Ordinal>) -> bool {
         // Without a flag, such volumes are refused.
         if self.existing_volumes == ExistingVolumePolicy::Refuse {
             return false;
         }
-        let Ok(stale_claims) = find_stale_claims(
+        let Ok(stale_claims) = find_preexisting_pvcs(
             snapshot,
             self,
             OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set),
@@ -274,13 +278,14 @@ impl Scale {
             .iter()
             .filter(|(ordinal, _)| !seeded.contains(ordinal))
             .flat_map(|(_, claims)| claims);
-        let unknown = others.filter(|claim| self.stale_claims.get(&claim.name) != Some(&claim.uid));
+        let unknown =
+            others.filter(|claim| self.preexisting_pvcs.get(&claim.name) != Some(&claim.uid));
         let unknown: BTreeMap<String, String> = unknown
             .map(|claim| (claim.name.clone(), claim.uid.clone()))
             .collect();
 
         let has_new_claims = !unknown.is_empty();
-        self.stale_claims.extend(unknown);
+        self.preexisting_pvcs.extend(unknown);
         has_new_claims
     }
 }
@@ -327,7 +332,7 @@ pub fn plan_stale_volumes(
     current: OrdinalRange,
 ) -> Result<StaleVolumePlan, Halt> {
     let (claims, Some(state_uuid)) = (
-        find_stale_claims(snapshot, scale, current)?,
+        find_preexisting_pvcs(snapshot, scale, current)?,
         scale.state_uuid,
     ) else {
         return Ok(StaleVolumePlan::default());
@@ -336,7 +341,7 @@ pub fn plan_stale_volumes(
     let unexpected_claim = claims
         .values()
         .flatten()
-        .find(|claim| scale.stale_claims.get(&claim.name) != Some(&claim.uid));
+        .find(|claim| scale.preexisting_pvcs.get(&claim.name) != Some(&claim.uid));
     if let Some(claim) = unexpected_claim {
         let summary = format!("PVC {} did not exist when this operation began", claim.name);
         let name = &snapshot.target.name;
@@ -392,8 +397,9 @@ pub fn plan_stale_volumes(
     }
 
     let members = MemberStates::from_snapshot(snapshot, state_uuid, current)?;
-    let files = files_on_claims(memo, &claims);
-    let election = elect_at_rest(snapshot, &files, &memo.volume_reads.recovered_positions);
+    let files = data_directories_on_pvcs(memo, &claims);
+    let election =
+        elect_among_stopped_members(snapshot, &files, &memo.volume_reads.recovered_positions);
     let was_alone = |ordinal: &Ordinal| {
         let candidate = &election.candidates[ordinal];
         files[ordinal].was_sole_member()
@@ -418,10 +424,10 @@ pub fn plan_stale_volumes(
 
     let losses: Vec<LossToken> = comparisons
         .iter()
-        .filter_map(|(ordinal, comparison)| volume_loss(snapshot, *ordinal, comparison))
+        .filter_map(|(ordinal, comparison)| volume_loss_token(snapshot, *ordinal, comparison))
         .collect();
     if let Some(refusal) = volume_ahead_refusal(snapshot, &comparisons, state_uuid)
-        .or_else(|| foreign_data_refusal(snapshot, scale, &comparisons, &losses))
+        .or_else(|| diverged_volume_refusal(snapshot, scale, &comparisons, &losses))
     {
         return Err(Halt::Refuse(refusal));
     }
@@ -443,10 +449,10 @@ pub fn plan_stale_volumes(
     })
 }
 
-fn files_on_claims(
+fn data_directories_on_pvcs(
     memo: &Memo,
     claims: &BTreeMap<Ordinal, Vec<&Claim>>,
-) -> BTreeMap<Ordinal, Disk> {
+) -> BTreeMap<Ordinal, DataDirState> {
     let files = memo
         .volume_reads
         .data_directories
@@ -457,8 +463,8 @@ fn files_on_claims(
         .collect()
 }
 
-/// The steps that read the volumes that were not read yet, and then recover positions that the
-/// files do not contain. All volumes are read first (safety A4).
+/// The steps that read the existing volumes, and then recover any Galera position that is missing
+/// from their state files. All volumes are read before the first position is recovered (safety A4).
 fn read_volumes_steps(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -491,15 +497,15 @@ fn read_volumes_steps(
         return vec![read, recover_step(BTreeMap::new())];
     }
 
-    let election = elect_at_rest(
+    let election = elect_among_stopped_members(
         snapshot,
-        &files_on_claims(memo, claims),
+        &data_directories_on_pvcs(memo, claims),
         &memo.volume_reads.recovered_positions,
     );
     let needing_recovery = election.candidates.iter().filter(|(_, candidate)| {
         candidate.may_have_unknown_data()
             && !candidate.was_recovery_tried
-            && !matches!(candidate.trust, DirectoryTrust::Unread(_))
+            && !matches!(candidate.eligibility, BootstrapEligibility::Unread(_))
     });
     let datadirs: BTreeMap<Ordinal, String> = needing_recovery
         .filter_map(|(ordinal, _)| {
@@ -533,9 +539,8 @@ pub(super) fn delete_claim_step(claim: &Claim) -> Step {
     Step::new(format!("delete {}", claim.name), description, action).into_irreversible()
 }
 
-/// The loss of the data on a volume that the members may lack. Spelled as `--accept-data-loss`
-/// requires.
-fn volume_loss(
+/// The `--accept-data-loss` value for a volume that may hold data that the running members lack.
+fn volume_loss_token(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     comparison: &VolumeComparison,
@@ -556,8 +561,8 @@ fn volume_loss(
     }
 }
 
-/// Refuses if a volume has rows of the cluster's own history that no member has. No flag accepts
-/// their loss.
+/// Refuses if an existing volume has the cluster's state UUID but is ahead of all members.
+/// `--accept-data-loss` cannot override this refusal.
 fn volume_ahead_refusal(
     snapshot: &Snapshot,
     comparisons: &BTreeMap<Ordinal, VolumeComparison>,
@@ -595,9 +600,10 @@ fn volume_ahead_refusal(
     })
 }
 
-/// Refuses if a volume may have data that an SST or its deletion would erase for good, or that an
-/// IST would keep beside different rows of the cluster.
-fn foreign_data_refusal(
+/// Refuses if an existing volume may hold data that the cluster lacks, unless the user has accepted
+/// its loss. An SST or a deletion would erase that data, and an IST would leave the member
+/// inconsistent with the cluster.
+fn diverged_volume_refusal(
     snapshot: &Snapshot,
     scale: &Scale,
     comparisons: &BTreeMap<Ordinal, VolumeComparison>,
@@ -636,7 +642,7 @@ fn foreign_data_refusal(
             ),
             _ => format!(
                 "another state UUID on the volume of {pod}: {}",
-                volume_loss(snapshot, *ordinal, comparison).unwrap_or(LossToken(String::new())).0
+                volume_loss_token(snapshot, *ordinal, comparison).unwrap_or(LossToken(String::new())).0
             ),
         }
     });

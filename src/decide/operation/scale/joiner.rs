@@ -16,9 +16,10 @@ use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::LocalState;
 
-/// The steps that have to precede the removal of the highest ordinal of `range`. `None`: it is not
-/// the only member that is unfinished, so the abort has to wait.
-pub fn steps_before_removal(
+/// The steps that an abort needs before it removes the highest ordinal of `range` while that member
+/// is still joining. They raise another member's quorum weight if necessary. Returns `None` unless
+/// that member is the only one not in sync, and the abort then has to wait.
+pub fn steps_before_removing_joiner(
     snapshot: &Snapshot,
     range: OrdinalRange,
     state_uuid: Uuid,
@@ -45,7 +46,7 @@ pub fn steps_before_removal(
     }
 
     let ordinal = Ordinal(range.start);
-    let former_weight = weight_of(snapshot, ordinal)?;
+    let former_weight = quorum_weight(snapshot, ordinal)?;
     let weight = former_weight + quorum.total_weight();
     let pod = snapshot.pod_name(ordinal);
     let description = format!(
@@ -66,10 +67,14 @@ pub fn steps_before_removal(
     }])
 }
 
-/// The step that deletes the pod of a joiner that has left the range. The controller would give it
-/// the whole grace period, and with `OrderedReady` would not delete it while its donor is not
-/// Ready.
-pub fn deletion_step(snapshot: &Snapshot, range: OrdinalRange, state_uuid: Uuid) -> Option<Step> {
+/// The step that deletes the pod of a still-joining member after the StatefulSet was scaled back
+/// down. Leaving this to the controller is too slow: it allows the full grace period and, with
+/// `OrderedReady`, waits for the SST donor to be Ready.
+pub fn delete_joiner_pod_step(
+    snapshot: &Snapshot,
+    range: OrdinalRange,
+    state_uuid: Uuid,
+) -> Option<Step> {
     let joiner = Ordinal(range.end());
     let member = snapshot.members.get(&joiner)?;
     let should_delete = should_delete_pod(snapshot, member)
@@ -88,8 +93,12 @@ pub fn deletion_step(snapshot: &Snapshot, range: OrdinalRange, state_uuid: Uuid)
     })
 }
 
-/// Restores the weight that [`steps_before_removal`] has raised, if the server still has it.
-pub fn weight_restoration_step(snapshot: &Snapshot, begun_steps: &[StartedStep]) -> Option<Step> {
+/// The step that restores a member's `pc.weight`, if an abort raised it to keep quorum and it is
+/// still raised.
+pub fn restore_quorum_weight_step(
+    snapshot: &Snapshot,
+    begun_steps: &[StartedStep],
+) -> Option<Step> {
     begun_steps.iter().find_map(|step| {
         let (Action::SetQuorumWeight { ordinal, weight }, Some(undo)) =
             (&step.action, &step.undo_action)
@@ -98,7 +107,7 @@ pub fn weight_restoration_step(snapshot: &Snapshot, begun_steps: &[StartedStep])
         };
 
         let pod = snapshot.pod_name(*ordinal);
-        (weight_of(snapshot, *ordinal) == Some(*weight)).then(|| {
+        (quorum_weight(snapshot, *ordinal) == Some(*weight)).then(|| {
             Step::new(
                 format!("restore the weight of {pod}"),
                 format!("restore pc.weight of {pod}"),
@@ -108,7 +117,7 @@ pub fn weight_restoration_step(snapshot: &Snapshot, begun_steps: &[StartedStep])
     })
 }
 
-fn weight_of(snapshot: &Snapshot, ordinal: Ordinal) -> Option<u32> {
+fn quorum_weight(snapshot: &Snapshot, ordinal: Ordinal) -> Option<u32> {
     galera_state_of(snapshot, ordinal)?
         .options
         .get("pc.weight")?

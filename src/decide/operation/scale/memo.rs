@@ -16,7 +16,7 @@ pub struct ScaleRequest {
     /// The number of replicas that the cluster must have now (`--current-replicas`).
     pub expected_replicas: Option<u32>,
     pub existing_volumes: ExistingVolumePolicy,
-    /// The data loss that the user accepts, spelled as in the refusal that named it.
+    /// The value of `--accept-data-loss`, if the user gave one.
     pub accepted_loss: Option<LossToken>,
 }
 
@@ -31,7 +31,7 @@ impl ScaleRequest {
     }
 }
 
-/// A scale of a plain StatefulSet, as the journal stores it.
+/// The state of a scale operation on a StatefulSet without an operator, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Scale {
@@ -45,14 +45,14 @@ pub struct Scale {
     /// PVCs that already existed at the new ordinals when the operation began, with their uids.
     #[serde(default)]
     #[serde(rename = "stale")]
-    pub stale_claims: BTreeMap<String, String>,
+    pub preexisting_pvcs: BTreeMap<String, String>,
     /// How new replicas get their data.
     #[serde(default)]
     pub seeding: Option<ReplicaSeeding>,
-    /// The highest end that the ordinal range has had. This operation may have created the PVCs
-    /// below it.
+    /// One more than the highest ordinal that the StatefulSet has had during this operation. PVCs
+    /// of lower ordinals may have been created by the operation itself.
     #[serde(rename = "reached")]
-    pub highest_end: u32,
+    pub highest_ordinal_range_end: u32,
     /// The data loss that the user has accepted.
     #[serde(default)]
     #[serde(rename = "accepted")]
@@ -85,7 +85,8 @@ pub enum ExistingVolumePolicy {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicaSeeding {
-    pub formation: ExpectedTopology,
+    #[serde(rename = "formation")]
+    pub topology: ExpectedTopology,
     #[serde(rename = "first")]
     pub first_new_ordinal: u32,
     /// The value of the annotation [`super::CREATED_BY_ANNOTATION`] on the PVCs that this operation

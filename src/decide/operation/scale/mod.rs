@@ -36,18 +36,20 @@ use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
-use super::checks::gates::{check_external_changes, pod_outside_range, require_complete_snapshot};
-use super::checks::preflight::{ORDINAL_LIMIT, refuse_pending_pvc_deletion_for};
+use super::checks::gates::{
+    check_external_changes, pod_outside_ordinal_range, require_complete_snapshot,
+};
+use super::checks::preflight::{ORDINAL_LIMIT, refuse_pending_deletion_of_selected_pvcs};
 use super::galera::bootstrap_sequence::second_cluster_refusal;
-use super::galera::stop::when_scaled_changed_refusal;
+use super::galera::stop::retention_policy_changed_refusal;
 use super::plan::action::Action;
 use super::plan::action_results::ActionResults;
 use super::plan::begin_decision::BeginDecision;
 use super::plan::memo::Memo;
 use super::plan::{Decision, Plan, StartedStep, Step};
-use super::procedure::undo::step_to_match_pods;
+use super::procedure::undo::step_to_match_replicas_to_pods;
 use super::procedure::{OperationSummary, Procedure};
 use crate::decide::manager::refusals;
 use crate::decide::stop_record::ClusterStopRecord;
@@ -101,7 +103,7 @@ fn prepare_scale(
         // The replicas of this server are outside the StatefulSet, and another pod in it would not
         // become one.
         Topology::Replication {
-            primary: Primary::Pod(_),
+            primary: ReplicationPrimary::Pod(_),
         } if current.replicas == 1 => Topology::Single,
         topology => topology,
     };
@@ -141,13 +143,13 @@ fn prepare_scale(
         replicas: request.replicas,
         state_uuid,
         existing_volumes: request.existing_volumes,
-        stale_claims: BTreeMap::new(),
+        preexisting_pvcs: BTreeMap::new(),
         seeding,
-        highest_end: current.end(),
+        highest_ordinal_range_end: current.end(),
         accepted_loss: request.accepted_loss.clone(),
     };
 
-    if let Some(pod) = pod_outside_range(snapshot, current) {
+    if let Some(pod) = pod_outside_ordinal_range(snapshot, current) {
         let why = format!(
             "{} still exists, but its ordinal is not in the StatefulSet any more",
             pod.name
@@ -157,7 +159,7 @@ fn prepare_scale(
     ensure_members_healthy(snapshot, &scale, current).map_err(refuse_as_unhealthy)?;
 
     let refusal = if is_scale_out {
-        galera_volumes::record_stale_claims(snapshot, request, &mut scale, current)?
+        galera_volumes::record_preexisting_pvcs(snapshot, request, &mut scale, current)?
     } else {
         scale_in::scale_in_refusal(snapshot, &scale, current)?
     };
@@ -215,9 +217,9 @@ impl Procedure for Scale {
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
-        _stopped: Option<&ClusterStopRecord>,
+        _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
-        completion::scale_completion(snapshot, self.state_uuid.is_some())
+        completion::scale_completion_summary(snapshot, self.state_uuid.is_some())
     }
 
     fn abort_summary(
@@ -226,23 +228,28 @@ impl Procedure for Scale {
         _memo: &Memo,
         reverted: OperationSummary,
     ) -> OperationSummary {
-        completion::with_kept_volumes(snapshot, reverted)
+        completion::with_kept_volumes_note(snapshot, reverted)
     }
 
-    fn plan_abort(&self, snapshot: &Snapshot, memo: &Memo, begun: &[StartedStep]) -> Decision {
-        abort::plan_scale_abort(snapshot, memo, self, begun)
+    fn plan_abort(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        started_steps: &[StartedStep],
+    ) -> Decision {
+        abort::plan_scale_abort(snapshot, memo, self, started_steps)
     }
 
     fn revert_after_timeout(
         &self,
         snapshot: &Snapshot,
         memo: &Memo,
-        begun: &[StartedStep],
+        started_steps: &[StartedStep],
     ) -> Option<Step> {
-        step_to_match_pods(
+        step_to_match_replicas_to_pods(
             snapshot,
             memo,
-            begun,
+            started_steps,
             abort::range_without_unscheduled_pod(snapshot, memo),
         )
     }
@@ -252,18 +259,18 @@ impl Procedure for Scale {
     }
 
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
-        if let Some((_, to)) = step.action.range_change() {
-            self.highest_end = self.highest_end.max(to.end());
+        if let Some((_, to)) = step.action.ordinal_range_change() {
+            self.highest_ordinal_range_end = self.highest_ordinal_range_end.max(to.end());
         }
     }
 
-    fn record_result(&mut self, action: &Action, learned: &ActionResults, _aborting: bool) {
+    fn record_result(&mut self, action: &Action, results: &ActionResults, _aborting: bool) {
         let Some(seeding) = &mut self.seeding else {
             return;
         };
         match action {
             Action::CreatePvcs { ordinal, .. } => {
-                seeding.created_claims.extend(learned.created_pvcs.clone());
+                seeding.created_claims.extend(results.created_pvcs.clone());
                 seeding.seeded_ordinals.remove(ordinal);
             }
             Action::SeedVolume { ordinal, .. } => {
@@ -286,7 +293,7 @@ fn decide_scale(snapshot: &Snapshot, memo: &Memo, scale: &Scale) -> Result<Decis
     let set = &snapshot.objects.stateful_set;
     let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
 
-    if let Some(stray) = &memo.second_cluster_step {
+    if let Some(stray) = &memo.second_cluster_stop_step_id {
         return Ok(Decision::Refuse(second_cluster_refusal(snapshot, stray)));
     }
     if let Some(decision) = check_external_changes(snapshot, memo) {
@@ -306,14 +313,14 @@ fn decide_scale(snapshot: &Snapshot, memo: &Memo, scale: &Scale) -> Result<Decis
     {
         // This operation set `whenScaled` to Retain before it changed the range, so another client
         // has set it back to Delete.
-        return Ok(Decision::Refuse(when_scaled_changed_refusal(snapshot)));
+        return Ok(Decision::Refuse(retention_policy_changed_refusal(snapshot)));
     }
     if let Some(refusal) =
-        refuse_pending_pvc_deletion_for(snapshot, |ordinal| set.includes_ordinal(ordinal))?
+        refuse_pending_deletion_of_selected_pvcs(snapshot, |ordinal| set.includes_ordinal(ordinal))?
     {
         return Ok(Decision::Refuse(refusal));
     }
-    if let Some(pod) = pod_outside_range(snapshot, current) {
+    if let Some(pod) = pod_outside_ordinal_range(snapshot, current) {
         return Ok(wait_decision(
             format!("{} is stopping", pod.name),
             SHUTDOWN_TIMEOUT,

@@ -11,11 +11,12 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::transfer::ByteSize;
 
-/// The time for an SST that the printed patch allows, in seconds.
+/// How many seconds the probe patch that is suggested to the user allows for an SST.
 const SST_ALLOWANCE_SECONDS: u32 = 3 * 3600;
 
-/// The probe that the kubelet runs first after a start, and its name.
-fn first_probe(layout: &PodLayout) -> Option<(&'static str, &Probe)> {
+/// The probe that can kill a starting container, with its name: the startup probe, or else the
+/// liveness probe.
+fn startup_or_liveness_probe(layout: &PodLayout) -> Option<(&'static str, &Probe)> {
     let startup = layout
         .startup_probe
         .as_ref()
@@ -26,10 +27,10 @@ fn first_probe(layout: &PodLayout) -> Option<(&'static str, &Probe)> {
         .map(|probe| ("liveness", probe)))
 }
 
-/// The warning for the plan that a probe may kill a new member during its SST. The speed of the SST
-/// is not known before it runs.
+/// The warning that a startup or liveness probe may kill a new member during its SST. It is only a
+/// warning, because the duration of the SST cannot be predicted.
 pub fn probe_timeout_warning(snapshot: &Snapshot) -> Option<String> {
-    let (kind, probe) = first_probe(&snapshot.objects.stateful_set.layout)?;
+    let (kind, probe) = startup_or_liveness_probe(&snapshot.objects.stateful_set.layout)?;
     let expects_sst =
         matches!(&probe.handler, ProbeHandler::Exec(command) if command.contains("sst"));
     if expects_sst || probe.seconds_until_kill() >= SST_ALLOWANCE_SECONDS {

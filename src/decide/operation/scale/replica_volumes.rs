@@ -12,7 +12,7 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, Halt};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes as rules;
 use crate::decide::volumes::logs::{BinlogHistory, IncomparableBinlog};
-use crate::model::disk::Disk;
+use crate::model::disk::DataDirState;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Claim;
 use crate::model::names::Ordinal;
@@ -38,15 +38,15 @@ pub struct ReplicaVolumePlan {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct VolumeObjection {
     why: String,
-    /// What would be lost with the volume, spelled as `--accept-data-loss` requires. `None`: the
-    /// volume is not to be deleted.
+    /// The `--accept-data-loss` value that would allow deleting the volume. `None` if the volume is
+    /// not going to be deleted.
     loss: Option<LossToken>,
 }
 
-/// Whether every new ordinal has its volumes already.
+/// Whether PVCs already exist for every ordinal that the scale-out adds.
 ///
 /// # Errors
-/// The PVCs are not known.
+/// The PVCs could not be read.
 pub fn all_new_volumes_exist(
     snapshot: &Snapshot,
     current: OrdinalRange,
@@ -63,8 +63,9 @@ pub fn all_new_volumes_exist(
         .all(|ordinal| set.claim_names(Ordinal(ordinal)).all(has_volume)))
 }
 
-/// Refuses, before anything is changed, to start replicas on volumes that cannot be checked. The
-/// printed `kubectl scale` starts them as they are.
+/// Refuses to reuse existing volumes for new replicas if their data cannot be compared with the
+/// primary. The refusal suggests a `kubectl scale` command that starts the replicas without that
+/// check.
 pub fn uncheckable_volumes_refusal(
     snapshot: &Snapshot,
     current: OrdinalRange,
@@ -118,10 +119,10 @@ pub fn plan_replica_volumes(
         ));
     }
 
-    // A server of this operation has already run on the volumes below `highest_end`.
+    // A server of this operation has already run on the volumes below `highest_ordinal_range_end`.
     let (reused_ordinals, unchecked_ordinals): (BTreeSet<Ordinal>, BTreeSet<Ordinal>) = claims
         .keys()
-        .partition(|ordinal| ordinal.0 < scale.highest_end);
+        .partition(|ordinal| ordinal.0 < scale.highest_ordinal_range_end);
     let mut volume_plan = ReplicaVolumePlan {
         reused_ordinals,
         ..ReplicaVolumePlan::default()
@@ -213,8 +214,8 @@ pub fn plan_replica_volumes(
     Ok(volume_plan)
 }
 
-/// The step that deletes a PVC. The number of replicas can still be reverted afterwards, although
-/// the volume is gone.
+/// The step that deletes a PVC without making the operation irreversible. An abort can still
+/// restore the number of replicas, though not the volume.
 fn reversible_delete_claim_step(claim: &Claim) -> Step {
     let step = galera_volumes::delete_claim_step(claim);
     Step {
@@ -237,7 +238,7 @@ fn leftover_replica_claims<'a>(
         if let Some(ordinal) = set
             .ordinal_of_claim(&claim.name)
             .filter(|ordinal| new_ordinals.contains(&ordinal.0))
-            && scale.stale_claims.get(&claim.name) == Some(&claim.uid)
+            && scale.preexisting_pvcs.get(&claim.name) == Some(&claim.uid)
         {
             by_ordinal.entry(ordinal).or_default().push(claim);
         }
@@ -245,12 +246,12 @@ fn leftover_replica_claims<'a>(
     Ok(by_ordinal)
 }
 
-/// The uid of the first PVC of an ordinal when the operation began, even if that PVC is deleted by
-/// now.
+/// The uid that this ordinal's first PVC had when the operation began. Available even after that
+/// PVC is deleted.
 fn original_claim_uid<'a>(snapshot: &Snapshot, scale: &'a Scale, ordinal: Ordinal) -> &'a str {
     let set = &snapshot.objects.stateful_set;
     let first = scale
-        .stale_claims
+        .preexisting_pvcs
         .iter()
         .find(|(name, _)| set.ordinal_of_claim(name) == Some(ordinal));
     first.map_or("", |(_, uid)| uid.as_str())
@@ -263,7 +264,7 @@ fn original_claim_uid<'a>(snapshot: &Snapshot, scale: &'a Scale, ordinal: Ordina
 fn check_replica_volume(
     pod: &str,
     uid: &str,
-    files: &Disk,
+    files: &DataDirState,
     binlog_history: &Result<BinlogHistory, IncomparableBinlog>,
     volumes: ExistingVolumePolicy,
 ) -> Result<(), VolumeObjection> {

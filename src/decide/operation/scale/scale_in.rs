@@ -16,7 +16,7 @@ use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::quorum::Quorum;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::health::ensure_members_healthy;
 use super::memo::Scale;
@@ -34,8 +34,8 @@ fn members_to_remove(
         .take_while(move |ordinal| ordinal.0 >= first_removed)
 }
 
-/// Refuses a scale-in if one of the removed members must stay, or if the first one cannot be
-/// removed now.
+/// Refuses a scale-in if it would remove a member that is needed, or if the first member to remove
+/// cannot be stopped now.
 pub fn scale_in_refusal(
     snapshot: &Snapshot,
     scale: &Scale,
@@ -82,8 +82,9 @@ fn cannot_remove_refusal(
     })
 }
 
-/// The servers that `can-stop` has to check. Galera members are checked one at a time, and replicas
-/// all together, because the remaining servers must suffice.
+/// The servers to pass to the `can-stop` check before a scale-in step. For Galera this is only the
+/// next member to remove. For replication it is all replicas to remove, because the remaining
+/// servers must be enough.
 fn removal_scope(scale: &Scale, current: OrdinalRange, tolerated_load: ToleratedLoad) -> StopScope {
     let is_galera = scale.state_uuid.is_some();
     let ordinals: BTreeSet<Ordinal> = members_to_remove(scale, current)
@@ -111,7 +112,7 @@ fn primary_removal_refusal(
     current: OrdinalRange,
 ) -> Option<Refusal> {
     let Topology::Replication {
-        primary: Primary::Pod(primary),
+        primary: ReplicationPrimary::Pod(primary),
     } = Topology::from_snapshot(snapshot)
     else {
         return None;
@@ -170,7 +171,7 @@ fn remove_member_step(
         ", and wait until it is gone"
     };
 
-    Step::change_range(
+    Step::change_ordinal_range(
         format!("stop {pod}"),
         format!("stop {pod}{until}"),
         current.with_replicas(remaining + 1),
@@ -203,7 +204,7 @@ fn scale_in_notes(
         notes.extend(
             quorum
                 .filter(|_| scale.replicas == 1)
-                .and_then(|quorum| last_shutdown_note(snapshot, current, &quorum)),
+                .and_then(|quorum| graceful_shutdown_warning(snapshot, current, &quorum)),
         );
     } else if scale.replicas == 1 {
         notes.push("The remaining server is then the only copy, and a new replica has no other replica to copy from.".to_owned());
@@ -234,7 +235,8 @@ fn scale_in_notes(
     notes
 }
 
-/// Why the volume of a replica cannot be checked once it has stopped.
+/// The reason why the volumes of removed replicas could not be compared with the primary later, if
+/// any.
 fn why_volumes_cannot_be_checked(snapshot: &Snapshot, scale: &Scale) -> Option<String> {
     if scale.state_uuid.is_some() {
         return None;
@@ -245,8 +247,9 @@ fn why_volumes_cannot_be_checked(snapshot: &Snapshot, scale: &Scale) -> Option<S
         .map(|why| why.to_string())
 }
 
-/// A note on what the user can do with volumes that cannot be checked, which `scale` and `pvc
-/// prune` do not touch. A replica continues from its own `master.info`.
+/// A note on what to do with removed replicas' volumes that cannot be compared with the primary.
+/// `scale` and `pvc prune` leave such volumes alone, and a replica that starts on one resumes from
+/// its own `master.info`.
 fn unchecked_volumes_note(
     snapshot: &Snapshot,
     current: OrdinalRange,
@@ -276,9 +279,9 @@ fn unchecked_volumes_note(
     )
 }
 
-/// The warning when one of two members is removed, and the other one depends on its graceful
-/// shutdown.
-fn last_shutdown_note(
+/// The warning for a scale-in from two members to one: the last member keeps quorum only if the
+/// other one shuts down gracefully.
+fn graceful_shutdown_warning(
     snapshot: &Snapshot,
     current: OrdinalRange,
     quorum: &Quorum,

@@ -1,7 +1,7 @@
 //! Adds members. A Galera cluster gets the next one when all are Synced with exactly each other.
 
 use crate::decide::component::verify_member_synced;
-use crate::decide::operation::checks::gates::ordered_ready_blocker;
+use crate::decide::operation::checks::gates::why_pod_would_not_be_recreated;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step};
@@ -32,7 +32,7 @@ pub fn decide_scale_out(
         // This is a resumed scale-in of replicas, and another client has removed even more. None is
         // added back without a copy.
         (None, None) => {
-            return Ok(Decision::Refuse(unsupported::already_fewer_refusal(
+            return Ok(Decision::Refuse(unsupported::already_below_target_refusal(
                 snapshot,
                 scale.replicas,
             )));
@@ -56,7 +56,7 @@ pub fn decide_scale_out(
     for replicas in current.replicas..scale.replicas {
         let pod = snapshot.pod_name(Ordinal(current.start + replicas));
         let description = format!("start {pod}, and wait until it is Synced with the others");
-        steps.push(Step::change_range(
+        steps.push(Step::change_ordinal_range(
             format!("start {pod}"),
             description,
             current.with_replicas(replicas),
@@ -73,8 +73,8 @@ pub fn decide_scale_out(
     }))
 }
 
-/// Waits for a new member, with the reason why it has not joined yet. Refuses once a probe has
-/// killed it.
+/// Decides to wait for a new member to join, and tells the user why it has not yet. Refuses instead
+/// if a probe has killed that member.
 pub fn wait_for_new_member(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -101,7 +101,7 @@ pub fn wait_for_new_member(
         .and_then(|member| member.pod.as_ref())
     {
         None => {
-            let blocker_clause = ordered_ready_blocker(snapshot, newest)
+            let blocker_clause = why_pod_would_not_be_recreated(snapshot, newest)
                 .map(|blocker| format!(": {blocker}"))
                 .unwrap_or_default();
             format!("{name} has no pod yet{blocker_clause}")
@@ -122,8 +122,8 @@ pub fn newest_added_ordinal(memo: &Memo, current: OrdinalRange) -> Option<Ordina
         .filter(|newest| newest.0 >= memo.original_range.end())
 }
 
-/// The step that stops a new member at once if it is Primary without the others, because it is then
-/// a second cluster (safety A7).
+/// The emergency step that stops a new member if it has bootstrapped a second cluster instead of
+/// joining the others (safety A7).
 pub fn stop_second_cluster_step(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -142,7 +142,7 @@ pub fn stop_second_cluster_step(
         let pod = snapshot.pod_name(newest);
         let description =
             format!("stop {pod} again: it bootstrapped a second cluster instead of joining");
-        let step = Step::change_range(
+        let step = Step::change_ordinal_range(
             format!("stop the second cluster in {pod}"),
             description,
             current,
@@ -212,7 +212,7 @@ fn sst_note(snapshot: &Snapshot, scale: &Scale, current: OrdinalRange) -> Option
         .skip(current.replicas as usize);
     let has_stale_claim = |ordinal: &Ordinal| {
         let mut claims = snapshot.objects.stateful_set.claim_names(*ordinal);
-        claims.any(|claim| scale.stale_claims.contains_key(&claim))
+        claims.any(|claim| scale.preexisting_pvcs.contains_key(&claim))
     };
     let without_volume: Vec<Ordinal> = new_ordinals
         .filter(|ordinal| !has_stale_claim(ordinal))

@@ -47,8 +47,8 @@ impl NoSeedDonor {
     }
 }
 
-/// Chooses the replica to copy, and returns it with its data directory: the highest ordinal among
-/// those that are not new. The primary is not copied, to spare it the load.
+/// Chooses the existing replica with the highest ordinal that can be copied, and returns its
+/// ordinal and the path of its data directory. The primary is never chosen, to spare it the load.
 ///
 /// # Errors
 /// Why no replica can be copied.

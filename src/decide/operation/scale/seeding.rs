@@ -32,8 +32,7 @@ pub fn prepare_seeding(
     request: &ScaleRequest,
     current: OrdinalRange,
 ) -> Result<ReplicaSeeding, CheckFailure> {
-    let formation = match ExpectedTopology::from_snapshot(snapshot, "scale-out", &BTreeSet::new())?
-    {
+    let topology = match ExpectedTopology::from_snapshot(snapshot, "scale-out", &BTreeSet::new())? {
         // The replicas of this server were removed earlier, and are added again.
         ExpectedTopology::SingleServer => {
             let primary = Ordinal(current.start);
@@ -47,7 +46,7 @@ pub fn prepare_seeding(
         formation => formation,
     };
 
-    if let Err(why) = formation.verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX) {
+    if let Err(why) = topology.verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX) {
         return Err(unhealthy_cluster_refusal(snapshot, [why.into()]).into());
     }
     if let Some(refusal) = replica_volumes::uncheckable_volumes_refusal(snapshot, current, request)?
@@ -58,7 +57,7 @@ pub fn prepare_seeding(
     let volumes_exist =
         replica_volumes::all_new_volumes_exist(snapshot, current, request.replicas)?;
     if !(volumes_exist && request.existing_volumes == ExistingVolumePolicy::Reuse)
-        && let Err(no_donor) = choose_seed_donor(snapshot, formation, current.end())
+        && let Err(no_donor) = choose_seed_donor(snapshot, topology, current.end())
     {
         let name = &snapshot.target.name;
         let summary = format!("no replica of {name} can be copied for a new one");
@@ -79,7 +78,7 @@ pub fn prepare_seeding(
 
     let operation_id = snapshot.taken_at.to_string();
     Ok(ReplicaSeeding {
-        formation,
+        topology,
         first_new_ordinal: current.end(),
         operation_id,
         created_claims: BTreeMap::new(),
@@ -87,17 +86,17 @@ pub fn prepare_seeding(
     })
 }
 
-/// Checks that all replicas replicate, and that the new ones have caught up as far as the others.
-/// The lag of the others does not matter: under load they may always be behind.
+/// Checks that all replicas are replicating, and that the new ones lag no more than the existing
+/// ones. The existing replicas may lag by any amount, because under load they may never catch up.
 ///
 /// # Errors
-/// What is missing. The text follows "waiting: ".
+/// A message for the user that says which condition is not met yet.
 pub fn ensure_new_replicas_caught_up(
     snapshot: &Snapshot,
     seeding: &ReplicaSeeding,
 ) -> Result<(), WaitReason> {
     seeding
-        .formation
+        .topology
         .verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX)?;
 
     let (old, new): (Vec<Ordinal>, Vec<Ordinal>) = snapshot
@@ -178,7 +177,7 @@ pub fn decide_replica_scale_out(
             continue;
         }
 
-        let donor = choose_seed_donor(snapshot, seeding.formation, seeding.first_new_ordinal)
+        let donor = choose_seed_donor(snapshot, seeding.topology, seeding.first_new_ordinal)
             .map_err(|no_donor| Why::Failed(no_donor.to_string()))?;
         used_donor = Some(donor.0);
         steps.extend(add_replica_steps(snapshot, seeding, donor, range)?);
@@ -226,7 +225,7 @@ fn add_replica_steps(
             description,
             Action::CreatePvcs {
                 ordinal,
-                sized_like: donor,
+                size_source_ordinal: donor,
                 operation_marker: seeding.operation_id.clone(),
             },
         ));
@@ -254,14 +253,14 @@ fn start_new_replica_step(
     detail: &str,
 ) -> Step {
     let pod = snapshot.pod_name(Ordinal(current.end()));
-    let primary = seeding.formation.primary().map_or_else(
+    let primary = seeding.topology.primary().map_or_else(
         || "the primary".to_owned(),
         |primary| snapshot.pod_name(primary),
     );
     let description = format!(
         "start {pod}{detail}, and wait until it replicates from {primary} and has caught up"
     );
-    Step::change_range(
+    Step::change_ordinal_range(
         format!("start {pod}"),
         description,
         current,
@@ -318,7 +317,7 @@ pub fn check_newest_replica(
 
     let is_writable_replica = !replica.read_only
         && !replica.channels.is_empty()
-        && seeding.formation.primary() != Some(newest);
+        && seeding.topology.primary() != Some(newest);
     is_writable_replica.then(|| {
         let description = format!(
             "make {name} read-only: it is a replica, but its configuration does not set read_only"
@@ -368,7 +367,7 @@ fn seeding_notes(
     }
 
     if seeding
-        .formation
+        .topology
         .primary()
         .and_then(|primary| responding_server(snapshot, primary))
         .is_some_and(|primary| primary.read_only)
@@ -384,8 +383,8 @@ fn seeding_notes(
     notes
 }
 
-/// The steps that delete the PVCs of replicas that never started. They hold only a copy, or a part
-/// of one.
+/// The steps that delete the PVCs created for new replicas that never started. No data is lost,
+/// because these PVCs hold only a full or partial copy of another replica.
 pub fn delete_unused_claims_steps(snapshot: &Snapshot, scale: &Scale) -> Vec<Step> {
     let Some(seeding) = &scale.seeding else {
         return Vec::new();
@@ -393,8 +392,9 @@ pub fn delete_unused_claims_steps(snapshot: &Snapshot, scale: &Scale) -> Vec<Ste
 
     let set = &snapshot.objects.stateful_set;
     let never_started = |name: &str| {
-        set.ordinal_of_claim(name)
-            .is_some_and(|ordinal| ordinal.0 >= scale.highest_end && !set.includes_ordinal(ordinal))
+        set.ordinal_of_claim(name).is_some_and(|ordinal| {
+            ordinal.0 >= scale.highest_ordinal_range_end && !set.includes_ordinal(ordinal)
+        })
     };
     let claims = snapshot
         .objects

@@ -23,9 +23,9 @@ pub fn unhealthy_cluster_refusal(
         .suggest_plugin(&format!("status {name}"))
 }
 
-/// Wraps `steps` in a step that sets `whenScaled` to Retain and one that restores Delete (safety
-/// B2). Restoring Delete removes no PVC of a pod that is already gone: Kubernetes applies the
-/// policy when a pod leaves the range, and then deletes the PVC with the pod.
+/// Surrounds `steps` with a step that sets the PVC retention policy `whenScaled` to `Retain`, and
+/// one that sets it back to `Delete` (safety B2). Setting it back does not delete the PVCs of pods
+/// that are already gone, because Kubernetes applies the policy only when it removes a pod.
 pub fn with_retention_steps(snapshot: &Snapshot, memo: &Memo, steps: Vec<Step>) -> Vec<Step> {
     if !memo.was_when_scaled_delete {
         return steps;
@@ -106,7 +106,7 @@ pub fn format_pod_names(
         .join(", ")
 }
 
-/// The names of the pods outside the StatefulSet's range whose PVCs still exist.
+/// The names of the pods that were removed by a scale-in but whose PVCs still exist.
 #[must_use]
 pub fn pods_with_kept_volumes(snapshot: &Snapshot) -> Vec<String> {
     let set = &snapshot.objects.stateful_set;

@@ -47,9 +47,10 @@ pub fn too_many_members_refusal(snapshot: &Snapshot, replicas: u32) -> Refusal {
     )])
 }
 
-/// The refusal if another client has removed more replicas than this scale-in was to remove. None
-/// is added back: their volumes may be outdated, and only a scale-out gives new replicas a copy.
-pub fn already_fewer_refusal(snapshot: &Snapshot, replicas: u32) -> Refusal {
+/// The refusal because another client has already scaled below this scale-in's target. The plugin
+/// does not add replicas back here, because their volumes may be outdated and only a scale-out
+/// gives them fresh data.
+pub fn already_below_target_refusal(snapshot: &Snapshot, replicas: u32) -> Refusal {
     let name = &snapshot.target.name;
     let summary = format!(
         "{name} already has fewer than the {replicas} replicas that this scale-in was to leave; it does not add any"
@@ -63,8 +64,8 @@ pub fn already_fewer_refusal(snapshot: &Snapshot, replicas: u32) -> Refusal {
         .suggest_plugin(&format!("scale {name} --replicas {replicas}"))
 }
 
-/// The refusal for topologies in which more or fewer pods do not make one larger or smaller cluster
-/// (safety D2).
+/// The refusal to scale a StatefulSet whose topology does not support it, such as independent
+/// servers that do not form one cluster (safety D2).
 pub fn unscalable_topology_refusal(
     snapshot: &Snapshot,
     topology: &Topology,

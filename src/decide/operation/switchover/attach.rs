@@ -27,8 +27,8 @@ use super::{Switchover, SwitchoverMethod};
 /// A server that responds but does not replicate from the primary.
 struct UnattachedServer {
     ordinal: Ordinal,
-    /// What keeps the server from replicating from the primary. The text follows the name of its
-    /// pod.
+    /// The reason why this server cannot replicate from the primary, as a phrase to put after its
+    /// pod's name. `None` if it can.
     attach_obstacle: Option<String>,
 }
 
@@ -85,8 +85,8 @@ fn is_attached(snapshot: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> bool 
             .is_some_and(|server| server.channels.iter().any(has_outside_source))
 }
 
-/// Begins to attach the other servers to `primary`, which is the primary already or the server that
-/// the user names.
+/// Begins an operation that makes the other servers replicate from `primary`, without moving the
+/// primary role.
 pub fn begin_attaching_replicas(
     snapshot: &Snapshot,
     primary: Ordinal,
@@ -119,7 +119,7 @@ pub fn begin_attaching_replicas(
         )
         .with_evidence(because)
         .with_commands(
-            writable_among(snapshot, &unattached)
+            writable_unattached_servers(snapshot, &unattached)
                 .map(|pod| read_only_command(snapshot, pod))
                 .collect(),
         );
@@ -144,14 +144,14 @@ pub fn decide_attaching_replicas(snapshot: &Snapshot, primary: Ordinal) -> Decis
         );
     }
 
-    match attach_steps(snapshot, primary, &[]) {
+    match steps_to_attach_replicas(snapshot, primary, &[]) {
         Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
         Ok(steps) if !steps.is_empty() => Decision::Proceed(Plan {
             steps,
-            notes: unattached_notes(snapshot, primary),
+            notes: unattached_server_notes(snapshot, primary),
             ..Plan::default()
         }),
-        Ok(_) => ensure_attached_replicate(snapshot, primary).map_or_else(
+        Ok(_) => ensure_repointed_servers_replicate(snapshot, primary).map_or_else(
             |why| wait_decision(why, WRITE_OUTAGE_TIMEOUT),
             |()| Decision::Done,
         ),
@@ -162,7 +162,7 @@ pub fn decide_attaching_replicas(snapshot: &Snapshot, primary: Ordinal) -> Decis
 ///
 /// # Errors
 /// Names a server that does not.
-pub fn ensure_attached_replicate(
+pub fn ensure_repointed_servers_replicate(
     snapshot: &Snapshot,
     primary: Ordinal,
 ) -> Result<(), PrimaryMoveWait> {
@@ -180,12 +180,12 @@ pub fn ensure_attached_replicate(
     pending_reasons.next().map_or(Ok(()), Err)
 }
 
-/// The steps that attach the other servers to the primary. A server with transactions of its own is
-/// only made read-only.
+/// The steps that make the other servers replicate from the primary. A server with errant
+/// transactions is not repointed, but only made read-only.
 ///
 /// # Errors
 /// The Services could not be read.
-pub fn attach_steps(
+pub fn steps_to_attach_replicas(
     snapshot: &Snapshot,
     primary: Ordinal,
     detached: &[(Ordinal, String)],
@@ -197,7 +197,7 @@ pub fn attach_steps(
             .all(|(ordinal, _)| *ordinal != candidate.ordinal)
     });
 
-    let mut steps: Vec<Step> = writable_among(snapshot, &unattached)
+    let mut steps: Vec<Step> = writable_unattached_servers(snapshot, &unattached)
         .map(|ordinal| make_unattached_read_only_step(snapshot, ordinal, primary))
         .collect();
     let replicas_to_repoint: Vec<Ordinal> = unattached
@@ -244,7 +244,7 @@ pub fn attach_steps(
 }
 
 /// One note for each server that cannot replicate from the primary, with the command to run.
-pub fn unattached_notes(snapshot: &Snapshot, primary: Ordinal) -> Vec<String> {
+pub fn unattached_server_notes(snapshot: &Snapshot, primary: Ordinal) -> Vec<String> {
     let note = |candidate: UnattachedServer| {
         let pod = snapshot.pod_name(candidate.ordinal);
         let obstacle = candidate.attach_obstacle?;
@@ -258,7 +258,7 @@ pub fn unattached_notes(snapshot: &Snapshot, primary: Ordinal) -> Vec<String> {
         .collect()
 }
 
-fn writable_among(
+fn writable_unattached_servers(
     snapshot: &Snapshot,
     unattached: &[UnattachedServer],
 ) -> impl Iterator<Item = Ordinal> {

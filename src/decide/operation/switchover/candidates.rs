@@ -5,7 +5,7 @@ use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::replica_lag_seconds;
 use crate::decide::operation::plan::action::PrimaryMove;
 use crate::decide::operation::primary_move::{
-    PrimaryMoveError, PromotionObstacle, find_absent_replicas, own_errant_transactions,
+    PrimaryMoveError, PromotionObstacle, find_down_replicas, own_errant_transactions,
     replica_repair_commands, why_data_may_differ,
 };
 use crate::decide::refusal::{CheckFailure, Refusal};
@@ -73,7 +73,7 @@ pub fn plan_primary_move(
     to: Ordinal,
     has_external_routing: bool,
 ) -> Result<PrimaryMove, PrimaryMoveError> {
-    let absent_replicas = find_absent_replicas(snapshot, from, Some(to));
+    let absent_replicas = find_down_replicas(snapshot, from, Some(to));
     if has_external_routing {
         PrimaryMove::without_services(snapshot, from, to, absent_replicas)
             .map_err(PrimaryMoveError::Obstacle)
@@ -98,18 +98,19 @@ pub fn replicas_by_lag(snapshot: &Snapshot, primary: Ordinal) -> Vec<Ordinal> {
     replicas
 }
 
-/// What keeps a replica from becoming the primary. mariadb-operator configures the servers itself,
-/// but would promote any replica, so its data is still checked.
+/// The reason why the replica `to` cannot become the primary, if any. With mariadb-operator only
+/// the replica's data is checked: the operator handles the configuration, but would promote any
+/// replica.
 ///
 /// # Errors
-/// A required fact is not known.
+/// Required information about the cluster could not be read.
 pub fn candidate_obstacle(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Ordinal,
     has_external_routing: bool,
 ) -> Result<Option<PromotionObstacle>, Why> {
-    if !manager::manager_sets_roles(snapshot) {
+    if !manager::operator_manages_roles(snapshot) {
         return match plan_primary_move(snapshot, from, to, has_external_routing) {
             Ok(_) => Ok(None),
             Err(PrimaryMoveError::Obstacle(obstacle)) => Ok(Some(obstacle)),

@@ -4,7 +4,7 @@
 //! The other servers become read-only, and the named one is promoted, which the journal records. No
 //! data is deleted: a server with transactions of its own stays apart until it is rebuilt.
 
-use crate::decide::disputed_primary::{disputed_candidates, servers_ahead_of};
+use crate::decide::disputed_primary::{ambiguous_primary_candidates, servers_ahead_of};
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::{Decision, Plan, Step};
@@ -18,15 +18,16 @@ use crate::model::snapshot::Snapshot;
 use super::{Switchover, SwitchoverMethod, attach};
 use crate::decide::operation::switchover::failover::{must_be_fenced, primary_may_run_refusal};
 
-/// Begins a switchover that settles a dispute. `None`: the primary is not disputed, or `chosen` is
-/// not one of the candidates.
-pub fn begin_dispute_settlement(
+/// Begins a switchover that makes `chosen` the primary when several servers each appear to be the
+/// primary. Returns `None` if there is no such conflict, or if `chosen` is not one of those
+/// servers.
+pub fn begin_resolving_primary_conflict(
     snapshot: &Snapshot,
     chosen: Ordinal,
 ) -> Result<Option<BeginDecision<Switchover>>, Why> {
     let has_no_source =
         responding_server(snapshot, chosen).is_some_and(|server| server.channels.is_empty());
-    let Some(mut rivals) = disputed_candidates(snapshot).filter(|_| has_no_source) else {
+    let Some(mut rivals) = ambiguous_primary_candidates(snapshot).filter(|_| has_no_source) else {
         return Ok(None);
     };
     if !rivals.contains(&chosen) {
@@ -35,22 +36,22 @@ pub fn begin_dispute_settlement(
     rivals.retain(|rival| *rival != chosen);
 
     for rival in &rivals {
-        if let Some(refusal) = rival_refusal(snapshot, chosen, *rival)? {
+        if let Some(refusal) = competing_primary_refusal(snapshot, chosen, *rival)? {
             return Ok(Some(BeginDecision::Refuse(refusal)));
         }
     }
 
     let from = rivals.first().copied().unwrap_or(chosen);
     let switchover = Switchover {
-        settles_dispute: true,
+        resolves_primary_conflict: true,
         ..Switchover::new(from, chosen, SwitchoverMethod::AttachReplicas)
     };
     Ok(Some(BeginDecision::from_snapshot(snapshot, switchover)))
 }
 
-/// Refuses to let `chosen` replace `rival` if the rival may still accept writes, or has everything
-/// that `chosen` has and more.
-fn rival_refusal(
+/// Refuses to make `chosen` the primary if `rival`, another server that appears to be the primary,
+/// is ahead of it, or is unresponsive and may still accept writes.
+fn competing_primary_refusal(
     snapshot: &Snapshot,
     chosen: Ordinal,
     rival: Ordinal,
@@ -81,13 +82,16 @@ fn rival_refusal(
     Ok(primary_may_run_refusal(snapshot, rival, &retry_command)?.or(unfenced_refusal))
 }
 
-/// Plans the steps that attach the other servers, with the promotion right after the steps that
-/// make them read-only.
-pub fn decide_dispute_settlement(snapshot: &Snapshot, switchover: &Switchover) -> Decision {
+/// Plans how to resolve a conflict between several apparent primaries: make the others read-only,
+/// promote the chosen server, then make the others replicate from it.
+pub fn decide_primary_conflict_resolution(
+    snapshot: &Snapshot,
+    switchover: &Switchover,
+) -> Decision {
     let primary = switchover.to;
     let pod = snapshot.pod_name(switchover.to);
     let decision = attach::decide_attaching_replicas(snapshot, primary);
-    if switchover.is_moved || responding_server(snapshot, primary).is_none() {
+    if switchover.is_primary_moved || responding_server(snapshot, primary).is_none() {
         return decision;
     }
 

@@ -79,7 +79,7 @@ pub fn begin_galera_switchover(
 
 pub fn decide_galera_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Decision {
     let health = switchover
-        .target_formation(snapshot)
+        .target_topology(snapshot)
         .and_then(|formation| formation.verify_healthy(snapshot, &BTreeSet::new()));
     match health {
         Err(why) => wait_decision(why, CONVERGENCE_TIMEOUT),
@@ -87,7 +87,8 @@ pub fn decide_galera_switchover(snapshot: &Snapshot, switchover: &Switchover) ->
     }
 }
 
-/// The next step of an abort, which requires only that the old member responds.
+/// Decides the next step in aborting a Galera switchover. The abort requires only that the member
+/// that previously received the writes responds.
 pub fn plan_galera_switchover_abort(snapshot: &Snapshot, switchover: &Switchover) -> Decision {
     match responding_server(snapshot, switchover.from) {
         None => wait_decision(

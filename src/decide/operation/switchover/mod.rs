@@ -31,10 +31,10 @@ use crate::model::fact::Why;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::primary_move::{
-    PrimaryMoveError, WRITE_OUTAGE_TIMEOUT, absent_replicas_note, find_absent_replicas,
+    PrimaryMoveError, WRITE_OUTAGE_TIMEOUT, down_replicas_note, find_down_replicas,
     own_errant_transactions, routing,
 };
 use crate::decide::goal::Goal;
@@ -61,7 +61,8 @@ pub struct SwitchoverRequest {
     pub max_lag_seconds: u64,
     /// Whether the user moves the clients, so that no Service is changed (`--routing external`).
     pub has_external_routing: bool,
-    /// How many seconds the clients of a Galera member may take to leave it. `None`: they may stay.
+    /// How many seconds clients get to finish on the old Galera member before their connections are
+    /// closed. `None` leaves the connections open.
     pub drain_seconds: Option<u64>,
 }
 
@@ -102,11 +103,11 @@ pub struct Switchover {
     /// Whether the new server is the primary, or mariadb-operator has been told to promote it.
     #[serde(default)]
     #[serde(rename = "moved")]
-    pub is_moved: bool,
+    pub is_primary_moved: bool,
     /// The replicas that ran no server during the switchover.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "away")]
-    pub absent_replicas: BTreeSet<Ordinal>,
+    pub down_replicas: BTreeSet<Ordinal>,
     /// How long no client could write.
     #[serde(default)]
     #[serde(rename = "unwritableMs")]
@@ -121,9 +122,11 @@ pub struct Switchover {
     pub promoted_at: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<ClientDrain>,
-    /// Whether the evidence disagreed about which server is the primary, and the user has named it.
+    /// Whether several servers each appeared to be the primary, and this switchover makes the
+    /// user's choice the only one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub settles_dispute: bool,
+    #[serde(rename = "settlesDispute")]
+    pub resolves_primary_conflict: bool,
 }
 
 /// The closing of the client connections to the old Galera member (`--drain`).
@@ -148,19 +151,22 @@ pub struct FailedPrimary {
     /// The node of the old primary's pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// Whether the new primary has kept its former replication settings, whose account lets the old
-    /// primary replicate from it.
+    /// Whether the new primary still has its replication settings from when it was a replica. The
+    /// account in those settings is needed to make the old primary a replica.
     #[serde(default)]
     #[serde(rename = "keepsSource")]
-    pub has_kept_source: bool,
+    pub new_primary_kept_replica_settings: bool,
     /// Whether the old primary responded, but no replica could connect to it.
     #[serde(default)]
     #[serde(rename = "isolated")]
     pub is_isolated: bool,
-    /// The replicas that were left as they are ([`PrimaryMove::detached`]).
+    /// The replicas that cannot replicate from the new primary and were left unchanged, each with
+    /// the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub detached: Vec<(Ordinal, String)>,
-    /// Whether a replica other than the confirmed one turned out to have received the most.
+    #[serde(rename = "detached")]
+    pub detached_replicas: Vec<(Ordinal, String)>,
+    /// Whether a different replica was elected after the user's confirmation, because it turned out
+    /// to have received more transactions.
     #[serde(default)]
     #[serde(rename = "reelected")]
     pub was_reelected: bool,
@@ -205,7 +211,7 @@ pub fn begin_switchover(
     // With `--expected-primary`, the user relies on a primary that is certain.
     if let Some(chosen) =
         to.filter(|_| is_plain_replication(snapshot) && request.expected_primary.is_none())
-        && let Some(beginning) = dispute::begin_dispute_settlement(snapshot, chosen)?
+        && let Some(beginning) = dispute::begin_resolving_primary_conflict(snapshot, chosen)?
     {
         return Ok(beginning);
     }
@@ -279,7 +285,7 @@ fn choose_switchover(
     to: Option<Ordinal>,
     request: &SwitchoverRequest,
 ) -> Result<Switchover, CheckFailure> {
-    if manager::manager_sets_roles(snapshot) {
+    if manager::operator_manages_roles(snapshot) {
         // An unknown fact is reported first, then the operator's refusal, then the candidate's.
         let chosen = candidates::choose_new_primary(snapshot, from, to, request);
         if !matches!(chosen, Err(CheckFailure::Unknown(_))) {
@@ -338,12 +344,12 @@ fn find_current_primary(
     let is_eligible = |ordinal: &Ordinal| {
         let is_writable_source = responding_server(snapshot, *ordinal)
             .is_some_and(|server| !server.read_only && server.channels.is_empty());
-        is_writable_source && !manager::manager_sets_roles(snapshot)
+        is_writable_source && !manager::operator_manages_roles(snapshot)
     };
 
     match topology {
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } => Ok(primary),
         Topology::Galera => match operator::operator_reported_primary(snapshot) {
             Some(primary) => Ok(primary),
@@ -351,7 +357,7 @@ fn find_current_primary(
         },
         Topology::Unknown { .. }
         | Topology::Replication {
-            primary: Primary::Unclear,
+            primary: ReplicationPrimary::Unidentified,
         } => Err(CheckFailure::Unknown(Why::Failed(
             "it is unknown which server is the primary: too few servers respond".to_owned(),
         ))),
@@ -360,7 +366,8 @@ fn find_current_primary(
             .ok_or_else(|| no_primary_refusal(snapshot, &topology).into()),
         Topology::Single
         | Topology::Replication {
-            primary: Primary::Outside { .. } | Primary::Ambiguous(_),
+            primary:
+                ReplicationPrimary::OutsideStatefulSet { .. } | ReplicationPrimary::Ambiguous(_),
         } => Err(no_primary_refusal(snapshot, &topology).into()),
     }
 }
@@ -372,56 +379,57 @@ impl Switchover {
             to,
             method,
             primary_move: None,
-            is_moved: false,
-            absent_replicas: BTreeSet::new(),
+            is_primary_moved: false,
+            down_replicas: BTreeSet::new(),
             write_outage_ms: None,
             failed_primary: None,
             promoted_at: None,
             drain: None,
-            settles_dispute: false,
+            resolves_primary_conflict: false,
         }
     }
 
-    /// Records whether the new primary has kept its former replication settings.
-    pub fn record_kept_source(&mut self, is_kept: bool) {
+    /// Records whether the new primary still has its replication settings from when it was a
+    /// replica.
+    pub fn record_replica_settings_kept(&mut self, is_kept: bool) {
         if let Some(failed) = &mut self.failed_primary {
-            failed.has_kept_source = is_kept;
+            failed.new_primary_kept_replica_settings = is_kept;
         }
     }
 
-    /// Whether the old primary does not respond, and no other server was promoted yet.
+    /// Whether this is a failover that has not begun to promote a server yet.
     #[must_use]
-    pub const fn is_urgent(&self) -> bool {
+    pub const fn is_failover_before_promotion(&self) -> bool {
         self.failed_primary.is_some() && self.promoted_at.is_none()
     }
 
     /// Whether the old primary is back after a failover, with transactions that the new one lacks.
     #[must_use]
-    pub fn has_diverged(&self, snapshot: &Snapshot) -> bool {
+    pub fn has_old_primary_diverged(&self, snapshot: &Snapshot) -> bool {
         let both = responding_server(snapshot, self.from).zip(responding_server(snapshot, self.to));
         self.failed_primary.is_some()
-            && self.is_moved
+            && self.is_primary_moved
             && both.is_some_and(|(old, new)| own_errant_transactions(old, new).is_some())
     }
 
     /// One note for each server that was to be attached to the primary, and cannot be.
-    fn unattached_notes(&self, snapshot: &Snapshot) -> Vec<String> {
+    fn unattached_server_notes(&self, snapshot: &Snapshot) -> Vec<String> {
         match self.method {
-            SwitchoverMethod::AttachReplicas => attach::unattached_notes(snapshot, self.to),
+            SwitchoverMethod::AttachReplicas => attach::unattached_server_notes(snapshot, self.to),
             _ => Vec::new(),
         }
     }
 
     /// How the servers replicate once the switchover is complete.
-    pub fn target_formation(&self, snapshot: &Snapshot) -> Result<ExpectedTopology, WaitReason> {
-        formation_with_primary(snapshot, self.to, true)
+    pub fn target_topology(&self, snapshot: &Snapshot) -> Result<ExpectedTopology, WaitReason> {
+        topology_with_primary(snapshot, self.to, true)
     }
 }
 
 /// The replicas that a switchover in a plain StatefulSet does not wait for.
 fn replicas_to_skip(snapshot: &Snapshot, from: Ordinal, to: Option<Ordinal>) -> BTreeSet<Ordinal> {
     if is_plain_replication(snapshot) {
-        find_absent_replicas(snapshot, from, to)
+        find_down_replicas(snapshot, from, to)
     } else {
         BTreeSet::new()
     }
@@ -429,7 +437,8 @@ fn replicas_to_skip(snapshot: &Snapshot, from: Ordinal, to: Option<Ordinal>) -> 
 
 /// Whether the cluster is not Galera, and no operator manages it.
 fn is_plain_replication(snapshot: &Snapshot) -> bool {
-    !manager::manager_sets_roles(snapshot) && Topology::from_snapshot(snapshot) != Topology::Galera
+    !manager::operator_manages_roles(snapshot)
+        && Topology::from_snapshot(snapshot) != Topology::Galera
 }
 
 /// Checks that every server except the `excluded` ones responds and has caught up with the primary.
@@ -440,14 +449,14 @@ fn ensure_all_caught_up(
     max_lag_seconds: u64,
 ) -> Result<(), WaitReason> {
     let writable = responding_server(snapshot, primary).is_none_or(|server| !server.read_only);
-    formation_with_primary(snapshot, primary, writable)?.verify_healthy_with_lag(
+    topology_with_primary(snapshot, primary, writable)?.verify_healthy_with_lag(
         snapshot,
         excluded,
         max_lag_seconds,
     )
 }
 
-pub fn formation_with_primary(
+pub fn topology_with_primary(
     snapshot: &Snapshot,
     primary: Ordinal,
     was_writable: bool,
@@ -480,7 +489,7 @@ impl Procedure for Switchover {
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
-        _stopped: Option<&ClusterStopRecord>,
+        _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
         let name = &snapshot.target.name;
         let old = snapshot.pod_name(self.from);
@@ -501,7 +510,7 @@ impl Procedure for Switchover {
                 (Topology::Galera, _) => {
                     format!("New client connections for writes go to {new} instead of {old}.")
                 }
-                (_, None) if !self.unattached_notes(snapshot).is_empty() => {
+                (_, None) if !self.unattached_server_notes(snapshot).is_empty() => {
                     format!("{new} is the primary of {name}, but not all others replicate from it.")
                 }
                 (_, Some(_)) => format!("{new} is the primary of {name}."),
@@ -521,7 +530,7 @@ impl Procedure for Switchover {
         plan_switchover_abort(snapshot, self, begun_steps)
     }
 
-    fn verify_two_checks(
+    fn verify_stable_between(
         &self,
         first: &Snapshot,
         second: &Snapshot,
@@ -540,7 +549,7 @@ impl Procedure for Switchover {
         &self,
         snapshot: &Snapshot,
         _memo: &Memo,
-        _begun: &[StartedStep],
+        _started_steps: &[StartedStep],
     ) -> Option<Step> {
         operator::cancel_operator_switchover_step(snapshot, self)
             .filter(|_| matches!(self.method, SwitchoverMethod::DelegateToOperator { .. }))
@@ -585,16 +594,16 @@ impl Procedure for Switchover {
             ));
         }
 
-        lines.extend(absent_replicas_note(
+        lines.extend(down_replicas_note(
             snapshot,
             self.from,
             self.to,
-            &self.absent_replicas,
+            &self.down_replicas,
         ));
         if let Some(failed) = &self.failed_primary {
             lines.extend(failover::failover_remarks(snapshot, self, failed));
         }
-        lines.extend(self.unattached_notes(snapshot));
+        lines.extend(self.unattached_server_notes(snapshot));
         lines
     }
 
@@ -607,14 +616,16 @@ impl Procedure for Switchover {
         }
     }
 
-    fn record_result(&mut self, action: &Action, learned: &ActionResults, _aborting: bool) {
-        if let Some(time) = learned.write_downtime {
+    fn record_result(&mut self, action: &Action, results: &ActionResults, _aborting: bool) {
+        if let Some(time) = results.write_downtime {
             self.write_outage_ms = u64::try_from(time.as_millis()).ok();
         }
 
         match action {
-            Action::OperatorSwitchover { to } => self.is_moved = *to == self.to,
-            Action::PromoteReplica { .. } if self.settles_dispute => self.is_moved = true,
+            Action::OperatorSwitchover { to } => self.is_primary_moved = *to == self.to,
+            Action::PromoteReplica { .. } if self.resolves_primary_conflict => {
+                self.is_primary_moved = true;
+            }
             Action::DrainConnections { .. } => {
                 if let Some(drain) = &mut self.drain {
                     drain.is_done = true;
@@ -623,17 +634,19 @@ impl Procedure for Switchover {
             Action::BeginPrimaryMove { primary_move } => {
                 if let Some(failed) = &mut self.failed_primary {
                     failed.was_reelected = true;
-                    failed.detached.clone_from(&primary_move.detached_replicas);
+                    failed
+                        .detached_replicas
+                        .clone_from(&primary_move.detached_replicas);
                 }
                 self.to = primary_move.to;
                 self.primary_move = Some(primary_move.clone());
             }
             Action::FinishPrimaryMove { ordinal, .. } => {
-                self.is_moved = *ordinal == self.to;
-                self.absent_replicas = self
+                self.is_primary_moved = *ordinal == self.to;
+                self.down_replicas = self
                     .primary_move
                     .take()
-                    .map(|primary_move| primary_move.absent_replicas)
+                    .map(|primary_move| primary_move.down_replicas)
                     .unwrap_or_default();
             }
             _ => {}
@@ -641,9 +654,13 @@ impl Procedure for Switchover {
     }
 
     /// Adopts the primary that another client has requested from mariadb-operator.
-    fn adopt_external_changes(&mut self, snapshot: &Snapshot, _begun: &[StartedStep]) -> bool {
+    fn adopt_external_changes(
+        &mut self,
+        snapshot: &Snapshot,
+        _started_steps: &[StartedStep],
+    ) -> bool {
         if matches!(self.method, SwitchoverMethod::DelegateToOperator { .. }) {
-            self.is_moved = operator::is_requested_primary(snapshot, self.to);
+            self.is_primary_moved = operator::is_requested_primary(snapshot, self.to);
         }
         false
     }
@@ -660,18 +677,20 @@ fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Dec
         SwitchoverMethod::DelegateToOperator { .. } => {
             return Ok(operator::decide_operator_switchover(snapshot, switchover));
         }
-        SwitchoverMethod::AttachReplicas if switchover.settles_dispute => {
-            return Ok(dispute::decide_dispute_settlement(snapshot, switchover));
+        SwitchoverMethod::AttachReplicas if switchover.resolves_primary_conflict => {
+            return Ok(dispute::decide_primary_conflict_resolution(
+                snapshot, switchover,
+            ));
         }
         SwitchoverMethod::AttachReplicas => {
             return Ok(attach::decide_attaching_replicas(snapshot, switchover.to));
         }
     };
 
-    if switchover.is_moved {
+    if switchover.is_primary_moved {
         let health = switchover
-            .target_formation(snapshot)
-            .and_then(|formation| formation.verify_healthy(snapshot, &switchover.absent_replicas));
+            .target_topology(snapshot)
+            .and_then(|formation| formation.verify_healthy(snapshot, &switchover.down_replicas));
         let health =
             health.and_then(|()| Ok(routing::ensure_endpoints_updated(snapshot, switchover.to)?));
         return Ok(health.map_or_else(
@@ -709,11 +728,11 @@ fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Dec
     }
 
     let mut notes = vec![primary_move.switchover_note(snapshot)];
-    notes.extend(absent_replicas_note(
+    notes.extend(down_replicas_note(
         snapshot,
         from,
         to,
-        &primary_move.absent_replicas,
+        &primary_move.down_replicas,
     ));
     Ok(Decision::Proceed(Plan {
         steps,

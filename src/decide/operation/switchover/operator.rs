@@ -10,12 +10,12 @@ use crate::decide::manager::conditions::{operator_busy_reasons, unmet_conditions
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step};
-use crate::decide::operation::switchover::refusals::primary_changed_outside_refusal;
-use crate::decide::operation::switchover::{Switchover, formation_with_primary};
+use crate::decide::operation::switchover::refusals::primary_changed_by_other_client_refusal;
+use crate::decide::operation::switchover::{Switchover, topology_with_primary};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::OPERATOR_CANNOT_SWITCH;
 use crate::model::names::Ordinal;
-use crate::model::operator::{ClusterMode, OperatorView};
+use crate::model::operator::{ClusterMode, MariaDbObject};
 use crate::model::snapshot::Snapshot;
 
 use crate::decide::manager::mariadb_object;
@@ -25,7 +25,8 @@ use crate::decide::operation::operator_settings::wait_for_operator_object;
 /// How long a switchover by the operator may take: it waits 10 s for a replica, and then makes two
 /// attempts.
 const OPERATOR_SWITCHOVER_TIMEOUT: Duration = Duration::from_secs(30);
-/// Conditions of a Galera cluster that are False while the operator changes it.
+/// The conditions of the `MariaDB` object that mariadb-operator sets to False while it is changing
+/// a Galera cluster.
 const GALERA_IDLE_CONDITIONS: [&str; 4] =
     ["GaleraReady", "Updated", "StorageResized", "BackupRestored"];
 
@@ -81,8 +82,8 @@ pub fn decide_operator_switchover(snapshot: &Snapshot, switchover: &Switchover) 
     let Some(view) = mariadb_object(snapshot) else {
         return wait_for_operator_object();
     };
-    if switchover.is_moved && view.spec.primary_index != Some(switchover.to) {
-        return Decision::Refuse(primary_changed_outside_refusal(
+    if switchover.is_primary_moved && view.spec.primary_index != Some(switchover.to) {
+        return Decision::Refuse(primary_changed_by_other_client_refusal(
             snapshot,
             switchover.to,
             view.spec.primary_index,
@@ -91,7 +92,7 @@ pub fn decide_operator_switchover(snapshot: &Snapshot, switchover: &Switchover) 
 
     let from = snapshot.pod_name(switchover.from);
     let to = snapshot.pod_name(switchover.to);
-    if !switchover.is_moved {
+    if !switchover.is_primary_moved {
         let description = format!(
             "let mariadb-operator make {to} the primary instead of {from}, and wait until all others replicate from it"
         );
@@ -123,7 +124,7 @@ pub fn decide_operator_switchover(snapshot: &Snapshot, switchover: &Switchover) 
     }
 
     let health = switchover
-        .target_formation(snapshot)
+        .target_topology(snapshot)
         .and_then(|formation| formation.verify_healthy(snapshot, &BTreeSet::new()));
     if let Err(why) = health {
         return wait_decision(why, CONVERGENCE_TIMEOUT);
@@ -191,10 +192,10 @@ pub fn cancel_operator_switchover_step(
 
 fn operator_switchover_notes(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     switchover: &Switchover,
 ) -> Vec<String> {
-    let current_formation = formation_with_primary(snapshot, switchover.from, true).ok();
+    let current_formation = topology_with_primary(snapshot, switchover.from, true).ok();
     let warning = current_formation
         .and_then(|formation| formation.operator_switchover_warning(snapshot, &[switchover.from]));
     let gitops_note = format!(
@@ -207,7 +208,7 @@ fn operator_switchover_notes(
     all_notes
 }
 
-/// Whether the `MariaDB` object names this primary.
+/// Whether the spec of the `MariaDB` object requests this server as the primary.
 #[must_use]
 pub fn is_requested_primary(snapshot: &Snapshot, primary: Ordinal) -> bool {
     mariadb_object(snapshot).is_some_and(|view| view.spec.primary_index == Some(primary))

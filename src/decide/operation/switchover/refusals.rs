@@ -1,6 +1,6 @@
 //! Refusals that all kinds of switchover and failover share.
 
-use crate::decide::disputed_primary::dispute_refusal;
+use crate::decide::disputed_primary::ambiguous_primary_refusal;
 use crate::decide::goal::Goal;
 use crate::decide::manager;
 use crate::decide::operation::checks::writable_replicas::starts_writable;
@@ -13,7 +13,7 @@ use crate::decide::rules::primary as rules;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 /// The refusal that explains why `to` cannot become the primary.
 pub fn promotion_refusal(
@@ -37,12 +37,12 @@ pub fn promotion_refusal(
                     goal.command_name()
                 ))
         }
-        PromotionObstacle::StartsWritable(_) => {
+        PromotionObstacle::OldPrimaryStartsWritable(_) => {
             let summary =
                 format!("{old} would be a replica, and would accept writes after its next restart");
             Refusal::new(&REPLICA_RESTARTS_WRITABLE, summary).with_evidence(because)
         }
-        PromotionObstacle::UnfitCandidate(_) | PromotionObstacle::UnfitOtherServer(_) => {
+        PromotionObstacle::UnfitCandidate(_) | PromotionObstacle::BlockedByOtherServer(_) => {
             Refusal::new(
                 &rules::NO_PROMOTABLE_REPLICA,
                 format!("{new} cannot become the primary"),
@@ -54,7 +54,8 @@ pub fn promotion_refusal(
     }
 }
 
-/// The missing settings that require a restart, so that the user learns all of them at once.
+/// Lists all settings that the switchover needs and the servers' configuration lacks. They are
+/// reported together because changing them requires a restart.
 fn missing_settings(
     snapshot: &Snapshot,
     from: Ordinal,
@@ -68,7 +69,7 @@ fn missing_settings(
     ];
     let missing = missing
         .into_iter()
-        .filter(|(is_missing, ..)| *is_missing && !manager::manager_sets_roles(snapshot));
+        .filter(|(is_missing, ..)| *is_missing && !manager::operator_manages_roles(snapshot));
     missing.map(|(_, ordinal, setting)| {
         format!(
             "required in the configuration of {}: {setting}",
@@ -79,7 +80,7 @@ fn missing_settings(
 
 /// The refusal for a StatefulSet in which no server is the primary of the others.
 pub fn no_primary_refusal(snapshot: &Snapshot, topology: &Topology) -> Refusal {
-    if let Some(refusal) = dispute_refusal(snapshot) {
+    if let Some(refusal) = ambiguous_primary_refusal(snapshot) {
         return refusal;
     }
 
@@ -90,7 +91,7 @@ pub fn no_primary_refusal(snapshot: &Snapshot, topology: &Topology) -> Refusal {
         }
         Topology::Independent => "has servers that do not replicate from each other".to_owned(),
         Topology::Replication {
-            primary: Primary::Outside { host, .. },
+            primary: ReplicationPrimary::OutsideStatefulSet { host, .. },
         } => {
             format!("has only replicas: their primary is {host}, outside of this StatefulSet")
         }
@@ -101,7 +102,7 @@ pub fn no_primary_refusal(snapshot: &Snapshot, topology: &Topology) -> Refusal {
 }
 
 /// The refusal if another client has chosen a third server as the primary.
-pub fn primary_changed_outside_refusal(
+pub fn primary_changed_by_other_client_refusal(
     snapshot: &Snapshot,
     requested: Ordinal,
     current: Option<Ordinal>,

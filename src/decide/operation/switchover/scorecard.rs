@@ -4,7 +4,7 @@ use crate::decide::operation::plan::ServerScorecard;
 use crate::decide::operation::primary_move::{PromotionObstacle, why_not_promotable};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::PRIMARY_BUSY;
-use crate::model::activity::Activity;
+use crate::model::activity::PrimaryClientActivity;
 use crate::model::fact::Fact;
 use crate::model::gtid::GtidList;
 use crate::model::member_lookup::responding_server;
@@ -15,19 +15,19 @@ use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
 use super::candidates::{candidate_obstacle, replicas_by_lag};
-use crate::decide::operation::switchover::failover::last_own_write;
+use crate::decide::operation::switchover::failover::last_direct_write_on_replica;
 
 type ScorecardRows = Vec<(&'static str, String)>;
 
 const MAX_LISTED_ENTRIES: usize = 3;
 
-/// Refuses if clients would keep the primary from becoming read-only. Unknown activity is no reason
-/// to refuse, because that step has a time limit.
+/// Refuses if client activity would block the primary from becoming read-only. If the activity
+/// could not be read, the switchover proceeds, because the read-only step has its own time limit.
 #[must_use]
 pub fn busy_primary_refusal(
     snapshot: &Snapshot,
     primary: Ordinal,
-    activity: &Fact<Activity>,
+    activity: &Fact<PrimaryClientActivity>,
 ) -> Option<Refusal> {
     let blockers = &activity.known().ok()?.read_only_blockers;
     let summary = format!(
@@ -39,14 +39,14 @@ pub fn busy_primary_refusal(
         .then(|| refusal.suggest_plugin(&format!("status {}", snapshot.target.name)))
 }
 
-/// The scorecards of the old primary, the new one and the other replicas. `activity` is that on the
-/// old primary, and `None` in a failover.
+/// Builds the summary of checks for each server: the old primary, the new one, and the other
+/// replicas. `activity` is the client activity on the old primary, or `None` in a failover.
 #[must_use]
 pub fn build_scorecards(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Ordinal,
-    activity: Option<&Fact<Activity>>,
+    activity: Option<&Fact<PrimaryClientActivity>>,
 ) -> Vec<ServerScorecard> {
     let others = replicas_by_lag(snapshot, from)
         .into_iter()
@@ -67,7 +67,7 @@ pub fn build_scorecards(
 
         checks.push(("location", describe_location(snapshot, ordinal)));
         if ordinal == from {
-            checks.extend(restart_risk(snapshot).map(|risk| ("restart", risk)));
+            checks.extend(promotion_on_restart_warning(snapshot).map(|risk| ("restart", risk)));
         } else {
             checks.extend(
                 why_not_eligible(snapshot, from, ordinal, activity.is_some())
@@ -106,9 +106,9 @@ fn why_not_eligible(
     Some(why)
 }
 
-/// A warning if the pod template has a statement that promotes the server. It is only a warning,
-/// because it cannot be seen whether the script runs that statement only under some condition.
-fn restart_risk(snapshot: &Snapshot) -> Option<String> {
+/// A warning if the pod template contains an SQL statement that would promote the server when it
+/// restarts. It is not a refusal, because the script may run that statement only conditionally.
+fn promotion_on_restart_warning(snapshot: &Snapshot) -> Option<String> {
     let statement = snapshot
         .objects
         .stateful_set
@@ -120,7 +120,7 @@ fn restart_risk(snapshot: &Snapshot) -> Option<String> {
     ))
 }
 
-fn primary_rows(primary: &Server, activity: Option<&Fact<Activity>>) -> ScorecardRows {
+fn primary_rows(primary: &Server, activity: Option<&Fact<PrimaryClientActivity>>) -> ScorecardRows {
     let mut checks = vec![
         ("GTID", format_position(&primary.gtid.binlog_pos)),
         ("semi-sync", describe_semi_sync(primary)),
@@ -171,7 +171,7 @@ fn replica_rows(
     let errant = match responding_server(snapshot, primary) {
         Some(primary) => format_list(&replica.errant_against_primary(primary), "", "none"),
         None => format_list(
-            last_own_write(snapshot, ordinal).as_slice(),
+            last_direct_write_on_replica(snapshot, ordinal).as_slice(),
             "",
             "none that the replicas show",
         ),

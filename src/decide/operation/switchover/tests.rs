@@ -5,7 +5,7 @@ use crate::decide::operation::checks::operator_primary::{
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::testing::{NewOperation, begin_test_operation, try_begin_operation};
 use crate::model::fact::Fact;
-use crate::model::gitops::GitOps;
+use crate::model::gitops::GitOpsOwner;
 use crate::model::kubernetes::{EndpointSlice, POD_NAME_LABEL, Service};
 use crate::model::testing::{
     healthy_galera, healthy_replication, operator_condition, operator_managed_replication,
@@ -128,7 +128,7 @@ fn an_idle_operator_is_asked_to_move_the_primary() {
     );
 
     server_report_mut(&mut snapshot, 1).semi_sync_timeout_ms = Some(LOWERED_SEMI_SYNC_TIMEOUT_MS);
-    operation.switchover().is_moved = true;
+    operation.switchover().is_primary_moved = true;
     operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal(1));
     assert!(why_no_next_step(&snapshot, &operation).contains("has not made db-1 the primary yet"));
 
@@ -256,7 +256,7 @@ fn a_service_from_a_repository_is_not_pointed_elsewhere_unless_that_is_paused() 
     };
     services
         .iter_mut()
-        .for_each(|service| service.gitops = Some(GitOps::Argo("shop".to_owned())));
+        .for_each(|service| service.gitops = Some(GitOpsOwner::Argo("shop".to_owned())));
 
     let why = why_not_begun(&snapshot, SwitchoverRequest::default());
     assert!(why.contains("MDB703"), "{why}");

@@ -10,7 +10,7 @@ use crate::decide::operation::plan::memo::VolumeReads;
 use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::testing::NewOperation;
 use crate::decide::stop_record::BootstrapNode;
-use crate::model::disk::{Disk, ServerProcess, StateFile};
+use crate::model::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::fact::Fact;
 use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
@@ -39,7 +39,7 @@ fn stopped_cluster(seqnos: [u64; 3], isolated: usize) -> (Snapshot, NewOperation
             seqno: Some(seqno),
             safe_to_bootstrap,
         };
-        let files = Disk {
+        let files = DataDirState {
             grastate: StateFile::Parsed(state),
             gvwstate: StateFile::Absent,
             process: ServerProcess::NotRunning,

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use crate::decide::goal::Goal;
-use crate::decide::helper::TrialResult;
+use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::decide_operation;
 use crate::decide::operation::lifecycle::abort::plan_operation_abort;
 use crate::decide::operation::lifecycle::journal::Operation;
@@ -71,7 +71,7 @@ fn simulate_operation(
 
         let step = &plan.steps[0];
         assert!(
-            cluster.stopping_count() == 0 || step.action.range_change().is_none(),
+            cluster.stopping_count() == 0 || step.action.ordinal_range_change().is_none(),
             "another one is still leaving: {plan:?}"
         );
         operation.begin_step(step, noon());
@@ -87,12 +87,12 @@ fn simulate_operation(
             return SimulatedRunEnd::Killed;
         }
 
-        if let Some((_, to)) = step.action.range_change() {
+        if let Some((_, to)) = step.action.ordinal_range_change() {
             operation.memo.expected_ranges = vec![to];
         }
         let results = ActionResults {
             stopped_grastates: read_grastates.into_iter().collect(),
-            trial_result: Some(TrialResult::OptionRead),
+            startup_test_result: Some(BootstrapTestResult::OptionRead),
             ..ActionResults::default()
         };
         operation
@@ -144,15 +144,15 @@ fn json_round_trip(operation: &Operation) -> Operation {
 fn stop_record_of(
     full: OrdinalRange,
     cluster: &SimulatedGalera,
-    last_stopped: Ordinal,
+    last_stopped_member: Ordinal,
 ) -> ClusterStopRecord {
     let template_image = cluster.snapshot().objects.stateful_set.layout.image;
     ClusterStopRecord {
         stopped_at: noon(),
         stopped_by: "someone".to_owned(),
-        original_range: full,
-        was_when_scaled_delete: false,
-        last_stopped,
+        original_ordinals: full,
+        had_delete_on_scale_policy: false,
+        last_stopped_member,
         state_uuid: simulated_state_uuid(),
         grastates: cluster.state.grastates.clone(),
         pod_images: std::collections::BTreeMap::new(),

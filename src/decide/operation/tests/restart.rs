@@ -64,7 +64,7 @@ fn galera_without_db_1() -> Snapshot {
 fn a_cluster_of_two_is_not_restarted_if_a_member_would_be_killed() {
     let mut snapshot = healthy_galera();
     snapshot.objects.stateful_set.replicas = 2;
-    member_files_mut(&mut snapshot, 0).is_killed_at_stop = true;
+    member_files_mut(&mut snapshot, 0).is_killed_on_pod_stop = true;
     let is_refused = |snapshot: &Snapshot| matches!(try_begin_operation(&Intent::Restart(None), snapshot), Err(Ok(refusal)) if refusal.rule.code == "MDB765");
     assert!(is_refused(&snapshot));
 

@@ -257,7 +257,9 @@ impl SimulatedGalera {
                 assert!(self.running_members().len() > 1, "the last one would stop");
                 self.stopping.insert(*ordinal);
             }
-            Action::RecordStop { .. } | Action::RemoveStopRecord | Action::TrialStart { .. } => {}
+            Action::RecordStop { .. }
+            | Action::RemoveStopRecord
+            | Action::TestPodStartup { .. } => {}
             other => panic!("no step of a stop or a start: {other:?}"),
         }
         Vec::new()

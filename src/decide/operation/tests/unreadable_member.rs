@@ -12,7 +12,7 @@ use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::testing::NewOperation;
 use crate::decide::refusal::Refusal;
 use crate::decide::stop_record::BootstrapNode;
-use crate::model::disk::{Disk, ServerProcess, StateFile};
+use crate::model::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
@@ -30,7 +30,7 @@ const LOSS_TOKEN: &str = "db-2:unread:pv-2";
 fn crashed_cluster(choice: Option<(u32, Option<&str>)>) -> (Snapshot, NewOperation) {
     let mut snapshot = healthy_galera();
     let mut recovery = NewOperation::recovery(&snapshot);
-    let disk = || -> Disk {
+    let disk = || -> DataDirState {
         let Fact::Known(mut disk) = healthy_galera().members[&Ordinal(0)].files.clone() else {
             panic!("files")
         };

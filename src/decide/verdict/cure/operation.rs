@@ -5,8 +5,9 @@ use crate::decide::goal::Goal;
 use crate::decide::rules::{galera, kubernetes, replication};
 use crate::decide::verdict::context::VerdictContext;
 
-/// Makes the command that ends an unfinished operation the first command of the first finding. Such
-/// an operation explains most findings, and every other operation is refused until it ends.
+/// If an operation is unfinished, makes the command that resumes or ends it the first suggestion.
+/// It comes first because such an operation explains most findings, and blocks all other
+/// operations.
 pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &mut [Finding]) {
     let name = &context.snapshot.target.name;
     let resume = NextCommand::plugin(&format!("operation resume {name}"));
@@ -20,9 +21,9 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
         return;
     };
 
-    let first_command = match findings.iter().find_map(deletion_of_hung_pod) {
+    let first_command = match findings.iter().find_map(hung_pod_delete_command) {
         Some(deletion) => deletion.clone(),
-        None if command == resume && would_wait_forever(context, findings) => {
+        None if command == resume && would_resume_wait_forever(context, findings) => {
             NextCommand::plugin(&format!("operation abort {name} --give-up"))
         }
         None => command,
@@ -33,16 +34,18 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
     findings[0].next_commands.insert(0, first_command);
 }
 
-/// The `kubectl delete` command of a finding about a hung server. It requires no lock, and the
-/// operation would wait for that server.
-fn deletion_of_hung_pod(finding: &Finding) -> Option<&NextCommand> {
+/// Returns the `kubectl delete` command if `finding` is about a hung server. It is suggested even
+/// during an unfinished operation, because it needs no lock and the operation would wait for that
+/// server.
+fn hung_pod_delete_command(finding: &Finding) -> Option<&NextCommand> {
     let is_deletion = |command: &&NextCommand| matches!(command, NextCommand::Kubectl(args) if args[0] == "delete");
     let first = finding.next_commands.first().filter(is_deletion);
     first.filter(|_| finding.rule == &kubernetes::SERVER_HANGS)
 }
 
-/// Whether the operation waits for a healthy cluster, and only another operation can restore that.
-fn would_wait_forever(context: &VerdictContext, findings: &[Finding]) -> bool {
+/// Whether resuming the unfinished operation would wait forever: it needs a healthy cluster, and
+/// only another operation can repair the cluster.
+fn would_resume_wait_forever(context: &VerdictContext, findings: &[Finding]) -> bool {
     let Some(goal) = unfinished_goal(context) else {
         return false;
     };

@@ -1,7 +1,7 @@
 //! The commands that bring pods back: hung ones, those without a volume, and all after a scale to
 //! 0.
 
-use crate::decide::data_volume::member_count_on_volumes;
+use crate::decide::data_volume::member_count_from_claims;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::galera;
@@ -11,9 +11,9 @@ use crate::model::operator::ClusterMode;
 
 use super::{affected_ordinals, replication};
 
-/// The commands that start a StatefulSet which another client has scaled to 0. Only the volumes
-/// show whether it is a Galera cluster: `galera recover` reads them, and prints how to start any
-/// other kind.
+/// Returns the commands that start a StatefulSet that was scaled to 0 without this plugin. If it
+/// might be a Galera cluster, `galera recover` is suggested. That command finds out from the
+/// volumes, and otherwise prints how to start the cluster.
 pub(super) fn scaled_to_zero_commands(context: &VerdictContext) -> Vec<NextCommand> {
     let name = &context.snapshot.target.name;
     let declared_mode = context
@@ -25,7 +25,7 @@ pub(super) fn scaled_to_zero_commands(context: &VerdictContext) -> Vec<NextComma
 
     let start = NextCommand::plugin(&match (
         declared_mode,
-        member_count_on_volumes(context.snapshot),
+        member_count_from_claims(context.snapshot),
     ) {
         (Some(ClusterMode::Galera), _) => format!("galera recover {name}"),
         (None, Some(count @ 2..)) => format!("galera recover {name} --replicas {count}"),
@@ -37,8 +37,8 @@ pub(super) fn scaled_to_zero_commands(context: &VerdictContext) -> Vec<NextComma
     commands
 }
 
-/// The command that deletes the pods which a scale to 0 has left: with `OrderedReady`, it stops at
-/// pods that are not Ready (safety B1).
+/// Returns the command that deletes the pods that remain after a scale to 0. With `OrderedReady`,
+/// the StatefulSet controller stops scaling down while pods are not Ready (safety B1).
 fn delete_stuck_pods_command(context: &VerdictContext) -> Option<NextCommand> {
     let set = &context.snapshot.objects.stateful_set;
     let is_stuck = set.pod_management == PodManagement::OrderedReady
@@ -54,9 +54,9 @@ fn delete_stuck_pods_command(context: &VerdictContext) -> Option<NextCommand> {
         .then(|| NextCommand::kubectl(&format!("delete pod {}", names.join(" "))))
 }
 
-/// The commands that restart hung servers. `restart` requires that all other servers are healthy
-/// and that no operation is unfinished. So where the cluster is known to continue without the pod,
-/// the pod is simply deleted.
+/// Returns the commands that restart hung servers. If the cluster can continue without the pod,
+/// that is a plain `kubectl delete pod`. The plugin's `restart` is more demanding: it requires all
+/// other servers to be healthy, and no unfinished operation.
 pub(super) fn hung_server_commands(
     context: &VerdictContext,
     finding: &Finding,
@@ -81,14 +81,15 @@ pub(super) fn hung_server_commands(
 /// Galera member that is not needed for the quorum and rejoins at its next start.
 fn can_continue_without(context: &VerdictContext, ordinal: Ordinal) -> bool {
     if !context.is_galera() {
-        return replication::running_primary(context).is_some_and(|primary| primary != ordinal)
+        return replication::intact_running_primary(context)
+            .is_some_and(|primary| primary != ordinal)
             && (context.files(ordinal)).is_some_and(|disk| disk.starts_read_only != Some(false));
     }
 
     let layout = &context.snapshot.objects.stateful_set.layout;
     let joins_again = layout.bootstrap_switches.is_empty()
         && (context.files(ordinal)).is_some_and(|disk| disk.bootstrap_switches.is_empty());
-    let keeps_quorum = context.groups.primary_components().any(|component| {
+    let keeps_quorum = context.components.primary_components().any(|component| {
         component
             .ordinals
             .iter()
@@ -120,8 +121,8 @@ fn data_outlives_pod(context: &VerdictContext, ordinal: Ordinal) -> bool {
         && pod_claims(context, ordinal).is_some_and(|mut claims| claims.all(is_retained))
 }
 
-/// The `rebuild --new-volume` commands for pods that wait for a volume on the disk of a node that
-/// is down. There are none unless a server that can be copied is running.
+/// Returns `rebuild --new-volume` commands for pods whose local volume is on a node that is down.
+/// Empty if no running server can provide a copy of the data.
 pub(super) fn lost_volume_commands(
     context: &VerdictContext,
     finding: &Finding,

@@ -9,12 +9,12 @@ use crate::model::kubernetes::POD_NAME_LABEL;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::{affected_ordinals, rebuild_commands};
 
 /// The rules whose repair is to give the replica a copy of another server.
-const NEEDS_COPY_RULES: &[&Rule] = &[
+const REPAIRED_BY_REBUILD_RULES: &[&Rule] = &[
     &rule::SQL_STOPPED,
     &rule::PURGED,
     &rule::DIVERGED,
@@ -25,25 +25,29 @@ const NEEDS_COPY_RULES: &[&Rule] = &[
 ];
 
 /// The rules whose repair is to make the server a replica of the primary.
-const NEEDS_ATTACHING_RULES: &[&Rule] = &[&rule::WRONG_SOURCE, &rule::NOT_REPLICATING];
+const REPAIRED_BY_REPOINTING_RULES: &[&Rule] = &[&rule::WRONG_SOURCE, &rule::NOT_REPLICATING];
 
 /// Whether the repair of this finding may have to wait until another server is back.
-pub(super) fn may_need_other_server(rule: &Rule) -> bool {
+pub(super) fn repair_may_need_other_server(rule: &Rule) -> bool {
     let role_rules = [
         &rule::NO_PRIMARY,
         &rule::PRIMARY_READ_ONLY,
         &rule::TWO_WRITABLE,
         &rule::STOPPED,
     ];
-    [&role_rules, NEEDS_COPY_RULES, NEEDS_ATTACHING_RULES]
-        .concat()
-        .contains(&rule)
+    [
+        &role_rules,
+        REPAIRED_BY_REBUILD_RULES,
+        REPAIRED_BY_REPOINTING_RULES,
+    ]
+    .concat()
+    .contains(&rule)
 }
 
 fn primary_ordinal(context: &VerdictContext) -> Option<Ordinal> {
     match context.topology {
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } => Some(primary),
         Topology::Single => context
             .responding_servers()
@@ -53,9 +57,10 @@ fn primary_ordinal(context: &VerdictContext) -> Option<Ordinal> {
     }
 }
 
-/// The primary, if it responds and has all that it ever wrote. Otherwise the replicas may have the
-/// only good copies, and even `START SLAVE` would discard their relay logs.
-pub(super) fn running_primary(context: &VerdictContext) -> Option<Ordinal> {
+/// Returns the primary if it responds and has lost none of its own transactions. If it has lost
+/// some, the replicas may hold the only copies, and even `START SLAVE` would discard their relay
+/// logs.
+pub(super) fn intact_running_primary(context: &VerdictContext) -> Option<Ordinal> {
     primary_ordinal(context).filter(|primary| {
         context.availability(*primary) == ServerAvailability::Responding
             && transactions_lost_by_primary(context.snapshot, *primary).is_empty()
@@ -84,17 +89,17 @@ pub(super) fn replication_repair_commands(
     if finding.rule == &rule::INDEPENDENT {
         return vec![NextCommand::plugin(&format!("verify-data {name}"))];
     }
-    let Some(primary) = running_primary(context) else {
+    let Some(primary) = intact_running_primary(context) else {
         return Vec::new();
     };
 
     let others = || affected_ordinals(context, finding).filter(|ordinal| *ordinal != primary);
     match *finding.rule {
-        _ if NEEDS_ATTACHING_RULES.contains(&finding.rule) && !has_operator(context) => {
+        _ if REPAIRED_BY_REPOINTING_RULES.contains(&finding.rule) && !has_operator(context) => {
             vec![attach_replicas_command(context, primary)]
         }
-        _ if NEEDS_ATTACHING_RULES.contains(&finding.rule)
-            || NEEDS_COPY_RULES.contains(&finding.rule) =>
+        _ if REPAIRED_BY_REPOINTING_RULES.contains(&finding.rule)
+            || REPAIRED_BY_REBUILD_RULES.contains(&finding.rule) =>
         {
             rebuild_commands(&context.pod_names(others()))
         }
@@ -115,15 +120,16 @@ pub(super) fn replication_repair_commands(
     }
 }
 
-/// The `switchover` to the present primary, which only makes the other servers its replicas.
+/// Returns a `switchover` command whose target is the current primary. It keeps the primary, and
+/// only makes the other servers replicate from it.
 fn attach_replicas_command(context: &VerdictContext, primary: Ordinal) -> NextCommand {
     let name = &context.snapshot.target.name;
     let pod = context.pod_name(primary);
     NextCommand::plugin(&format!("switchover {name} --to {pod}"))
 }
 
-/// The command that makes the primary writable, but only if mariadb-operator agrees on the primary
-/// and is not moving it, and all other servers are read-only replicas.
+/// Returns the command that makes the primary writable, if that is safe. All other servers must be
+/// read-only replicas. mariadb-operator must name the same primary, and must not be switching it.
 fn writable_primary_command(context: &VerdictContext, primary: Ordinal) -> Option<NextCommand> {
     let objects = &context.snapshot.objects;
     let view = objects.manager.operator_view()?;
@@ -180,8 +186,8 @@ fn start_replica_command(context: &VerdictContext, replica: Ordinal) -> NextComm
     )
 }
 
-/// The command that points the only Service for writers to the primary, if it selects a read-only
-/// replica by its name.
+/// Returns the command that points the only Service for writers to the primary. It applies if that
+/// Service selects a read-only replica by pod name.
 fn repoint_service_commands(context: &VerdictContext, primary: Ordinal) -> Vec<NextCommand> {
     let services = context
         .snapshot

@@ -6,10 +6,10 @@ use uuid::Uuid;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::galera as rule;
-use crate::model::disk::{Disk, ServerProcess, StateFile};
+use crate::model::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::kubernetes::PodManagement;
 use crate::model::names::Ordinal;
-use crate::model::recovered::LastStart;
+use crate::model::recovered::LastStartOutcome;
 
 use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
@@ -26,14 +26,14 @@ pub(super) fn state_file_findings(context: &VerdictContext) -> Vec<Finding> {
     findings.extend(check_several_safe_to_bootstrap(context));
     findings.extend(check_state_uuids_on_disk(context));
     findings.extend(check_member_ahead(context));
-    findings.extend(bootstrap_switch_findings(context));
+    findings.extend(bootstrap_setting_findings(context));
     findings
 }
 
 /// Members whose server accepts no statements, and whose files are known.
 fn members_without_sql<'a>(
     context: &VerdictContext<'a>,
-) -> impl Iterator<Item = (Ordinal, &'a Disk)> {
+) -> impl Iterator<Item = (Ordinal, &'a DataDirState)> {
     context
         .snapshot
         .members
@@ -48,13 +48,14 @@ fn members_without_sql<'a>(
         .filter_map(|ordinal| Some((ordinal, context.files(ordinal)?)))
 }
 
-/// Whether there is certainly no primary component, not even one that could not be queried.
+/// Whether it is certain that the cluster has no primary component. This is false if a server that
+/// could not be queried might be in one.
 fn is_certainly_without_primary(context: &VerdictContext) -> bool {
     !has_primary_component(context) && unresponsive_members(context).is_empty()
 }
 
 /// Describes `grastate.dat` and `gvwstate.dat` of one member in one line.
-fn describe_state_files(disk: &Disk) -> String {
+fn describe_state_files(disk: &DataDirState) -> String {
     let grastate = match &disk.grastate {
         StateFile::Absent => "no grastate.dat".to_owned(),
         StateFile::Empty => "grastate.dat of 0 bytes".to_owned(),
@@ -87,7 +88,7 @@ fn describe_state_files(disk: &Disk) -> String {
 fn with_state_file_evidence(
     context: &VerdictContext,
     mut finding: Finding,
-    is_affected: impl Fn(Ordinal, &Disk) -> bool,
+    is_affected: impl Fn(Ordinal, &DataDirState) -> bool,
 ) -> Finding {
     for (ordinal, disk) in
         members_without_sql(context).filter(|(ordinal, disk)| is_affected(*ordinal, disk))
@@ -130,8 +131,8 @@ pub(super) fn format_seqno(seqno: Option<u64>) -> String {
     seqno.map_or_else(|| "-1 (unknown)".to_owned(), |seqno| seqno.to_string())
 }
 
-/// Whether every member is down or has run before. This rules out a first start, at which no member
-/// responds either, but nothing is wrong.
+/// Whether every member is down or has run before. This tells an outage from the first start of a
+/// new cluster, during which it is normal that no member responds.
 pub(super) fn is_past_first_start(context: &VerdictContext) -> bool {
     let has_history = |ordinal: Ordinal| {
         let has_ended = context
@@ -139,7 +140,7 @@ pub(super) fn is_past_first_start(context: &VerdictContext) -> bool {
             .is_some_and(|container| {
                 container.restart_count > 0 || container.last_termination.is_some()
             });
-        let has_saved_state = |disk: &Disk| {
+        let has_saved_state = |disk: &DataDirState| {
             disk.gvwstate != StateFile::Absent
                 || disk
                     .grastate
@@ -154,12 +155,12 @@ pub(super) fn is_past_first_start(context: &VerdictContext) -> bool {
     })
 }
 
-/// The finding for directories with an interrupted state transfer. With a primary component and a
-/// running server, the transfer is still in progress.
+/// Returns a finding for data directories that an interrupted state transfer left incomplete.
+/// Directories whose transfer may still be running are not reported.
 fn check_incomplete_copies(context: &VerdictContext) -> Option<Finding> {
-    let is_incomplete = |_: Ordinal, disk: &Disk| {
+    let is_incomplete = |_: Ordinal, disk: &DataDirState| {
         (disk.grastate == StateFile::Empty || !disk.transfer_markers.is_empty())
-            && is_transfer_impossible(context, disk)
+            && is_certainly_not_receiving_transfer(context, disk)
     };
     let names = context.pod_names(
         members_without_sql(context)
@@ -178,20 +179,22 @@ fn check_incomplete_copies(context: &VerdictContext) -> Option<Finding> {
     (!names.is_empty()).then(|| finding.with_pods(names))
 }
 
-/// Whether no state transfer can be running into this directory.
-fn is_transfer_impossible(context: &VerdictContext, disk: &Disk) -> bool {
+/// Whether it is certain that no state transfer into this data directory is running now.
+fn is_certainly_not_receiving_transfer(context: &VerdictContext, disk: &DataDirState) -> bool {
     is_certainly_without_primary(context)
         || (disk.process == ServerProcess::NotRunning && has_primary_component(context))
 }
 
 /// The finding for directories that have a zero UUID but no marker of a state transfer.
 fn check_zero_uuid_on_disk(context: &VerdictContext) -> Option<Finding> {
-    let is_untrusted = |_: Ordinal, disk: &Disk| {
+    let is_untrusted = |_: Ordinal, disk: &DataDirState| {
         let is_nil = disk
             .grastate
             .parsed()
             .is_some_and(|state| state.uuid.is_nil());
-        is_nil && disk.transfer_markers.is_empty() && is_transfer_impossible(context, disk)
+        is_nil
+            && disk.transfer_markers.is_empty()
+            && is_certainly_not_receiving_transfer(context, disk)
     };
     let names = context.pod_names(
         members_without_sql(context)
@@ -212,7 +215,7 @@ fn check_zero_uuid_on_disk(context: &VerdictContext) -> Option<Finding> {
 
 fn check_missing_grastate(context: &VerdictContext) -> Option<Finding> {
     let lacks_grastate =
-        |_: Ordinal, disk: &Disk| disk.is_initialised && disk.grastate == StateFile::Absent;
+        |_: Ordinal, disk: &DataDirState| disk.is_initialised && disk.grastate == StateFile::Absent;
     let names = context.pod_names(
         members_without_sql(context)
             .filter(|(ordinal, disk)| lacks_grastate(*ordinal, disk))
@@ -234,7 +237,7 @@ fn check_missing_grastate(context: &VerdictContext) -> Option<Finding> {
 }
 
 fn check_broken_gvwstate(context: &VerdictContext) -> Option<Finding> {
-    let is_broken = |_: Ordinal, disk: &Disk| {
+    let is_broken = |_: Ordinal, disk: &DataDirState| {
         matches!(
             disk.gvwstate,
             StateFile::Empty | StateFile::Malformed { .. }
@@ -258,7 +261,7 @@ fn check_broken_gvwstate(context: &VerdictContext) -> Option<Finding> {
 }
 
 fn check_several_safe_to_bootstrap(context: &VerdictContext) -> Option<Finding> {
-    let is_marked_safe = |_: Ordinal, disk: &Disk| {
+    let is_marked_safe = |_: Ordinal, disk: &DataDirState| {
         disk.grastate
             .parsed()
             .is_some_and(|state| state.safe_to_bootstrap == Some(true))
@@ -291,10 +294,10 @@ fn primary_state_uuids(context: &VerdictContext) -> BTreeSet<Uuid> {
         .collect()
 }
 
-/// The finding for directories with another state UUID than the others.
+/// Returns a finding for data directories whose state UUID differs from that of the other members.
 fn check_state_uuids_on_disk(context: &VerdictContext) -> Option<Finding> {
     let primary_uuids = primary_state_uuids(context);
-    let saved_uuid = |disk: &Disk| {
+    let saved_uuid = |disk: &DataDirState| {
         disk.grastate
             .parsed()
             .map(|state| state.uuid)
@@ -311,7 +314,7 @@ fn check_state_uuids_on_disk(context: &VerdictContext) -> Option<Finding> {
         return None;
     }
 
-    let has_other_uuid = |_: Ordinal, disk: &Disk| {
+    let has_other_uuid = |_: Ordinal, disk: &DataDirState| {
         saved_uuid(disk).is_some_and(|uuid| !primary_uuids.contains(&uuid))
     };
     let names = context.pod_names(
@@ -356,7 +359,7 @@ fn check_member_ahead(context: &VerdictContext) -> Option<Finding> {
     let is_ahead = |uuid: &Uuid, seqno: Option<u64>| {
         primary_uuids.contains(uuid) && seqno.is_some_and(|seqno| seqno > received)
     };
-    let is_ahead_on_disk = |_: Ordinal, disk: &Disk| {
+    let is_ahead_on_disk = |_: Ordinal, disk: &DataDirState| {
         disk.grastate
             .parsed()
             .is_some_and(|state| is_ahead(&state.uuid, state.seqno))
@@ -405,8 +408,8 @@ fn check_member_ahead(context: &VerdictContext) -> Option<Finding> {
     )
 }
 
-/// Adds the commands that stop all members and keep their volumes, because the member that is ahead
-/// loses its data after two more starts.
+/// Adds to the finding the commands that stop all members and keep their volumes. This is urgent: a
+/// member that is ahead of the cluster loses its extra transactions after two more restarts.
 fn with_stop_commands(
     context: &VerdictContext,
     finding: Finding,
@@ -446,29 +449,29 @@ fn with_stop_commands(
     }
 }
 
-/// The evidence in the log of a start, if any, that the member is ahead of what the primary
-/// component has `received`.
+/// Returns evidence from a member's start log that it is ahead of the primary component, if there
+/// is any. `received` is the last seqno that the primary component has received.
 fn ahead_evidence_in_log(
-    start: &LastStart,
+    start: &LastStartOutcome,
     received: u64,
     is_ahead: impl Fn(&Uuid, Option<u64>) -> bool,
 ) -> Option<String> {
     match start {
-        LastStart::NothingApplied(position) if is_ahead(&position.uuid, position.seqno) => {
+        LastStartOutcome::NothingApplied(position) if is_ahead(&position.uuid, position.seqno) => {
             Some(format!("it starts from {position}"))
         }
-        LastStart::AheadOfGroup {
+        LastStartOutcome::AheadOfGroup {
             own_seqno,
             group_seqno,
         } if *own_seqno > received => Some(format!(
             "it has seqno {own_seqno}, the group was at {group_seqno}, and it aborted (Reversing history)"
         )),
-        LastStart::NothingApplied(_) | LastStart::AheadOfGroup { .. } => None,
+        LastStartOutcome::NothingApplied(_) | LastStartOutcome::AheadOfGroup { .. } => None,
     }
 }
 
 /// Findings for settings that would bootstrap a second cluster.
-fn bootstrap_switch_findings(context: &VerdictContext) -> Vec<Finding> {
+fn bootstrap_setting_findings(context: &VerdictContext) -> Vec<Finding> {
     let mut findings = Vec::new();
     let template = &context
         .snapshot
@@ -494,7 +497,7 @@ fn bootstrap_switch_findings(context: &VerdictContext) -> Vec<Finding> {
         });
     let is_in_use =
         |switch: &&String| is_operator_bootstrapping && switch.ends_with("/1-bootstrap.cnf");
-    let leftover_switches = |disk: &Disk| -> Vec<String> {
+    let leftover_switches = |disk: &DataDirState| -> Vec<String> {
         disk.bootstrap_switches
             .iter()
             .filter(is_persistent)

@@ -15,7 +15,7 @@ use crate::decide::verdict::context::{VerdictContext, join_with_and};
 const SEND_QUEUE_THRESHOLD: u64 = 16;
 /// Flow control pauses are reported if they take more than this percentage of the uptime.
 const PAUSED_PERCENT_THRESHOLD: u128 = 5;
-/// A gcache that has dropped older write sets is reported if it keeps fewer than this many.
+/// The minimum number of write sets that a full gcache should hold. A smaller gcache is reported.
 const MIN_GCACHE_WRITE_SETS: u64 = 1000;
 
 pub(super) fn load_findings(context: &VerdictContext) -> Vec<Finding> {
@@ -24,7 +24,7 @@ pub(super) fn load_findings(context: &VerdictContext) -> Vec<Finding> {
         check_flow_control(context),
         check_flow_control_pauses(context),
         check_send_queue(context),
-        check_gcache_reach(context),
+        check_gcache_coverage(context),
     ];
     findings
         .into_iter()
@@ -130,9 +130,9 @@ fn check_send_queue(context: &VerdictContext) -> Option<Finding> {
     )
 }
 
-/// The finding that the best donor keeps few write sets in its gcache, or that no donor reports how
-/// many.
-fn check_gcache_reach(context: &VerdictContext) -> Option<Finding> {
+/// Returns a finding if even the best donor has few write sets in its gcache for an IST, or if no
+/// donor reports that number.
+fn check_gcache_coverage(context: &VerdictContext) -> Option<Finding> {
     let can_donate = |galera: &GaleraState| {
         galera.status.is_primary()
             && matches!(
@@ -186,8 +186,8 @@ fn check_gcache_reach(context: &VerdictContext) -> Option<Finding> {
     }
 }
 
-/// The finding that the servers of the StatefulSet run different versions. `rule` is the one for
-/// the topology.
+/// Returns a finding if the servers of the StatefulSet run different versions. `rule` is the rule
+/// to report, which differs between Galera and replication.
 pub(in crate::decide::verdict) fn check_mixed_versions(
     context: &VerdictContext,
     rule: &'static Rule,

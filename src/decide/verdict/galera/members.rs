@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::galera as rule;
-use crate::model::disk::{Disk, ServerProcess, StateFile};
+use crate::model::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::galera::{OtherMemberKind, is_ist_possible};
 use crate::model::gvwstate::is_same_server;
 use crate::model::names::Ordinal;
@@ -26,10 +26,12 @@ use crate::decide::verdict::kubernetes;
 
 /// The port of Galera's group communication.
 const GROUP_PORT: u16 = 4567;
-/// Seconds within which a server that starts with a saved view is expected to find the others.
+/// How many seconds a server that starts with a `gvwstate.dat` may take to find the other members
+/// listed there.
 const REJOIN_GRACE_SECS: i64 = 60;
 
-/// Rules that describe a member without SQL better than "it is starting".
+/// The codes of the state file findings that explain why a member accepts no SQL. Such a member is
+/// not also reported as starting.
 const STATE_FILE_CAUSE_CODES: &[&str] = &[
     rule::INCOMPLETE_COPY.code,
     rule::UNTRUSTED_DIRECTORY.code,
@@ -39,8 +41,8 @@ const STATE_FILE_CAUSE_CODES: &[&str] = &[
     rule::STOPPED_MEMBER_AHEAD.code,
 ];
 
-/// The findings about single members. A member that `file_findings` name is not also reported as
-/// starting.
+/// Returns the findings about individual Galera members. A member whose problem `file_findings`
+/// already explain is not also reported as starting.
 pub(super) fn member_findings(context: &VerdictContext, file_findings: &[Finding]) -> Vec<Finding> {
     let mut findings = responding_member_findings(context);
     let joiners = joining_members(context);
@@ -250,10 +252,10 @@ const fn on_off(is_on: bool) -> &'static str {
     if is_on { "ON" } else { "OFF" }
 }
 
-/// Members that receive data, by their own status, by the view, or by the marks of a state transfer
-/// in their directory.
+/// Returns the members that are receiving a state transfer. That is shown by their own status, by
+/// the other members' view, or by marker files in their data directory.
 fn joining_members(context: &VerdictContext) -> BTreeSet<Ordinal> {
-    let mut joiners = context.groups.joiners(context.snapshot);
+    let mut joiners = context.components.joiners(context.snapshot);
     joiners.retain(|ordinal| {
         match context
             .member(*ordinal)
@@ -291,7 +293,7 @@ fn joining_members(context: &VerdictContext) -> BTreeSet<Ordinal> {
 
 /// Whether the files show a running or interrupted state transfer: markers, a 0-byte
 /// `grastate.dat`, or a zero UUID in it.
-pub(super) fn shows_state_transfer(disk: &Disk) -> bool {
+pub(super) fn shows_state_transfer(disk: &DataDirState) -> bool {
     let is_state_invalid = match &disk.grastate {
         StateFile::Empty => true,
         StateFile::Parsed(state) => state.uuid.is_nil(),
@@ -338,7 +340,7 @@ fn check_joining(context: &VerdictContext, joiners: &BTreeSet<Ordinal>) -> Optio
 }
 
 /// Describes, from its data directory, how a joiner that accepts no SQL yet is joining.
-fn describe_join_method(context: &VerdictContext, disk: &Disk) -> String {
+fn describe_join_method(context: &VerdictContext, disk: &DataDirState) -> String {
     if shows_state_transfer(disk) {
         let marks = if disk.transfer_markers.is_empty() {
             "grastate.dat".to_owned()
@@ -390,7 +392,7 @@ fn check_donors(context: &VerdictContext, joiners: &BTreeSet<Ordinal>) -> Option
     // A pod that could not be queried, or a member outside of this StatefulSet, may be the joiner.
     let has_outside_member = || {
         context
-            .groups
+            .components
             .primary_components()
             .flat_map(|component| &component.other_members)
             .any(|other| other.kind == OtherMemberKind::External)
@@ -447,7 +449,8 @@ fn check_donors(context: &VerdictContext, joiners: &BTreeSet<Ordinal>) -> Option
     )
 }
 
-/// The finding for a server that accepts no SQL because it waits for all members of its saved view.
+/// Returns a finding if a server accepts no SQL because it waits for all members listed in its
+/// `gvwstate.dat`.
 fn check_waiting_for_members(context: &VerdictContext, ordinal: Ordinal) -> Option<Finding> {
     let disk = context.files(ordinal)?;
     let StateFile::Parsed(saved) = &disk.gvwstate else {
@@ -500,10 +503,10 @@ fn check_waiting_for_members(context: &VerdictContext, ordinal: Ordinal) -> Opti
     )
 }
 
-/// The name of a member of the saved view that is missing. `None` if its server is waiting too, or
-/// responds.
+/// Returns a name for the member `uuid` from a `gvwstate.dat`, if that member is missing. `None` if
+/// its server is running, whether it responds or is waiting for the others.
 fn missing_member_name(context: &VerdictContext, uuid: uuid::Uuid) -> Option<String> {
-    let is_waiting = |disk: &Disk| {
+    let is_waiting = |disk: &DataDirState| {
         disk.process != ServerProcess::NotRunning
             && disk
                 .gvwstate
@@ -548,8 +551,8 @@ fn missing_member_name(context: &VerdictContext, uuid: uuid::Uuid) -> Option<Str
     })
 }
 
-/// The finding for a server that cannot start by itself: it has no saved view, no primary component
-/// to join, and has failed before.
+/// Returns a finding for a server that cannot start without help: it has already failed, has no
+/// `gvwstate.dat`, and has no primary component to join.
 fn check_needs_recovery(context: &VerdictContext, ordinal: Ordinal) -> Option<Finding> {
     let disk = context.files(ordinal)?;
     let container = context.database_container(ordinal)?;

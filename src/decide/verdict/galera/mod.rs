@@ -26,8 +26,8 @@ pub(super) fn galera_findings(context: &VerdictContext) -> Vec<Finding> {
 
     let mut findings = component_findings(context);
     findings.extend(check_no_primary(context));
-    findings.extend(check_not_in_view(context));
-    findings.extend(outside_member_findings(context));
+    findings.extend(check_pods_outside_component(context));
+    findings.extend(external_member_findings(context));
     findings.extend(check_quorum_margin(context));
     let file_findings = files::state_file_findings(context);
     findings.extend(members::member_findings(context, &file_findings));
@@ -53,8 +53,8 @@ pub(super) fn galera_summary(context: &VerdictContext) -> Option<String> {
     ))
 }
 
-/// Whether clients can use a member with this status. `None` while it is Primary but neither Synced
-/// nor inconsistent.
+/// Whether clients can use a Galera member with this status. `None` for a member that is Primary
+/// and in a transitional state, such as joining or donating.
 pub(super) fn member_serves_clients(status: &WsrepStatus) -> Option<bool> {
     match (&status.cluster_status, &status.local_state) {
         (ClusterStatus::Primary, LocalState::Synced) => Some(status.is_serving()),
@@ -74,10 +74,11 @@ fn responding_members<'a>(
 }
 
 fn primary_components<'a>(context: &'a VerdictContext) -> Vec<&'a Component> {
-    context.groups.primary_components().collect()
+    context.components.primary_components().collect()
 }
 
-/// The pods in the view of a component, with those that do not respond.
+/// The ordinals of all pods that a Galera component counts as members, including pods that do not
+/// respond.
 fn ordinals_in_view(component: &Component) -> BTreeSet<Ordinal> {
     let unresponsive = component
         .other_members
@@ -185,12 +186,12 @@ fn component_findings(context: &VerdictContext) -> Vec<Finding> {
             .is_some_and(|state| state != "OPERATIONAL")
     };
     let is_settled = !responding_members(context).any(|(_, galera)| is_negotiating(galera));
-    let split = context.groups.split_brain_components();
+    let split = context.components.split_brain_components();
     if !split.is_empty() && is_settled {
         findings.push(split_brain_finding(context, &split));
     } else if !split.is_empty()
         || !is_settled
-        || context.groups.is_membership_changing()
+        || context.components.is_membership_changing()
         || conf_ids_differ(context)
     {
         let finding = Finding::new(
@@ -214,7 +215,7 @@ fn component_findings(context: &VerdictContext) -> Vec<Finding> {
 /// Whether members of one component have different `wsrep_cluster_conf_id`s: one of them does not
 /// know the newest view yet.
 fn conf_ids_differ(context: &VerdictContext) -> bool {
-    context.groups.primary_components().any(|component| {
+    context.components.primary_components().any(|component| {
         let ids: BTreeSet<Option<u64>> = responding_members(context)
             .filter(|(ordinal, galera)| {
                 component.ordinals.contains(ordinal) && galera.status.is_primary()
@@ -331,9 +332,9 @@ fn cluster_status_name(status: &WsrepStatus) -> &str {
     }
 }
 
-/// The finding for pods that could not be queried, and that the only primary component does not
-/// list.
-fn check_not_in_view(context: &VerdictContext) -> Option<Finding> {
+/// Returns a finding for pods that could not be queried and are not members of the only primary
+/// component.
+fn check_pods_outside_component(context: &VerdictContext) -> Option<Finding> {
     let [component] = primary_components(context)[..] else {
         return None;
     };
@@ -366,9 +367,9 @@ fn check_not_in_view(context: &VerdictContext) -> Option<Finding> {
 }
 
 /// Findings for members of a primary component that are not pods of this StatefulSet.
-fn outside_member_findings(context: &VerdictContext) -> Vec<Finding> {
+fn external_member_findings(context: &VerdictContext) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for component in context.groups.primary_components() {
+    for component in context.components.primary_components() {
         let others_of_kind = |kind: OtherMemberKind| {
             component
                 .other_members

@@ -9,7 +9,8 @@ use crate::model::kubernetes::Probe;
 use crate::model::names::Ordinal;
 use crate::model::transfer::{ByteSize, StateTransfer};
 
-/// A probe that ends the joiner's container if it keeps failing.
+/// A failing probe that will restart the container of a joining member, and the time left until
+/// then.
 struct ProbeDeadline<'a> {
     /// `startup` or `liveness`.
     probe_kind: &'static str,
@@ -21,7 +22,7 @@ struct ProbeDeadline<'a> {
 }
 
 pub(super) fn transfer_findings(context: &VerdictContext) -> Vec<Finding> {
-    StateTransfer::find_all(context.snapshot, &context.groups)
+    StateTransfer::find_all(context.snapshot, &context.components)
         .iter()
         .filter_map(|transfer| check_probe_deadline(context, transfer))
         .collect()
@@ -29,7 +30,7 @@ pub(super) fn transfer_findings(context: &VerdictContext) -> Vec<Finding> {
 
 /// The progress of the transfer to this member, if it is known.
 pub(super) fn transfer_progress(context: &VerdictContext, joiner: Ordinal) -> Option<String> {
-    let transfers = StateTransfer::find_all(context.snapshot, &context.groups);
+    let transfers = StateTransfer::find_all(context.snapshot, &context.components);
     transfers
         .iter()
         .find(|transfer| transfer.joiner == Some(joiner) && transfer.received_bytes.known().is_ok())
@@ -113,8 +114,8 @@ fn check_probe_deadline(context: &VerdictContext, transfer: &StateTransfer) -> O
     Some(finding.with_pods([name]))
 }
 
-/// The deadline set by a probe that is known to fail now, and has failed since the container
-/// started.
+/// Returns when the kubelet will restart the joiner's container, if one of its probes has been
+/// failing ever since the container started.
 fn probe_deadline<'a>(context: &VerdictContext<'a>, joiner: Ordinal) -> Option<ProbeDeadline<'a>> {
     let layout = &context.snapshot.objects.stateful_set.layout;
     let container = context.database_container(joiner)?;

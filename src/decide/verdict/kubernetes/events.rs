@@ -7,7 +7,7 @@ use crate::decide::verdict::context::VerdictContext;
 use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Event, Pod};
 use crate::model::names::Ordinal;
 
-/// Seconds after which an event is too old to count.
+/// The maximum age, in seconds, of a Kubernetes event that is used as evidence.
 const MAX_EVENT_AGE_SECS: i64 = 900;
 
 /// The StatefulSet as events refer to it: `StatefulSet/NAME`.
@@ -80,8 +80,8 @@ fn with_event(context: &VerdictContext, finding: Finding, event: &Event) -> Find
     )
 }
 
-/// The finding that the kubelet has ended the container's last run, or is ending this one, because
-/// a probe failed.
+/// Returns a finding if the kubelet has killed the container, or is killing it, because a probe
+/// failed.
 pub(super) fn check_probe_kills(
     context: &VerdictContext,
     ordinal: Ordinal,
@@ -168,9 +168,10 @@ fn find_kill_event<'a>(
     Some((failed_probe_kind(event)?, event))
 }
 
-/// The kind of probe that probably ended the last run, and its newest failure. The event about the
-/// kill may be missing, because the number of events per pod is limited. A kill is likely if the
-/// run was ended from outside after enough probe failures.
+/// Guesses which probe made the kubelet kill the container, and returns the probe's kind and its
+/// newest failure event. A kill is assumed if the container was terminated after enough probe
+/// failures. The guess is needed because Kubernetes limits the events per pod, and may drop the one
+/// about the kill.
 fn infer_probe_kill<'a>(
     context: &VerdictContext<'a>,
     pod: &Pod,
@@ -224,8 +225,8 @@ fn newest_probe_failure<'a>(
     })
 }
 
-/// Whether the liveness probe has failed `failureThreshold` times. It also fails once for a server
-/// that is killed by something else.
+/// Whether the liveness probe has failed `failureThreshold` times. A single failure is not enough,
+/// because the probe also fails once when something else kills the server.
 fn reached_liveness_threshold(context: &VerdictContext, pod: &Pod) -> bool {
     let object = format!("Pod/{}", pod.name);
     let failures =
@@ -241,7 +242,7 @@ fn reached_liveness_threshold(context: &VerdictContext, pod: &Pod) -> bool {
         .is_some_and(|probe| count >= probe.failure_threshold)
 }
 
-/// Whether this run lasted as long as its startup probe lets a server start.
+/// Whether the terminated container ran at least as long as its startup probe allows for a start.
 fn exceeded_startup_probe(context: &VerdictContext, end: &ContainerTermination) -> bool {
     let probe = context
         .snapshot
@@ -260,7 +261,7 @@ fn exceeded_startup_probe(context: &VerdictContext, end: &ContainerTermination) 
     })
 }
 
-/// Whether the liveness probe of this run is known to fail.
+/// Whether the liveness probe of the member's running container is known to fail.
 pub(in crate::decide::verdict) fn is_liveness_failing(
     context: &VerdictContext,
     ordinal: Ordinal,

@@ -10,8 +10,8 @@ use crate::decide::verdict::context::{VerdictContext, join_with_and};
 use crate::model::kubernetes::{Node, NodeReady};
 use crate::model::names::Ordinal;
 
-/// One finding for each node that is NotReady, gone or cordoned, and the ordinals whose state those
-/// findings explain.
+/// Returns one finding for each node that is NotReady, gone or cordoned. The second value lists the
+/// members whose problems these findings explain.
 pub(super) fn check_nodes(context: &VerdictContext) -> (Vec<Finding>, Vec<Ordinal>) {
     let Ok(nodes) = context.snapshot.objects.nodes.known() else {
         return (Vec::new(), Vec::new());

@@ -15,9 +15,10 @@ use crate::model::fact::Why;
 use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Pod};
 use crate::model::names::Ordinal;
 
-/// Seconds after which it is no longer normal that a starting server does not respond.
+/// How many seconds a starting server may take to respond before its start counts as unusually
+/// long.
 const LONG_START_SECS: i64 = 600;
-/// A run that ends in fewer seconds than this counts as a failed start.
+/// A container that exits within this many seconds counts as having failed to start.
 const FAILED_START_SECS: i64 = 120;
 
 /// Seconds that Kubernetes is given to catch up: to remove a pod after its grace period, or to mark
@@ -94,7 +95,7 @@ pub(in crate::decide::verdict) fn no_sql_finding(
     }
 
     let container = context.database_container(ordinal);
-    if let Some(end) = container.and_then(|container| crash_loop_end(container, taken)) {
+    if let Some(end) = container.and_then(|container| crash_loop_termination(container, taken)) {
         return crash_loop_finding(name, container, end)
             .suggest_kubectl(&format!("logs {name} --previous --tail=50"));
     }
@@ -121,8 +122,8 @@ pub(in crate::decide::verdict) fn no_sql_finding(
     finding.suggest_kubectl(&format!("logs {name} --tail=50"))
 }
 
-/// The finding for a container that runs without its server. The suggested restart must not delete
-/// its data.
+/// Returns the finding for a running container whose server process has died. A restart is
+/// suggested only in a way that keeps the pod's data.
 fn dead_server_finding(context: &VerdictContext, ordinal: Ordinal, name: &str) -> Finding {
     let set = &context.snapshot.target.name;
     let container = &context
@@ -150,7 +151,8 @@ fn dead_server_finding(context: &VerdictContext, ordinal: Ordinal, name: &str) -
         ));
     }
 
-    let has_cluster = !context.is_galera() || context.groups.primary_components().next().is_some();
+    let has_cluster =
+        !context.is_galera() || context.components.primary_components().next().is_some();
     finding.suggest_plugin(&if has_cluster {
         format!("restart {set} --pod {name}")
     } else {
@@ -158,8 +160,8 @@ fn dead_server_finding(context: &VerdictContext, ordinal: Ordinal, name: &str) -
     })
 }
 
-/// The finding for a pod whose database container does not run. `None` if a storage finding has the
-/// cause.
+/// Returns the finding for a pod whose database container does not run. `None` if the cause is a
+/// PVC, which the storage checks report.
 fn check_down_pod(context: &VerdictContext, ordinal: Ordinal, pod: &Pod) -> Option<Finding> {
     let name = &pod.name;
     if pod.phase == "Failed" {
@@ -225,13 +227,13 @@ fn check_init_container(pod: &str, container: &Container) -> Option<Finding> {
             let end = container
                 .last_termination
                 .as_ref()
-                .map_or_else(|| reason.clone(), describe_end);
+                .map_or_else(|| reason.clone(), describe_termination);
             Finding::new(&rule::INIT_FAILING, format!("{subject} is crash-looping"))
                 .with_evidence(format!("last end of {subject}"), end)
         }
         ContainerState::Terminated(end) if end.exit_code != 0 => {
             Finding::new(&rule::INIT_FAILING, format!("{subject} has failed"))
-                .with_evidence(format!("state of {subject}"), describe_end(end))
+                .with_evidence(format!("state of {subject}"), describe_termination(end))
         }
         _ => return None,
     };
@@ -279,7 +281,7 @@ fn down_container_finding(
             crash_loop_finding(name, Some(container), end).suggest_kubectl(&logs)
         }
         ContainerState::Terminated(end) => container_ended_finding(name)
-            .with_evidence(state_source, describe_end(end))
+            .with_evidence(state_source, describe_termination(end))
             .suggest_kubectl(&logs),
         ContainerState::Unreported => Finding::new(&rule::STARTING, format!("{name} is starting"))
             .with_evidence(state_source, "not reported"),
@@ -299,7 +301,8 @@ fn container_ended_finding(name: &str) -> Finding {
     )
 }
 
-/// The finding for a container that keeps ending, by the reason of its last end.
+/// Returns the finding for a crash-looping container. The reason of its last termination selects
+/// the rule.
 fn crash_loop_finding(
     name: &str,
     container: Option<&Container>,
@@ -324,7 +327,7 @@ fn crash_loop_finding(
     )
     .with_evidence(
         format!("last end of the container in {name}"),
-        describe_end(end),
+        describe_termination(end),
     )
 }
 
@@ -354,14 +357,14 @@ fn is_starting_reason(reason: &str) -> bool {
     ["ContainerCreating", "PodInitializing"].contains(&reason)
 }
 
-/// The last end of a running container, if it is crash-looping: it has restarted at least twice,
-/// and a short run failed within the last ten minutes.
-fn crash_loop_end(container: &Container, taken: Timestamp) -> Option<&ContainerTermination> {
+/// Returns the last termination of a running container if it is crash-looping. That means at least
+/// two restarts, and a failure shortly after a start within the last ten minutes.
+fn crash_loop_termination(container: &Container, now: Timestamp) -> Option<&ContainerTermination> {
     let is_recent_failure = |end: &&ContainerTermination| {
         end.exit_code != 0
             && end
                 .finished_at
-                .is_some_and(|at| seconds_since(taken, at) < LONG_START_SECS)
+                .is_some_and(|at| seconds_since(now, at) < LONG_START_SECS)
     };
     // A server that ran for long and was killed once more does not crash in a loop.
     let was_short_run = |end: &&ContainerTermination| {
@@ -410,7 +413,7 @@ pub(super) fn check_recent_restart(
         Finding::new(rule, summary)
             .with_evidence(
                 format!("last end of the container in {name}"),
-                describe_end(end),
+                describe_termination(end),
             )
             .with_evidence(
                 format!("restarts of the container in {name}"),
@@ -490,7 +493,7 @@ fn running_since(container: &Container) -> Option<Timestamp> {
     }
 }
 
-fn describe_end(end: &ContainerTermination) -> String {
+fn describe_termination(end: &ContainerTermination) -> String {
     let signal = end
         .signal
         .map(|signal| format!(", signal {signal}"))

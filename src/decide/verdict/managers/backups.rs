@@ -4,12 +4,15 @@ use crate::decide::age::format_age;
 use crate::decide::finding::Finding;
 use crate::decide::rules::backup as rule;
 use crate::decide::verdict::context::VerdictContext;
-use crate::model::manager::Operator;
-use crate::model::operator::{OperatorBackup, OperatorView};
+use crate::model::manager::OperatorObjects;
+use crate::model::operator::{MariaDbObject, OperatorBackup};
 
 use super::mariadb_ref;
 
-pub(super) fn backup_findings(context: &VerdictContext, operator: &Operator) -> Vec<Finding> {
+pub(super) fn backup_findings(
+    context: &VerdictContext,
+    operator: &OperatorObjects,
+) -> Vec<Finding> {
     let Ok(backups) = operator.backups.known() else {
         return Vec::new();
     };
@@ -32,7 +35,7 @@ pub(super) fn backup_findings(context: &VerdictContext, operator: &Operator) -> 
     };
     let falsely_complete = backups
         .iter()
-        .filter_map(|backup| check_falsely_complete(operator, backup));
+        .filter_map(|backup| check_failed_backup_shown_complete(operator, backup));
     active
         .flat_map(check)
         .flatten()
@@ -44,7 +47,7 @@ fn backup_label(backup: &OperatorBackup) -> String {
     format!("{} {}", backup.kind.kind_name(), backup.name)
 }
 
-fn describe_backup_arguments(operator: &Operator, backup: &OperatorBackup) -> String {
+fn kubectl_describe_arguments(operator: &OperatorObjects, backup: &OperatorBackup) -> String {
     format!(
         "describe {}.{} {}",
         backup.kind.resource_name(),
@@ -73,7 +76,7 @@ fn with_complete_condition(finding: Finding, backup: &OperatorBackup) -> Finding
 
 fn check_backup_failed(
     context: &VerdictContext,
-    operator: &Operator,
+    operator: &OperatorObjects,
     backup: &OperatorBackup,
 ) -> Option<Finding> {
     let (at, why) = backup.last_failure()?;
@@ -92,11 +95,14 @@ fn check_backup_failed(
     .with_evidence(format!("newest run of {}", backup_label(backup)), why);
     Some(
         with_complete_condition(finding, backup)
-            .suggest_kubectl(&describe_backup_arguments(operator, backup)),
+            .suggest_kubectl(&kubectl_describe_arguments(operator, backup)),
     )
 }
 
-fn check_falsely_complete(operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
+fn check_failed_backup_shown_complete(
+    operator: &OperatorObjects,
+    backup: &OperatorBackup,
+) -> Option<Finding> {
     let complete = backup
         .complete_condition
         .as_ref()
@@ -116,10 +122,10 @@ fn check_falsely_complete(operator: &Operator, backup: &OperatorBackup) -> Optio
         format!("condition Complete of {}", backup_label(backup)),
         complete,
     );
-    Some(finding.suggest_kubectl(&describe_backup_arguments(operator, backup)))
+    Some(finding.suggest_kubectl(&kubectl_describe_arguments(operator, backup)))
 }
 
-fn check_backup_waiting(operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
+fn check_backup_waiting(operator: &OperatorObjects, backup: &OperatorBackup) -> Option<Finding> {
     backup
         .complete_condition
         .as_ref()
@@ -134,14 +140,14 @@ fn check_backup_waiting(operator: &Operator, backup: &OperatorBackup) -> Option<
     );
     Some(
         with_complete_condition(finding, backup)
-            .suggest_kubectl(&describe_backup_arguments(operator, backup)),
+            .suggest_kubectl(&kubectl_describe_arguments(operator, backup)),
     )
 }
 
 /// The finding for a scheduled backup that has not succeeded for more than two intervals.
 fn check_backup_late(
     context: &VerdictContext,
-    operator: &Operator,
+    operator: &OperatorObjects,
     backup: &OperatorBackup,
 ) -> Option<Finding> {
     if !backup.is_overdue_at(context.snapshot.taken_at) {
@@ -162,16 +168,16 @@ fn check_backup_late(
     );
     Some(
         with_complete_condition(finding, backup)
-            .suggest_kubectl(&describe_backup_arguments(operator, backup)),
+            .suggest_kubectl(&kubectl_describe_arguments(operator, backup)),
     )
 }
 
-/// The finding that the operator's binary log archive ends with a transaction that the primary has
-/// not reached.
-pub(super) fn check_archive_ahead(
+/// Returns a finding if the binary logs that mariadb-operator has archived are ahead of the
+/// primary's GTID position.
+pub(super) fn check_archived_binlogs_ahead(
     context: &VerdictContext,
-    operator: &Operator,
-    view: &OperatorView,
+    operator: &OperatorObjects,
+    view: &MariaDbObject,
 ) -> Option<Finding> {
     let archive = view.spec.binary_log_archive.as_ref()?;
     let archived = view.status.last_archived_gtid?;

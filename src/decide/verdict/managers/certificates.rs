@@ -28,7 +28,7 @@ pub(super) fn check_operator_certificate(context: &OperatorContext) -> Option<Fi
                 format!("status.tls.serverCert.notAfter of {}", context.object_ref()),
                 expires_at,
             )
-            .suggest_kubectl(&context.describe_arguments()),
+            .suggest_kubectl(&context.kubectl_describe_arguments()),
     )
 }
 

@@ -7,8 +7,8 @@ mod primary;
 
 use crate::decide::finding::{Finding, Severity};
 use crate::decide::rules::managers as rule;
-use crate::model::manager::Operator;
-use crate::model::operator::{Condition, OperatorView};
+use crate::model::manager::OperatorObjects;
+use crate::model::operator::{Condition, MariaDbObject};
 
 use crate::decide::verdict::context::VerdictContext;
 
@@ -30,7 +30,9 @@ pub(super) fn manager_findings(context: &VerdictContext) -> Vec<Finding> {
         };
         findings.extend(operator::operator_findings(&operator_context));
         findings.extend(primary::primary_findings(&operator_context));
-        findings.extend(backups::check_archive_ahead(context, operator, view));
+        findings.extend(backups::check_archived_binlogs_ahead(
+            context, operator, view,
+        ));
     }
 
     findings
@@ -39,8 +41,8 @@ pub(super) fn manager_findings(context: &VerdictContext) -> Vec<Finding> {
 /// A cluster together with the `MariaDB` object that manages it.
 struct OperatorContext<'a> {
     cluster: &'a VerdictContext<'a>,
-    operator: &'a Operator,
-    view: &'a OperatorView,
+    operator: &'a OperatorObjects,
+    view: &'a MariaDbObject,
 }
 
 impl OperatorContext<'_> {
@@ -49,7 +51,7 @@ impl OperatorContext<'_> {
         mariadb_ref(self.operator)
     }
 
-    fn describe_arguments(&self) -> String {
+    fn kubectl_describe_arguments(&self) -> String {
         format!(
             "describe mariadbs.{} {}",
             self.operator.group.name(),
@@ -80,12 +82,12 @@ impl OperatorContext<'_> {
     }
 }
 
-fn mariadb_ref(operator: &Operator) -> String {
+fn mariadb_ref(operator: &OperatorObjects) -> String {
     format!("mariadb/{}", operator.name)
 }
 
-/// The finding that the condition Ready is True although the servers show an error. It is checked
-/// after all other findings.
+/// Returns a finding if the `MariaDB` object reports Ready although `findings` contain an error.
+/// Call this after all other checks.
 pub(super) fn check_misleading_ready(
     context: &VerdictContext,
     findings: &[Finding],

@@ -10,7 +10,7 @@ use crate::model::operator::{ClusterMode, Condition, MaintenanceMode, OperatorVe
 
 use super::{OperatorContext, certificates};
 
-/// Seconds after which a failing step is reported.
+/// How many seconds a reconciliation step of the operator may keep failing before it is reported.
 const STEP_FAILURE_GRACE_SECS: i64 = 60;
 /// Seconds after which a rollout should have replaced a pod.
 const ROLLOUT_STUCK_SECS: i64 = 600;
@@ -20,13 +20,13 @@ const SCALE_OUT_STUCK_SECS: i64 = 300;
 const BINLOGS_ARCHIVED_CONDITION: &str = "BinlogsArchived";
 /// The first operator version whose recovery compares positions, and whose switchover bugs are
 /// fixed.
-const FIRST_FIXED_VERSION: OperatorVersion = OperatorVersion::new(26, 10, 0);
+const FIRST_SAFE_OPERATOR_VERSION: OperatorVersion = OperatorVersion::new(26, 10, 0);
 
 pub(super) fn operator_findings(context: &OperatorContext) -> Vec<Finding> {
     let findings = [
         check_suspended(context),
         check_failing_step(context),
-        check_blocked(context),
+        check_operator_blocked(context),
         check_binlog_archiving(context),
         check_maintenance(context),
         check_stuck_scale_out(context),
@@ -34,7 +34,7 @@ pub(super) fn operator_findings(context: &OperatorContext) -> Vec<Finding> {
         check_recovering(context),
         check_operator_rollout(context),
         check_replica_count(context),
-        check_deleted(context),
+        check_mariadb_being_deleted(context),
         check_ownership(context),
         check_replicas_start_writable(context),
         check_known_bugs(context),
@@ -56,7 +56,7 @@ fn check_suspended(context: &OperatorContext) -> Option<Finding> {
     Some(
         context
             .with_condition(finding, "Ready")
-            .suggest_kubectl(&context.describe_arguments()),
+            .suggest_kubectl(&context.kubectl_describe_arguments()),
     )
 }
 
@@ -89,10 +89,10 @@ fn check_failing_step(context: &OperatorContext) -> Option<Finding> {
         format!("spec.replicas of {}", context.object_ref()),
         context.view.spec.replicas,
     );
-    Some(finding.suggest_kubectl(&context.describe_arguments()))
+    Some(finding.suggest_kubectl(&context.kubectl_describe_arguments()))
 }
 
-fn check_blocked(context: &OperatorContext) -> Option<Finding> {
+fn check_operator_blocked(context: &OperatorContext) -> Option<Finding> {
     let is_error = |condition: &&Condition| {
         // A sidecar archives the binary logs, independently of the other steps.
         condition.status == Some(false)
@@ -115,11 +115,12 @@ fn check_blocked(context: &OperatorContext) -> Option<Finding> {
     Some(
         context
             .with_condition(finding, &condition.name)
-            .suggest_kubectl(&context.describe_arguments()),
+            .suggest_kubectl(&context.kubectl_describe_arguments()),
     )
 }
 
-/// The finding that binary logs are not archived, as the sidecar reports. That blocks nothing else.
+/// Returns a finding if the operator's sidecar reports that it fails to archive binary logs. This
+/// failure does not block the operator's other work.
 fn check_binlog_archiving(context: &OperatorContext) -> Option<Finding> {
     let archived = context
         .view
@@ -133,12 +134,12 @@ fn check_binlog_archiving(context: &OperatorContext) -> Option<Finding> {
     Some(
         context
             .with_condition(finding, BINLOGS_ARCHIVED_CONDITION)
-            .suggest_kubectl(&context.describe_arguments()),
+            .suggest_kubectl(&context.kubectl_describe_arguments()),
     )
 }
 
-/// The finding that the operator's maintenance mode is set. A suspended operator enforces the mode
-/// as soon as it is resumed.
+/// Returns a finding if the operator's maintenance mode is set. It is reported even while the
+/// operator is suspended, because the mode takes effect when it resumes.
 fn check_maintenance(context: &OperatorContext) -> Option<Finding> {
     let mode = context.view.spec.maintenance?;
     let finding = match context.view.active_maintenance() {
@@ -215,7 +216,7 @@ fn check_stuck_scale_out(context: &OperatorContext) -> Option<Finding> {
             finding.with_evidence(format!("status.phase of pvc/{}", claim.name), &claim.phase);
     }
 
-    Some(finding.suggest_kubectl(&context.describe_arguments()))
+    Some(finding.suggest_kubectl(&context.kubectl_describe_arguments()))
 }
 
 fn check_forced_bootstrap(context: &OperatorContext) -> Option<Finding> {
@@ -303,7 +304,7 @@ fn check_recovering(context: &OperatorContext) -> Option<Finding> {
         );
     }
 
-    Some(finding.suggest_kubectl(&context.describe_arguments()))
+    Some(finding.suggest_kubectl(&context.kubectl_describe_arguments()))
 }
 
 /// The finding for a rollout of the operator that is stuck or held.
@@ -353,7 +354,7 @@ fn check_operator_rollout(context: &OperatorContext) -> Option<Finding> {
         finding =
             finding.with_evidence(format!("partition of statefulset/{}", set.name), partition);
     }
-    Some(finding.suggest_kubectl(&context.describe_arguments()))
+    Some(finding.suggest_kubectl(&context.kubectl_describe_arguments()))
 }
 
 fn check_replica_count(context: &OperatorContext) -> Option<Finding> {
@@ -387,11 +388,11 @@ fn check_replica_count(context: &OperatorContext) -> Option<Finding> {
     Some(
         context
             .with_condition(finding, "Ready")
-            .suggest_kubectl(&context.describe_arguments()),
+            .suggest_kubectl(&context.kubectl_describe_arguments()),
     )
 }
 
-fn check_deleted(context: &OperatorContext) -> Option<Finding> {
+fn check_mariadb_being_deleted(context: &OperatorContext) -> Option<Finding> {
     let deleted_at = context.view.deletion_timestamp?;
     let finding = Finding::new(
         &rule::DELETED,
@@ -403,7 +404,7 @@ fn check_deleted(context: &OperatorContext) -> Option<Finding> {
                 format!("metadata.deletionTimestamp of {}", context.object_ref()),
                 deleted_at,
             )
-            .suggest_kubectl(&context.describe_arguments()),
+            .suggest_kubectl(&context.kubectl_describe_arguments()),
     )
 }
 
@@ -427,11 +428,12 @@ fn check_ownership(context: &OperatorContext) -> Option<Finding> {
             format!("uid of {}", context.object_ref()),
             &context.view.uid,
         );
-    Some(finding.suggest_kubectl(&context.describe_arguments()))
+    Some(finding.suggest_kubectl(&context.kubectl_describe_arguments()))
 }
 
-/// The finding that replicas start writable. It replaces MDB343 and MDB345, which every replica of
-/// a working operator would have.
+/// Returns a finding if replicas are writable after each start, until the operator sets
+/// `read_only`. It is reported instead of MDB343 and MDB345, which would otherwise appear for every
+/// replica of the operator.
 fn check_replicas_start_writable(context: &OperatorContext) -> Option<Finding> {
     let replicas = context
         .cluster
@@ -467,7 +469,7 @@ fn check_replicas_start_writable(context: &OperatorContext) -> Option<Finding> {
 
 fn check_known_bugs(context: &OperatorContext) -> Option<Finding> {
     let (version, source, image) = running_operator_version(context)?;
-    if version >= FIRST_FIXED_VERSION {
+    if version >= FIRST_SAFE_OPERATOR_VERSION {
         return None;
     }
 
@@ -485,9 +487,9 @@ fn check_known_bugs(context: &OperatorContext) -> Option<Finding> {
     Some(Finding::new(rule, summary).with_evidence(source, image))
 }
 
-/// The version of the operator, where it was read, and the image that has it. The operator's
-/// Deployment is preferred: it performs recovery and switchover, and may be newer than its agents
-/// in the pods.
+/// Returns the operator's version, a description of where it was read, and the image name. The
+/// operator's Deployment is preferred to its agents in the pods, because it may be newer and it
+/// performs recovery and switchover.
 fn running_operator_version<'a>(
     context: &OperatorContext<'a>,
 ) -> Option<(OperatorVersion, String, &'a str)> {

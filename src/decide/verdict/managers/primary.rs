@@ -7,7 +7,7 @@ use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or
 use crate::model::kubernetes::{LabelledRole, RoleLabel};
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::OperatorContext;
 
@@ -27,19 +27,19 @@ pub(super) fn primary_findings(context: &OperatorContext) -> Vec<Finding> {
 }
 
 /// The primary of a replicating cluster, as the servers report it.
-fn primary_by_sql(context: &VerdictContext) -> Option<Ordinal> {
+fn primary_reported_by_servers(context: &VerdictContext) -> Option<Ordinal> {
     match &context.topology {
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } => Some(*primary),
         _ => None,
     }
 }
 
-/// The finding for responding pods whose role label differs from their role by SQL. Not for Galera,
-/// where every member accepts writes and a label is only a preference.
+/// Returns a finding for pods whose role label differs from the replication role that their server
+/// reports. Galera clusters are skipped, because every member accepts writes there.
 pub(super) fn check_role_labels(context: &VerdictContext) -> Option<Finding> {
-    let primary = primary_by_sql(context)?;
+    let primary = primary_reported_by_servers(context)?;
     let mislabelled: Vec<(Ordinal, &RoleLabel)> = context
         .responding_servers()
         .filter_map(|(ordinal, _)| Some((ordinal, context.pod(ordinal)?.role_label.as_ref()?)))
@@ -114,7 +114,7 @@ fn check_switchover(context: &OperatorContext) -> Option<Finding> {
                 format!("status.currentPrimary of {}", context.object_ref()),
                 operator_primary,
             )
-            .suggest_kubectl(&context.describe_arguments()),
+            .suggest_kubectl(&context.kubectl_describe_arguments()),
     )
 }
 
@@ -139,12 +139,14 @@ fn check_pending_switchover(context: &OperatorContext) -> Option<Finding> {
             format!("status.currentPrimaryPodIndex of {}", context.object_ref()),
             current,
         );
-    Some(finding.suggest_kubectl(&context.describe_arguments()))
+    Some(finding.suggest_kubectl(&context.kubectl_describe_arguments()))
 }
 
 fn check_primary_differs(context: &OperatorContext) -> Option<Finding> {
     let operator_primary = context.view.status.current_primary.as_ref()?;
-    let primary = context.cluster.pod_name(primary_by_sql(context.cluster)?);
+    let primary = context
+        .cluster
+        .pod_name(primary_reported_by_servers(context.cluster)?);
     if context.view.spec.mode != ClusterMode::Replication
         || *operator_primary == primary
         || context.view.status.is_condition_false("PrimarySwitched")
@@ -163,13 +165,13 @@ fn check_primary_differs(context: &OperatorContext) -> Option<Finding> {
     .with_evidence("primary by SQL", &primary);
     Some(
         finding
-            .suggest_kubectl(&context.describe_arguments())
+            .suggest_kubectl(&context.kubectl_describe_arguments())
             .with_pods([operator_primary.clone(), primary]),
     )
 }
 
-/// The finding that the pod which writers are sent to does not serve clients, although another one
-/// could.
+/// Returns a finding if the pod that receives the clients' writes cannot serve them, although
+/// another pod could.
 fn check_primary_not_serving(context: &OperatorContext) -> Option<Finding> {
     let operator_primary = context
         .view
@@ -203,13 +205,14 @@ fn check_primary_not_serving(context: &OperatorContext) -> Option<Finding> {
     Some(
         context
             .with_condition(finding, "GaleraReady")
-            .suggest_kubectl(&context.describe_arguments())
+            .suggest_kubectl(&context.kubectl_describe_arguments())
             .with_pods([operator_primary]),
     )
 }
 
-/// The finding for role labels of a Galera cluster that differ from the operator's primary. By SQL,
-/// every member is a primary.
+/// Returns a finding if the role labels of a Galera cluster do not match the primary that the
+/// operator has chosen. The servers cannot be used for this comparison, because all of them are
+/// writable.
 fn check_galera_role_labels(context: &OperatorContext) -> Option<Finding> {
     let operator_primary = context
         .view
@@ -258,8 +261,8 @@ fn check_galera_role_labels(context: &OperatorContext) -> Option<Finding> {
     )
 }
 
-/// The finding that the `-primary` Service of a Galera cluster selects another pod than the
-/// operator's primary. For replication, MDB351 compares with the servers.
+/// Returns a finding if the `-primary` Service of a Galera cluster does not select the primary that
+/// the operator has chosen. For replication clusters, MDB351 covers this.
 fn check_primary_service(context: &OperatorContext) -> Option<Finding> {
     let operator_primary = context
         .view

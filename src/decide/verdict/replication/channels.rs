@@ -166,8 +166,8 @@ impl ChannelCheck<'_> {
             )
     }
 
-    /// Whether the source is down. It then has its own finding, which explains why replicas cannot
-    /// reach it.
+    /// Whether the replication source of this channel is down. If so, the finding about the source
+    /// already explains the replica's connection error.
     fn is_source_down(&self) -> bool {
         let ReplicationSource::Pod(source) = self.source else {
             return false;
@@ -218,13 +218,13 @@ impl ChannelCheck<'_> {
     fn check_source(&self) -> Option<Finding> {
         let source = match self.source {
             ReplicationSource::Pod(source) => *source,
-            ReplicationSource::Outside { host, .. } => {
+            ReplicationSource::OutsideStatefulSet { host, .. } => {
                 return Some(self.new_finding(
                     &rule::EXTERNAL_SOURCE,
                     &format!("replicates from {host}, outside of this StatefulSet"),
                 ));
             }
-            ReplicationSource::Unclear => return None,
+            ReplicationSource::Unidentified => return None,
         };
 
         let primary = self
@@ -248,7 +248,8 @@ impl ChannelCheck<'_> {
         Some(self.new_finding(rule, &phrase))
     }
 
-    /// Whether this source is a working replica of the primary that logs what it replicates.
+    /// Whether `source` passes on the transactions of `primary`: it is a working replica of it, and
+    /// writes what it replicates to its own binary log.
     fn is_relay_of(&self, source: Ordinal, primary: Ordinal) -> bool {
         let Some((_, server)) = self
             .context
@@ -265,7 +266,8 @@ impl ChannelCheck<'_> {
         replicates_from_primary && server.binlog.is_enabled && server.binlog.logs_replica_updates
     }
 
-    /// The finding for a connection to another server than `Master_Host` names.
+    /// Returns a finding if the replica is connected to a different server than the one that
+    /// `Master_Host` names.
     fn check_server_id(&self) -> Option<Finding> {
         let named = self
             .context

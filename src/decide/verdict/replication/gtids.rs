@@ -1,6 +1,6 @@
 //! Replication: transactions that only one server has.
 
-use crate::decide::errant::missing_on_primary;
+use crate::decide::errant::transactions_missing_on_primary;
 use crate::decide::finding::Finding;
 use crate::decide::rules::replication as rule;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
@@ -24,7 +24,8 @@ pub(super) fn gtid_findings(context: &VerdictContext, roles: &ReplicationRoles) 
         .filter(|(ordinal, _)| *ordinal != primary)
     {
         let name = context.pod_name(ordinal);
-        let mut errant = missing_on_primary(context.snapshot, ordinal, primary).unwrap_or_default();
+        let mut errant =
+            transactions_missing_on_primary(context.snapshot, ordinal, primary).unwrap_or_default();
         // MDB356 reports what the primary has lost, if its replica has it.
         errant.retain(|errant| errant.server != source.server_id);
         if !errant.is_empty() {
@@ -46,7 +47,7 @@ pub(super) fn gtid_findings(context: &VerdictContext, roles: &ReplicationRoles) 
                     )
                     .with_pods([name]),
             );
-        } else if is_incomparable(server, source) {
+        } else if has_incomparable_gtids(server, source) {
             findings.push(
                 Finding::new(
                     &rule::NOT_COMPARABLE,
@@ -65,8 +66,8 @@ pub(super) fn gtid_findings(context: &VerdictContext, roles: &ReplicationRoles) 
     findings
 }
 
-/// The transactions that the primary wrote itself and no longer has, each with a replica that has
-/// them. The primary's data was lost, or comes from an old backup.
+/// Returns the transactions that the primary wrote itself and no longer has, each with a replica
+/// that has them. This happens if the primary's data was lost, or restored from an old backup.
 #[must_use]
 pub fn transactions_lost_by_primary(
     snapshot: &Snapshot,
@@ -83,7 +84,8 @@ pub fn transactions_lost_by_primary(
     };
 
     let lost_on_replica = |(ordinal, _): (Ordinal, &Server)| {
-        let missing = missing_on_primary(snapshot, ordinal, primary).unwrap_or_default();
+        let missing =
+            transactions_missing_on_primary(snapshot, ordinal, primary).unwrap_or_default();
         let written_by_primary = missing
             .into_iter()
             .filter(|errant| errant.server == source.server_id);
@@ -134,9 +136,9 @@ fn check_primary_lost_data(context: &VerdictContext, primary: Ordinal) -> Option
     )
 }
 
-/// Whether the position has a domain that the primary lacks, and no binary log shows where these
-/// transactions come from.
-fn is_incomparable(server: &Server, source: &Server) -> bool {
+/// Whether the GTIDs of `server` cannot be compared with those of `source`. That is so if it has a
+/// GTID domain that `source` lacks, and no binary log that shows the origin of those transactions.
+fn has_incomparable_gtids(server: &Server, source: &Server) -> bool {
     let known = source.gtid.applied_position();
     server.gtid.binlog_state.is_empty()
         && server

@@ -6,7 +6,9 @@ mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::disputed_primary::{dispute_finding, read_only_command, servers_ahead_of};
+use crate::decide::disputed_primary::{
+    ambiguous_primary_finding, read_only_command, servers_ahead_of,
+};
 use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::replication as rule;
 use crate::model::names::Ordinal;
@@ -15,7 +17,7 @@ use crate::model::replication_source::{
     ReplicationSource, external_replica_count, resolve_channel_source,
 };
 use crate::model::server::Server;
-use crate::model::topology::{Primary, Topology, replication_ring};
+use crate::model::topology::{ReplicationPrimary, Topology, replication_ring};
 
 use super::galera::check_mixed_versions;
 use crate::decide::exit::ServerAvailability;
@@ -24,11 +26,12 @@ use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or
 pub(super) fn replication_findings(context: &VerdictContext) -> Vec<Finding> {
     match &context.topology {
         // A member of a Galera cluster may be the replica of another cluster.
-        Topology::Galera => {
-            channels::channel_findings(context, &ReplicationRoles::new(context, &Primary::Unclear))
-        }
+        Topology::Galera => channels::channel_findings(
+            context,
+            &ReplicationRoles::new(context, &ReplicationPrimary::Unidentified),
+        ),
         Topology::Unknown { .. } => Vec::new(),
-        Topology::Single => check_single_read_only(context).into_iter().collect(),
+        Topology::Single => check_single_server_read_only(context).into_iter().collect(),
         Topology::Independent => check_independent_servers(context)
             .into_iter()
             .chain(check_mixed_versions(context, &rule::MIXED_VERSIONS))
@@ -41,7 +44,7 @@ pub(super) fn replication_findings(context: &VerdictContext) -> Vec<Finding> {
             findings.extend(role_mismatch_findings(context, &roles));
             findings.extend(check_promotable(context, &roles));
             findings.extend(check_skipped_errors(context, &roles));
-            findings.extend(check_outside_replicas(context, &roles));
+            findings.extend(check_external_replicas(context, &roles));
             findings.extend(services::writer_service_findings(context, &roles));
             findings.extend(check_replica_versions(context, &roles));
             findings
@@ -86,7 +89,7 @@ pub(super) fn replication_summary(context: &VerdictContext) -> Option<String> {
                 {
                     format!("primary {}", context.pod_name(ordinal))
                 }
-                (None, Primary::Outside { host, .. }) => {
+                (None, ReplicationPrimary::OutsideStatefulSet { host, .. }) => {
                     format!("primary {host} outside of this StatefulSet")
                 }
                 _ => return None,
@@ -121,11 +124,11 @@ fn format_replica_count(count: usize) -> String {
 
 /// The replication roles of the servers that responded.
 struct ReplicationRoles<'a> {
-    /// The primary of the topology. In a cluster whose source is outside, it is the writable server
-    /// that passes the transactions on to the others.
+    /// The primary of the StatefulSet. If the cluster replicates from an external server, this is
+    /// the writable pod that passes those transactions on to the other pods.
     primary: Option<Ordinal>,
-    /// Writable servers that replicate from no other pod. One that replicates from outside of the
-    /// StatefulSet counts only if others replicate from it.
+    /// The writable servers that do not replicate from another pod. A replica of an external server
+    /// is included only if other pods replicate from it.
     writers: Vec<Ordinal>,
     /// Writable servers that replicate in a circle.
     ring: Vec<Ordinal>,
@@ -134,7 +137,7 @@ struct ReplicationRoles<'a> {
 }
 
 impl<'a> ReplicationRoles<'a> {
-    fn new(context: &VerdictContext<'a>, topology_primary: &Primary) -> Self {
+    fn new(context: &VerdictContext<'a>, topology_primary: &ReplicationPrimary) -> Self {
         let sources: BTreeMap<Ordinal, Vec<(&ReplicationChannel, ReplicationSource)>> = context
             .responding_servers()
             .map(|(ordinal, server)| {
@@ -173,8 +176,8 @@ impl<'a> ReplicationRoles<'a> {
             .collect();
 
         let primary = match (topology_primary, writers.as_slice()) {
-            (Primary::Pod(primary), _) => Some(*primary),
-            (Primary::Outside { .. }, [only]) => Some(*only),
+            (ReplicationPrimary::Pod(primary), _) => Some(*primary),
+            (ReplicationPrimary::OutsideStatefulSet { .. }, [only]) => Some(*only),
             _ => None,
         };
         let ring = replication_ring(context.snapshot);
@@ -192,7 +195,8 @@ impl<'a> ReplicationRoles<'a> {
         }
     }
 
-    /// Servers that replicate from a pod or from a server outside, except the primary.
+    /// The servers other than the primary that have a replication source, inside or outside of the
+    /// StatefulSet.
     fn replicas(
         &self,
         context: &VerdictContext<'a>,
@@ -212,13 +216,14 @@ impl<'a> ReplicationRoles<'a> {
     }
 }
 
-/// Findings about writable servers: none, a read-only primary, more than one.
+/// Returns findings if no server is writable, the primary is read-only, or several servers are
+/// writable.
 fn writer_findings(
     context: &VerdictContext,
     roles: &ReplicationRoles,
-    topology_primary: &Primary,
+    topology_primary: &ReplicationPrimary,
 ) -> Vec<Finding> {
-    let dispute = dispute_finding(context.snapshot);
+    let dispute = ambiguous_primary_finding(context.snapshot);
     let mut findings = Vec::new();
     if roles.writers.len() > 1 {
         let names = context.pod_names(roles.writers.iter().copied());
@@ -260,7 +265,10 @@ fn writer_findings(
         .primary_server(context)
         .is_some_and(|(_, server)| server.read_only);
     if (!writable.is_empty() && !is_read_only)
-        || matches!(topology_primary, Primary::Outside { .. })
+        || matches!(
+            topology_primary,
+            ReplicationPrimary::OutsideStatefulSet { .. }
+        )
     {
         findings.extend(check_primary_has_source(context, roles));
         return findings;
@@ -328,9 +336,9 @@ fn writer_findings(
     findings
 }
 
-/// The commands that make a read-only primary the only writable server. Empty if mariadb-operator
-/// or an unfinished operation is in charge, or another server has transactions that the primary
-/// lacks.
+/// Returns the commands that make a read-only primary the only writable server. Empty if
+/// mariadb-operator or an unfinished operation controls the roles. Also empty if another server has
+/// transactions that the primary lacks.
 fn make_writable_commands(context: &VerdictContext, primary: Ordinal) -> Vec<NextCommand> {
     let objects = &context.snapshot.objects;
     let journal = objects.journal_summary.known();
@@ -403,7 +411,9 @@ fn check_primary_has_source(context: &VerdictContext, roles: &ReplicationRoles) 
             .iter()
             .find_map(|(channel, source)| match source {
                 ReplicationSource::Pod(pod) => Some((*channel, *pod)),
-                ReplicationSource::Outside { .. } | ReplicationSource::Unclear => None,
+                ReplicationSource::OutsideStatefulSet { .. } | ReplicationSource::Unidentified => {
+                    None
+                }
             });
     let (channel, pod) = pod_source?;
 
@@ -578,7 +588,7 @@ fn check_skipped_errors(context: &VerdictContext, roles: &ReplicationRoles) -> O
 }
 
 /// The finding for replicas of the primary that belong to another StatefulSet, or to none.
-fn check_outside_replicas(context: &VerdictContext, roles: &ReplicationRoles) -> Option<Finding> {
+fn check_external_replicas(context: &VerdictContext, roles: &ReplicationRoles) -> Option<Finding> {
     let (ordinal, server) = roles.primary_server(context)?;
     let name = context.pod_name(ordinal);
     let count = external_replica_count(context.snapshot, ordinal);
@@ -619,7 +629,7 @@ fn check_replica_versions(context: &VerdictContext, roles: &ReplicationRoles) ->
     .or_else(|| check_mixed_versions(context, &rule::MIXED_VERSIONS))
 }
 
-fn check_single_read_only(context: &VerdictContext) -> Option<Finding> {
+fn check_single_server_read_only(context: &VerdictContext) -> Option<Finding> {
     let (ordinal, _) = context
         .responding_servers()
         .find(|(_, server)| server.read_only && !context.is_in_read_only_maintenance())?;

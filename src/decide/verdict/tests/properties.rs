@@ -36,9 +36,9 @@ fn all_whys() -> Vec<Why> {
         SqlObstacle::NoSocket,
         SqlObstacle::Starting,
         SqlObstacle::TooManyConnections,
-        SqlObstacle::AccountLimit,
+        SqlObstacle::AccountConnectionLimit,
         SqlObstacle::Unresponsive,
-        SqlObstacle::Tls,
+        SqlObstacle::TlsMismatch,
     ];
     let sql = obstacles.map(|obstacle| Why::NoSql {
         obstacle,

@@ -125,10 +125,10 @@ pub(super) fn storage_cases() -> Vec<RuleCase> {
             obstruct_sql(snapshot, 1, SqlObstacle::NoClient);
         }),
         obstacle_case(&unreadable::TOO_MANY_CONNECTIONS, |snapshot| {
-            obstruct_sql(snapshot, 1, SqlObstacle::AccountLimit);
+            obstruct_sql(snapshot, 1, SqlObstacle::AccountConnectionLimit);
         }),
         obstacle_case(&unreadable::TLS_DISAGREES, |snapshot| {
-            obstruct_sql(snapshot, 1, SqlObstacle::Tls);
+            obstruct_sql(snapshot, 1, SqlObstacle::TlsMismatch);
         }),
         RuleCase {
             rule: &unreadable::NO_SOCKET,

@@ -16,7 +16,7 @@ use crate::model::disk::{ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::grastate::Grastate;
 use crate::model::kubernetes::{Mount, VolumeSource};
-use crate::model::manager::Manager;
+use crate::model::manager::ClusterManager;
 use crate::model::names::Ordinal;
 use crate::model::other_controllers::{Autoscaler, OtherControllers};
 use crate::model::snapshot::Snapshot;
@@ -32,8 +32,9 @@ use super::list::{NamespaceVolumes, VolumePosition, VolumeVerdict, list_claims};
 use super::logs::BinlogHistory;
 use super::ownership::{OwnershipEvidence, find_claim_ownership};
 use super::prune::{
-    LeftoverDecision, LeftoverVolumes, SurvivingData, autoscaler_refusal, confirm_surviving_data,
-    decide_leftover, find_leftovers, is_same_history, stateful_set_refusal, surviving_data,
+    DataOnAllMembers, LeftoverDecision, LeftoverVolumes, autoscaler_refusal,
+    confirm_data_on_all_members, data_on_all_members, decide_leftover, find_leftovers,
+    is_same_history, stateful_set_refusal,
 };
 
 fn bound_volume(name: &str) -> PvcDetails {
@@ -184,10 +185,10 @@ fn a_pvc_that_the_pod_template_names_is_listed_and_never_left_over() {
         let clusters = std::slice::from_ref(snapshot);
         let seen = NamespaceVolumes {
             namespace: "shop",
-            inspected: &BTreeMap::new(),
+            leftover_files: &BTreeMap::new(),
             clusters,
             volumes: &volumes,
-            mounts: &mounts,
+            pods_by_pvc: &mounts,
             stateful_set_names: &sets,
             reclaim_policies: &reclaim,
         };
@@ -242,7 +243,7 @@ fn custody_without_autoscalers() -> OtherControllers {
 }
 
 fn operator_cluster_with(
-    change: impl FnOnce(&mut crate::model::operator::OperatorView),
+    change: impl FnOnce(&mut crate::model::operator::MariaDbObject),
 ) -> Snapshot {
     let mut snapshot = healthy_galera();
     let mut view = healthy_operator_view();
@@ -255,7 +256,7 @@ fn operator_cluster_with(
     };
     snapshot.objects.stateful_set.owner = Some(owner);
     snapshot.objects.manager =
-        Manager::detect(&snapshot.objects.stateful_set, Fact::Known(Some(view)));
+        ClusterManager::detect(&snapshot.objects.stateful_set, Fact::Known(Some(view)));
     snapshot
 }
 
@@ -303,7 +304,7 @@ fn no_volume_is_left_over_while_the_desired_members_do_not_run() {
     let mut unread = operator_cluster_with(|_| {});
     let why = Why::Forbidden("get mariadbs".to_owned());
     unread.objects.manager =
-        Manager::detect(&unread.objects.stateful_set, Fact::Unknown(why.clone()));
+        ClusterManager::detect(&unread.objects.stateful_set, Fact::Unknown(why.clone()));
     assert_eq!(
         stateful_set_refusal(&unread, None),
         Err(why),
@@ -323,11 +324,11 @@ fn no_volume_is_left_over_while_the_desired_members_do_not_run() {
 #[test]
 fn every_member_and_the_whole_cluster_must_be_healthy() {
     assert!(matches!(
-        surviving_data(&healthy_galera()),
-        Ok(SurvivingData::Galera { .. })
+        data_on_all_members(&healthy_galera()),
+        Ok(DataOnAllMembers::Galera { .. })
     ));
     assert!(
-        matches!(surviving_data(&healthy_replication()), Ok(SurvivingData::Replication { logs }) if logs.replica_positions.len() == 2)
+        matches!(data_on_all_members(&healthy_replication()), Ok(DataOnAllMembers::Replication { logs }) if logs.replica_positions.len() == 2)
     );
 
     let mut one_logs_little = healthy_replication();
@@ -336,14 +337,14 @@ fn every_member_and_the_whole_cluster_must_be_healthy() {
         .logs_replica_updates = false;
     assert!(
         matches!(
-            surviving_data(&one_logs_little),
-            Ok(SurvivingData::NotComparable(_))
+            data_on_all_members(&one_logs_little),
+            Ok(DataOnAllMembers::NotComparable(_))
         ),
         "what this replica applied is in no log"
     );
     assert!(matches!(
-        surviving_data(&single_server_snapshot()),
-        Ok(SurvivingData::NotComparable(_))
+        data_on_all_members(&single_server_snapshot()),
+        Ok(DataOnAllMembers::NotComparable(_))
     ));
 
     type Change = fn(&mut Snapshot);
@@ -397,7 +398,7 @@ fn every_member_and_the_whole_cluster_must_be_healthy() {
     for (change, expected_text) in changes {
         let mut snapshot = healthy_galera();
         change(&mut snapshot);
-        let problems = surviving_data(&snapshot).unwrap_err();
+        let problems = data_on_all_members(&snapshot).unwrap_err();
         let wrong = problems
             .iter()
             .map(ToString::to_string)
@@ -406,11 +407,11 @@ fn every_member_and_the_whole_cluster_must_be_healthy() {
         assert!(wrong.contains(expected_text), "{expected_text}: {wrong}");
     }
 
-    assert!(surviving_data(&split_brain_galera()).is_err());
+    assert!(data_on_all_members(&split_brain_galera()).is_err());
     let mut stopped = healthy_replication();
     server_report_mut(&mut stopped, 1).channels[0].is_sql_thread_running = false;
     assert!(
-        surviving_data(&stopped).is_err(),
+        data_on_all_members(&stopped).is_err(),
         "a replica that has stopped replicating"
     );
 
@@ -420,8 +421,11 @@ fn every_member_and_the_whole_cluster_must_be_healthy() {
     galera_state_mut(&mut apart, 1).status.last_committed = Some(70);
     galera_state_mut(&mut apart, 2).status.last_committed = Some(80);
     assert!(matches!(
-        surviving_data(&apart),
-        Ok(SurvivingData::Galera { committed: 70, .. })
+        data_on_all_members(&apart),
+        Ok(DataOnAllMembers::Galera {
+            last_committed: 70,
+            ..
+        })
     ));
 }
 
@@ -434,12 +438,15 @@ fn both_checks_must_agree_and_nothing_may_have_changed() {
     };
 
     let first = healthy_galera();
-    assert!(confirm_surviving_data(&first, &later(&first)).is_ok());
+    assert!(confirm_data_on_all_members(&first, &later(&first)).is_ok());
     let mut down = later(&first);
     make_unresponsive(&mut down, 1);
     for (one, other) in [(&first, &down), (&down, &first)] {
         assert_eq!(
-            confirm_surviving_data(one, other).unwrap_err().rule.code,
+            confirm_data_on_all_members(one, other)
+                .unwrap_err()
+                .rule
+                .code,
             "MDB756"
         );
     }
@@ -453,7 +460,7 @@ fn both_checks_must_agree_and_nothing_may_have_changed() {
         .as_mut()
         .unwrap()
         .uid = "new".to_owned();
-    let refusal = confirm_surviving_data(&first, &moved).unwrap_err();
+    let refusal = confirm_data_on_all_members(&first, &moved).unwrap_err();
     assert!(
         refusal.evidence.join(";").contains("db-2 was replaced"),
         "{refusal:?}"
@@ -503,7 +510,7 @@ fn volumes_of_removed_ordinals_are_left_over_and_read_only_if_no_pod_uses_them()
         decide_leftover(
             &unknown[0],
             None,
-            &SurvivingData::NotComparable(String::new()),
+            &DataOnAllMembers::NotComparable(String::new()),
             &[]
         ),
         LeftoverDecision::Keep { loss: None, .. }
@@ -514,7 +521,7 @@ fn volumes_of_removed_ordinals_are_left_over_and_read_only_if_no_pod_uses_them()
     stays.objects.stateful_set.replicas = 2;
     let leftover_volumes = find_leftovers(&stays, &data_volumes(3), &known_mounts(&[]));
     assert!(
-        matches!(decide_leftover(&leftover_volumes[0], None, &SurvivingData::NotComparable(String::new()), &[]), LeftoverDecision::Keep { reason, .. } if reason.contains("db-2"))
+        matches!(decide_leftover(&leftover_volumes[0], None, &DataOnAllMembers::NotComparable(String::new()), &[]), LeftoverDecision::Keep { reason, .. } if reason.contains("db-2"))
     );
 }
 
@@ -533,7 +540,7 @@ fn the_loss_of_an_ordinal_has_the_name_of_its_data_pvc() {
     } = decide_leftover(
         &leftover_volumes[0],
         None,
-        &SurvivingData::NotComparable(String::new()),
+        &DataOnAllMembers::NotComparable(String::new()),
         &[],
     )
     else {
@@ -739,9 +746,9 @@ fn the_list_shows_what_is_known_of_each_pvc() {
         let seen = NamespaceVolumes {
             namespace: "shop",
             clusters: &clusters,
-            inspected: &inspected.borrow(),
+            leftover_files: &inspected.borrow(),
             volumes: &all,
-            mounts: &mounted,
+            pods_by_pvc: &mounted,
             stateful_set_names: &sets,
             reclaim_policies: &reclaim,
         };
@@ -785,7 +792,7 @@ fn the_list_shows_what_is_known_of_each_pvc() {
         seqno: Some(1),
         safe_to_bootstrap: Some(false),
     };
-    let files = crate::model::disk::Disk {
+    let files = crate::model::disk::DataDirState {
         grastate: StateFile::Parsed(state),
         process: ServerProcess::NotRunning,
         ..running_server_disk(None)
@@ -822,10 +829,10 @@ fn the_data_of_a_pvc_that_is_being_deleted_can_still_be_kept() {
         let volumes = std::slice::from_ref(&terminating);
         let seen = NamespaceVolumes {
             namespace: "shop",
-            inspected: &BTreeMap::new(),
+            leftover_files: &BTreeMap::new(),
             clusters: &[],
             volumes,
-            mounts: &mounts,
+            pods_by_pvc: &mounts,
             stateful_set_names: &sets,
             reclaim_policies: &reclaim,
         };
@@ -858,7 +865,7 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
 
     let surviving_logs = |primary: &str, replica: &str| {
         let replica_positions = [("db-1".to_owned(), replica.parse().unwrap())].into();
-        SurvivingData::Replication {
+        DataOnAllMembers::Replication {
             logs: BinlogHistory {
                 primary_state: primary.parse().unwrap(),
                 replica_positions,
@@ -868,7 +875,7 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
     };
 
     let members = surviving_logs("0-1-120,0-2-100", "0-1-110");
-    let describe_decision = |logged: Option<&str>, members: &SurvivingData| match decide_leftover(
+    let describe_decision = |logged: Option<&str>, members: &DataOnAllMembers| match decide_leftover(
         &leftover_with_log(logged),
         None,
         members,
@@ -927,7 +934,7 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
         (Some(""), &members),
         (
             Some("0-1-100"),
-            &SurvivingData::NotComparable(String::new()),
+            &DataOnAllMembers::NotComparable(String::new()),
         ),
     ] {
         let decision = describe_decision(logged, members);

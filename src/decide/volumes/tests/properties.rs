@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use uuid::Uuid;
 
 use crate::decide::loss_token::LossToken;
-use crate::model::disk::{Disk, ServerProcess, StateFile};
+use crate::model::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::grastate::Grastate;
 use crate::model::gvwstate::Gvwstate;
@@ -16,7 +16,8 @@ use crate::model::testing::running_server_disk;
 use crate::model::volumes::PvcDetails;
 
 use crate::decide::volumes::prune::{
-    LeftoverDecision, LeftoverVolumes, SurvivingData, decide_leftover, find_isolated_leftover,
+    DataOnAllMembers, LeftoverDecision, LeftoverVolumes, decide_leftover,
+    find_possibly_diverged_leftover,
 };
 
 /// What is really on a volume, whatever its files show.
@@ -117,9 +118,9 @@ fn generate_files(
     truth: Option<ActualData>,
     evidence: FileEvidence,
     has_transfer_markers: bool,
-) -> Fact<Disk> {
+) -> Fact<DataDirState> {
     let Some(truth) = truth else {
-        return Fact::Known(Disk {
+        return Fact::Known(DataDirState {
             is_empty: true,
             is_initialised: false,
             process: ServerProcess::NotRunning,
@@ -192,7 +193,7 @@ fn generate_files(
         Vec::new()
     };
 
-    Fact::Known(Disk {
+    Fact::Known(DataDirState {
         grastate,
         gvwstate,
         process,
@@ -238,13 +239,13 @@ fn scenario_leftovers(world: &PruneScenario) -> Vec<LeftoverVolumes> {
     world.volumes.iter().enumerate().map(leftover).collect()
 }
 
-fn scenario_survivors(world: &PruneScenario) -> SurvivingData {
+fn scenario_survivors(world: &PruneScenario) -> DataOnAllMembers {
     match world.member_seqnos.iter().min() {
-        Some(committed) if world.is_galera => SurvivingData::Galera {
+        Some(committed) if world.is_galera => DataOnAllMembers::Galera {
             state_uuid: world.state_uuid,
-            committed: *committed,
+            last_committed: *committed,
         },
-        _ => SurvivingData::NotComparable(String::new()),
+        _ => DataOnAllMembers::NotComparable(String::new()),
     }
 }
 
@@ -254,7 +255,7 @@ proptest! {
     #[test]
     fn no_data_is_lost_that_was_not_accepted_by_name(world in any_scenario()) {
         let (all, survivors) = (scenario_leftovers(&world), scenario_survivors(&world));
-        let apart = find_isolated_leftover(&all, &survivors);
+        let apart = find_possibly_diverged_leftover(&all, &survivors);
         let parted = |(truth, told, ..): &(Option<ActualData>, FileEvidence, bool, bool)| {
             matches!(told, FileEvidence::StoppedLast) && truth.is_some_and(|truth| truth.state_uuid == world.state_uuid)
         };
@@ -287,7 +288,7 @@ proptest! {
     #[test]
     fn no_loss_is_accepted_for_another_one(world in any_scenario()) {
         let (all, survivors) = (scenario_leftovers(&world), scenario_survivors(&world));
-        let apart = find_isolated_leftover(&all, &survivors);
+        let apart = find_possibly_diverged_leftover(&all, &survivors);
         let losses: Vec<LossToken> = all
             .iter()
             .filter_map(|left| match decide_leftover(left, apart, &survivors, &[]) { LeftoverDecision::Keep { loss, .. } => loss, LeftoverDecision::Delete { .. } => None })

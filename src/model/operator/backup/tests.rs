@@ -30,7 +30,7 @@ fn nightly_backup(complete: Option<(bool, &str, &str)>, runs: Vec<BackupRun>) ->
         storage: None,
         complete_condition,
         last_scheduled: None,
-        copy_succeeded_at: None,
+        one_off_succeeded_at: None,
         runs: Fact::Known(runs),
     }
 }

@@ -26,7 +26,7 @@ fn describe_comparison(sets: &[ServerResultSet]) -> (RowMatching, Vec<(String, b
             line.is_identical,
         )
     };
-    (compared.matching, compared.lines.iter().map(line).collect())
+    (compared.matching, compared.rows.iter().map(line).collect())
 }
 
 fn expected_lines(expected: &[(&str, bool)]) -> Vec<(String, bool)> {

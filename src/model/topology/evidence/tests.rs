@@ -22,8 +22,8 @@ fn set_state(snapshot: &mut Snapshot, ordinal: u32, state: ServerCondition) {
 
 fn primary_of(snapshot: &Snapshot) -> Option<u32> {
     match PrimaryEvidence::from_snapshot(snapshot).primary() {
-        Primary::Pod(ordinal) => Some(ordinal.0),
-        Primary::Ambiguous(_) => None,
+        ReplicationPrimary::Pod(ordinal) => Some(ordinal.0),
+        ReplicationPrimary::Ambiguous(_) => None,
         other => panic!("{other:?}"),
     }
 }

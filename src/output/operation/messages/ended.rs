@@ -17,7 +17,7 @@ use crate::model::snapshot::Snapshot;
 use super::{OperationMessages, OperationOutput, OperationReport};
 
 impl OperationMessages<'_> {
-    /// The output for any end of an operation other than a failure.
+    /// The output for an operation that has ended in any way except with an error.
     #[must_use]
     pub fn end_output(
         &self,
@@ -137,8 +137,9 @@ impl OperationMessages<'_> {
         OperationOutput::Ended(report.with_started_steps(started_steps))
     }
 
-    /// The report of an operation on hold: how to check the data, and how to continue. `operation
-    /// abort` is no longer possible.
+    /// The report for an operation that has paused after the bootstrap, so that the user can check
+    /// the data. It suggests commands to check and to resume, but not `operation abort`, which is
+    /// no longer possible.
     fn on_hold_report(&self, bootstrap_node: Ordinal, container: &str) -> OperationReport {
         let name = &self.target.name;
         let verb = self.goal.command_name();
@@ -190,8 +191,8 @@ fn is_operation_command(command: &NextCommand) -> bool {
     matches!(command, NextCommand::Plugin(words) if words.first().is_some_and(|word| word == "operation"))
 }
 
-/// A note for each pod that runs another image than `before`, whether or not the image name changed
-/// (safety B8).
+/// A note for each pod whose image differs from the one recorded for it in `before`. A new image
+/// under an unchanged name counts too (safety B8).
 fn image_change_notes(before: &BTreeMap<String, String>, snapshot: &Snapshot) -> Vec<String> {
     let container = &snapshot.objects.stateful_set.layout.server_container;
     let pods = snapshot

@@ -2,7 +2,9 @@
 
 use crate::decide::goal::Goal;
 use crate::decide::operation::lifecycle::give_up::ManualCompletion;
-use crate::decide::operation::lifecycle::journal::{GIVEN_UP_KEY, Operation, journal_name};
+use crate::decide::operation::lifecycle::journal::{
+    GIVEN_UP_OPERATION_KEY, Operation, journal_name,
+};
 use crate::failure::Exit;
 use crate::model::names::Target;
 use crate::output::command_line::InheritedFlags;
@@ -34,8 +36,9 @@ impl<'a> OperationMessages<'a> {
 }
 
 impl OperationMessages<'_> {
-    /// The command that started the operation, or `operation` if the journal cannot be read.
-    fn original_verb(&self) -> &'static str {
+    /// The name of the command that started the operation. If the journal cannot be read, this is
+    /// the generic word `operation`.
+    fn original_command_name(&self) -> &'static str {
         if self.typed_command.is_some() {
             "operation"
         } else {
@@ -48,7 +51,7 @@ impl OperationMessages<'_> {
         let Self { target, .. } = self;
         format!(
             "Give up the unfinished {} of {} in namespace {}?",
-            self.original_verb(),
+            self.original_command_name(),
             target.name,
             target.namespace
         )
@@ -57,7 +60,7 @@ impl OperationMessages<'_> {
     #[must_use]
     pub fn given_up_output(&self, by_hand: ManualCompletion, is_dry_run: bool) -> OperationOutput {
         let config_map_name = journal_name(&self.target.name);
-        let verb = self.original_verb();
+        let verb = self.original_command_name();
         let set = &self.target.name;
 
         let message = if is_dry_run {
@@ -67,7 +70,7 @@ impl OperationMessages<'_> {
         } else {
             format!(
                 "The lock of the unfinished {verb} of {set} is removed; nothing else was changed. The record is in configmap/{config_map_name}, \
-                 key {GIVEN_UP_KEY}. To finish by hand, run the commands below in this order."
+                 key {GIVEN_UP_OPERATION_KEY}. To finish by hand, run the commands below in this order."
             )
         };
 

@@ -16,7 +16,7 @@ use crate::decide::operation::lifecycle::resumption::lock_held_refusal;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::Plan;
 use crate::decide::refusal::Refusal;
-use crate::decide::volumes::report::VolumeOutcome;
+use crate::decide::volumes::report::PvcOperationOutcome;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::Why;
 use crate::model::names::{Ordinal, Target};
@@ -38,9 +38,10 @@ pub enum OperationOutput {
 }
 
 impl OperationOutput {
-    /// Adds a sentence, given without its full stop, about the state in which the command ends.
+    /// Appends `state` to the output: a sentence, without its full stop, that describes the state
+    /// in which the command leaves the cluster.
     #[must_use]
-    pub fn with_state(self, state: Option<&str>) -> Self {
+    pub fn with_final_state_note(self, state: Option<&str>) -> Self {
         match (self, state) {
             (Self::Ended(mut ended), Some(state)) => {
                 ended.message = format!("{} {state}.", ended.message);
@@ -64,7 +65,8 @@ pub struct OperationMessages<'a> {
     pub ordinal: Option<Ordinal>,
     /// The desired number of members, for `scale`.
     pub replicas: Option<u32>,
-    /// The command as the user types it. `None` if it was typed in an earlier run.
+    /// The command as the user typed it. `None` if the operation was started by an earlier run of
+    /// the program.
     pub typed_command: Option<String>,
     pub flags: InheritedFlags,
     /// The task of the operation. `None` if the operation has not started.
@@ -95,7 +97,8 @@ impl<'a> OperationMessages<'a> {
         }
     }
 
-    /// A copy with the task as the journal records it now, including its progress.
+    /// A copy of these messages that uses the task of `operation`, and so reflects the progress
+    /// saved in the journal.
     #[must_use]
     pub fn with_task_of(&self, operation: Option<&Operation>) -> Self {
         Self {
@@ -174,7 +177,7 @@ impl OperationMessages<'_> {
 
     #[must_use]
     pub fn goal_already_reached(&self) -> OperationOutput {
-        self.volumes_output(VolumeOutcome::NothingToDo)
+        self.volumes_output(PvcOperationOutcome::NothingToDo)
             .unwrap_or_else(|| {
                 self.nothing_to_do(format!("there is nothing to do for {}", self.target.name))
             })
@@ -223,10 +226,11 @@ impl OperationMessages<'_> {
             .unwrap_or(OperationOutput::Planned(planned))
     }
 
-    /// The output of a command whose plan the API server would reject.
+    /// The output for a plan that the API server would reject. Only a command that changes PVCs has
+    /// such an output, with a result for each PVC.
     ///
     /// # Errors
-    /// Returns `failure`, unless there is a result for each PVC.
+    /// Returns `failure` for any other command, or if a permission is missing.
     pub fn rejected_plan_output(
         &self,
         failure: Failure,
@@ -305,14 +309,14 @@ impl OperationMessages<'_> {
             Exit::Refused,
             format!("{NO_TERMINAL_MESSAGE} Nothing was changed."),
         );
-        self.volumes_output(VolumeOutcome::NoTerminal)
+        self.volumes_output(PvcOperationOutcome::NoTerminal)
             .unwrap_or(OperationOutput::Ended(ended))
     }
 
     #[must_use]
     pub fn declined_output(&self) -> OperationOutput {
         let ended = self.new_report("declined", Exit::Declined, "Nothing was changed.");
-        self.volumes_output(VolumeOutcome::Declined)
+        self.volumes_output(PvcOperationOutcome::Declined)
             .unwrap_or(OperationOutput::Ended(ended))
     }
 
@@ -370,7 +374,7 @@ impl OperationMessages<'_> {
     ) -> Result<OperationOutput, Failure> {
         match why {
             JournalWriteError::TakenOver(holder) => self
-                .end_volumes_output(&OperationEnd::TakenOver)
+                .ended_volumes_output(&OperationEnd::TakenOver)
                 .unwrap_or_else(|| {
                     Ok(self.refusal_output(&lock_held_refusal(self.target, holder.as_ref()), true))
                 }),
@@ -419,7 +423,8 @@ impl OperationMessages<'_> {
         self.format_plugin_command(&format!("operation abort {} --give-up", self.target.name))
     }
 
-    /// Adds to the failure of an operation which step was started last, and how to continue.
+    /// Extends the failure of an operation with the step that was started last, and with the
+    /// commands to continue or undo it.
     #[must_use]
     pub fn add_recovery_hint(&self, failure: Failure, operation: Option<&Operation>) -> Failure {
         let Some(operation) = operation else {
@@ -479,10 +484,10 @@ impl OperationMessages<'_> {
         OperationOutput::Ended(self.new_report("wouldWait", Exit::Ok, message))
     }
 
-    /// The output after the user answered the second question with no. The operation stays
-    /// unfinished.
+    /// The output for a user who declined a further confirmation in the middle of an operation. The
+    /// operation stays unfinished.
     #[must_use]
-    pub fn second_question_declined_output(&self, started_steps: &[String]) -> OperationOutput {
+    pub fn declined_midway_output(&self, started_steps: &[String]) -> OperationOutput {
         let name = &self.target.name;
         let verb = self.goal.command_name();
         let ended = self.new_report(

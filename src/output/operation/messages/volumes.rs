@@ -6,26 +6,30 @@ use crate::decide::operation::lifecycle::events::OperationEnd;
 use crate::decide::operation::plan::Plan;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes::CHANGED_MEANWHILE;
-use crate::decide::volumes::report::{VolumeOutcome, VolumeReport};
+use crate::decide::volumes::report::{PvcOperationOutcome, PvcOperationReport};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::output::volumes::VolumeChange;
 
 use super::{NO_TERMINAL_MESSAGE, OperationMessages, OperationOutput, PlanOutput};
 
 impl OperationMessages<'_> {
-    fn volume_report(&self, outcome: VolumeOutcome, why: Option<&str>) -> Option<VolumeReport> {
+    fn volume_report(
+        &self,
+        outcome: PvcOperationOutcome,
+        why: Option<&str>,
+    ) -> Option<PvcOperationReport> {
         self.task
             .as_ref()?
             .volume_report(&self.target.name, outcome, why)
     }
 
-    fn volume_change(&self, report: &VolumeReport) -> VolumeChange {
+    fn volume_change(&self, report: &PvcOperationReport) -> VolumeChange {
         VolumeChange::new(self.target, self.goal.command_name(), report, &self.flags)
     }
 
-    pub(super) fn volumes_output(&self, outcome: VolumeOutcome) -> Option<OperationOutput> {
+    pub(super) fn volumes_output(&self, outcome: PvcOperationOutcome) -> Option<OperationOutput> {
         let mut report = self.volume_report(outcome, None)?;
-        if outcome == VolumeOutcome::NoTerminal {
+        if outcome == PvcOperationOutcome::NoTerminal {
             report.message = format!("{NO_TERMINAL_MESSAGE} {}", report.message);
         }
         Some(OperationOutput::Volumes(self.volume_change(&report)))
@@ -37,9 +41,9 @@ impl OperationMessages<'_> {
         planned: &PlanOutput,
     ) -> Option<OperationOutput> {
         let outcome = if planned.exit == Exit::Ok {
-            VolumeOutcome::Planned
+            PvcOperationOutcome::Planned
         } else {
-            VolumeOutcome::Denied
+            PvcOperationOutcome::Denied
         };
         let mut change = self
             .volume_change(&self.volume_report(outcome, None)?)
@@ -69,15 +73,15 @@ impl OperationMessages<'_> {
         Some(OperationOutput::Volumes(change))
     }
 
-    /// The result for each PVC at the `end` of an operation. `None` for other operations, and for
-    /// an end that concerns no particular PVC.
+    /// The output of a finished PVC operation, with a result for each PVC. `None` if the operation
+    /// is not about PVCs, or if the way it ended concerns no particular PVC.
     #[must_use]
-    pub fn end_volumes_output(
+    pub fn ended_volumes_output(
         &self,
         end: &OperationEnd,
     ) -> Option<Result<OperationOutput, Failure>> {
         let name = &self.target.name;
-        let done = self.volume_report(VolumeOutcome::Done, None)?;
+        let done = self.volume_report(PvcOperationOutcome::Done, None)?;
         let unfinished = |outcome, why: &str| {
             let mut report = self.volume_report(outcome, Some(why))?;
             report
@@ -112,11 +116,11 @@ impl OperationMessages<'_> {
                 )));
             }
             OperationEnd::TimedOut { waiting_for } => unfinished(
-                VolumeOutcome::TimedOut,
+                PvcOperationOutcome::TimedOut,
                 &format!("time limit exceeded: {waiting_for}"),
             )?,
             OperationEnd::Failed(failure) if failure.kind == FailureKind::Other => {
-                unfinished(VolumeOutcome::Failed, &failure.message)?
+                unfinished(PvcOperationOutcome::Failed, &failure.message)?
             }
             OperationEnd::Failed(_)
             | OperationEnd::PlanChanged(_)
@@ -130,7 +134,7 @@ impl OperationMessages<'_> {
 
     fn stopped_volumes_output(&self, refusal: &Refusal) -> OperationOutput {
         let Some(mut report) = self.volume_report(
-            VolumeOutcome::Stopped,
+            PvcOperationOutcome::Stopped,
             Some(&refusal.summary_with_evidence()),
         ) else {
             return self.refusal_output(refusal, false);

@@ -6,15 +6,18 @@ use bed::testing::faults::ActiveFault;
 use bed::testing::run::wait_until;
 use bed::testing::writers::WriteTarget;
 
-use crate::grastate::on_volume;
-use crate::scale::{kept, plugin, record, says, scale, written};
-use crate::stage::{SOON, Stage};
-use crate::status::galera::pc_bootstrap;
+use crate::grastate::run_script_on_volume;
+use crate::scale::{
+    ensure_stdout_contains, record_scale_result, retained_pvc_uid, run_and_log_duration, run_scale,
+    run_under_load_and_verify,
+};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::status::galera::force_primary_component;
 
 /// Row 23, after a split brain: db-2 is disconnected and made primary, both sides write, and db-2
 /// is removed by a scale-in. Its volume is behind, and a server started on it would get only an IST
 /// and keep rows that no other member has.
-pub fn half_left_over(stage: &Stage) -> Result<()> {
+pub fn half_left_over(stage: &TestStage) -> Result<()> {
     stage.cluster.sql(
         0,
         "CREATE OR REPLACE TABLE trial.halves (id INT PRIMARY KEY)",
@@ -24,14 +27,14 @@ pub fn half_left_over(stage: &Stage) -> Result<()> {
         anyhow::bail!("three pods")
     };
     let cut = stage.faults.partition(&[a, b], &[c])?;
-    stage.wait_wsrep("the majority goes on", &[0, 1], |wsrep| {
+    stage.wait_for_wsrep_status("the majority goes on", &[0, 1], |wsrep| {
         wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
-    stage.wait_wsrep("the other one does not", &[2], |wsrep| {
+    stage.wait_for_wsrep_status("the other one does not", &[2], |wsrep| {
         wsrep.cluster_status != "Primary"
     })?;
-    pc_bootstrap(stage, 2)?;
-    stage.wait_wsrep("both are Primary", &[2], |wsrep| {
+    force_primary_component(stage, 2)?;
+    stage.wait_for_wsrep_status("both are Primary", &[2], |wsrep| {
         wsrep.cluster_status == "Primary" && wsrep.cluster_size == 1 && wsrep.is_ready
     })?;
     stage
@@ -45,21 +48,21 @@ pub fn half_left_over(stage: &Stage) -> Result<()> {
     stage
         .cluster
         .kubectl(&["scale", "statefulset/db", "--replicas=2"])?;
-    wait_until("the smaller half is gone", SOON, || {
+    wait_until("the smaller half is gone", DEFAULT_WAIT_TIMEOUT, || {
         ensure!(stage.cluster.pods()?.len() == 2, "it is there");
         Ok(())
     })?;
     cut.into_iter().try_for_each(ActiveFault::heal)?;
-    let before = kept(stage, 2)?;
+    let before = retained_pvc_uid(stage, 2)?;
 
     let refused = |volumes: &str| {
-        let refused = scale(stage, 3, &[volumes], 5)?;
-        says(&refused, "MDB752")?;
-        says(
+        let refused = run_scale(stage, 3, &[volumes], 5)?;
+        ensure_stdout_contains(&refused, "MDB752")?;
+        ensure_stdout_contains(
             &refused,
             "db-2 was alone in a primary component when it ended",
         )?;
-        plugin(stage, &["operation", "abort", "db", "-y"], 0)?;
+        run_and_log_duration(stage, &["operation", "abort", "db", "-y"], 0)?;
         Ok::<_, anyhow::Error>(refused)
     };
     refused("--reuse-pvcs")?;
@@ -70,20 +73,23 @@ pub fn half_left_over(stage: &Stage) -> Result<()> {
         .find(|word| word.starts_with("--accept-data-loss="))
         .map(str::to_owned);
     let words = words.context("it does not say how the loss is accepted")?;
-    let stays = plugin(stage, &["pvc", "prune", "db", "-y"], 5)?;
-    says(
+    let stays = run_and_log_duration(stage, &["pvc", "prune", "db", "-y"], 5)?;
+    ensure_stdout_contains(
         &stays,
         "its server was alone in a primary component when it ended",
     )?;
     ensure!(
-        kept(stage, 2)? == before && stage.cluster.pods()?.len() == 2,
+        retained_pvc_uid(stage, 2)? == before && stage.cluster.pods()?.len() == 2,
         "the volume was touched"
     );
-    on_volume(stage, 2, "grep -q '^safe_to_bootstrap: 1' grastate.dat")?;
-    let done = written(stage, &WriteTarget::Any, 3, || {
-        scale(stage, 3, &["--prune-pvcs", &words], 0).map(drop)
+    run_script_on_volume(stage, 2, "grep -q '^safe_to_bootstrap: 1' grastate.dat")?;
+    let done = run_under_load_and_verify(stage, &WriteTarget::Any, 3, || {
+        run_scale(stage, 3, &["--prune-pvcs", &words], 0).map(drop)
     })?;
-    ensure!(kept(stage, 2)? != before, "the volume is the old one");
+    ensure!(
+        retained_pvc_uid(stage, 2)? != before,
+        "the volume is the old one"
+    );
     for ordinal in 0..3 {
         let rows = stage
             .cluster
@@ -93,7 +99,7 @@ pub fn half_left_over(stage: &Stage) -> Result<()> {
             "db-{ordinal}: {rows}"
         );
     }
-    record(
+    record_scale_result(
         stage,
         "the left-over volume of a split-brain half, behind the group, with a row of its own",
         "refused to reuse or delete it, `scale` and `pvc prune`; deleted it only when its loss was accepted by name",

@@ -14,24 +14,26 @@ use bed::testing::shape::{ClusterKind, ManifestSource, WRITER_DATABASE};
 use bed::testing::writers::{AcknowledgedRows, WriteTarget, Writers};
 use serde_json::{Value, json};
 
-use crate::operations::{done, kill_when, says, told};
-use crate::permissions::by_the_page;
-use crate::stage::{Expected, SOON, Stage};
-use crate::upgrade::PATIENT;
+use crate::operations::{
+    describe_output, run_and_kill_on_cluster_state, run_expecting_exit, stdout_contains,
+};
+use crate::permissions::run_with_documented_roles;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 const WRITERS: usize = 3;
 
 /// A backup is made while writers write, and restored; then what was replaced is restored.
-pub fn there_and_back(stage: &Stage) -> Result<()> {
+pub fn there_and_back(stage: &TestStage) -> Result<()> {
     let is_operated = stage.cluster.shape.source == ManifestSource::Operator;
     let target = match stage.cluster.shape.kind {
         ClusterKind::Replication if is_operated => WriteTarget::Service("db-primary".to_owned()),
         ClusterKind::Replication => WriteTarget::Writable,
         _ => WriteTarget::Any,
     };
-    let log = stage.folder.join("acknowledged");
-    let backup = stage.folder.join("backup");
-    let before = stage.folder.join("before");
+    let log = stage.artifacts_folder.join("acknowledged");
+    let backup = stage.artifacts_folder.join("backup");
+    let before = stage.artifacts_folder.join("before");
     let backup = backup.to_str().context("a path")?;
     let before = before.to_str().context("a path")?;
     let writers = Writers::start_with_delay(
@@ -44,21 +46,28 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
     // mariadb-operator grants the account its permissions some seconds after it reports the cluster
     // as ready.
     let first = first_rows(&log)?;
-    let create = ["backup", "create", "db", "--to", backup, PATIENT];
+    let create = [
+        "backup",
+        "create",
+        "db",
+        "--to",
+        backup,
+        LONG_POD_TIMEOUT_FLAG,
+    ];
     let made = if is_operated {
-        done(stage, &create, 0)?
+        run_expecting_exit(stage, &create, 0)?
     } else {
-        by_the_page(stage, &create)?
+        run_with_documented_roles(stage, &create)?
     };
     let has_position = cluster_has_gtids(stage)?;
     ensure!(
-        has_position != says(&made, "GTID not known"),
+        has_position != stdout_contains(&made, "GTID not known"),
         "{}",
-        told(&made)
+        describe_output(&made)
     );
     std::thread::sleep(Duration::from_secs(1));
     let written = writers.stop()?;
-    done(stage, &["backup", "verify", backup], 0)?;
+    run_expecting_exit(stage, &["backup", "verify", backup], 0)?;
 
     let began = Instant::now();
     let restore = [
@@ -69,15 +78,19 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
         "--save-to",
         before,
         "--yes",
-        PATIENT,
+        LONG_POD_TIMEOUT_FLAG,
     ];
     let ended = if is_operated {
-        done(stage, &restore, 0)?
+        run_expecting_exit(stage, &restore, 0)?
     } else {
-        by_the_page(stage, &restore)?
+        run_with_documented_roles(stage, &restore)?
     };
     let took = began.elapsed();
-    ensure!(says(&ended, "Restored trial on db"), "{}", told(&ended));
+    ensure!(
+        stdout_contains(&ended, "Restored trial on db"),
+        "{}",
+        describe_output(&ended)
+    );
     // The backup holds everything that was acknowledged before it began, and less than there is
     // now.
     oracle::check_final_state(&stage.cluster, &first)?;
@@ -87,7 +100,7 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
     );
 
     let again = before.to_owned() + "-again";
-    done(
+    run_expecting_exit(
         stage,
         &[
             "restore",
@@ -97,15 +110,15 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
             "--save-to",
             &again,
             "--yes",
-            PATIENT,
+            LONG_POD_TIMEOUT_FLAG,
         ],
         0,
     )?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
 
-    stage.cluster.wait_healthy(SOON)?;
-    stage.status(&Expected::default())?;
-    stage.record(TrialRecord {
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
+    stage.expect_status(&ExpectedStatus::default())?;
+    stage.record_result(TrialRecord {
         fault: "a backup is made while writers write, and restored".to_owned(),
         plugin_actions: "every row that was acknowledged before it began was in it; what it replaced could be restored as well".to_owned(),
         duration: Some(took),
@@ -114,7 +127,7 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
 }
 
 /// Whether the server that is backed up, the last one, has a binary log.
-fn cluster_has_gtids(stage: &Stage) -> Result<bool> {
+fn cluster_has_gtids(stage: &TestStage) -> Result<bool> {
     let last = u32::try_from(stage.cluster.pods()?.len())? - 1;
     Ok(stage
         .cluster
@@ -124,11 +137,11 @@ fn cluster_has_gtids(stage: &Stage) -> Result<bool> {
 
 /// Physical backups on a PVC and in a local file: a server starts on them, and the changes since
 /// then are applied up to a second between the last row of the writers and the loss of a table.
-pub fn to_a_second(stage: &Stage) -> Result<()> {
+pub fn to_a_second(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
-    create_claim(stage, "backups")?;
-    let log = stage.folder.join("to-a-second");
-    let local = stage.folder.join("physical");
+    create_pvc(stage, "backups")?;
+    let log = stage.artifacts_folder.join("to-a-second");
+    let local = stage.artifacts_folder.join("physical");
     let local = local.to_str().context("a path")?;
     let writers = Writers::start_with_delay(
         cluster,
@@ -142,9 +155,9 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
     // The roles of the page are for sets without an operator.
     let run = |args: &[&str]| {
         if is_operated {
-            done(stage, args, 0)
+            run_expecting_exit(stage, args, 0)
         } else {
-            by_the_page(stage, args)
+            run_with_documented_roles(stage, args)
         }
     };
     run(&[
@@ -158,11 +171,11 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
     ])?;
     let listed = run(&["backup", "list", "pvc/backups"])?;
     ensure!(
-        says(&listed, "base") && says(&listed, "physical"),
+        stdout_contains(&listed, "base") && stdout_contains(&listed, "physical"),
         "{}",
-        told(&listed)
+        describe_output(&listed)
     );
-    done(
+    run_expecting_exit(
         stage,
         &[
             "backup", "create", "db", "--method", "physical", "--to", local,
@@ -184,20 +197,24 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
     let at = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
     std::thread::sleep(Duration::from_secs(2));
     let primary = if cluster.shape.kind == ClusterKind::Replication {
-        crate::switchover::primary(stage)?
+        crate::switchover::primary_ordinal(stage)?
     } else {
         0
     };
     rotate_logs()?;
     cluster.sql(primary, &format!("DROP TABLE {WRITER_DATABASE}.w0"))?;
 
-    ensure!(says(
+    ensure!(stdout_contains(
         &run(&["backup", "verify", local, "--level", "prepare"])?,
         "no server was started"
     ));
     for backup in ["pvc/backups/base", local] {
         let verified = run(&["backup", "verify", backup, "--level", "start"])?;
-        ensure!(says(&verified, "without an error"), "{}", told(&verified));
+        ensure!(
+            stdout_contains(&verified, "without an error"),
+            "{}",
+            describe_output(&verified)
+        );
     }
     let began = Instant::now();
     let restore = [
@@ -208,22 +225,26 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
         "--save-to",
         &format!("{local}-before"),
         "--yes",
-        PATIENT,
+        LONG_POD_TIMEOUT_FLAG,
     ];
     if cluster.sql(primary, "SELECT @@log_bin")? == "1" {
-        done(stage, &[&restore[..], &["--to-time", &at]].concat(), 0)?;
+        run_expecting_exit(stage, &[&restore[..], &["--to-time", &at]].concat(), 0)?;
         oracle::check_final_state(cluster, &written.acknowledged)?;
     } else {
-        let refused = done(stage, &[&restore[..], &["--to-time", &at]].concat(), 5)?;
-        ensure!(refused.stderr.contains("binary log"), "{}", told(&refused));
-        done(stage, &restore, 0)?;
+        let refused = run_expecting_exit(stage, &[&restore[..], &["--to-time", &at]].concat(), 5)?;
+        ensure!(
+            refused.stderr.contains("binary log"),
+            "{}",
+            describe_output(&refused)
+        );
+        run_expecting_exit(stage, &restore, 0)?;
         oracle::check_final_state(cluster, &first)?;
     }
     let took = began.elapsed();
     cluster.kubectl(&["delete", "pvc", "backups", "--wait=false"])?;
-    cluster.wait_healthy(SOON)?;
-    stage.status(&Expected::default())?;
-    stage.record(TrialRecord {
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
+    stage.expect_status(&ExpectedStatus::default())?;
+    stage.record_result(TrialRecord {
         fault: "a table is dropped, and a physical backup from before is restored".to_owned(),
         plugin_actions: format!(
             "every row that was acknowledged before the table was dropped is there again; clients waited {:.2} s at most while the \
@@ -237,9 +258,9 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
 
 /// What each method costs the writers: rows per second, and the longest time without an
 /// acknowledgement.
-pub fn beside_writers(stage: &Stage) -> Result<()> {
+pub fn beside_writers(stage: &TestStage) -> Result<()> {
     add_large_table(stage)?;
-    let log = stage.folder.join("acknowledged");
+    let log = stage.artifacts_folder.join("acknowledged");
     let writers = Writers::start_steady(
         &stage.cluster,
         &open_member(stage),
@@ -248,16 +269,23 @@ pub fn beside_writers(stage: &Stage) -> Result<()> {
         &log,
     )?;
     // It waits until the replica has the large table.
-    done(stage, &["backup", "create", "db", PATIENT], 0)?;
+    run_expecting_exit(stage, &["backup", "create", "db", LONG_POD_TIMEOUT_FLAG], 0)?;
     let rows = || fs::read_to_string(&log).map(|log| log.lines().count());
     let mut figures = Vec::new();
     for method in ["none", "logical", "physical", "snapshot"] {
         let (before, began, _) = (rows()?, Instant::now(), writers.longest_gap());
         match method {
             "none" => std::thread::sleep(Duration::from_secs(5)),
-            _ => drop(done(
+            _ => drop(run_expecting_exit(
                 stage,
-                &["backup", "create", "db", "--method", method, PATIENT],
+                &[
+                    "backup",
+                    "create",
+                    "db",
+                    "--method",
+                    method,
+                    LONG_POD_TIMEOUT_FLAG,
+                ],
                 0,
             )?),
         }
@@ -269,7 +297,7 @@ pub fn beside_writers(stage: &Stage) -> Result<()> {
     }
     let written = writers.stop()?.acknowledged;
     oracle::check_final_state(&stage.cluster, &written)?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "none: backups beside writers".to_owned(),
         plugin_actions: figures.join("; "),
         duration: None,
@@ -278,7 +306,7 @@ pub fn beside_writers(stage: &Stage) -> Result<()> {
 }
 
 /// mariadb-operator makes backups on demand, as its own objects describe them.
-pub fn by_the_operator(stage: &Stage) -> Result<()> {
+pub fn by_the_operator(stage: &TestStage) -> Result<()> {
     let storage = json!({"persistentVolumeClaim": {
         "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": stage.cluster.shape.size}},
     }});
@@ -314,13 +342,17 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
             json!({"schedule": {"cron": "0 3 1 1 *", "suspend": true}}),
         ),
     ])?;
-    wait_until("the operator has made their CronJobs", SOON, || {
-        stage
-            .cluster
-            .kubectl(&["get", "cronjob", "yearly", "broken"])
-            .map(drop)
-    })?;
-    let written = writing(stage)?.0.stop()?.acknowledged;
+    wait_until(
+        "the operator has made their CronJobs",
+        DEFAULT_WAIT_TIMEOUT,
+        || {
+            stage
+                .cluster
+                .kubectl(&["get", "cronjob", "yearly", "broken"])
+                .map(drop)
+        },
+    )?;
+    let written = start_writers(stage)?.0.stop()?.acknowledged;
     let mut took = Duration::ZERO;
     let mut runs = vec!["backup/yearly"];
     // It copies replicas only.
@@ -329,15 +361,15 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
     }
     for run in runs {
         let began = Instant::now();
-        let ended = done(stage, &["backup", "create", "db", "--to", run], 0)?;
+        let ended = run_expecting_exit(stage, &["backup", "create", "db", "--to", run], 0)?;
         ensure!(
-            says(&ended, "mariadb-operator has backed up"),
+            stdout_contains(&ended, "mariadb-operator has backed up"),
             "{}",
-            told(&ended)
+            describe_output(&ended)
         );
         took = took.max(began.elapsed());
     }
-    let failed = done(
+    let failed = run_expecting_exit(
         stage,
         &["backup", "create", "db", "--to", "backup/broken"],
         1,
@@ -346,18 +378,19 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
         failed.stderr.contains("has not succeeded yet")
             && failed.stderr.contains("BackoffLimitExceeded"),
         "{}",
-        told(&failed)
+        describe_output(&failed)
     );
-    let status = done(stage, &["status", "db"], 0)?;
+    let status = run_expecting_exit(stage, &["status", "db"], 0)?;
     ensure!(
-        says(&status, "ago: backup/yearly") || says(&status, "ago: physicalbackup/model"),
+        stdout_contains(&status, "ago: backup/yearly")
+            || stdout_contains(&status, "ago: physicalbackup/model"),
         "{}",
-        told(&status)
+        describe_output(&status)
     );
     restore_those_of_the_operator(stage, &written)?;
-    done(stage, &["suspend", "db", "--yes", PATIENT], 0)?;
+    run_expecting_exit(stage, &["suspend", "db", "--yes", LONG_POD_TIMEOUT_FLAG], 0)?;
     ensure!(
-        done(
+        run_expecting_exit(
             stage,
             &["backup", "create", "db", "--to", "physicalbackup/model"],
             5
@@ -365,13 +398,17 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
         .stderr
         .contains("suspended")
     );
-    done(stage, &["unsuspend", "db", "--yes", PATIENT], 0)?;
+    run_expecting_exit(
+        stage,
+        &["unsuspend", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+        0,
+    )?;
     stage.cluster.kubectl(&[
         "delete",
         "backups.k8s.mariadb.com,physicalbackups.k8s.mariadb.com",
         "--all",
     ])?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "none: mariadb-operator is asked for backups".to_owned(),
         plugin_actions: "waited for their end, reported the one that failed, and restored the others"
             .to_owned(),
@@ -381,10 +418,10 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
 }
 
 /// From `backup show` to the files, as a user finds them.
-fn restore_those_of_the_operator(stage: &Stage, written: &AcknowledgedRows) -> Result<()> {
+fn restore_those_of_the_operator(stage: &TestStage, written: &AcknowledgedRows) -> Result<()> {
     let document = |args: &[&str], exit| {
         Ok::<Value, anyhow::Error>(serde_json::from_str(
-            &done(stage, &[args, &["-o", "json"]].concat(), exit)?.stdout,
+            &run_expecting_exit(stage, &[args, &["-o", "json"]].concat(), exit)?.stdout,
         )?)
     };
     let shown = document(&["backup", "show", "db"], 3)?;
@@ -419,7 +456,7 @@ fn restore_those_of_the_operator(stage: &Stage, written: &AcknowledgedRows) -> R
             _ => schedule["object"].as_str().context("an object")?.to_owned(),
         };
         stage.cluster.sql(
-            crate::restore::writable(stage)?,
+            crate::restore::writable_ordinal(stage)?,
             &format!("DROP TABLE {WRITER_DATABASE}.w0"),
         )?;
         let method = if name.contains(".xb") {
@@ -427,10 +464,17 @@ fn restore_those_of_the_operator(stage: &Stage, written: &AcknowledgedRows) -> R
         } else {
             "logical"
         };
-        done(
+        run_expecting_exit(
             stage,
             &[
-                "restore", "db", "--from", &place, "--method", method, "--yes", PATIENT,
+                "restore",
+                "db",
+                "--from",
+                &place,
+                "--method",
+                method,
+                "--yes",
+                LONG_POD_TIMEOUT_FLAG,
             ],
             0,
         )?;
@@ -440,14 +484,14 @@ fn restore_those_of_the_operator(stage: &Stage, written: &AcknowledgedRows) -> R
 }
 
 /// Backups whose volume is full, or whose plugin or server is killed: no partial backup counts.
-pub fn cut(stage: &Stage) -> Result<()> {
+pub fn cut(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     cluster.apply(&[json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "cut"},
         "spec": {"accessModes": ["ReadWriteOnce"], "storageClassName": "bed-ext4", "resources": {"requests": {"storage": "64Mi"}}},
     })])?;
     add_large_table(stage)?;
-    let full = done(
+    let full = run_expecting_exit(
         stage,
         &[
             "backup",
@@ -463,10 +507,10 @@ pub fn cut(stage: &Stage) -> Result<()> {
     ensure!(
         full.stderr.contains("No space left on device"),
         "{}",
-        told(&full)
+        describe_output(&full)
     );
 
-    let file = stage.folder.join("cut");
+    let file = stage.artifacts_folder.join("cut");
     let create = [
         "backup",
         "create",
@@ -478,11 +522,11 @@ pub fn cut(stage: &Stage) -> Result<()> {
         "--to",
         file.to_str().context("a path")?,
     ];
-    let part = stage.folder.join("cut.part");
+    let part = stage.artifacts_folder.join("cut.part");
     let grows = |_: &serde_json::Value, _: &[String]| {
         fs::metadata(&part).is_ok_and(|part| part.len() > 1 << 20)
     };
-    kill_when(stage, &create, grows)?;
+    run_and_kill_on_cluster_state(stage, &create, grows)?;
     ensure!(!file.exists(), "a part has the name of the backup");
     fs::remove_file(&part)?;
     let began = Instant::now();
@@ -492,7 +536,7 @@ pub fn cut(stage: &Stage) -> Result<()> {
         .stdout(std::process::Stdio::piped())
         .stderr(std::process::Stdio::piped())
         .spawn()?;
-    wait_until("the backup arrives", SOON, || {
+    wait_until("the backup arrives", DEFAULT_WAIT_TIMEOUT, || {
         ensure!(
             fs::metadata(&part).is_ok_and(|part| part.len() > 1 << 20),
             "not yet"
@@ -506,10 +550,10 @@ pub fn cut(stage: &Stage) -> Result<()> {
         "{ended:?}"
     );
     let took = began.elapsed();
-    cluster.wait_healthy(SOON * 2)?;
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT * 2)?;
     cluster.sql(0, &format!("DROP TABLE {WRITER_DATABASE}.large"))?;
     cluster.kubectl(&["delete", "pvc", "cut", "--wait=false"])?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "the server or the plugin is killed while a backup is made, or its volume is full"
             .to_owned(),
         plugin_actions: "reported the failure; no part of a backup has the name of one".to_owned(),
@@ -519,15 +563,22 @@ pub fn cut(stage: &Stage) -> Result<()> {
 }
 
 /// The plugin is killed while the databases are being replaced.
-pub fn killed(stage: &Stage) -> Result<()> {
-    let log = stage.folder.join("killed");
-    let backup = stage.folder.join("older");
-    let before = stage.folder.join("newer");
+pub fn killed(stage: &TestStage) -> Result<()> {
+    let log = stage.artifacts_folder.join("killed");
+    let backup = stage.artifacts_folder.join("older");
+    let before = stage.artifacts_folder.join("newer");
     let backup = backup.to_str().context("a path")?;
     let before = before.to_str().context("a path")?;
-    done(
+    run_expecting_exit(
         stage,
-        &["backup", "create", "db", "--to", backup, PATIENT],
+        &[
+            "backup",
+            "create",
+            "db",
+            "--to",
+            backup,
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         0,
     )?;
     let writers = Writers::start_with_delay(
@@ -544,7 +595,7 @@ pub fn killed(stage: &Stage) -> Result<()> {
         let query = "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_NAME = 'swapped'";
         stage.cluster.sql(0, query).is_ok_and(|count| count == "1")
     };
-    kill_when(
+    run_and_kill_on_cluster_state(
         stage,
         &[
             "restore",
@@ -554,13 +605,17 @@ pub fn killed(stage: &Stage) -> Result<()> {
             "--save-to",
             before,
             "--yes",
-            PATIENT,
+            LONG_POD_TIMEOUT_FLAG,
         ],
         is_swapped,
     )?;
-    done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
+    run_expecting_exit(
+        stage,
+        &["operation", "abort", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+        0,
+    )?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "the plugin is killed during a restore".to_owned(),
         plugin_actions: "`operation abort` swapped the former tables back".to_owned(),
         duration: Some(began.elapsed()),
@@ -568,7 +623,7 @@ pub fn killed(stage: &Stage) -> Result<()> {
     })
 }
 
-pub fn create_claim(stage: &Stage, name: &str) -> Result<()> {
+pub fn create_pvc(stage: &TestStage, name: &str) -> Result<()> {
     stage.cluster.apply(&[json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name},
         "spec": {"accessModes": ["ReadWriteOnce"], "storageClassName": "bed-dir", "resources": {"requests": {"storage": "1Gi"}}},
@@ -576,7 +631,7 @@ pub fn create_claim(stage: &Stage, name: &str) -> Result<()> {
 }
 
 /// 100 MB that cannot be compressed, so that a backup takes some seconds.
-pub fn add_large_table(stage: &Stage) -> Result<()> {
+pub fn add_large_table(stage: &TestStage) -> Result<()> {
     stage.cluster.sql(
         0,
         &format!("CREATE OR REPLACE TABLE {WRITER_DATABASE}.large (b BLOB) ENGINE=InnoDB"),
@@ -589,21 +644,26 @@ pub fn add_large_table(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// Writers that have written some rows, and these rows.
-pub fn writing(stage: &Stage) -> Result<(Writers, AcknowledgedRows)> {
-    writing_to(stage, &open_member(stage))
+/// Starts clients that keep inserting rows. Returns the clients, and the first rows that the server
+/// has acknowledged.
+pub fn start_writers(stage: &TestStage) -> Result<(Writers, AcknowledgedRows)> {
+    start_writers_on(stage, &open_member(stage))
 }
 
-/// Starts writers on `target`, and returns them with their first rows.
-pub fn writing_to(stage: &Stage, target: &WriteTarget) -> Result<(Writers, AcknowledgedRows)> {
-    let log = stage.folder.join("acknowledged");
+/// Starts clients that keep inserting rows on `target`. Returns the clients, and the first rows
+/// that the server has acknowledged.
+pub fn start_writers_on(
+    stage: &TestStage,
+    target: &WriteTarget,
+) -> Result<(Writers, AcknowledgedRows)> {
+    let log = stage.artifacts_folder.join("acknowledged");
     let cluster = &stage.cluster;
     let writers =
         Writers::start_with_delay(cluster, target, WRITERS, Duration::from_millis(20), &log)?;
     Ok((writers, first_rows(&log)?))
 }
 
-fn open_member(stage: &Stage) -> WriteTarget {
+fn open_member(stage: &TestStage) -> WriteTarget {
     if stage.cluster.shape.kind == ClusterKind::Replication {
         WriteTarget::Writable
     } else {
@@ -613,7 +673,7 @@ fn open_member(stage: &Stage) -> WriteTarget {
 
 /// Waits until the writers have written rows, and returns these rows.
 fn first_rows(log: &Path) -> Result<AcknowledgedRows> {
-    wait_until("the writers write", SOON, || {
+    wait_until("the writers write", DEFAULT_WAIT_TIMEOUT, || {
         let rows = acknowledged(&fs::read_to_string(log)?).row_count();
         ensure!(rows > 100, "{rows} rows");
         Ok(())
@@ -637,22 +697,36 @@ fn acknowledged(log: &str) -> AcknowledgedRows {
 
 /// In an image without `socat`, local backups of both methods are restored as SQL, and copies
 /// between pods travel through exec.
-pub fn without_socat(stage: &Stage) -> Result<()> {
-    let written = writing(stage)?.0.stop()?.acknowledged;
+pub fn without_socat(stage: &TestStage) -> Result<()> {
+    let written = start_writers(stage)?.0.stop()?.acknowledged;
     for method in ["logical", "physical"] {
-        done(
+        run_expecting_exit(
             stage,
             &[
-                "backup", "create", "db", "--method", method, "--to", method, PATIENT,
+                "backup",
+                "create",
+                "db",
+                "--method",
+                method,
+                "--to",
+                method,
+                LONG_POD_TIMEOUT_FLAG,
             ],
             0,
         )?;
         stage
             .cluster
             .sql(0, &format!("DROP TABLE {WRITER_DATABASE}.w0"))?;
-        done(
+        run_expecting_exit(
             stage,
-            &["restore", "db", "--from", method, "--yes", PATIENT],
+            &[
+                "restore",
+                "db",
+                "--from",
+                method,
+                "--yes",
+                LONG_POD_TIMEOUT_FLAG,
+            ],
             0,
         )?;
         oracle::check_final_state(&stage.cluster, &written)?;

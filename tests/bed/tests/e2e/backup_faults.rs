@@ -15,10 +15,13 @@ use bed::testing::oracle;
 use bed::testing::run::{ProcessOutput, run_with_timeout, wait_until};
 use bed::testing::shape::{ClusterKind, WRITER_DATABASE};
 
-use crate::backup::{add_large_table, create_claim, writing};
-use crate::operations::{done, kill_when, pods, says, told};
-use crate::stage::{SOON, Stage};
-use crate::upgrade::PATIENT;
+use crate::backup::{add_large_table, create_pvc, start_writers};
+use crate::operations::{
+    describe_output, list_server_pod_names, run_and_kill_on_cluster_state, run_expecting_exit,
+    stdout_contains,
+};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 const KEY: &str = "key-of-the-trial";
 
@@ -67,16 +70,16 @@ impl ObjectStore {
                 .spawn()?,
             address,
         };
-        wait_until("the object store listens", SOON, || {
+        wait_until("the object store listens", DEFAULT_WAIT_TIMEOUT, || {
             Ok(TcpStream::connect(&store.address).map(drop)?)
         })?;
         Ok(store)
     }
 
-    fn command(&self, stage: &Stage, args: &str, key: &str) -> Command {
+    fn command(&self, stage: &TestStage, args: &str, key: &str) -> Command {
         let args: Vec<&str> = args
             .split(' ')
-            .chain(["-n", &stage.cluster.namespace, PATIENT])
+            .chain(["-n", &stage.cluster.namespace, LONG_POD_TIMEOUT_FLAG])
             .collect();
         let mut command = stage.plugin.command(&args);
         command.envs([
@@ -97,22 +100,24 @@ impl Drop for ObjectStore {
 }
 
 fn ends(command: Command, exit: i32, word: &str) -> Result<ProcessOutput> {
-    let ended = run_with_timeout(command, "", 4 * SOON)?;
+    let ended = run_with_timeout(command, "", 4 * DEFAULT_WAIT_TIMEOUT)?;
     ensure!(
-        ended.code == Some(exit) && told(&ended).contains(word) && !told(&ended).contains(KEY),
+        ended.code == Some(exit)
+            && describe_output(&ended).contains(word)
+            && !describe_output(&ended).contains(KEY),
         "{word}: {}",
-        told(&ended)
+        describe_output(&ended)
     );
     Ok(ended)
 }
 
-pub fn bucket(stage: &Stage) -> Result<()> {
+pub fn bucket(stage: &TestStage) -> Result<()> {
     let create = |name: &str| format!("backup create db --method physical --to s3://shop/{name}");
-    let written = writing(stage)?.0.stop()?.acknowledged;
+    let written = start_writers(stage)?.0.stop()?.acknowledged;
     add_large_table(stage)?;
     let started = || {
-        let store = ObjectStore::start(&stage.folder, 2999)?;
-        wait_until("the bucket can be listed", SOON, || {
+        let store = ObjectStore::start(&stage.artifacts_folder, 2999)?;
+        wait_until("the bucket can be listed", DEFAULT_WAIT_TIMEOUT, || {
             ends(store.command(stage, "backup list s3://shop", KEY), 0, "").map(drop)
         })
         .map(|_| store)
@@ -125,9 +130,9 @@ pub fn bucket(stage: &Stage) -> Result<()> {
     )?;
     let command = store.command(stage, &create("cut"), KEY);
     let cut = thread::spawn(|| ends(command, 1, "object store"));
-    wait_until("the upload has begun", SOON, || {
+    wait_until("the upload has begun", DEFAULT_WAIT_TIMEOUT, || {
         ensure!(
-            fs::read_dir(stage.folder.join("objects/.minio.sys/multipart"))?
+            fs::read_dir(stage.artifacts_folder.join("objects/.minio.sys/multipart"))?
                 .next()
                 .is_some(),
             "not yet"
@@ -137,7 +142,7 @@ pub fn bucket(stage: &Stage) -> Result<()> {
     drop(store);
     cut.join().expect("it does not panic")?;
     is_unlocked(stage, 0)?;
-    let store = ObjectStore::start(&stage.folder, 2001)?;
+    let store = ObjectStore::start(&stage.artifacts_folder, 2001)?;
     ends(store.command(stage, &create("expired"), KEY), 1, "expired")?;
     drop(store);
     let store = started()?;
@@ -169,7 +174,7 @@ pub fn bucket(stage: &Stage) -> Result<()> {
         "is running",
     )?;
     oracle::check_final_state(&stage.cluster, &written)?;
-    stage.said(
+    stage.record_message(
         "the object store is killed, has an expired certificate, or rejects the key",
         "the backup failed, with the reason",
     )
@@ -177,7 +182,7 @@ pub fn bucket(stage: &Stage) -> Result<()> {
 
 /// The storage reports an error, or takes no snapshot and the plugin is killed while it holds the
 /// lock.
-pub fn snapshot(stage: &Stage) -> Result<()> {
+pub fn snapshot(stage: &TestStage) -> Result<()> {
     let create = |class| {
         [
             "backup",
@@ -189,37 +194,37 @@ pub fn snapshot(stage: &Stage) -> Result<()> {
             "db-2",
             "--snapshot-class",
             class,
-            PATIENT,
+            LONG_POD_TIMEOUT_FLAG,
         ]
     };
-    let (writers, _) = writing(stage)?;
-    let failed = done(stage, &create("none"), 1)?;
+    let (writers, _) = start_writers(stage)?;
+    let failed = run_expecting_exit(stage, &create("none"), 1)?;
     ensure!(
         failed.stderr.contains("VolumeSnapshotClass")
             && stage.cluster.get_object("volumesnapshot/cut").is_err(),
         "{}",
-        told(&failed)
+        describe_output(&failed)
     );
-    kill_when(stage, &create("stuck"), |_, _| {
+    run_and_kill_on_cluster_state(stage, &create("stuck"), |_, _| {
         stage.cluster.get_object("volumesnapshot/cut").is_ok()
     })?;
     is_unlocked(stage, 2)?;
     oracle::check_final_state(&stage.cluster, &writers.stop()?.acknowledged)?;
-    ensure!(says(
-        &done(stage, &["backup", "list", "volumesnapshot/cut"], 0)?,
+    ensure!(stdout_contains(
+        &run_expecting_exit(stage, &["backup", "list", "volumesnapshot/cut"], 0)?,
         "incomplete"
     ));
-    stage.said(
+    stage.record_message(
         "the plugin is killed while it blocks commits for a snapshot",
         "the lock ended, and the snapshot is listed as incomplete",
     )
 }
 
 /// The Job that receives a backup is deleted; then its node is switched off.
-pub fn receiver(stage: &Stage) -> Result<()> {
+pub fn receiver(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     add_large_table(stage)?;
-    create_claim(stage, "backups")?;
+    create_pvc(stage, "backups")?;
     for is_node in [false, true] {
         let place = format!("pvc/backups/{is_node}");
         let command = stage.plugin.command(&[
@@ -230,10 +235,10 @@ pub fn receiver(stage: &Stage) -> Result<()> {
             &place,
             "-n",
             &cluster.namespace,
-            PATIENT,
+            LONG_POD_TIMEOUT_FLAG,
         ]);
         let cut = thread::spawn(|| ends(command, 1, "the backup failed"));
-        wait_until("the backup is sent", SOON, || {
+        wait_until("the backup is sent", DEFAULT_WAIT_TIMEOUT, || {
             ensure!(
                 !stage
                     .faults
@@ -244,7 +249,7 @@ pub fn receiver(stage: &Stage) -> Result<()> {
             Ok(())
         })?;
         let helper = cluster.pod_named(
-            &pods(stage)?
+            &list_server_pod_names(stage)?
                 .into_iter()
                 .find(|pod| pod.contains("store"))
                 .unwrap_or_default(),
@@ -257,24 +262,24 @@ pub fn receiver(stage: &Stage) -> Result<()> {
         }
         cut.join().expect("it does not panic")?;
         drop(off);
-        cluster.wait_healthy(2 * SOON)?;
+        cluster.wait_healthy(2 * DEFAULT_WAIT_TIMEOUT)?;
         is_unlocked(stage, 0)?;
     }
     ensure!(
-        done(stage, &["backup", "list", "pvc/backups", "-o", "name"], 0)?
+        run_expecting_exit(stage, &["backup", "list", "pvc/backups", "-o", "name"], 0)?
             .stdout
             .is_empty(),
         "a part counts as a backup"
     );
-    stage.said(
+    stage.record_message(
         "the Job that stores a backup is deleted, or its node is switched off",
         "the backup failed, and is not listed",
     )
 }
 
-fn is_unlocked(stage: &Stage, ordinal: u32) -> Result<()> {
+fn is_unlocked(stage: &TestStage, ordinal: u32) -> Result<()> {
     let sql = |statement| stage.cluster.sql(ordinal, statement);
-    wait_until("the backup has ended on the server", SOON, || {
+    wait_until("the backup has ended on the server", DEFAULT_WAIT_TIMEOUT, || {
         ensure!(
             sql(
                 "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'SELECT /*!%'"

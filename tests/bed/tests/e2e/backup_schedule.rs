@@ -7,20 +7,20 @@ use bed::testing::run::{ProcessOutput, wait_until};
 use bed::testing::shape::ClusterKind;
 use serde_json::Value;
 
-use crate::backup::writing;
-use crate::operations::{says, told};
-use crate::permissions::by_the_page;
-use crate::stage::{SOON, Stage};
+use crate::backup::start_writers;
+use crate::operations::{describe_output, stdout_contains};
+use crate::permissions::run_with_documented_roles;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
 const CLAIM: &str = "pvc/scheduled";
 
 /// Runs a command with only the roles of `docs/rbac.md`.
-fn run(stage: &Stage, line: &str) -> Result<ProcessOutput> {
-    by_the_page(stage, &line.split(' ').collect::<Vec<_>>())
+fn run(stage: &TestStage, line: &str) -> Result<ProcessOutput> {
+    run_with_documented_roles(stage, &line.split(' ').collect::<Vec<_>>())
 }
 
 /// The names of the backups on the PVC, the newest first.
-fn list_backups(stage: &Stage) -> Result<Vec<String>> {
+fn list_backups(stage: &TestStage) -> Result<Vec<String>> {
     let listed = run(stage, &format!("backup list {CLAIM} -o json"))?;
     let list: Value = serde_json::from_str(&listed.stdout)?;
     let backups = list["backups"].as_array().context("a list of backups")?;
@@ -33,12 +33,12 @@ fn list_backups(stage: &Stage) -> Result<Vec<String>> {
 
 /// The CronJob makes backups that a server starts on, also while a pod is down, and keeps only the
 /// newest one.
-pub fn by_cron_job(stage: &Stage) -> Result<()> {
+pub fn by_cron_job(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let schedule = format!(
         "backup schedule db --by cronjob --cron @monthly --to {CLAIM} --size 200Mi --keep 1 -y --timeout 3m"
     );
-    writing(stage)?.0.stop()?;
+    start_writers(stage)?.0.stop()?;
     run(stage, &schedule)?;
     let first = list_backups(stage)?;
 
@@ -60,10 +60,14 @@ pub fn by_cron_job(stage: &Stage) -> Result<()> {
     run(stage, &format!("backup prune {CLAIM} --keep 1 -y"))?;
     ensure!(list_backups(stage)? == second, "the only backup stays");
 
-    cluster.wait_healthy(3 * SOON)?;
-    wait_until("status shows the backup", SOON, || {
+    cluster.wait_healthy(3 * DEFAULT_WAIT_TIMEOUT)?;
+    wait_until("status shows the backup", DEFAULT_WAIT_TIMEOUT, || {
         let status = run(stage, "status db --fail-on never")?;
-        ensure!(says(&status, "ago: cronjob/db-backup"), "{}", told(&status));
+        ensure!(
+            stdout_contains(&status, "ago: cronjob/db-backup"),
+            "{}",
+            describe_output(&status)
+        );
         Ok(())
     })?;
 
@@ -71,7 +75,7 @@ pub fn by_cron_job(stage: &Stage) -> Result<()> {
     let left = cluster.kubectl(&["get", "cronjobs,configmaps", "-o", "name"])?;
     ensure!(!left.contains("db-backup"), "{left}");
     cluster.kubectl(&["delete", CLAIM, "--wait=false"])?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "a pod is deleted before a scheduled backup".to_owned(),
         plugin_actions: "backed up another server, and then deleted the older backup".to_owned(),
         duration: None,
@@ -81,9 +85,9 @@ pub fn by_cron_job(stage: &Stage) -> Result<()> {
 
 /// On a cluster without any backup object: a first backup, a schedule, and two restores, after
 /// which nothing has piled up.
-pub fn by_the_operator(stage: &Stage) -> Result<()> {
+pub fn by_the_operator(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
-    let written = writing(stage)?.0.stop()?.acknowledged;
+    let written = start_writers(stage)?.0.stop()?.acknowledged;
     let count = |kind: &str| {
         Ok::<_, anyhow::Error>(
             cluster
@@ -118,9 +122,10 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
     );
     let shown = run(stage, "backup show db")?;
     ensure!(
-        says(&shown, "succeeded") && says(&shown, "physicalbackup/db-backup 0 0 1 * * ok"),
+        stdout_contains(&shown, "succeeded")
+            && stdout_contains(&shown, "physicalbackup/db-backup 0 0 1 * * ok"),
         "{}",
-        told(&shown)
+        describe_output(&shown)
     );
 
     run(stage, "backup schedule db --remove -y")?;
@@ -130,7 +135,7 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
         "--all",
     ])?;
     cluster.kubectl(&["delete", CLAIM, "pvc/first", "--wait=false"])?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "none: mariadb-operator has no backup object yet".to_owned(),
         plugin_actions: "created Backup, PhysicalBackup and Restore objects, and left no copies"
             .to_owned(),

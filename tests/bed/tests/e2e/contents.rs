@@ -7,9 +7,9 @@ use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
 use bed::testing::shape::ClusterKind;
 
-use crate::operations::{done, told};
-use crate::stage::{SOON, Stage};
-use crate::upgrade::PATIENT;
+use crate::operations::{describe_output, run_expecting_exit};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 /// On the server that is written. The value is larger than a packet as soon as it is written in
 /// hexadecimal.
@@ -41,12 +41,12 @@ const SUM: &str = "SELECT (SELECT HEX(t) FROM odd.texts), (SELECT MD5(b) FROM od
 const SETTINGS: &str =
     "SELECT @@GLOBAL.max_allowed_packet, @@GLOBAL.wsrep_mode, @@GLOBAL.read_only";
 
-pub fn unusual(stage: &Stage) -> Result<()> {
+pub fn unusual(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let all: Vec<u32> = (0..u32::try_from(cluster.pods()?.len())?).collect();
     let is_galera = cluster.shape.kind == ClusterKind::Galera;
     let primary = if cluster.shape.kind == ClusterKind::Replication {
-        crate::switchover::primary(stage)?
+        crate::switchover::primary_ordinal(stage)?
     } else {
         0
     };
@@ -81,25 +81,38 @@ pub fn unusual(stage: &Stage) -> Result<()> {
         before.starts_with("F09F9880C3A9") && before.contains("\t2\t2\t3"),
         "{before}"
     );
-    wait_until("every server has the rows", SOON, || same(&before))?;
+    wait_until("every server has the rows", DEFAULT_WAIT_TIMEOUT, || {
+        same(&before)
+    })?;
     let settings = cluster.sql(primary, SETTINGS)?;
 
-    let backup = stage.folder.join("unusual");
-    let saved = stage.folder.join("unusual-before");
+    let backup = stage.artifacts_folder.join("unusual");
+    let saved = stage.artifacts_folder.join("unusual-before");
     let backup = backup.to_str().context("a path")?;
     let saved = saved.to_str().context("a path")?;
-    let made = done(
+    let made = run_expecting_exit(
         stage,
-        &["backup", "create", "db", "--to", backup, PATIENT],
+        &[
+            "backup",
+            "create",
+            "db",
+            "--to",
+            backup,
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         0,
     )?;
-    ensure!(made.stdout.contains("odd.broken"), "{}", told(&made));
-    done(stage, &["backup", "verify", backup, "--level", "start"], 0)?;
+    ensure!(
+        made.stdout.contains("odd.broken"),
+        "{}",
+        describe_output(&made)
+    );
+    run_expecting_exit(stage, &["backup", "verify", backup, "--level", "start"], 0)?;
     cluster.sql(primary, "UPDATE odd.texts SET t = 'lost'")?;
     cluster.sql(primary, "DROP TABLE odd.large, odd.audited, odd.old")?;
 
     let began = Instant::now();
-    done(
+    run_expecting_exit(
         stage,
         &[
             "restore",
@@ -109,12 +122,16 @@ pub fn unusual(stage: &Stage) -> Result<()> {
             "--save-to",
             saved,
             "--yes",
-            PATIENT,
+            LONG_POD_TIMEOUT_FLAG,
         ],
         0,
     )?;
     let took = began.elapsed();
-    wait_until("every server has the rows again", SOON, || same(&before))?;
+    wait_until(
+        "every server has the rows again",
+        DEFAULT_WAIT_TIMEOUT,
+        || same(&before),
+    )?;
     let after = cluster.sql(primary, SETTINGS)?;
     ensure!(after == settings, "{settings} became {after}");
     let runs = |ordinal: &u32| {
@@ -132,8 +149,8 @@ pub fn unusual(stage: &Stage) -> Result<()> {
         cluster.exec(*ordinal, "rm -f \"$HOME/.my.cnf\"", "")?;
     }
     cluster.sql(primary, "DROP DATABASE odd")?;
-    cluster.wait_healthy(SOON)?;
-    stage.record(TrialRecord {
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
+    stage.record_result(TrialRecord {
         fault: "the databases have what dumps lose: emojis, large values, history, events, a broken view, MyISAM tables"
             .to_owned(),
         plugin_actions: "everything but the broken view, which it named, was on every server again".to_owned(),

@@ -11,8 +11,8 @@ use bed::testing::faults::ActiveFault;
 use bed::testing::run::wait_until;
 use serde_json::{Value, json};
 
-use crate::stage::Stage;
-use crate::status::galera::pc_bootstrap;
+use crate::stage::TestStage;
+use crate::status::galera::force_primary_component;
 
 #[path = "../../../contract/reduce.rs"]
 mod reduce;
@@ -21,15 +21,15 @@ mod reduce;
 /// after the other take half a minute.
 const SETTLES: Duration = Duration::from_secs(90);
 
-pub fn galera(stage: &Stage) -> Result<()> {
+pub fn galera(stage: &TestStage) -> Result<()> {
     keeps(stage, "galera.txt")
 }
 
-pub fn replication(stage: &Stage) -> Result<()> {
+pub fn replication(stage: &TestStage) -> Result<()> {
     keeps(stage, "replication.txt")
 }
 
-fn keeps(stage: &Stage, name: &str) -> Result<()> {
+fn keeps(stage: &TestStage, name: &str) -> Result<()> {
     let file = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../contract")
         .join(name);
@@ -54,7 +54,7 @@ fn keeps(stage: &Stage, name: &str) -> Result<()> {
     Ok(())
 }
 
-fn act(stage: &Stage, cuts: &mut Vec<ActiveFault>, action: &str) -> Result<()> {
+fn act(stage: &TestStage, cuts: &mut Vec<ActiveFault>, action: &str) -> Result<()> {
     let cluster = &stage.cluster;
     match action.split_whitespace().collect::<Vec<_>>().as_slice() {
         ["start"] => cluster
@@ -81,7 +81,7 @@ fn act(stage: &Stage, cuts: &mut Vec<ActiveFault>, action: &str) -> Result<()> {
             Ok(())
         }
         ["heal"] => cuts.drain(..).try_for_each(ActiveFault::heal),
-        ["bootstrap", pod] => pc_bootstrap(stage, ordinal(pod)?),
+        ["bootstrap", pod] => force_primary_component(stage, ordinal(pod)?),
         ["scale", replicas] => cluster
             .kubectl(&["scale", "sts/db", &format!("--replicas={replicas}")])
             .map(drop),
@@ -103,7 +103,7 @@ fn ordinal(pod: &str) -> Result<u32> {
 }
 
 /// The current state. It is an error if a pod does not respond, as on a busy machine.
-fn look(stage: &Stage) -> Result<Vec<String>> {
+fn look(stage: &TestStage) -> Result<Vec<String>> {
     let seen = stage.plugin.run(&[
         "status",
         "sts/db",
@@ -125,7 +125,7 @@ fn look(stage: &Stage) -> Result<Vec<String>> {
 }
 
 /// Waits until two checks in a row show the state of the step.
-fn reaches(stage: &Stage, step: &reduce::Step) -> Result<()> {
+fn reaches(stage: &TestStage, step: &reduce::Step) -> Result<()> {
     let agrees = || {
         let state = look(stage)?;
         ensure!(
@@ -150,7 +150,7 @@ fn reaches(stage: &Stage, step: &reduce::Step) -> Result<()> {
 
 /// Waits until the state stays the same for 8 s: longer than Galera takes to suspect a member, and
 /// twice the period of a probe.
-fn settled(stage: &Stage) -> Result<Vec<String>> {
+fn settled(stage: &TestStage) -> Result<Vec<String>> {
     let mut last = Vec::new();
     wait_until("the state stays", SETTLES, || {
         thread::sleep(Duration::from_secs(8));

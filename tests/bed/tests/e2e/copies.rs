@@ -8,26 +8,26 @@ use bed::testing::oracle;
 use bed::testing::run::ProcessOutput;
 use bed::testing::shape::WRITER_DATABASE;
 
-use crate::backup::{create_claim, writing};
-use crate::operations::{done, told};
+use crate::backup::{create_pvc, start_writers};
+use crate::operations::{describe_output, run_expecting_exit};
 use crate::replica;
-use crate::stage::{Expected, SOON, Stage};
-use crate::upgrade::PATIENT;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 const PLACE: &str = "pvc/copies/monday";
 
-pub fn run(stage: &Stage, command: &str) -> Result<ProcessOutput> {
-    let args: Vec<&str> = command.split(' ').chain([PATIENT]).collect();
-    done(stage, &args, 0)
+pub fn run_command_line(stage: &TestStage, command: &str) -> Result<ProcessOutput> {
+    let args: Vec<&str> = command.split(' ').chain([LONG_POD_TIMEOUT_FLAG]).collect();
+    run_expecting_exit(stage, &args, 0)
 }
 
-/// A backup to a PVC and a physical restore of it, up to a point in time if there is a binary log.
-/// Both say that they copy through exec because of `reason`.
-pub fn back_up_and_restore(stage: &Stage, reason: &str) -> Result<()> {
+/// Backs up to a PVC and restores that backup physically, to a point in time if the cluster has a
+/// binary log. Checks that both commands report copying through exec, and give `reason` for it.
+pub fn back_up_and_restore(stage: &TestStage, reason: &str) -> Result<()> {
     let cluster = &stage.cluster;
-    create_claim(stage, "copies")?;
-    let (writers, mut expected) = writing(stage)?;
-    let created = run(
+    create_pvc(stage, "copies")?;
+    let (writers, mut expected) = start_writers(stage)?;
+    let created = run_command_line(
         stage,
         &format!("backup create db --method physical --to {PLACE}"),
     )?;
@@ -41,18 +41,18 @@ pub fn back_up_and_restore(stage: &Stage, reason: &str) -> Result<()> {
         expected = written;
     }
     cluster.sql(0, &format!("DROP TABLE {WRITER_DATABASE}.w0"))?;
-    let restored = run(stage, &restore)?;
+    let restored = run_command_line(stage, &restore)?;
 
     for ended in [created, restored] {
-        ensure!(ended.stderr.contains(reason), "{}", told(&ended));
+        ensure!(ended.stderr.contains(reason), "{}", describe_output(&ended));
     }
-    cluster.wait_healthy(SOON)?;
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     oracle::check_final_state(cluster, &expected)?;
-    stage.status(&Expected::default()).map(drop)
+    stage.expect_status(&ExpectedStatus::default()).map(drop)
 }
 
 /// The members cannot connect to port 4444 of any pod, as with a NetworkPolicy.
-pub fn port_blocked(stage: &Stage) -> Result<()> {
+pub fn port_blocked(stage: &TestStage) -> Result<()> {
     let block = || stage.faults.block_port(&stage.cluster.pods()?, 4444);
     let blocked = block()?;
     replica::diverged(stage)?;
@@ -64,7 +64,7 @@ pub fn port_blocked(stage: &Stage) -> Result<()> {
 }
 
 /// From 11.4 on, replicas use TLS by default.
-pub fn with_tls(stage: &Stage) -> Result<()> {
+pub fn with_tls(stage: &TestStage) -> Result<()> {
     replica::diverged(stage)?;
     back_up_and_restore(stage, "the cluster uses TLS")
 }

@@ -9,9 +9,9 @@ use anyhow::{Context, Result, ensure};
 use bed::testing::reliability::TrialRecord;
 use bed::testing::shape::ClusterKind;
 
-use crate::operations::told;
-use crate::stage::{Expected, SOON, Stage};
-use crate::upgrade::PATIENT;
+use crate::operations::describe_output;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 /// Long enough for an upgrade of three pods on a busy machine.
 const LONG: Duration = Duration::from_secs(400);
@@ -115,7 +115,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ),
 ];
 
-pub fn typed(stage: &Stage) -> Result<()> {
+pub fn typed(stage: &TestStage) -> Result<()> {
     let known = GALERA
         .iter()
         .chain(REPLICATION)
@@ -146,9 +146,9 @@ pub fn typed(stage: &Stage) -> Result<()> {
         }
         type_in(stage, line, exits)?;
     }
-    stage.cluster.wait_healthy(SOON)?;
-    stage.status(&Expected::default())?;
-    stage.record(TrialRecord {
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
+    stage.expect_status(&ExpectedStatus::default())?;
+    stage.record_result(TrialRecord {
         fault: "none: the commands of the runbooks, as they stand there".to_owned(),
         plugin_actions: format!("{} commands ended as the runbooks say", script.len()),
         duration: Some(began.elapsed()),
@@ -157,18 +157,18 @@ pub fn typed(stage: &Stage) -> Result<()> {
 }
 
 /// Runs one line. Commands that ask for confirmation get `--yes`.
-fn type_in(stage: &Stage, line: &str, exits: &[i32]) -> Result<()> {
-    let mut args: Vec<String> = words(line);
+fn type_in(stage: &TestStage, line: &str, exits: &[i32]) -> Result<()> {
+    let mut args: Vec<String> = split_shell_words(line);
     for arg in &mut args {
         if arg.ends_with(".sql") {
             *arg = stage
-                .folder
+                .artifacts_folder
                 .join(&arg)
                 .to_str()
                 .context("a path")?
                 .to_owned();
         } else if arg.starts_with("mariadb:") {
-            arg.clone_from(&stage.images.other.image);
+            arg.clone_from(&stage.upgrade_images.other.image);
         }
     }
     let reads = ["status", "version", "can-stop", "sql", "explain"].contains(&args[0].as_str());
@@ -177,20 +177,20 @@ fn type_in(stage: &Stage, line: &str, exits: &[i32]) -> Result<()> {
         && !["operation show", "backup "]
             .iter()
             .any(|words| line.starts_with(words));
-    let more = [PATIENT, "-n", &stage.cluster.namespace].map(str::to_owned);
+    let more = [LONG_POD_TIMEOUT_FLAG, "-n", &stage.cluster.namespace].map(str::to_owned);
     args.extend(more.into_iter().chain(asks.then(|| "--yes".to_owned())));
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let ended = stage.plugin.run_within(&args, LONG)?;
     ensure!(
         ended.code.is_some_and(|code| exits.contains(&code)),
         "kubectl mariadb {line}: {}",
-        told(&ended)
+        describe_output(&ended)
     );
     Ok(())
 }
 
-/// The words of a line, split as by a shell.
-pub fn words(line: &str) -> Vec<String> {
+/// Splits a command line into words, as a shell would.
+pub fn split_shell_words(line: &str) -> Vec<String> {
     let quote = if line.contains('"') { '"' } else { '\'' };
     let parts = line.split(quote).enumerate();
     parts

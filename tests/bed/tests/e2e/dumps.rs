@@ -10,11 +10,14 @@ use bed::testing::reliability::TrialRecord;
 use bed::testing::run::{ProcessOutput, wait_until};
 use bed::testing::shape::{ClusterKind, WRITER_DATABASE};
 
-use crate::backup::{writing, writing_to};
-use crate::operations::{begin, done, kill_at, says, signal, told};
-use crate::restore::writable;
-use crate::stage::{SOON, Stage};
-use crate::upgrade::PATIENT;
+use crate::backup::{start_writers, start_writers_on};
+use crate::operations::{
+    describe_output, kill_plugin_when, run_expecting_exit, send_signal, spawn_plugin,
+    stdout_contains,
+};
+use crate::restore::writable_ordinal;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 use bed::testing::writers::WriteTarget;
 
 const CLIENT: &str = "export MYSQL_PWD=$MARIADB_ROOT_PASSWORD; mariadb -uroot --comments --default-character-set=utf8mb4";
@@ -28,36 +31,40 @@ fn fixture(name: &str) -> PathBuf {
 }
 
 /// `mariadb shop < FILE`.
-fn load_by_hand(stage: &Stage, name: &str, database: &str) -> Result<()> {
+fn load_by_hand(stage: &TestStage, name: &str, database: &str) -> Result<()> {
     let octal: String = fs::read(fixture(name))?
         .iter()
         .map(|byte| format!("\\{byte:03o}"))
         .collect();
     let script = format!("file=$(cat); printf \"$file\" | {{ {CLIENT} {database}; }}");
-    let ended = stage.cluster.exec(writable(stage)?, &script, &octal)?;
-    ensure!(ended.is_success(), "{name}: {}", told(&ended));
+    let ended = stage
+        .cluster
+        .exec(writable_ordinal(stage)?, &script, &octal)?;
+    ensure!(ended.is_success(), "{name}: {}", describe_output(&ended));
     Ok(())
 }
 
 /// Creates the shop anew.
-fn reset(stage: &Stage) -> Result<()> {
+fn reset(stage: &TestStage) -> Result<()> {
     drop_databases(stage)?;
     load_by_hand(stage, "shop-setup.sql", "")?;
     load_by_hand(stage, "related-setup.sql", "")
 }
 
 /// Leaves the cluster as other trials expect it.
-fn drop_databases(stage: &Stage) -> Result<()> {
+fn drop_databases(stage: &TestStage) -> Result<()> {
     let drop_all = format!(
         "{CLIENT} -N -e \"{DATABASES}\" | sed 's/.*/SET foreign_key_checks = 0; DROP DATABASE `&`;/' | {{ {CLIENT}; }}"
     );
-    let ended = stage.cluster.exec(writable(stage)?, &drop_all, "")?;
-    ensure!(ended.is_success(), "{}", told(&ended));
+    let ended = stage
+        .cluster
+        .exec(writable_ordinal(stage)?, &drop_all, "")?;
+    ensure!(ended.is_success(), "{}", describe_output(&ended));
     Ok(())
 }
 
 /// Every definition and row of a server, without what differs between servers and between loads.
-fn contents(stage: &Stage, ordinal: u32) -> Result<String> {
+fn contents(stage: &TestStage, ordinal: u32) -> Result<String> {
     let script = format!(
         "export MYSQL_PWD=$MARIADB_ROOT_PASSWORD; {CLIENT} -N -e \"{DATABASES}\" | while read -r name; do \
          mariadb-dump -uroot --default-character-set=utf8mb4 --routines --events --hex-blob --skip-comments --skip-lock-tables -B \"$name\"; \
@@ -68,14 +75,14 @@ fn contents(stage: &Stage, ordinal: u32) -> Result<String> {
     ensure!(
         ended.is_success() && ended.stderr.is_empty(),
         "{}",
-        told(&ended)
+        describe_output(&ended)
     );
     Ok(ended.stdout)
 }
 
-fn ensure_every_server_has(stage: &Stage, expected: &str, after: &str) -> Result<()> {
+fn ensure_every_server_has(stage: &TestStage, expected: &str, after: &str) -> Result<()> {
     for ordinal in stage.cluster.shape.ordinals() {
-        wait_until("every server has the same", SOON, || {
+        wait_until("every server has the same", DEFAULT_WAIT_TIMEOUT, || {
             let found = contents(stage, ordinal)?;
             let difference = found
                 .lines()
@@ -91,9 +98,9 @@ fn ensure_every_server_has(stage: &Stage, expected: &str, after: &str) -> Result
     Ok(())
 }
 
-fn restore(stage: &Stage, file: &Path, flags: &[&str], exit: i32) -> Result<ProcessOutput> {
+fn restore(stage: &TestStage, file: &Path, flags: &[&str], exit: i32) -> Result<ProcessOutput> {
     for name in ["saved", "saved.json", "saved.2", "saved.2.json"] {
-        let _ = fs::remove_file(stage.folder.join(name));
+        let _ = fs::remove_file(stage.artifacts_folder.join(name));
     }
     let file = file.to_str().context("a path")?;
     let args = [
@@ -104,13 +111,13 @@ fn restore(stage: &Stage, file: &Path, flags: &[&str], exit: i32) -> Result<Proc
         "--save-to",
         "saved",
         "--yes",
-        PATIENT,
+        LONG_POD_TIMEOUT_FLAG,
     ];
-    done(stage, &[&args, flags].concat(), exit)
+    run_expecting_exit(stage, &[&args, flags].concat(), exit)
 }
 
 /// Files in the layouts of other programs.
-pub fn as_the_client_loads_them(stage: &Stage) -> Result<()> {
+pub fn as_the_client_loads_them(stage: &TestStage) -> Result<()> {
     let into_shop = ["--into", "shop"];
     for (file, plain, flags) in [
         ("crlf.sql", "one-table.sql", &[][..]),
@@ -134,37 +141,44 @@ pub fn as_the_client_loads_them(stage: &Stage) -> Result<()> {
         // The client cannot drop a table to which another one refers.
         stage
             .cluster
-            .sql(writable(stage)?, "DROP TABLE shop.items")?;
+            .sql(writable_ordinal(stage)?, "DROP TABLE shop.items")?;
         load_by_hand(stage, plain, "shop")?;
-        let expected = contents(stage, writable(stage)?)?;
+        let expected = contents(stage, writable_ordinal(stage)?)?;
 
         reset(stage)?;
         stage
             .cluster
-            .sql(writable(stage)?, "DROP TABLE shop.items")?;
+            .sql(writable_ordinal(stage)?, "DROP TABLE shop.items")?;
         restore(stage, &fixture(file), flags, 0)?;
         ensure_every_server_has(stage, &expected, file)?;
     }
     drop_databases(stage)?;
-    stage.said(
+    stage.record_message(
         "dumps of other programs are restored",
         "the result was that of the mariadb client",
     )
 }
 
 /// One table, one database and a copy are restored from a backup, while clients write elsewhere.
-pub fn parts_of_a_backup(stage: &Stage) -> Result<()> {
+pub fn parts_of_a_backup(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
-    let primary = writable(stage)?;
+    let primary = writable_ordinal(stage)?;
     reset(stage)?;
     let expected = contents(stage, primary)?;
-    done(
+    run_expecting_exit(
         stage,
-        &["backup", "create", "db", "--to", "whole", PATIENT],
+        &[
+            "backup",
+            "create",
+            "db",
+            "--to",
+            "whole",
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         0,
     )?;
-    let backup = stage.folder.join("whole");
-    let (writers, _) = writing_to(stage, &WriteTarget::Pod(primary))?;
+    let backup = stage.artifacts_folder.join("whole");
+    let (writers, _) = start_writers_on(stage, &WriteTarget::Pod(primary))?;
 
     cluster.sql(
         primary,
@@ -177,12 +191,19 @@ pub fn parts_of_a_backup(stage: &Stage) -> Result<()> {
     let changed = contents(stage, primary)?;
     restore(stage, &backup, &["-D", "shop"], 0)?;
     ensure_every_server_has(stage, &expected, "-D")?;
-    fs::rename(stage.folder.join("saved"), stage.folder.join("replaced"))?;
-    restore(stage, &stage.folder.join("replaced"), &[], 0)?;
+    fs::rename(
+        stage.artifacts_folder.join("saved"),
+        stage.artifacts_folder.join("replaced"),
+    )?;
+    restore(stage, &stage.artifacts_folder.join("replaced"), &[], 0)?;
     ensure_every_server_has(stage, &changed, "the restore of what was replaced")?;
 
     let ended = restore(stage, &backup, &["-D", "shop", "--into", "copy"], 0)?;
-    ensure!(ended.stderr.contains("app@%"), "{}", told(&ended));
+    ensure!(
+        ended.stderr.contains("app@%"),
+        "{}",
+        describe_output(&ended)
+    );
     let copied = cluster.sql(
         primary,
         "GRANT SELECT ON copy.* TO app; INSERT INTO copy.queue (note) VALUES ('x'); SELECT COUNT(*) FROM copy.big_orders; DROP DATABASE copy",
@@ -198,7 +219,7 @@ pub fn parts_of_a_backup(stage: &Stage) -> Result<()> {
         "writers of {WRITER_DATABASE} had errors: {:?}",
         written.error_codes
     );
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "a table, a database and a copy are restored while clients write to another database".to_owned(),
         plugin_actions: "foreign keys, sequences, triggers and grants were as before on every server; no write failed".to_owned(),
         duration: None,
@@ -207,13 +228,13 @@ pub fn parts_of_a_backup(stage: &Stage) -> Result<()> {
 }
 
 /// What the cluster rejects, before and after the swap, and what it accepts only with a setting.
-pub fn rejected(stage: &Stage) -> Result<()> {
-    let primary = writable(stage)?;
+pub fn rejected(stage: &TestStage) -> Result<()> {
+    let primary = writable_ordinal(stage)?;
     reset(stage)?;
     let before = contents(stage, primary)?;
     let table = "USE shop;\nDROP TABLE orders;\nCREATE TABLE orders (id INT PRIMARY KEY);\n";
 
-    let file = stage.folder.join("rejected.sql");
+    let file = stage.artifacts_folder.join("rejected.sql");
     for (statement, error) in [
         (
             "INSERT INTO orders VALUES (1), (1);",
@@ -236,7 +257,7 @@ pub fn rejected(stage: &Stage) -> Result<()> {
             .split_whitespace()
             .collect::<Vec<_>>()
             .join(" ");
-        ensure!(message.contains(error), "{}", told(&ended));
+        ensure!(message.contains(error), "{}", describe_output(&ended));
         ensure_every_server_has(stage, &before, statement)?;
     }
     if stage.cluster.shape.kind == ClusterKind::Galera {
@@ -254,20 +275,20 @@ pub fn rejected(stage: &Stage) -> Result<()> {
     );
     ensure_every_server_has(stage, &after, "a function that is not deterministic")?;
     drop_databases(stage)?;
-    stage.cluster.wait_healthy(SOON)?;
-    stage.said(
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
+    stage.record_message(
         "the cluster rejects a statement of a dump",
         "it named the line, and every server was as before",
     )
 }
 
 /// Clients write to the tables that are replaced, and one holds a transaction open.
-pub fn under_writers(stage: &Stage) -> Result<()> {
+pub fn under_writers(stage: &TestStage) -> Result<()> {
     use mysql::prelude::Queryable as _;
 
     let cluster = &stage.cluster;
-    let (writers, first) = writing(stage)?;
-    done(
+    let (writers, first) = start_writers(stage)?;
+    run_expecting_exit(
         stage,
         &[
             "backup",
@@ -277,17 +298,21 @@ pub fn under_writers(stage: &Stage) -> Result<()> {
             WRITER_DATABASE,
             "--to",
             "older",
-            PATIENT,
+            LONG_POD_TIMEOUT_FLAG,
         ],
         0,
     )?;
-    let mut blocker = cluster.connect(&cluster.pod(writable(stage)?)?)?;
+    let mut blocker = cluster.connect(&cluster.pod(writable_ordinal(stage)?)?)?;
     blocker.query_drop(format!(
         "USE {WRITER_DATABASE}; BEGIN; SELECT COUNT(*) FROM w0"
     ))?;
 
-    let ended = restore(stage, &stage.folder.join("older"), &[], 0)?;
-    ensure!(says(&ended, "What was replaced is in"), "{}", told(&ended));
+    let ended = restore(stage, &stage.artifacts_folder.join("older"), &[], 0)?;
+    ensure!(
+        stdout_contains(&ended, "What was replaced is in"),
+        "{}",
+        describe_output(&ended)
+    );
     let mut written = writers.stop()?;
     oracle::check_final_state(cluster, &first)?;
     let longest_gap = written.longest_gap;
@@ -297,10 +322,13 @@ pub fn under_writers(stage: &Stage) -> Result<()> {
     );
 
     // Each acknowledged row is in use, or in the saved file.
-    fs::rename(stage.folder.join("saved"), stage.folder.join("replaced"))?;
+    fs::rename(
+        stage.artifacts_folder.join("saved"),
+        stage.artifacts_folder.join("replaced"),
+    )?;
     restore(
         stage,
-        &stage.folder.join("replaced"),
+        &stage.artifacts_folder.join("replaced"),
         &["--into", "replaced"],
         0,
     )?;
@@ -309,13 +337,13 @@ pub fn under_writers(stage: &Stage) -> Result<()> {
         let query = format!(
             "SELECT id FROM {WRITER_DATABASE}.w{writer} UNION SELECT id FROM replaced.w{writer}"
         );
-        for id in cluster.sql(writable(stage)?, &query)?.lines() {
+        for id in cluster.sql(writable_ordinal(stage)?, &query)?.lines() {
             ids.remove(&id.parse()?);
         }
         ensure!(ids.is_empty(), "rows of writer {writer} are lost: {ids:?}");
     }
-    cluster.sql(writable(stage)?, "DROP DATABASE replaced")?;
-    stage.record(TrialRecord {
+    cluster.sql(writable_ordinal(stage)?, "DROP DATABASE replaced")?;
+    stage.record_result(TrialRecord {
         fault: "a database is restored while clients write to it, and a transaction is open".to_owned(),
         plugin_actions: format!("every acknowledged row was in use or in the saved file; the longest wait was {longest_gap:.1?}"),
         duration: None,
@@ -325,12 +353,12 @@ pub fn under_writers(stage: &Stage) -> Result<()> {
 
 /// Ctrl-C while a dump is staged, and a kill after the swap. Each is aborted without the dump and
 /// without the files of the first command, as from another machine.
-pub fn interrupted(stage: &Stage) -> Result<()> {
-    let primary = writable(stage)?;
+pub fn interrupted(stage: &TestStage) -> Result<()> {
+    let primary = writable_ordinal(stage)?;
     reset(stage)?;
     let before = contents(stage, primary)?;
 
-    let first_machine = stage.folder.join("first");
+    let first_machine = stage.artifacts_folder.join("first");
     let dump = first_machine.join("dump");
     let saved = first_machine.join("saved");
     let begin_restore = |seconds: u32| {
@@ -342,7 +370,17 @@ pub fn interrupted(stage: &Stage) -> Result<()> {
         fs::write(&dump, statements)?;
         let from = format!("--from={}", dump.display());
         let save_to = format!("--save-to={}", saved.display());
-        begin(stage, &["restore", "db", &from, &save_to, "--yes", PATIENT])
+        spawn_plugin(
+            stage,
+            &[
+                "restore",
+                "db",
+                &from,
+                &save_to,
+                "--yes",
+                LONG_POD_TIMEOUT_FLAG,
+            ],
+        )
     };
     let has_row = |query: &str| {
         ensure!(!stage.cluster.sql(primary, query)?.is_empty(), "no row");
@@ -350,26 +388,30 @@ pub fn interrupted(stage: &Stage) -> Result<()> {
     };
     let abort_elsewhere = |after: &str| {
         fs::remove_dir_all(&first_machine)?;
-        done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
+        run_expecting_exit(
+            stage,
+            &["operation", "abort", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            0,
+        )?;
         ensure_every_server_has(stage, &before, after)
     };
 
     let mut plugin = begin_restore(600)?;
-    wait_until("the dump is being staged", SOON, || {
+    wait_until("the dump is being staged", DEFAULT_WAIT_TIMEOUT, || {
         has_row("SELECT ID FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'")
     })?;
-    signal(&plugin, "INT")?;
+    send_signal(&plugin, "INT")?;
     let status = plugin.wait()?;
     ensure!(status.code() == Some(130), "{status}");
     abort_elsewhere("Ctrl-C")?;
 
-    kill_at(begin_restore(0)?, "the tables are swapped", || {
+    kill_plugin_when(begin_restore(0)?, "the tables are swapped", || {
         has_row("SHOW COLUMNS FROM shop.queue LIKE 'slow'")
     })?;
     abort_elsewhere("a kill")?;
 
     drop_databases(stage)?;
-    stage.said(
+    stage.record_message(
         "a restore is interrupted before and after its swap",
         "`operation abort` needed no local file, and every server was as before",
     )

@@ -4,9 +4,9 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 
-use crate::copies::run;
-use crate::operations::{says, told};
-use crate::stage::Stage;
+use crate::copies::run_command_line;
+use crate::operations::{describe_output, stdout_contains};
+use crate::stage::TestStage;
 
 const SETUP: &str = "CREATE DATABASE geo; CREATE DATABASE outside; CREATE DATABASE kubectl_mariadb_old; \
     CREATE TABLE outside.notes (id INT); CREATE VIEW geo.notes AS SELECT * FROM outside.notes; \
@@ -20,35 +20,36 @@ const CLEANUP: &str = "DROP DATABASE geo; DROP DATABASE outside; DROP DATABASE k
 const CHECKSUM: &str = "CHECKSUM TABLE geo.place";
 
 /// A logical backup names its accounts and its losses. A physical one is restored exactly as SQL.
-pub fn floats_and_accounts(stage: &Stage) -> Result<()> {
+pub fn floats_and_accounts(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     cluster.sql(0, SETUP)?;
     let before = cluster.sql(0, CHECKSUM)?;
 
-    let logical = run(stage, "backup create db -D geo --to geo")?;
-    let is_described = ["ann@%, surveyor", "geo.place.v"].map(|text| says(&logical, text));
+    let logical = run_command_line(stage, "backup create db -D geo --to geo")?;
+    let is_described =
+        ["ann@%, surveyor", "geo.place.v"].map(|text| stdout_contains(&logical, text));
     ensure!(
-        is_described == [true; 2] && !says(&logical, "unrelated"),
+        is_described == [true; 2] && !stdout_contains(&logical, "unrelated"),
         "{}",
-        told(&logical)
+        describe_output(&logical)
     );
-    let verified = run(stage, "backup verify geo --level start")?;
+    let verified = run_command_line(stage, "backup verify geo --level start")?;
     ensure!(
         verified.stderr.contains("geo.notes was not tested"),
         "{}",
-        told(&verified)
+        describe_output(&verified)
     );
 
-    let physical = run(stage, "backup create db --method physical --to all")?;
+    let physical = run_command_line(stage, "backup create db --method physical --to all")?;
     ensure!(
-        !says(&physical, "kubectl_mariadb_old"),
+        !stdout_contains(&physical, "kubectl_mariadb_old"),
         "{}",
-        told(&physical)
+        describe_output(&physical)
     );
     // Without its description, it is a file of another program.
-    fs::remove_file(stage.folder.join("all.json"))?;
+    fs::remove_file(stage.artifacts_folder.join("all.json"))?;
     cluster.sql(0, "DELETE FROM geo.place")?;
-    run(stage, "restore db --from all --yes")?;
+    run_command_line(stage, "restore db --from all --yes")?;
 
     let after = cluster.sql(0, CHECKSUM)?;
     ensure!(after == before, "{before} became {after}");
@@ -56,18 +57,22 @@ pub fn floats_and_accounts(stage: &Stage) -> Result<()> {
 }
 
 /// Galera does not replicate the rows of a MyISAM table, and the backup is made on the last member.
-pub fn unreplicated_rows(stage: &Stage) -> Result<()> {
+pub fn unreplicated_rows(stage: &TestStage) -> Result<()> {
     stage.cluster.sql(
         0,
         "CREATE DATABASE old; CREATE TABLE old.t (id INT PRIMARY KEY) ENGINE=MyISAM; \
          INSERT INTO old.t VALUES (1), (2), (3)",
     )?;
 
-    let lacking = run(stage, "backup create db -D old --to lacking -o json")?;
+    let lacking = run_command_line(stage, "backup create db -D old --to lacking -o json")?;
     let is_named = ["old.t has on db-0", "--from db-0"].map(|text| lacking.stdout.contains(text));
-    ensure!(is_named == [true; 2], "{}", told(&lacking));
+    ensure!(is_named == [true; 2], "{}", describe_output(&lacking));
 
-    let whole = run(stage, "backup create db -D old --to whole --from db-0")?;
-    ensure!(!says(&whole, "does not replicate"), "{}", told(&whole));
+    let whole = run_command_line(stage, "backup create db -D old --to whole --from db-0")?;
+    ensure!(
+        !stdout_contains(&whole, "does not replicate"),
+        "{}",
+        describe_output(&whole)
+    );
     stage.cluster.sql(0, "DROP DATABASE old").map(drop)
 }

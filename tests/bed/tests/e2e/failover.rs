@@ -15,12 +15,12 @@ use bed::testing::shape::WRITER_DATABASE;
 use bed::testing::writers::{WriteTarget, Writers};
 use mysql::prelude::Queryable as _;
 
-use crate::operations::{done, says, told};
-use crate::permissions::by_the_page;
-use crate::replica::without_its_own;
-use crate::stage::{SOON, Stage};
-use crate::switchover::primary;
-use crate::upgrade::{PATIENT, led_by};
+use crate::operations::{describe_output, run_expecting_exit, stdout_contains};
+use crate::permissions::run_with_documented_roles;
+use crate::replica::save_errant_and_rebuild;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::switchover::primary_ordinal;
+use crate::upgrade::{LONG_POD_TIMEOUT_FLAG, ensure_primary_is};
 
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute";
 const FAILOVER: &[&str] = &["failover", "db", "--yes"];
@@ -28,7 +28,7 @@ const WRITERS: usize = 3;
 
 /// A cluster under writers, before its primary fails.
 struct Outage<'a> {
-    stage: &'a Stage,
+    stage: &'a TestStage,
     old: u32,
     replicas: [u32; 2],
     writers: Writers,
@@ -43,9 +43,9 @@ struct Promoted {
 }
 
 impl<'a> Outage<'a> {
-    fn begin(stage: &'a Stage) -> Result<Self> {
-        let old = primary(stage)?;
-        let log = stage.folder.join("acknowledged");
+    fn begin(stage: &'a TestStage) -> Result<Self> {
+        let old = primary_ordinal(stage)?;
+        let log = stage.artifacts_folder.join("acknowledged");
         let writers = Writers::start_steady(
             &stage.cluster,
             &WriteTarget::Writable,
@@ -89,12 +89,12 @@ impl<'a> Outage<'a> {
                 .join()
                 .map_err(|_| anyhow!("the command panicked"))?
         })?;
-        let (new, after) =
-            writable.with_context(|| format!("no replica became writable: {}", told(&ended)))?;
+        let (new, after) = writable
+            .with_context(|| format!("no replica became writable: {}", describe_output(&ended)))?;
         ensure!(
-            says(&ended, &format!("db-{new} is the primary of db.")),
+            stdout_contains(&ended, &format!("db-{new} is the primary of db.")),
             "{}",
-            told(&ended)
+            describe_output(&ended)
         );
         Ok(Promoted { new, after, ended })
     }
@@ -106,12 +106,12 @@ impl<'a> Outage<'a> {
         let old = self.old;
         let new = promoted.new;
         let written = self.writers.stop()?;
-        wait_until("the old primary is back", 3 * SOON, || {
+        wait_until("the old primary is back", 3 * DEFAULT_WAIT_TIMEOUT, || {
             rows(stage, old).map(drop)
         })?;
         let missing = &rows(stage, old)? - &rows(stage, new)?;
         if missing.is_empty() {
-            done(
+            run_expecting_exit(
                 stage,
                 &[
                     "switchover",
@@ -119,26 +119,33 @@ impl<'a> Outage<'a> {
                     "--to",
                     &format!("db-{new}"),
                     "--yes",
-                    PATIENT,
+                    LONG_POD_TIMEOUT_FLAG,
                 ],
                 0,
             )?;
         } else {
             let file = saved(stage, old, &promoted.ended)?;
-            let sql = fs::read_to_string(stage.folder.join(&file))?;
+            let sql = fs::read_to_string(stage.artifacts_folder.join(&file))?;
             ensure!(
                 inserted(&sql) == missing,
                 "saved: {:?}; missing: {missing:?}",
                 inserted(&sql)
             );
-            done(
+            run_expecting_exit(
                 stage,
-                &["sql", "db", "--write", "--file", &file, PATIENT],
+                &[
+                    "sql",
+                    "db",
+                    "--write",
+                    "--file",
+                    &file,
+                    LONG_POD_TIMEOUT_FLAG,
+                ],
                 0,
             )?;
-            without_its_own(stage, old)?;
+            save_errant_and_rebuild(stage, old)?;
         }
-        led_by(stage, new)?;
+        ensure_primary_is(stage, new)?;
         oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
         let plugin_actions = format!(
             "`failover` promoted a replica; {} rows that only the old primary had were saved",
@@ -146,10 +153,10 @@ impl<'a> Outage<'a> {
         );
         eprintln!(
             "         {}: writable after {:.1} s; {plugin_actions}",
-            stage.trial,
+            stage.test_name,
             promoted.after.as_secs_f32()
         );
-        stage.record(TrialRecord {
+        stage.record_result(TrialRecord {
             fault: fault.to_owned(),
             plugin_actions,
             duration: Some(promoted.after),
@@ -169,7 +176,7 @@ impl<'a> Outage<'a> {
 }
 
 /// Writer and id of each row on a server.
-fn rows(stage: &Stage, ordinal: u32) -> Result<BTreeSet<(usize, u64)>> {
+fn rows(stage: &TestStage, ordinal: u32) -> Result<BTreeSet<(usize, u64)>> {
     let tables: Vec<String> = (0..WRITERS)
         .map(|writer| format!("SELECT {writer}, id FROM {WRITER_DATABASE}.w{writer}"))
         .collect();
@@ -195,13 +202,20 @@ fn inserted(sql: &str) -> BTreeSet<(usize, u64)> {
 
 /// The file that the failover has saved; or that of `backup errant`, if the old primary came back
 /// later.
-fn saved(stage: &Stage, old: u32, failover: &ProcessOutput) -> Result<String> {
+fn saved(stage: &TestStage, old: u32, failover: &ProcessOutput) -> Result<String> {
     let pod = format!("db-{old}");
     let later = format!("db-{old}-errant.sql");
-    let file = if says(failover, &format!("{pod} does not run")) {
-        done(
+    let file = if stdout_contains(failover, &format!("{pod} does not run")) {
+        run_expecting_exit(
             stage,
-            &["backup", "errant", &pod, "--to", &later, PATIENT],
+            &[
+                "backup",
+                "errant",
+                &pod,
+                "--to",
+                &later,
+                LONG_POD_TIMEOUT_FLAG,
+            ],
             0,
         )?;
         &later
@@ -210,18 +224,18 @@ fn saved(stage: &Stage, old: u32, failover: &ProcessOutput) -> Result<String> {
             .stdout
             .split_whitespace()
             .find(|word| word.ends_with(".sql"))
-            .with_context(|| told(failover))?
+            .with_context(|| describe_output(failover))?
     };
     Ok(file.to_owned())
 }
 
 /// The server of the primary hangs: its pod is replaced, and becomes a replica.
-pub fn hung(stage: &Stage) -> Result<()> {
+pub fn hung(stage: &TestStage) -> Result<()> {
     let outage = Outage::begin(stage)?;
     let paused = stage
         .faults
         .pause_process(&stage.cluster.pod(outage.old)?, "mariadbd")?;
-    let promoted = outage.promote(|| by_the_page(stage, FAILOVER))?;
+    let promoted = outage.promote(|| run_with_documented_roles(stage, FAILOVER))?;
     drop(paused);
     outage
         .end("the primary hangs (SIGSTOP)", &promoted)
@@ -230,7 +244,7 @@ pub fn hung(stage: &Stage) -> Result<()> {
 
 /// The server is killed with transactions that no replica has, and crash-loops until its redo log
 /// is put back.
-pub fn killed(stage: &Stage) -> Result<()> {
+pub fn killed(stage: &TestStage) -> Result<()> {
     let outage = Outage::begin(stage)?;
     let pod = stage.cluster.pod(outage.old)?;
     let volume = stage
@@ -242,7 +256,7 @@ pub fn killed(stage: &Stage) -> Result<()> {
     thread::sleep(Duration::from_millis(300));
     fs::rename(volume.join("ib_logfile0"), volume.join("redo"))?;
     stage.faults.kill_server(&pod)?;
-    let promoted = outage.promote(|| done(stage, FAILOVER, 0))?;
+    let promoted = outage.promote(|| run_expecting_exit(stage, FAILOVER, 0))?;
     fs::rename(volume.join("redo"), volume.join("ib_logfile0"))?;
     ensure!(
         outage.end("the primary is killed, and crash-loops", &promoted)? > 0,
@@ -253,7 +267,7 @@ pub fn killed(stage: &Stage) -> Result<()> {
 
 /// The pod is deleted, and its successor cannot be created. One replica has received little, and
 /// the other one has applied little.
-pub fn deleted(stage: &Stage) -> Result<()> {
+pub fn deleted(stage: &TestStage) -> Result<()> {
     let outage = Outage::begin(stage)?;
     let cluster = &stage.cluster;
     let [behind, best] = outage.replicas;
@@ -263,18 +277,23 @@ pub fn deleted(stage: &Stage) -> Result<()> {
     // No other pod may be created in this namespace.
     cluster.kubectl(&["create", "quota", "full", "--hard=pods=2"])?;
     cluster.kubectl(&["delete", "pod", &pod.name])?;
-    let refused = done(
+    let refused = run_expecting_exit(
         stage,
-        &[FAILOVER, &["--to", &format!("db-{behind}"), PATIENT]].concat(),
+        &[
+            FAILOVER,
+            &["--to", &format!("db-{behind}"), LONG_POD_TIMEOUT_FLAG],
+        ]
+        .concat(),
         5,
     )?;
     ensure!(
-        says(&refused, "MDB799") && says(&refused, &format!("db-{best} has received 0-")),
+        stdout_contains(&refused, "MDB799")
+            && stdout_contains(&refused, &format!("db-{best} has received 0-")),
         "{}",
-        told(&refused)
+        describe_output(&refused)
     );
-    let promoted = outage.promote(|| done(stage, FAILOVER, 0))?;
-    ensure!(promoted.new == best, "{}", told(&promoted.ended));
+    let promoted = outage.promote(|| run_expecting_exit(stage, FAILOVER, 0))?;
+    ensure!(promoted.new == best, "{}", describe_output(&promoted.ended));
     cluster.kubectl(&["delete", "quota", "full"])?;
     let lost = outage.end(
         "the pod of the primary is deleted, and the best replica has not applied its relay log",
@@ -287,7 +306,7 @@ pub fn deleted(stage: &Stage) -> Result<()> {
 
 /// The replicas apply slowly, so that the old primary is back before one of them has caught up:
 /// then no row is lost.
-pub fn backlog(stage: &Stage) -> Result<()> {
+pub fn backlog(stage: &TestStage) -> Result<()> {
     let outage = Outage::begin(stage)?;
     let cluster = &stage.cluster;
     let mut locks = Vec::new();
@@ -303,14 +322,14 @@ pub fn backlog(stage: &Stage) -> Result<()> {
     let old = outage.old;
     let promoted = thread::scope(|scope| {
         scope.spawn(move || {
-            wait_until("the old primary is back", SOON, || {
+            wait_until("the old primary is back", DEFAULT_WAIT_TIMEOUT, || {
                 rows(stage, old).map(drop)
             })
             .ok();
             thread::sleep(Duration::from_secs(5));
             drop(locks);
         });
-        outage.promote(|| done(stage, FAILOVER, 0))
+        outage.promote(|| run_expecting_exit(stage, FAILOVER, 0))
     })?;
     drop(paused);
     let lost = outage.end(
@@ -320,39 +339,40 @@ pub fn backlog(stage: &Stage) -> Result<()> {
     ensure!(
         lost == 0,
         "{lost} rows were lost: {}",
-        told(&promoted.ended)
+        describe_output(&promoted.ended)
     );
     Ok(())
 }
 
 /// The primary serves clients, but its replicas cannot reach it.
-pub fn partitioned(stage: &Stage) -> Result<()> {
+pub fn partitioned(stage: &TestStage) -> Result<()> {
     let uptime = "SELECT VARIABLE_VALUE > 60 FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME'";
     let has_run = || {
         ensure!(
-            stage.cluster.sql(primary(stage)?, uptime)? == "1",
+            stage.cluster.sql(primary_ordinal(stage)?, uptime)? == "1",
             "it has just started"
         );
         Ok(())
     };
     wait_until(
         "a restart of the primary cannot be the reason",
-        2 * SOON,
+        2 * DEFAULT_WAIT_TIMEOUT,
         has_run,
     )?;
     let outage = Outage::begin(stage)?;
     let partition = outage.partition()?;
     let mut accept = String::new();
-    wait_until("the replicas notice it", SOON, || {
-        let refused = done(stage, &[FAILOVER, &[PATIENT]].concat(), 5)?;
+    wait_until("the replicas notice it", DEFAULT_WAIT_TIMEOUT, || {
+        let refused = run_expecting_exit(stage, &[FAILOVER, &[LONG_POD_TIMEOUT_FLAG]].concat(), 5)?;
         let flag = refused
             .stdout
             .split_whitespace()
             .find(|word| word.starts_with("--accept-data-loss="));
-        accept = flag.with_context(|| told(&refused))?.to_owned();
+        accept = flag.with_context(|| describe_output(&refused))?.to_owned();
         Ok(())
     })?;
-    let promoted = outage.promote(|| done(stage, &[FAILOVER, &[&accept]].concat(), 0))?;
+    let promoted =
+        outage.promote(|| run_expecting_exit(stage, &[FAILOVER, &[&accept]].concat(), 0))?;
     partition.into_iter().try_for_each(ActiveFault::heal)?;
     ensure!(
         outage.end("the primary is partitioned from its replicas", &promoted)? > 0,
@@ -363,17 +383,17 @@ pub fn partitioned(stage: &Stage) -> Result<()> {
 
 /// The node of the primary is off, and the command begins before Kubernetes has noticed. A node
 /// that does not respond may still run, so the user has to mark it as off.
-pub fn node_off(stage: &Stage) -> Result<()> {
+pub fn node_off(stage: &TestStage) -> Result<()> {
     let outage = Outage::begin(stage)?;
     let node = stage.cluster.pod(outage.old)?.node()?.to_owned();
     let off = stage.faults.power_off(&node)?;
-    let refused = done(stage, FAILOVER, 5)?;
+    let refused = run_expecting_exit(stage, FAILOVER, 5)?;
     ensure!(
-        says(&refused, "MDB798") && says(&refused, OUT_OF_SERVICE),
+        stdout_contains(&refused, "MDB798") && stdout_contains(&refused, OUT_OF_SERVICE),
         "{}",
-        told(&refused)
+        describe_output(&refused)
     );
-    let next = if says(&refused, "operation resume db") {
+    let next = if stdout_contains(&refused, "operation resume db") {
         &["operation", "resume", "db", "--yes"]
     } else {
         FAILOVER
@@ -381,7 +401,7 @@ pub fn node_off(stage: &Stage) -> Result<()> {
     stage
         .cluster
         .kubectl(&["taint", "node", &node, OUT_OF_SERVICE])?;
-    let promoted = outage.promote(|| done(stage, next, 0));
+    let promoted = outage.promote(|| run_expecting_exit(stage, next, 0));
     stage
         .cluster
         .kubectl(&["taint", "node", &node, "node.kubernetes.io/out-of-service-"])?;
@@ -397,18 +417,18 @@ pub fn node_off(stage: &Stage) -> Result<()> {
 /// Of two servers the primary hangs. When it is back, it has transactions of its own and no
 /// replication account: it gets a copy of the new primary, with the account that this one had, and
 /// with the file that the probes of the official image need.
-pub fn of_two(stage: &Stage) -> Result<()> {
+pub fn of_two(stage: &TestStage) -> Result<()> {
     const PROBES: &str = ".my-healthcheck.cnf";
     let cluster = &stage.cluster;
     let datadir = cluster.shape.layout().datadir;
     cluster.sql(0, "CREATE OR REPLACE TABLE trial.two (id INT PRIMARY KEY)")?;
-    wait_until("the replica has the table", SOON, || {
+    wait_until("the replica has the table", DEFAULT_WAIT_TIMEOUT, || {
         cluster.sql(1, "SELECT COUNT(*) FROM trial.two").map(drop)
     })?;
     let paused = stage.faults.pause_process(&cluster.pod(0)?, "mariadbd")?;
-    done(stage, &["failover", "db", "--yes", "--pod-timeout=3s"], 0)?;
+    run_expecting_exit(stage, &["failover", "db", "--yes", "--pod-timeout=3s"], 0)?;
     drop(paused);
-    wait_until("db-0 is back", SOON, || {
+    wait_until("db-0 is back", DEFAULT_WAIT_TIMEOUT, || {
         cluster.sql(0, "SELECT 1").map(drop)
     })?;
     for statement in [
@@ -424,17 +444,17 @@ pub fn of_two(stage: &Stage) -> Result<()> {
         "",
     )?;
     let began = Instant::now();
-    without_its_own(stage, 0)?;
+    save_errant_and_rebuild(stage, 0)?;
     let took = began.elapsed();
     cluster.sql(1, "INSERT INTO trial.two VALUES (2)")?;
-    wait_until("db-0 replicates", SOON, || {
+    wait_until("db-0 replicates", DEFAULT_WAIT_TIMEOUT, || {
         let rows = cluster.sql(0, "SELECT GROUP_CONCAT(id) FROM trial.two")?;
         ensure!(rows == "2", "db-0 has {rows}");
         Ok(())
     })?;
     let probes = cluster.exec(0, &format!("cat {datadir}/{PROBES}"), "")?;
     ensure!(probes.stdout.contains("# of db-1"), "{probes:?}");
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "of two servers the primary hangs, and comes back with transactions of its own"
             .to_owned(),
         plugin_actions:

@@ -21,43 +21,49 @@ use bed::testing::shape::ClusterShape;
 use bed::{Bed, images};
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
-use crate::stage::Stage;
+use crate::stage::TestStage;
 
 /// From nothing to three members, on a machine that is busy with other clusters.
 const START: Duration = Duration::from_secs(240);
 /// For a cluster that the previous scenario has broken and healed.
 const RECOVERY: Duration = Duration::from_secs(150);
 
-pub struct Group {
+pub struct TestGroup {
     pub shape: ClusterShape,
-    /// Faults of nodes or of the API server: no other group runs meanwhile.
-    pub alone: bool,
+    /// Whether the group must run while no other group does, because it disrupts nodes or the API
+    /// server.
+    pub is_exclusive: bool,
     pub scenarios: Vec<Scenario>,
 }
 
 #[derive(Clone)]
 pub struct Scenario {
-    /// `status::healthy::11.8`.
+    /// The name of the test, such as `status::healthy::11.8`.
     pub name: String,
-    /// The cluster cannot be used for another scenario afterwards.
-    pub spoils: bool,
-    pub body: fn(&Stage) -> Result<()>,
+    /// Whether the scenario leaves the cluster unusable for further scenarios.
+    pub breaks_cluster: bool,
+    pub body: fn(&TestStage) -> Result<()>,
 }
 
 type Outcome = Result<Completion, Failed>;
 
-/// What all trials of a run share.
-pub struct Run {
+/// The state that all tests of one run share.
+pub struct TestRun {
     pub bed: Bed,
     pub plugin: Plugin,
-    /// `None`: this run is no part of `--all`, and changes no file of the repository.
-    pub passed: Option<PassedTrials>,
-    /// No trial begins after this moment.
-    pub until: Option<Instant>,
+    /// The record of which tests have passed. `None` unless this run is part of `--all`; other runs
+    /// change no file of the repository.
+    pub passed_tests: Option<PassedTrials>,
+    /// No new test is started after this time.
+    pub start_deadline: Option<Instant>,
 }
 
-/// The part of the catalogue that matches the filters; groups without a scenario are removed.
-pub fn select(mut catalogue: Vec<Group>, filters: &[String], arguments: &Arguments) -> Vec<Group> {
+/// Keeps the scenarios whose names match the filters, and removes the groups that become empty.
+pub fn filter_groups(
+    mut catalogue: Vec<TestGroup>,
+    filters: &[String],
+    arguments: &Arguments,
+) -> Vec<TestGroup> {
     for group in &mut catalogue {
         group.scenarios.retain(|scenario| {
             let meets = |filter: &String| {
@@ -74,8 +80,8 @@ pub fn select(mut catalogue: Vec<Group>, filters: &[String], arguments: &Argumen
     catalogue
 }
 
-/// Prints the names of all trials.
-pub fn list(catalogue: Vec<Group>, arguments: &Arguments) -> ExitCode {
+/// Prints the names of all tests.
+pub fn list_tests(catalogue: Vec<TestGroup>, arguments: &Arguments) -> ExitCode {
     let scenarios = catalogue.into_iter().flat_map(|group| group.scenarios);
     let trials = scenarios
         .map(|scenario| Trial::test(scenario.name, || Ok(())))
@@ -83,8 +89,13 @@ pub fn list(catalogue: Vec<Group>, arguments: &Arguments) -> ExitCode {
     libtest_mimic::run(arguments, trials).exit_code()
 }
 
-/// Runs all trials, in the order of their groups, with at most `clusters` clusters at once.
-pub fn run(run: Run, catalogue: Vec<Group>, clusters: usize, mut arguments: Arguments) -> ExitCode {
+/// Runs all tests, in the order of their groups, with at most `clusters` clusters at once.
+pub fn run_groups(
+    run: TestRun,
+    catalogue: Vec<TestGroup>,
+    clusters: usize,
+    mut arguments: Arguments,
+) -> ExitCode {
     let (trials, queue) = begin(catalogue);
     let queue = Arc::new(Mutex::new(queue));
     let run = Arc::new(run);
@@ -112,7 +123,7 @@ pub fn run(run: Run, catalogue: Vec<Group>, clusters: usize, mut arguments: Argu
 }
 
 /// Trials that wait for their outcome, and the work that produces it.
-fn begin(catalogue: Vec<Group>) -> (Vec<Trial>, VecDeque<Work>) {
+fn begin(catalogue: Vec<TestGroup>) -> (Vec<Trial>, VecDeque<Work>) {
     let mut trials = Vec::new();
     let mut queue = VecDeque::new();
     for group in catalogue {
@@ -129,7 +140,7 @@ fn begin(catalogue: Vec<Group>) -> (Vec<Trial>, VecDeque<Work>) {
         }
         queue.push_back(Work {
             shape: group.shape,
-            alone: group.alone,
+            alone: group.is_exclusive,
             scenarios,
         });
     }
@@ -143,11 +154,11 @@ struct Work {
 }
 
 impl Work {
-    fn run(self, run: &Run) {
+    fn run(self, run: &TestRun) {
         let mut cluster = None;
         for (scenario, tell) in &self.scenarios {
             let began = Instant::now();
-            if run.until.is_some_and(|until| began > until) {
+            if run.start_deadline.is_some_and(|until| began > until) {
                 tell.send(Ok(Completion::ignored_with("the time was up")))
                     .ok();
                 continue;
@@ -167,19 +178,24 @@ impl Work {
         end(&mut cluster);
     }
 
-    fn trial(&self, run: &Run, cluster: &mut Option<TestCluster>, scenario: &Scenario) -> Outcome {
+    fn trial(
+        &self,
+        run: &TestRun,
+        cluster: &mut Option<TestCluster>,
+        scenario: &Scenario,
+    ) -> Outcome {
         let bed = &run.bed;
         let folder = artifacts::create_artifact_dir(bed, &scenario.name)?;
         reliability::remove_record(bed.layout().root(), &scenario.name);
         let outcome = self.play(run, cluster, scenario, &folder);
-        if let Some(passed) = &run.passed {
+        if let Some(passed) = &run.passed_tests {
             passed.record_result(&scenario.name, outcome.is_ok())?;
         }
         match &outcome {
             Ok(()) => drop(std::fs::remove_dir_all(&folder)),
             Err(_) => artifacts::save_artifacts(bed, cluster.as_ref(), &folder),
         }
-        if outcome.is_err() || scenario.spoils {
+        if outcome.is_err() || scenario.breaks_cluster {
             end(cluster);
         }
         outcome.map(|()| Completion::Completed).map_err(|why| {
@@ -193,7 +209,7 @@ impl Work {
 
     fn play(
         &self,
-        run: &Run,
+        run: &TestRun,
         cluster: &mut Option<TestCluster>,
         scenario: &Scenario,
         folder: &Path,
@@ -201,20 +217,20 @@ impl Work {
         let bed = &run.bed;
         self.fit(bed, cluster)?;
         let cluster = cluster.clone().context("a cluster was started")?;
-        let trial = scenario.name.clone();
-        let root = bed.layout().root().to_owned();
+        let test_name = scenario.name.clone();
+        let results_folder = bed.layout().root().to_owned();
         let plugin = run.plugin.with_working_dir(folder);
         let faults = FaultInjector::new(bed);
-        let folder = folder.to_owned();
-        let images = images::upgrade_versions(&self.shape.version.to_string())?;
-        let stage = Stage {
-            trial,
-            root,
+        let artifacts_folder = folder.to_owned();
+        let upgrade_images = images::upgrade_versions(&self.shape.version.to_string())?;
+        let stage = TestStage {
+            test_name,
+            results_folder,
             cluster,
-            images,
+            upgrade_images,
             plugin,
             faults,
-            folder,
+            artifacts_folder,
         };
         catch_unwind(AssertUnwindSafe(|| (scenario.body)(&stage))).unwrap_or_else(|panic| {
             let text = panic

@@ -61,7 +61,7 @@ use bed::testing::shape::ManifestSource;
 use jiff::SignedDuration;
 use libtest_mimic::Arguments;
 
-use groups::{Group, Run, Scenario};
+use groups::{Scenario, TestGroup, TestRun};
 
 /// Two cores carry two Galera clusters that start at once.
 const CLUSTERS: usize = 2;
@@ -89,24 +89,24 @@ fn main() -> ExitCode {
 
 fn run() -> Result<ExitCode> {
     let options = options(std::env::args())?;
-    let mut catalogue = groups::select(
-        catalogue::catalogue(options.all),
+    let mut catalogue = groups::filter_groups(
+        catalogue::build_catalogue(options.all),
         &options.filters,
         &options.harness,
     );
     if options.harness.list {
-        return Ok(groups::list(catalogue, &options.harness));
+        return Ok(groups::list_tests(catalogue, &options.harness));
     }
     // Groups that need the bed to themselves come last among equals, so that fewer groups wait for
     // them.
-    catalogue.sort_by_key(|group| group.alone);
+    catalogue.sort_by_key(|group| group.is_exclusive);
     let bed = Bed::open(&std::env::var("BED").unwrap_or_else(|_| "bed".to_owned()))?;
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let passed = options
+    let passed_tests = options
         .all
         .then(|| PassedTrials::open(bed.layout().root(), &repository))
         .transpose()?;
-    let catalogue = match &passed {
+    let catalogue = match &passed_tests {
         // With a filter, trials run again even if they have passed.
         Some(passed) if options.filters.is_empty() => not_passed(catalogue, passed, options.fresh)?,
         _ => catalogue,
@@ -138,13 +138,13 @@ fn run() -> Result<ExitCode> {
         .context("a fault of an earlier run cannot be undone")?;
     delete_leftovers(&bed)?;
     let plugin = Plugin::for_bed(&bed)?;
-    let until = options.within.map(|limit| Instant::now() + limit);
-    Ok(groups::run(
-        Run {
+    let start_deadline = options.within.map(|limit| Instant::now() + limit);
+    Ok(groups::run_groups(
+        TestRun {
             bed,
             plugin,
-            passed,
-            until,
+            passed_tests,
+            start_deadline,
         },
         catalogue,
         options.clusters,
@@ -153,7 +153,11 @@ fn run() -> Result<ExitCode> {
 }
 
 /// The trials that have not passed with these sources, in the order of [`TrialStatus`].
-fn not_passed(mut catalogue: Vec<Group>, passed: &PassedTrials, fresh: bool) -> Result<Vec<Group>> {
+fn not_passed(
+    mut catalogue: Vec<TestGroup>,
+    passed: &PassedTrials,
+    fresh: bool,
+) -> Result<Vec<TestGroup>> {
     if fresh {
         passed.clear()?;
     }

@@ -13,9 +13,9 @@ use bed::testing::shape::{CLIENT_SERVICE, ClusterKind, HabitMix, ManifestSource,
 use bed::testing::writers::{AcknowledgedRows, WriteTarget, Writers};
 use serde_json::{Value, json};
 
-use crate::operations::{done, set, told};
-use crate::stage::{SOON, Stage};
-use crate::upgrade::PATIENT;
+use crate::operations::{describe_output, get_stateful_set, run_expecting_exit};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 /// A pod after the other, each killed at the end of its grace period, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(500);
@@ -29,7 +29,7 @@ struct Form {
 }
 
 /// Runs every operation on one set.
-pub fn keep_every_row(stage: &Stage) -> Result<()> {
+pub fn keep_every_row(stage: &TestStage) -> Result<()> {
     let ManifestSource::Mix(mix) = stage.cluster.shape.source else {
         bail!("this shape has no habits")
     };
@@ -38,7 +38,7 @@ pub fn keep_every_row(stage: &Stage) -> Result<()> {
     eprintln!("         {kind:?} of {members}: {mix}");
     let more = (members + 1).to_string();
     let as_many = members.to_string();
-    let image = stage.images.other.image.as_str();
+    let image = stage.upgrade_images.other.image.as_str();
     let mut said = Vec::new();
     for args in [
         &["restart", "db"][..],
@@ -53,14 +53,14 @@ pub fn keep_every_row(stage: &Stage) -> Result<()> {
     if kind == ClusterKind::Galera && !mix.loses_data() {
         said.push(recovered(stage, mix)?);
     }
-    stage.said(
+    stage.record_message(
         &format!("none: every operation on a set with habits ({mix})"),
         &said.join("; "),
     )
 }
 
 /// A snapshot replaces the files of a set from which a table was dropped.
-pub fn restored(stage: &Stage) -> Result<()> {
+pub fn restored(stage: &TestStage) -> Result<()> {
     let ManifestSource::Mix(mix) = stage.cluster.shape.source else {
         bail!("this shape has no habits")
     };
@@ -71,7 +71,7 @@ pub fn restored(stage: &Stage) -> Result<()> {
     let acknowledged = write(stage)?;
     let before = form(stage)?;
     let has_claims = !matches!(mix.data, DataLocation::EmptyDir | DataLocation::HostPath);
-    done(
+    run_expecting_exit(
         stage,
         &[
             "backup",
@@ -79,7 +79,7 @@ pub fn restored(stage: &Stage) -> Result<()> {
             "db",
             "--to",
             "volumesnapshot/monday",
-            PATIENT,
+            LONG_POD_TIMEOUT_FLAG,
         ],
         if has_claims { 0 } else { 5 },
     )?;
@@ -105,13 +105,13 @@ pub fn restored(stage: &Stage) -> Result<()> {
         if mix.program == StartCommand::DefaultsFile && ended.stdout.contains("MDB764") {
             ended = restore("logical")?;
         }
-        ensure!(ended.code == Some(0), "{mix}: {}", told(&ended));
+        ensure!(ended.code == Some(0), "{mix}: {}", describe_output(&ended));
     }
     holds(stage, &before, &acknowledged)
 }
 
 /// Runs one operation on a healthy cluster with rows of its own. Returns the result.
-fn play(stage: &Stage, mix: HabitMix, args: &[&str]) -> Result<String> {
+fn play(stage: &TestStage, mix: HabitMix, args: &[&str]) -> Result<String> {
     let acknowledged = write(stage)?;
     let before = form(stage)?;
     let ended = run(stage, args)?;
@@ -126,7 +126,7 @@ fn play(stage: &Stage, mix: HabitMix, args: &[&str]) -> Result<String> {
         ended.code,
         first_line(&ended)
     );
-    let context = || format!("{args:?} on {mix}: {}", told(&ended));
+    let context = || format!("{args:?} on {mix}: {}", describe_output(&ended));
     match ended.code {
         Some(0) if args[0] == "stop" => {
             ensure!(form(stage)?.pods.is_empty(), "pods are left: {}", context());
@@ -135,7 +135,7 @@ fn play(stage: &Stage, mix: HabitMix, args: &[&str]) -> Result<String> {
             ensure!(
                 started.code == Some(0),
                 "it does not start again: {}",
-                told(&started)
+                describe_output(&started)
             );
             holds(stage, &before, &acknowledged).with_context(context)?;
         }
@@ -183,7 +183,7 @@ fn play(stage: &Stage, mix: HabitMix, args: &[&str]) -> Result<String> {
 }
 
 /// The set is scaled to 0 by hand, and `galera recover` starts it again.
-fn recovered(stage: &Stage, mix: HabitMix) -> Result<String> {
+fn recovered(stage: &TestStage, mix: HabitMix) -> Result<String> {
     let acknowledged = write(stage)?;
     let before = form(stage)?;
     let members = stage.cluster.shape.members.to_string();
@@ -213,20 +213,20 @@ fn recovered(stage: &Stage, mix: HabitMix) -> Result<String> {
         ensure!(
             !is_unfinished(stage)?,
             "refused, and an unfinished operation is left: {}",
-            told(&ended)
+            describe_output(&ended)
         );
         return Ok("`galera recover`: exit 5".to_owned());
     }
     ensure!(
         ended.code == Some(0),
         "it is not recovered: {mix}: {}",
-        told(&ended)
+        describe_output(&ended)
     );
     holds(stage, &before, &acknowledged)?;
     Ok("`galera recover`: exit 0".to_owned())
 }
 
-fn run(stage: &Stage, args: &[&str]) -> Result<ProcessOutput> {
+fn run(stage: &TestStage, args: &[&str]) -> Result<ProcessOutput> {
     stage.plugin.run_within(
         &[
             args,
@@ -238,22 +238,22 @@ fn run(stage: &Stage, args: &[&str]) -> Result<ProcessOutput> {
 }
 
 /// Aborts the operation or, where that is no longer possible, resumes it.
-fn led_on(stage: &Stage) -> Result<()> {
+fn led_on(stage: &TestStage) -> Result<()> {
     let back = run(stage, &["operation", "abort", "db"])?;
     if back.code != Some(0) {
         let on = run(stage, &["operation", "resume", "db"])?;
         ensure!(
             on.code == Some(0),
             "neither abort nor resume succeeds: {}\n{}",
-            told(&back),
-            told(&on)
+            describe_output(&back),
+            describe_output(&on)
         );
     }
     ensure!(!is_unfinished(stage)?, "it is locked");
     Ok(())
 }
 
-fn is_unfinished(stage: &Stage) -> Result<bool> {
+fn is_unfinished(stage: &TestStage) -> Result<bool> {
     let journals = stage.cluster.kubectl(&[
         "get",
         "configmaps",
@@ -271,11 +271,11 @@ fn is_unfinished(stage: &Stage) -> Result<bool> {
 }
 
 /// The cluster is healthy, with every row, and the set is the same.
-fn holds(stage: &Stage, before: &Form, acknowledged: &AcknowledgedRows) -> Result<()> {
+fn holds(stage: &TestStage, before: &Form, acknowledged: &AcknowledgedRows) -> Result<()> {
     let now = form(stage)?;
     let members = u32::try_from(now.replicas.as_u64().unwrap_or_default())?;
     let cluster = stage.cluster.with_members(members);
-    cluster.wait_healthy(SOON)?;
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     oracle::check_final_state(&cluster, acknowledged)?;
     ensure!(
         now.spec == before.spec,
@@ -297,8 +297,8 @@ fn holds(stage: &Stage, before: &Form, acknowledged: &AcknowledgedRows) -> Resul
     Ok(())
 }
 
-fn form(stage: &Stage) -> Result<Form> {
-    let set = set(stage)?;
+fn form(stage: &TestStage) -> Result<Form> {
+    let set = get_stateful_set(stage)?;
     let mut spec = set["spec"].clone();
     let replicas = spec["replicas"].take();
     // `upgrade` changes the server's image, also in other containers that use it.
@@ -329,7 +329,7 @@ fn form(stage: &Stage) -> Result<Form> {
     })
 }
 
-fn write(stage: &Stage) -> Result<AcknowledgedRows> {
+fn write(stage: &TestStage) -> Result<AcknowledgedRows> {
     let target = match stage.cluster.shape.kind {
         ClusterKind::Replication => WriteTarget::Service(CLIENT_SERVICE.to_owned()),
         _ => WriteTarget::Any,
@@ -338,7 +338,7 @@ fn write(stage: &Stage) -> Result<AcknowledgedRows> {
         &stage.cluster,
         &target,
         2,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(1));
     let written = writers.stop()?;

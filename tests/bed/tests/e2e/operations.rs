@@ -12,8 +12,8 @@ use bed::testing::run::{ProcessOutput, wait_until};
 use bed::testing::writers::{AcknowledgedRows, WriteTarget, Writers};
 use serde_json::Value;
 
-use crate::stage::{SOON, Stage};
-use crate::upgrade::PATIENT;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 /// Long enough for a complete stop or start on a busy machine, after a check that the heartbeat of
 /// a dead holder stands still.
@@ -23,25 +23,33 @@ const MIDDLE: &str = "it is in the middle";
 const WRITERS: usize = 3;
 
 /// Stopped under load and started again: every acknowledged row is there.
-pub fn stop_and_start(stage: &Stage) -> Result<()> {
+pub fn stop_and_start(stage: &TestStage) -> Result<()> {
     let began = Instant::now();
     let acknowledged = write(stage, || {
-        let (took, stopped) = timed(|| done(stage, &["stop", "db", "--yes", PATIENT], 0))?;
-        ensure!(says(&stopped, "db-0 stopped last"), "{}", told(&stopped));
-        eprintln!("         stopped in {took:.1} s");
-        ensure!(pods(stage)?.is_empty(), "pods are left");
-        let (took, started) = timed(|| done(stage, &["start", "db", "--yes", PATIENT], 0))?;
+        let (took, stopped) = measure_seconds(|| {
+            run_expecting_exit(stage, &["stop", "db", "--yes", LONG_POD_TIMEOUT_FLAG], 0)
+        })?;
         ensure!(
-            says(&started, "with the same state UUID as before"),
+            stdout_contains(&stopped, "db-0 stopped last"),
             "{}",
-            told(&started)
+            describe_output(&stopped)
+        );
+        eprintln!("         stopped in {took:.1} s");
+        ensure!(list_server_pod_names(stage)?.is_empty(), "pods are left");
+        let (took, started) = measure_seconds(|| {
+            run_expecting_exit(stage, &["start", "db", "--yes", LONG_POD_TIMEOUT_FLAG], 0)
+        })?;
+        ensure!(
+            stdout_contains(&started, "with the same state UUID as before"),
+            "{}",
+            describe_output(&started)
         );
         eprintln!("         started in {took:.1} s");
         Ok(())
     })?;
     let took = began.elapsed();
     whole(stage, &acknowledged)?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "none: `stop`, then `start`, while writers write".to_owned(),
         plugin_actions: "stopped all in order, recorded the last one and verified its files; let exactly that one found the cluster again"
             .to_owned(),
@@ -51,21 +59,48 @@ pub fn stop_and_start(stage: &Stage) -> Result<()> {
 }
 
 /// The plugin is killed during both; `operation resume` finishes them.
-pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
+pub fn killed_and_resumed(stage: &TestStage) -> Result<()> {
     let began = Instant::now();
     let acknowledged = write(stage, || {
-        kill_when(stage, &["stop", "db", "--yes", PATIENT], |set, _| {
-            set["spec"]["replicas"] == 1
-        })?;
-        let busy = done(stage, &["stop", "db", "--yes", PATIENT], 5)?;
-        ensure!(says(&busy, "MDB701"), "{}", told(&busy));
-        done(stage, &["operation", "resume", "db", "--yes", PATIENT], 0)?;
+        run_and_kill_on_cluster_state(
+            stage,
+            &["stop", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            |set, _| set["spec"]["replicas"] == 1,
+        )?;
+        let busy = run_expecting_exit(stage, &["stop", "db", "--yes", LONG_POD_TIMEOUT_FLAG], 5)?;
+        ensure!(
+            stdout_contains(&busy, "MDB701"),
+            "{}",
+            describe_output(&busy)
+        );
+        run_expecting_exit(
+            stage,
+            &["operation", "resume", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            0,
+        )?;
         let bootstrapped =
             |_: &Value, pods: &[String]| pods.iter().any(|pod| pod == "db-0-bootstrap");
-        kill_when(stage, &["start", "db", "--yes", PATIENT], bootstrapped)?;
-        let back = done(stage, &["operation", "abort", "db", "--yes", PATIENT], 5)?;
-        ensure!(says(&back, "MDB718"), "{}", told(&back));
-        done(stage, &["operation", "resume", "db", "--yes", PATIENT], 0).map(drop)
+        run_and_kill_on_cluster_state(
+            stage,
+            &["start", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            bootstrapped,
+        )?;
+        let back = run_expecting_exit(
+            stage,
+            &["operation", "abort", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            5,
+        )?;
+        ensure!(
+            stdout_contains(&back, "MDB718"),
+            "{}",
+            describe_output(&back)
+        );
+        run_expecting_exit(
+            stage,
+            &["operation", "resume", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            0,
+        )
+        .map(drop)
     })?;
     whole(stage, &acknowledged)?;
     let fault = "the plugin is killed in the middle of `stop`, and of `start`";
@@ -80,14 +115,24 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
 
 /// The plugin is killed during a stop, and `operation abort` reverts it: the stopped members run
 /// again.
-pub fn killed_and_taken_back(stage: &Stage) -> Result<()> {
+pub fn killed_and_taken_back(stage: &TestStage) -> Result<()> {
     let began = Instant::now();
     let acknowledged = write(stage, || {
-        kill_when(stage, &["stop", "db", "--yes", PATIENT], |set, _| {
-            set["spec"]["replicas"] == 1
-        })?;
-        let back = done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
-        ensure!(says(&back, "was reverted"), "{}", told(&back));
+        run_and_kill_on_cluster_state(
+            stage,
+            &["stop", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            |set, _| set["spec"]["replicas"] == 1,
+        )?;
+        let back = run_expecting_exit(
+            stage,
+            &["operation", "abort", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            0,
+        )?;
+        ensure!(
+            stdout_contains(&back, "was reverted"),
+            "{}",
+            describe_output(&back)
+        );
         Ok(())
     })?;
     whole(stage, &acknowledged)?;
@@ -103,21 +148,25 @@ pub fn killed_and_taken_back(stage: &Stage) -> Result<()> {
 
 /// The plugin is frozen until another one has taken over and finished; when it continues, it
 /// changes nothing more.
-pub fn asleep_and_taken_over(stage: &Stage) -> Result<()> {
+pub fn asleep_and_taken_over(stage: &TestStage) -> Result<()> {
     let began = Instant::now();
-    let mut sleeper = begin(stage, &["stop", "db", "--yes", PATIENT])?;
-    until(stage, |set, _| set["spec"]["replicas"] == 1)?;
-    signal(&sleeper, "STOP")?;
-    done(stage, &["operation", "resume", "db", "--yes", PATIENT], 0)?;
+    let mut sleeper = spawn_plugin(stage, &["stop", "db", "--yes", LONG_POD_TIMEOUT_FLAG])?;
+    wait_for_cluster_state(stage, |set, _| set["spec"]["replicas"] == 1)?;
+    send_signal(&sleeper, "STOP")?;
+    run_expecting_exit(
+        stage,
+        &["operation", "resume", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+        0,
+    )?;
     let before = generation(stage)?;
-    signal(&sleeper, "CONT")?;
+    send_signal(&sleeper, "CONT")?;
     let exit = sleeper.wait()?;
     ensure!(
         exit.code() == Some(5),
         "the frozen plugin ended with {exit}"
     );
     ensure!(generation(stage)? == before, "it has changed the set");
-    done(stage, &["start", "db", "--yes", PATIENT], 0)?;
+    run_expecting_exit(stage, &["start", "db", "--yes", LONG_POD_TIMEOUT_FLAG], 0)?;
     whole(stage, &AcknowledgedRows::default())?;
     let fault = "the plugin sleeps (SIGSTOP) until another one has taken over, and wakes up";
     record(
@@ -130,16 +179,16 @@ pub fn asleep_and_taken_over(stage: &Stage) -> Result<()> {
 }
 
 /// Two operations begin at once: one runs, the other is refused with the name of the first.
-pub fn two_at_once(stage: &Stage) -> Result<()> {
+pub fn two_at_once(stage: &TestStage) -> Result<()> {
     let began = Instant::now();
-    let mut one = begin(stage, &["stop", "db", "--yes", PATIENT])?;
-    let mut other = begin(stage, &["stop", "db", "--yes", PATIENT])?;
+    let mut one = spawn_plugin(stage, &["stop", "db", "--yes", LONG_POD_TIMEOUT_FLAG])?;
+    let mut other = spawn_plugin(stage, &["stop", "db", "--yes", LONG_POD_TIMEOUT_FLAG])?;
     let exits = [one.wait()?.code(), other.wait()?.code()];
     ensure!(
         exits == [Some(0), Some(5)] || exits == [Some(5), Some(0)],
         "{exits:?}"
     );
-    done(stage, &["start", "db", "--yes", PATIENT], 0)?;
+    run_expecting_exit(stage, &["start", "db", "--yes", LONG_POD_TIMEOUT_FLAG], 0)?;
     whole(stage, &AcknowledgedRows::default())?;
     let did = "one stopped the cluster, the other was told who";
     record(
@@ -152,14 +201,14 @@ pub fn two_at_once(stage: &Stage) -> Result<()> {
 }
 
 fn record(
-    stage: &Stage,
+    stage: &TestStage,
     fault: &str,
     did: &str,
     took: Duration,
     acknowledged: &AcknowledgedRows,
 ) -> Result<()> {
     let rows = acknowledged.row_count();
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: fault.to_owned(),
         plugin_actions: did.to_owned(),
         duration: Some(took),
@@ -168,12 +217,12 @@ fn record(
 }
 
 /// Runs `work` while writers write. Returns the rows that were acknowledged to them.
-fn write(stage: &Stage, work: impl FnOnce() -> Result<()>) -> Result<AcknowledgedRows> {
+fn write(stage: &TestStage, work: impl FnOnce() -> Result<()>) -> Result<AcknowledgedRows> {
     let writers = Writers::start(
         &stage.cluster,
         &WriteTarget::Any,
         WRITERS,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(2));
     work()?;
@@ -192,8 +241,8 @@ fn write(stage: &Stage, work: impl FnOnce() -> Result<()>) -> Result<Acknowledge
 }
 
 /// The cluster is healthy, every row is there, and the plugin has left only its history.
-fn whole(stage: &Stage, acknowledged: &AcknowledgedRows) -> Result<()> {
-    stage.cluster.wait_healthy(SOON)?;
+fn whole(stage: &TestStage, acknowledged: &AcknowledgedRows) -> Result<()> {
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     oracle::check_final_state(&stage.cluster, acknowledged)?;
     let journal: Value = serde_json::from_str(&stage.cluster.kubectl(&[
         "get",
@@ -207,12 +256,12 @@ fn whole(stage: &Stage, acknowledged: &AcknowledgedRows) -> Result<()> {
         data["current"].is_null() && data["stopped"].is_null(),
         "the journal is not closed: {data:#}"
     );
-    let pods = pods(stage)?;
+    let pods = list_server_pod_names(stage)?;
     ensure!(
         pods.len() == 3 && pods.iter().all(|pod| !pod.contains("bootstrap")),
         "{pods:?}"
     );
-    let set = set(stage)?;
+    let set = get_stateful_set(stage)?;
     ensure!(
         set["spec"]["replicas"] == 3 && set["spec"]["ordinals"].is_null(),
         "{:#}",
@@ -221,9 +270,9 @@ fn whole(stage: &Stage, acknowledged: &AcknowledgedRows) -> Result<()> {
     Ok(())
 }
 
-/// Whether the output contains `words`, however its lines are broken.
-pub fn says(ended: &ProcessOutput, words: &str) -> bool {
-    ended
+/// Whether the plugin's stdout contains `words`, ignoring line breaks and repeated spaces.
+pub fn stdout_contains(output: &ProcessOutput, words: &str) -> bool {
+    output
         .stdout
         .split_whitespace()
         .collect::<Vec<_>>()
@@ -231,24 +280,29 @@ pub fn says(ended: &ProcessOutput, words: &str) -> bool {
         .contains(words)
 }
 
-pub fn done(stage: &Stage, args: &[&str], exit: i32) -> Result<ProcessOutput> {
+/// Runs the plugin in the test's namespace, and fails unless it exits with the code `exit`.
+pub fn run_expecting_exit(stage: &TestStage, args: &[&str], exit: i32) -> Result<ProcessOutput> {
     let args = [args, &["-n", &stage.cluster.namespace]].concat();
     let ended = stage.plugin.run_within(&args, LONG)?;
-    ensure!(ended.code == Some(exit), "{args:?}: {}", told(&ended));
+    ensure!(
+        ended.code == Some(exit),
+        "{args:?}: {}",
+        describe_output(&ended)
+    );
     Ok(ended)
 }
 
-pub fn told(ended: &ProcessOutput) -> String {
-    format!("exit {:?}\n{}{}", ended.code, ended.stdout, ended.stderr)
+pub fn describe_output(output: &ProcessOutput) -> String {
+    format!("exit {:?}\n{}{}", output.code, output.stdout, output.stderr)
 }
 
-pub fn timed<T>(work: impl FnOnce() -> Result<T>) -> Result<(f32, T)> {
+pub fn measure_seconds<T>(work: impl FnOnce() -> Result<T>) -> Result<(f32, T)> {
     let began = Instant::now();
     let done = work()?;
     Ok((began.elapsed().as_secs_f32(), done))
 }
 
-pub fn begin(stage: &Stage, args: &[&str]) -> Result<Child> {
+pub fn spawn_plugin(stage: &TestStage, args: &[&str]) -> Result<Child> {
     let mut command = stage
         .plugin
         .command(&[args, &["-n", &stage.cluster.namespace]].concat());
@@ -259,20 +313,28 @@ pub fn begin(stage: &Stage, args: &[&str]) -> Result<Child> {
         .context("the plugin does not start")
 }
 
-/// Starts the plugin, and kills it as soon as `is_so` holds.
-pub fn kill_when(
-    stage: &Stage,
+/// Starts the plugin, and kills it as soon as `condition` is true for the StatefulSet's JSON and
+/// the pod names.
+pub fn run_and_kill_on_cluster_state(
+    stage: &TestStage,
     args: &[&str],
-    is_so: impl Fn(&Value, &[String]) -> bool,
+    condition: impl Fn(&Value, &[String]) -> bool,
 ) -> Result<()> {
-    kill_at(begin(stage, args)?, MIDDLE, || holds(stage, &is_so))
+    kill_plugin_when(spawn_plugin(stage, args)?, MIDDLE, || {
+        holds(stage, &condition)
+    })
 }
 
-/// Kills a running plugin as soon as `is_so` succeeds. Fails at once if the plugin ends before.
-pub fn kill_at(mut plugin: Child, what: &str, mut is_so: impl FnMut() -> Result<()>) -> Result<()> {
+/// Kills a running plugin as soon as `condition` returns `Ok`. Fails if the plugin exits before
+/// that.
+pub fn kill_plugin_when(
+    mut plugin: Child,
+    what: &str,
+    mut condition: impl FnMut() -> Result<()>,
+) -> Result<()> {
     let mut reached = Ok(());
     let waited = wait_until(what, LONG, || {
-        reached = is_so();
+        reached = condition();
         ensure!(
             reached.is_ok() || plugin.try_wait()?.is_some(),
             "the plugin still runs"
@@ -285,14 +347,17 @@ pub fn kill_at(mut plugin: Child, what: &str, mut is_so: impl FnMut() -> Result<
     waited.map(drop)
 }
 
-/// Waits until `is_so` holds for the set and its pods.
-pub fn until(stage: &Stage, is_so: impl Fn(&Value, &[String]) -> bool) -> Result<()> {
-    wait_until(MIDDLE, LONG, || holds(stage, &is_so)).map(drop)
+/// Waits until `condition` is true for the StatefulSet's JSON and the pod names.
+pub fn wait_for_cluster_state(
+    stage: &TestStage,
+    condition: impl Fn(&Value, &[String]) -> bool,
+) -> Result<()> {
+    wait_until(MIDDLE, LONG, || holds(stage, &condition)).map(drop)
 }
 
-fn holds(stage: &Stage, is_so: impl Fn(&Value, &[String]) -> bool) -> Result<()> {
-    let set = set(stage)?;
-    let pods = pods(stage)?;
+fn holds(stage: &TestStage, is_so: impl Fn(&Value, &[String]) -> bool) -> Result<()> {
+    let set = get_stateful_set(stage)?;
+    let pods = list_server_pod_names(stage)?;
     ensure!(
         is_so(&set, &pods),
         "replicas {}, pods {pods:?}",
@@ -301,7 +366,7 @@ fn holds(stage: &Stage, is_so: impl Fn(&Value, &[String]) -> bool) -> Result<()>
     Ok(())
 }
 
-pub fn signal(child: &Child, name: &str) -> Result<()> {
+pub fn send_signal(child: &Child, name: &str) -> Result<()> {
     // nsenter has become the plugin itself.
     let status = std::process::Command::new("kill")
         .arg(format!("-{name}"))
@@ -311,7 +376,7 @@ pub fn signal(child: &Child, name: &str) -> Result<()> {
     Ok(())
 }
 
-pub fn set(stage: &Stage) -> Result<Value> {
+pub fn get_stateful_set(stage: &TestStage) -> Result<Value> {
     Ok(serde_json::from_str(&stage.cluster.kubectl(&[
         "get",
         "statefulset",
@@ -321,12 +386,12 @@ pub fn set(stage: &Stage) -> Result<Value> {
     ])?)?)
 }
 
-fn generation(stage: &Stage) -> Result<Value> {
-    Ok(set(stage)?["metadata"]["generation"].clone())
+fn generation(stage: &TestStage) -> Result<Value> {
+    Ok(get_stateful_set(stage)?["metadata"]["generation"].clone())
 }
 
-/// The pods of the members, and the bootstrap pod.
-pub fn pods(stage: &Stage) -> Result<Vec<String>> {
+/// Lists the names of the members' pods and of the bootstrap pod, but not of helper pods.
+pub fn list_server_pod_names(stage: &TestStage) -> Result<Vec<String>> {
     let names = stage.cluster.kubectl(&["get", "pods", "-o", "name"])?;
     let members = names.lines().filter_map(|line| line.strip_prefix("pod/"));
     Ok(members

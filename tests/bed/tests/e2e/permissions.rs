@@ -9,8 +9,10 @@ use bed::testing::audit::AuditLogCursor;
 use bed::testing::run::{ProcessOutput, checked_stdout, run_with_timeout};
 use serde_json::Value;
 
-use crate::grastate::{nothing_left, on_volume, scale_back, scale_to_zero};
-use crate::stage::Stage;
+use crate::grastate::{
+    ensure_no_helpers_remain, run_script_on_volume, scale_to_zero, scale_up_and_wait_healthy,
+};
+use crate::stage::TestStage;
 
 const PAGE: &str = include_str!("../../../../docs/rbac.md");
 /// The group that the page binds the roles to.
@@ -172,7 +174,7 @@ fn rows() -> impl Iterator<Item = &'static str> {
         .map(|(row, _)| row)
 }
 
-fn grant(stage: &Stage) -> Result<()> {
+fn grant(stage: &TestStage) -> Result<()> {
     let yaml = PAGE
         .split_once("```yaml\n")
         .and_then(|(_, rest)| rest.split_once("```"))
@@ -195,7 +197,7 @@ fn grant(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-fn run_as(stage: &Stage, user: &str, group: &str, args: &[&str]) -> Result<ProcessOutput> {
+fn run_as(stage: &TestStage, user: &str, group: &str, args: &[&str]) -> Result<ProcessOutput> {
     let namespace = format!("--namespace={}", stage.cluster.namespace);
     let is_patient = args.iter().any(|arg| arg.starts_with("--pod-timeout"));
     let patience: &[&str] = if is_patient {
@@ -217,7 +219,7 @@ fn run_as(stage: &Stage, user: &str, group: &str, args: &[&str]) -> Result<Proce
         .iter()
         .map(|arg| {
             if *arg == OTHER_IMAGE {
-                &stage.images.other.image
+                &stage.upgrade_images.other.image
             } else {
                 *arg
             }
@@ -262,7 +264,7 @@ fn refused(audit: &AuditLogCursor, user: &str) -> Result<BTreeSet<String>> {
 }
 
 /// Every row of the page but those that create helper pods.
-pub fn roles_of_the_page(stage: &Stage) -> Result<()> {
+pub fn roles_of_the_page(stage: &TestStage) -> Result<()> {
     // A row that is not known here fails the trial before the long commands run.
     rows().try_for_each(|row| of_row(row).map(drop))?;
 
@@ -312,7 +314,7 @@ pub fn roles_of_the_page(stage: &Stage) -> Result<()> {
 }
 
 /// A user without permissions gets one sentence that names the missing one, and no verdict.
-pub fn nothing_without_a_permission(stage: &Stage) -> Result<()> {
+pub fn nothing_without_a_permission(stage: &TestStage) -> Result<()> {
     let mut permissions = BTreeSet::new();
     for row in rows() {
         let Some(Try { args, .. }) = of_row(row)? else {
@@ -355,13 +357,14 @@ pub fn nothing_without_a_permission(stage: &Stage) -> Result<()> {
 }
 
 /// The row that creates a new replica, on a set that replicates.
-pub fn new_replica_of_the_page(stage: &Stage) -> Result<()> {
-    by_the_page(stage, &["scale", "db", "--replicas", "4", "--yes"])?;
-    nothing_left(stage)
+pub fn new_replica_of_the_page(stage: &TestStage) -> Result<()> {
+    run_with_documented_roles(stage, &["scale", "db", "--replicas", "4", "--yes"])?;
+    ensure_no_helpers_remain(stage)
 }
 
-/// Runs a command, which has to succeed, as a user who has only the roles of the page.
-pub fn by_the_page(stage: &Stage, args: &[&str]) -> Result<ProcessOutput> {
+/// Runs the plugin as a user who has only the roles in `docs/rbac.md`. Fails if the command fails,
+/// or if the API server denies a request that these roles should allow.
+pub fn run_with_documented_roles(stage: &TestStage, args: &[&str]) -> Result<ProcessOutput> {
     grant(stage)?;
     let audit = AuditLogCursor::from_now(stage.cluster.bed.layout())?;
     let user = format!("on-call-{}", stage.cluster.namespace);
@@ -384,10 +387,10 @@ pub fn by_the_page(stage: &Stage, args: &[&str]) -> Result<ProcessOutput> {
 
 /// The row that creates helper pods: the set is down, and one position is known only after
 /// recovery.
-pub fn helpers_of_the_page(stage: &Stage) -> Result<()> {
+pub fn helpers_of_the_page(stage: &TestStage) -> Result<()> {
     grant(stage)?;
     scale_to_zero(stage)?;
-    on_volume(stage, 2, "sed -i 's/^seqno:.*/seqno:   -1/' grastate.dat")?;
+    run_script_on_volume(stage, 2, "sed -i 's/^seqno:.*/seqno:   -1/' grastate.dat")?;
     let audit = AuditLogCursor::from_now(stage.cluster.bed.layout())?;
     let user = format!("on-call-{}", stage.cluster.namespace);
     let ended = run_as(
@@ -415,6 +418,6 @@ pub fn helpers_of_the_page(stage: &Stage) -> Result<()> {
     );
     let refused = refused(&audit, &user)?;
     ensure!(refused.is_empty(), "the roles of the page lack {refused:?}");
-    nothing_left(stage)?;
-    scale_back(stage)
+    ensure_no_helpers_remain(stage)?;
+    scale_up_and_wait_healthy(stage)
 }

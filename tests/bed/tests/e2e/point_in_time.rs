@@ -9,10 +9,10 @@ use bed::testing::run::ProcessOutput;
 use bed::testing::shape::ClusterKind;
 use serde_json::Value;
 
-use crate::operations::{done, says, told};
-use crate::restore::writable;
-use crate::stage::{SOON, Stage};
-use crate::upgrade::PATIENT;
+use crate::operations::{describe_output, run_expecting_exit, stdout_contains};
+use crate::restore::writable_ordinal;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 const BEFORE_BACKUP: &str = "
     CREATE DATABASE shop;
@@ -38,19 +38,19 @@ const AFTER_BACKUP: &str = "
 
 const CONTENTS: &str = "CHECKSUM TABLE shop.orders, shop.audit, later.notes";
 
-fn run(stage: &Stage, command: &str, exit: i32) -> Result<ProcessOutput> {
-    let args: Vec<&str> = command.split(' ').chain([PATIENT]).collect();
-    done(stage, &args, exit)
+fn run(stage: &TestStage, command: &str, exit: i32) -> Result<ProcessOutput> {
+    let args: Vec<&str> = command.split(' ').chain([LONG_POD_TIMEOUT_FLAG]).collect();
+    run_expecting_exit(stage, &args, exit)
 }
 
-fn write(stage: &Stage, sql: &str) -> Result<String> {
-    stage.cluster.sql(writable(stage)?, sql)
+fn write(stage: &TestStage, sql: &str) -> Result<String> {
+    stage.cluster.sql(writable_ordinal(stage)?, sql)
 }
 
 /// Writes, also on a new primary, and then drops a table. Returns the second before that, and the
 /// contents at that time.
 fn write_until_mistake(
-    stage: &Stage,
+    stage: &TestStage,
     copy_logs: impl Fn() -> Result<()>,
 ) -> Result<(String, String)> {
     write(stage, AFTER_BACKUP)?;
@@ -72,7 +72,7 @@ fn write_until_mistake(
 }
 
 /// Deletes the cluster with its volumes, its journal and its schedule.
-fn destroy(stage: &Stage) -> Result<()> {
+fn destroy(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     cluster.kubectl(&[
         "delete",
@@ -88,10 +88,10 @@ fn destroy(stage: &Stage) -> Result<()> {
 }
 
 /// Creates the cluster again, and returns the arguments with which it is restored.
-fn create_again(stage: &Stage, backup: &str) -> Result<String> {
+fn create_again(stage: &TestStage, backup: &str) -> Result<String> {
     let cluster = &stage.cluster;
     cluster.apply(&cluster.shape.objects(&cluster.secrets))?;
-    cluster.finish_startup(4 * SOON)?;
+    cluster.finish_startup(4 * DEFAULT_WAIT_TIMEOUT)?;
 
     // The new cluster passes the GTIDs of the old one.
     write(
@@ -107,14 +107,14 @@ fn create_again(stage: &Stage, backup: &str) -> Result<String> {
     ensure!(
         refused.stderr.contains("the binary logs reach from"),
         "{}",
-        told(&refused)
+        describe_output(&refused)
     );
     Ok(format!("restore db --yes --from {backup}"))
 }
 
-fn check_restored(stage: &Stage, contents: &str) -> Result<()> {
+fn check_restored(stage: &TestStage, contents: &str) -> Result<()> {
     let cluster = &stage.cluster;
-    cluster.wait_healthy(2 * SOON)?;
+    cluster.wait_healthy(2 * DEFAULT_WAIT_TIMEOUT)?;
     for ordinal in cluster.shape.ordinals() {
         let found = cluster.sql(ordinal, CONTENTS)?;
         ensure!(
@@ -123,13 +123,17 @@ fn check_restored(stage: &Stage, contents: &str) -> Result<()> {
         );
     }
     let login = "mariadb --no-defaults -h 127.0.0.1 -u app -pnew -e \"INSERT INTO shop.orders (note) VALUES ('new')\"";
-    let application = cluster.exec(writable(stage)?, login, "")?;
-    ensure!(application.is_success(), "{}", told(&application));
+    let application = cluster.exec(writable_ordinal(stage)?, login, "")?;
+    ensure!(
+        application.is_success(),
+        "{}",
+        describe_output(&application)
+    );
     Ok(())
 }
 
 /// The disaster drill: only the PVC of a schedule survives.
-pub fn from_a_schedule(stage: &Stage) -> Result<()> {
+pub fn from_a_schedule(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     write(stage, BEFORE_BACKUP)?;
     run(
@@ -160,19 +164,23 @@ pub fn from_a_schedule(stage: &Stage) -> Result<()> {
     ])?;
     destroy(stage)?;
 
-    let shown = done(
+    let shown = run_expecting_exit(
         stage,
         &["backup", "show", "--from", &backup, "--image", &image],
         0,
     )?;
-    ensure!(says(&shown, "any second from"), "{}", told(&shown));
+    ensure!(
+        stdout_contains(&shown, "any second from"),
+        "{}",
+        describe_output(&shown)
+    );
     let restore = create_again(stage, &backup)?;
     let began = Instant::now();
     run(stage, &format!("{restore} --to-time {second}"), 0)?;
     let took = began.elapsed();
 
     check_restored(stage, &contents)?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "everything but the PVC of a schedule is deleted".to_owned(),
         plugin_actions:
             "restored a new cluster to the second before a mistake; the application logged in"
@@ -183,7 +191,7 @@ pub fn from_a_schedule(stage: &Stage) -> Result<()> {
 }
 
 /// A local physical backup whose logs were copied by hand.
-pub fn from_local_files(stage: &Stage) -> Result<()> {
+pub fn from_local_files(stage: &TestStage) -> Result<()> {
     write(stage, BEFORE_BACKUP)?;
     run(stage, "backup create db --method physical --to base", 0)?;
     let (second, contents) =

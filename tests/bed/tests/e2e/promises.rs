@@ -10,16 +10,16 @@ use bed::testing::oracle;
 use bed::testing::run::wait_until;
 use bed::testing::writers::{WriteTarget, Writers};
 
-use crate::stage::{SOON, Stage};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
 /// Writers write to all members while one hangs, one is killed and one is deleted, each healed
 /// before the next.
-pub fn galera_loses_nothing(stage: &Stage) -> Result<()> {
+pub fn galera_loses_nothing(stage: &TestStage) -> Result<()> {
     let writers = Writers::start(
         &stage.cluster,
         &WriteTarget::Any,
         3,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(2));
     let hung = stage
@@ -27,32 +27,32 @@ pub fn galera_loses_nothing(stage: &Stage) -> Result<()> {
         .pause_process(&stage.cluster.pod(1)?, "mariadbd")?;
     thread::sleep(Duration::from_secs(2));
     hung.heal()?;
-    stage.cluster.wait_healthy(SOON)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     stage.faults.kill_server(&stage.cluster.pod(2)?)?;
     thread::sleep(Duration::from_secs(2));
-    stage.cluster.wait_healthy(SOON)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     stage
         .faults
         .delete_pods(&stage.cluster.namespace, &["db-0"])?;
     thread::sleep(Duration::from_secs(3));
-    stage.cluster.wait_healthy(SOON)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     all_is_there(stage, writers)
 }
 
 /// Writers write to the primary while one replica is disconnected from it and another one is
 /// killed.
-pub fn replication_loses_nothing(stage: &Stage) -> Result<()> {
+pub fn replication_loses_nothing(stage: &TestStage) -> Result<()> {
     let writers = Writers::start(
         &stage.cluster,
         &WriteTarget::Pod(0),
         2,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     let pods = stage.cluster.pods()?;
     let cut = stage.faults.partition(&[&pods[0]], &[&pods[1]])?;
     stage.faults.kill_server(&pods[2])?;
     // Until the replica has noticed that its source does not respond.
-    wait_until("the replica is cut off", SOON, || {
+    wait_until("the replica is cut off", DEFAULT_WAIT_TIMEOUT, || {
         let status = stage.cluster.sql(1, "SHOW ALL SLAVES STATUS")?;
         ensure!(status.contains("Connecting"), "it still receives");
         Ok(())
@@ -63,9 +63,9 @@ pub fn replication_loses_nothing(stage: &Stage) -> Result<()> {
     all_is_there(stage, writers)
 }
 
-fn all_is_there(stage: &Stage, writers: Writers) -> Result<()> {
+fn all_is_there(stage: &TestStage, writers: Writers) -> Result<()> {
     let written = writers.stop()?;
-    stage.cluster.wait_healthy(SOON)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     ensure!(
         written.acknowledged.row_count() > 100,
         "hardly a row was written: {written:?}"
@@ -80,7 +80,7 @@ fn all_is_there(stage: &Stage, writers: Writers) -> Result<()> {
 }
 
 /// Every lasting fault, left as by a killed test, and undone from the ledger.
-pub fn forgotten_faults_are_undone(stage: &Stage) -> Result<()> {
+pub fn forgotten_faults_are_undone(stage: &TestStage) -> Result<()> {
     let pods = stage.cluster.pods()?;
     let nodes = pods
         .iter()
@@ -122,8 +122,8 @@ pub fn forgotten_faults_are_undone(stage: &Stage) -> Result<()> {
         .map(drop)
 }
 
-fn ballast(stage: &Stage) -> Result<bool> {
+fn ballast(stage: &TestStage) -> Result<bool> {
     let look = || stage.cluster.exec(0, "ls /var/lib/mysql/ballast", "");
-    wait_until("the pod answers", SOON, || look().map(drop))?;
+    wait_until("the pod answers", DEFAULT_WAIT_TIMEOUT, || look().map(drop))?;
     Ok(look()?.is_success())
 }

@@ -15,16 +15,16 @@ use bed::testing::writers::{WriteReport, WriteTarget, Writers};
 use mysql::prelude::Queryable;
 use serde_json::Value;
 
-use crate::grastate::nothing_left;
-use crate::operations::{begin, kill_at};
-use crate::stage::{Expected, SOON, Stage};
+use crate::grastate::ensure_no_helpers_remain;
+use crate::operations::{kill_plugin_when, spawn_plugin};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
 use crate::status::galera;
-use crate::upgrade::PATIENT;
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 /// An SST to a small member, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(400);
 
-fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<(ProcessOutput, Duration)> {
+fn plugin(stage: &TestStage, args: &[&str], exit: i32) -> Result<(ProcessOutput, Duration)> {
     let began = Instant::now();
     let args = [args, &["-n", &stage.cluster.namespace, "--pod-timeout=15s"]].concat();
     let ended = stage.plugin.run_within(&args, LIMIT)?;
@@ -45,11 +45,11 @@ struct Rebuilt {
 }
 
 /// Adds a row that only db-2 has: only an SST removes it.
-fn diverge(stage: &Stage) -> Result<()> {
+fn diverge(stage: &TestStage) -> Result<()> {
     diverge_of(stage, 2)
 }
 
-fn diverge_of(stage: &Stage, ordinal: u32) -> Result<()> {
+fn diverge_of(stage: &TestStage, ordinal: u32) -> Result<()> {
     let mut other = stage.cluster.connect_writer(&stage.cluster.pod(0)?)?;
     other.query_drop("CREATE OR REPLACE TABLE trial.diverged (id INT PRIMARY KEY)")?;
     stage
@@ -62,7 +62,7 @@ fn diverge_of(stage: &Stage, ordinal: u32) -> Result<()> {
 }
 
 /// Breaks db-2 with `fault` while writers write, and rebuilds it.
-fn rebuilt(stage: &Stage, fault: impl FnOnce() -> Result<()>) -> Result<Rebuilt> {
+fn rebuilt(stage: &TestStage, fault: impl FnOnce() -> Result<()>) -> Result<Rebuilt> {
     mended(stage, &WriteTarget::Any, fault, || {
         Ok(plugin(stage, &["rebuild", "db-2", "-y"], 0)?.1)
     })
@@ -70,7 +70,7 @@ fn rebuilt(stage: &Stage, fault: impl FnOnce() -> Result<()>) -> Result<Rebuilt>
 
 /// As [`rebuilt`], with `mend` in place of the command. `mend` returns how long the rebuild took.
 fn mended(
-    stage: &Stage,
+    stage: &TestStage,
     target: &WriteTarget,
     fault: impl FnOnce() -> Result<()>,
     mend: impl FnOnce() -> Result<Duration>,
@@ -80,7 +80,7 @@ fn mended(
         &stage.cluster,
         target,
         3,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(2));
     fault()?;
@@ -98,14 +98,14 @@ fn mended(
 
 /// The cluster is healthy, every member has every acknowledged row, the rows that only db-2 had are
 /// gone, and no helper pod is left.
-fn whole(stage: &Stage, written: &WriteReport) -> Result<()> {
-    stage.cluster.wait_healthy(SOON)?;
-    nothing_left(stage)?;
+fn whole(stage: &TestStage, written: &WriteReport) -> Result<()> {
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
+    ensure_no_helpers_remain(stage)?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
-    stage.status(&Expected::default()).map(drop)
+    stage.expect_status(&ExpectedStatus::default()).map(drop)
 }
 
-fn uids(stage: &Stage) -> Result<Vec<String>> {
+fn uids(stage: &TestStage) -> Result<Vec<String>> {
     let uid = |ordinal: u32| {
         let pod = stage.cluster.get_object(&format!("pod/db-{ordinal}"))?;
         pod["metadata"]["uid"]
@@ -116,14 +116,14 @@ fn uids(stage: &Stage) -> Result<Vec<String>> {
     (0..3).map(uid).collect()
 }
 
-fn record(stage: &Stage, fault: &str, rebuilt: &Rebuilt) -> Result<()> {
+fn record(stage: &TestStage, fault: &str, rebuilt: &Rebuilt) -> Result<()> {
     eprintln!(
         "         rebuilt in {:.1} s; {} rows acknowledged, longest gap {:.1} s",
         rebuilt.took.as_secs_f32(),
         rebuilt.written.acknowledged.row_count(),
         rebuilt.written.longest_gap.as_secs_f32()
     );
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: fault.to_owned(),
         plugin_actions: "marked its data, restarted it, and waited until a full copy had come"
             .to_owned(),
@@ -133,20 +133,20 @@ fn record(stage: &Stage, fault: &str, rebuilt: &Rebuilt) -> Result<()> {
 }
 
 /// A Synced member with a row that no other member has.
-pub fn live_member(stage: &Stage) -> Result<()> {
+pub fn live_member(stage: &TestStage) -> Result<()> {
     let rebuilt = rebuilt(stage, || diverge(stage))?;
     record(stage, "a Synced member holds a row of its own", &rebuilt)
 }
 
 /// Row 16: the member was voted out; its server runs and its probes succeed.
-pub fn zombie(stage: &Stage) -> Result<()> {
+pub fn zombie(stage: &TestStage) -> Result<()> {
     let rebuilt = rebuilt(stage, || {
         diverge(stage)?;
         stage
             .cluster
             .sql(0, "INSERT INTO trial.diverged VALUES (1)")?;
         stage
-            .wait_wsrep("the member is out", &[2], |wsrep| {
+            .wait_for_wsrep_status("the member is out", &[2], |wsrep| {
                 wsrep.cluster_status == "Disconnected"
             })
             .map(drop)
@@ -161,7 +161,7 @@ pub fn zombie(stage: &Stage) -> Result<()> {
 /// Runs `work` while the servers of these members crash at each start. They are killed from
 /// outside: a member without its privilege tables failed one start, and got an SST at the next
 /// (tried once, on 11.8).
-fn crashing<T>(stage: &Stage, ordinals: &[u32], work: impl FnOnce() -> Result<T>) -> Result<T> {
+fn crashing<T>(stage: &TestStage, ordinals: &[u32], work: impl FnOnce() -> Result<T>) -> Result<T> {
     let pods = ordinals
         .iter()
         .map(|ordinal| stage.cluster.pod(*ordinal))
@@ -177,11 +177,15 @@ fn crashing<T>(stage: &Stage, ordinals: &[u32], work: impl FnOnce() -> Result<T>
             }
         });
         let crash = |pod: &PodInfo| {
-            wait_until("it crashes again and again", SOON * 2, || {
-                let object = stage.cluster.kubectl(&["get", "pod", &pod.name])?;
-                ensure!(object.contains("CrashLoopBackOff"), "{object}");
-                Ok(())
-            })
+            wait_until(
+                "it crashes again and again",
+                DEFAULT_WAIT_TIMEOUT * 2,
+                || {
+                    let object = stage.cluster.kubectl(&["get", "pod", &pod.name])?;
+                    ensure!(object.contains("CrashLoopBackOff"), "{object}");
+                    Ok(())
+                },
+            )
         };
         let done = pods
             .iter()
@@ -193,7 +197,7 @@ fn crashing<T>(stage: &Stage, ordinals: &[u32], work: impl FnOnce() -> Result<T>
 }
 
 /// Row 19: the member crash-loops, and has a row that no other member has.
-pub fn crash_loop(stage: &Stage) -> Result<()> {
+pub fn crash_loop(stage: &TestStage) -> Result<()> {
     let mend = || {
         crashing(stage, &[2], || {
             Ok(plugin(stage, &["rebuild", "db-2", "-y"], 0)?.1)
@@ -209,24 +213,24 @@ pub fn crash_loop(stage: &Stage) -> Result<()> {
 
 /// Row 14: a member became primary in a split brain. What its clients wrote there is deleted only
 /// with `--accept-data-loss`.
-pub fn split_brain_loser(stage: &Stage) -> Result<()> {
+pub fn split_brain_loser(stage: &TestStage) -> Result<()> {
     let split = || {
         let pods = stage.cluster.pods()?;
         let [a, b, c] = pods.as_slice() else {
             bail!("three pods")
         };
         let cut = stage.faults.partition(&[c], &[a, b])?;
-        stage.wait_wsrep("the minority stops", &[2], |wsrep| {
+        stage.wait_for_wsrep_status("the minority stops", &[2], |wsrep| {
             wsrep.cluster_status == "non-Primary"
         })?;
-        galera::pc_bootstrap(stage, 2)?;
-        stage.wait_wsrep("it is Primary alone", &[2], |wsrep| {
+        galera::force_primary_component(stage, 2)?;
+        stage.wait_for_wsrep_status("it is Primary alone", &[2], |wsrep| {
             wsrep.cluster_status == "Primary" && wsrep.cluster_size == 1 && wsrep.is_ready
         })?;
         stage
             .cluster
             .sql(2, "CREATE TABLE trial.apart (id INT PRIMARY KEY)")?;
-        stage.wait_wsrep("the majority goes on", &[0, 1], |wsrep| {
+        stage.wait_for_wsrep_status("the majority goes on", &[0, 1], |wsrep| {
             wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
         })?;
         cut.into_iter().try_for_each(ActiveFault::heal)
@@ -258,30 +262,30 @@ pub fn split_brain_loser(stage: &Stage) -> Result<()> {
 
 /// Row 16 with OrderedReady: a member was voted out, so Kubernetes creates no pod for the member
 /// above it. That one must not be rebuilt.
-pub fn limbo(stage: &Stage) -> Result<()> {
-    let history = stage.wsrep(0)?.state_uuid;
+pub fn limbo(stage: &TestStage) -> Result<()> {
+    let history = stage.wsrep_status(0)?.state_uuid;
     let writers = Writers::start(
         &stage.cluster,
         &WriteTarget::Pod(0),
         3,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(2));
     diverge_of(stage, 1)?;
     stage
         .cluster
         .sql(0, "INSERT INTO trial.diverged VALUES (1)")?;
-    stage.wait_wsrep("the member is out", &[1], |wsrep| {
+    stage.wait_for_wsrep_status("the member is out", &[1], |wsrep| {
         wsrep.cluster_status == "Disconnected"
     })?;
-    wait_until("Kubernetes knows", SOON, || {
+    wait_until("Kubernetes knows", DEFAULT_WAIT_TIMEOUT, || {
         ensure!(!stage.cluster.pod(1)?.is_ready, "db-1 is Ready");
         Ok(())
     })?;
     stage
         .faults
         .delete_pods(&stage.cluster.namespace, &["db-2"])?;
-    wait_until("db-2 has no pod", SOON, || {
+    wait_until("db-2 has no pod", DEFAULT_WAIT_TIMEOUT, || {
         ensure!(stage.cluster.pods()?.len() == 2, "it has one");
         Ok(())
     })?;
@@ -296,9 +300,12 @@ pub fn limbo(stage: &Stage) -> Result<()> {
         "{says}"
     );
     let (_, took) = plugin(stage, &["rebuild", "db-1", "-y"], 0)?;
-    stage.cluster.wait_healthy(SOON * 2)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT * 2)?;
     let written = writers.stop()?;
-    ensure!(stage.wsrep(1)?.state_uuid == history, "another history");
+    ensure!(
+        stage.wsrep_status(1)?.state_uuid == history,
+        "another history"
+    );
     whole(stage, &written)?;
     record(
         stage,
@@ -309,7 +316,7 @@ pub fn limbo(stage: &Stage) -> Result<()> {
 
 /// Refuses to rebuild the last good copies: a member whose data is needed, and a member for which
 /// there is no donor.
-pub fn last_copy(stage: &Stage) -> Result<()> {
+pub fn last_copy(stage: &TestStage) -> Result<()> {
     let state = || {
         stage.cluster.exec(
             0,
@@ -337,14 +344,14 @@ pub fn last_copy(stage: &Stage) -> Result<()> {
         journal["data"]["current"].is_null(),
         "an operation has begun: {journal:#}"
     );
-    nothing_left(stage)
+    ensure_no_helpers_remain(stage)
 }
 
 /// A crashing server cannot be queried while it starts: exit code 4, which is temporary.
-fn refused(stage: &Stage, pod: &str, code: &str) -> Result<()> {
+fn refused(stage: &TestStage, pod: &str, code: &str) -> Result<()> {
     wait_until(
         &format!("the rebuild of {pod} is refused"),
-        SOON * 2,
+        DEFAULT_WAIT_TIMEOUT * 2,
         || {
             let (ended, _) = plugin(stage, &["rebuild", pod, "-y"], 5)?;
             ensure!(
@@ -359,7 +366,7 @@ fn refused(stage: &Stage, pod: &str, code: &str) -> Result<()> {
 }
 
 /// The plugin is killed when the data is marked, and its successor when the pod has been deleted.
-pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
+pub fn killed_and_resumed(stage: &TestStage) -> Result<()> {
     let uid = stage.cluster.pod(2)?.uid;
     let mend = || {
         let (shown, _) = plugin(stage, &["rebuild", "db-2", "--dry-run=server"], 0)?;
@@ -373,7 +380,7 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
             "a dry run deleted the pod"
         );
         let began = Instant::now();
-        kill_when(
+        run_and_kill_when(
             stage,
             &["rebuild", "db-2", "-y"],
             "the data is marked",
@@ -391,7 +398,7 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
         ensure!(stage.cluster.pod(2)?.uid == uid, "it was killed too late");
         let (back, _) = plugin(stage, &["operation", "abort", "db", "-y"], 5)?;
         ensure!(back.stdout.contains("MDB718"), "{}", back.stdout);
-        kill_when(
+        run_and_kill_when(
             stage,
             &["operation", "resume", "db", "-y"],
             "the pod is deleted",
@@ -418,18 +425,22 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Starts the plugin, and kills it as soon as `is_so` succeeds.
-pub fn kill_when(
-    stage: &Stage,
+/// Starts the plugin, and kills it as soon as `condition` returns `Ok`.
+pub fn run_and_kill_when(
+    stage: &TestStage,
     args: &[&str],
     what: &str,
-    is_so: impl FnMut() -> Result<()>,
+    condition: impl FnMut() -> Result<()>,
 ) -> Result<()> {
-    kill_at(begin(stage, &[args, &[PATIENT]].concat())?, what, is_so)
+    kill_plugin_when(
+        spawn_plugin(stage, &[args, &[LONG_POD_TIMEOUT_FLAG]].concat())?,
+        what,
+        condition,
+    )
 }
 
 /// Row 9: the node with the volume is lost. The member is rebuilt on another node.
-pub fn lost_volume(stage: &Stage) -> Result<()> {
+pub fn lost_volume(stage: &TestStage) -> Result<()> {
     lost(
         stage,
         "a node is lost, and with it the volume of a member",
@@ -442,7 +453,7 @@ pub fn lost_volume(stage: &Stage) -> Result<()> {
 
 /// Row 9, the node marked as out of service and not deleted. A set with a strict spread constraint
 /// finds no other node until it is deleted.
-pub fn node_out_of_service(stage: &Stage) -> Result<()> {
+pub fn node_out_of_service(stage: &TestStage) -> Result<()> {
     let claim = claim(stage);
     lost(
         stage,
@@ -479,16 +490,16 @@ pub fn node_out_of_service(stage: &Stage) -> Result<()> {
 
 const REPLACE: &[&str] = &["rebuild", "db-2", "--new-volume", "-y"];
 
-fn claim(stage: &Stage) -> String {
+fn claim(stage: &TestStage) -> String {
     format!("pvc/{}-db-2", stage.cluster.shape.layout().claim_name)
 }
 
 /// Switches off the node of db-2. `mend` marks the node as off in Kubernetes, and rebuilds the
 /// member.
 fn lost(
-    stage: &Stage,
+    stage: &TestStage,
     fault: &str,
-    mend: impl FnOnce(&Stage, &str) -> Result<Duration>,
+    mend: impl FnOnce(&TestStage, &str) -> Result<Duration>,
 ) -> Result<()> {
     let node = stage.cluster.pod(2)?.node()?.to_owned();
     let claim = claim(stage);
@@ -497,11 +508,11 @@ fn lost(
         &stage.cluster,
         &WriteTarget::Any,
         3,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(2));
     let off = stage.faults.power_off(&node)?;
-    stage.wait_wsrep("the others go on", &[0, 1], |wsrep| {
+    stage.wait_for_wsrep_status("the others go on", &[0, 1], |wsrep| {
         wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
     wait_until("Kubernetes knows", Duration::from_secs(90), || {

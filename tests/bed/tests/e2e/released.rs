@@ -5,12 +5,12 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 
-use crate::operations::done;
-use crate::stage::{SOON, Stage};
-use crate::upgrade::PATIENT;
+use crate::operations::run_expecting_exit;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 /// The dumps, one of them with `lost+found` as a database, and a physical backup as SQL.
-pub fn dumps(stage: &Stage) -> Result<()> {
+pub fn dumps(stage: &TestStage) -> Result<()> {
     for fixture in [
         "local/logical.sql",
         "local/lost-found",
@@ -24,33 +24,40 @@ pub fn dumps(stage: &Stage) -> Result<()> {
 }
 
 /// The physical backups, and the archive of a data directory that a restore has replaced.
-pub fn files(stage: &Stage) -> Result<()> {
+pub fn files(stage: &TestStage) -> Result<()> {
     for fixture in ["local/physical.xb", "pvc/physical", "pvc/data"] {
         restore_fixture(stage, fixture, "physical")?;
     }
     Ok(())
 }
 
-fn restore_fixture(stage: &Stage, fixture: &str, method: &str) -> Result<()> {
+fn restore_fixture(stage: &TestStage, fixture: &str, method: &str) -> Result<()> {
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fixtures/backups-e6c7f58");
     let copy = fixture.replace('/', "-");
     for extension in ["", ".json"] {
         fs::copy(
             fixtures.join(format!("{fixture}{extension}")),
-            stage.folder.join(format!("{copy}{extension}")),
+            stage.artifacts_folder.join(format!("{copy}{extension}")),
         )?;
     }
 
     let cluster = &stage.cluster;
     cluster.sql(0, "DROP DATABASE IF EXISTS shop")?;
-    done(
+    run_expecting_exit(
         stage,
         &[
-            "restore", "db", "--method", method, "--from", &copy, "--yes", PATIENT,
+            "restore",
+            "db",
+            "--method",
+            method,
+            "--from",
+            &copy,
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
         ],
         0,
     )?;
-    cluster.wait_healthy(SOON)?;
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
 
     let rows = cluster.sql(
         0,

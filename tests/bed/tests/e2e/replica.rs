@@ -9,38 +9,38 @@ use bed::testing::run::wait_until;
 use bed::testing::writers::{WriteTarget, Writers};
 use serde_json::{Value, json};
 
-use crate::operations::{done, says, told};
-use crate::permissions::by_the_page;
-use crate::stage::{Expected, SOON, Stage};
-use crate::switchover::primary;
-use crate::upgrade::{PATIENT, led_by};
+use crate::operations::{describe_output, run_expecting_exit, stdout_contains};
+use crate::permissions::run_with_documented_roles;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
+use crate::switchover::primary_ordinal;
+use crate::upgrade::{LONG_POD_TIMEOUT_FLAG, ensure_primary_is};
 
 /// They write slowly enough for the copy to catch up on a small machine.
-fn writers(stage: &Stage) -> Result<Writers> {
+fn writers(stage: &TestStage) -> Result<Writers> {
     Writers::start_with_delay(
         &stage.cluster,
         &WriteTarget::Writable,
         3,
         Duration::from_millis(40),
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )
 }
 
 /// Every acknowledged row is on every server, all replicate from the primary, and the transactions
 /// that only the replica had are gone.
 fn whole(
-    stage: &Stage,
+    stage: &TestStage,
     writers: Writers,
     leader: u32,
     (fault, did, took): (&str, &str, Duration),
 ) -> Result<()> {
     std::thread::sleep(Duration::from_secs(1));
     let written = writers.stop()?;
-    led_by(stage, leader)?;
+    ensure_primary_is(stage, leader)?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     let fault = fault.to_owned();
     let plugin_actions = did.to_owned();
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault,
         plugin_actions,
         duration: Some(took),
@@ -49,8 +49,8 @@ fn whole(
 }
 
 /// An account has written on a replica, and replication has stopped on that row.
-pub fn diverged(stage: &Stage) -> Result<()> {
-    let leader = primary(stage)?;
+pub fn diverged(stage: &TestStage) -> Result<()> {
+    let leader = primary_ordinal(stage)?;
     let replica = (leader + 1) % 3;
     let pod = format!("db-{replica}");
     stage.cluster.sql(
@@ -65,7 +65,7 @@ pub fn diverged(stage: &Stage) -> Result<()> {
     stage
         .cluster
         .sql(leader, "INSERT INTO trial.diverged VALUES (1)")?;
-    wait_until("replication has stopped", SOON, || {
+    wait_until("replication has stopped", DEFAULT_WAIT_TIMEOUT, || {
         let status = stage.cluster.sql(replica, "SHOW ALL SLAVES STATUS")?;
         // Error 1950: its own transactions have the sequence numbers of the next ones; error 1062:
         // it has the row already.
@@ -75,7 +75,7 @@ pub fn diverged(stage: &Stage) -> Result<()> {
         );
         Ok(())
     })?;
-    let took = without_its_own(stage, replica)?;
+    let took = save_errant_and_rebuild(stage, replica)?;
     let rows = stage
         .cluster
         .sql(replica, "SELECT GROUP_CONCAT(id) FROM trial.diverged")?;
@@ -92,12 +92,17 @@ pub fn diverged(stage: &Stage) -> Result<()> {
     )
 }
 
-/// Saves and deletes the transactions that only this server has. Returns how long the rebuild took.
-pub fn without_its_own(stage: &Stage, ordinal: u32) -> Result<Duration> {
+/// Saves the errant transactions of a replica, and then rebuilds it, which discards them. Returns
+/// how long the rebuild took.
+pub fn save_errant_and_rebuild(stage: &TestStage, ordinal: u32) -> Result<Duration> {
     let pod = format!("db-{ordinal}");
-    let refused = done(stage, &["rebuild", &pod, "--yes", PATIENT], 5)?;
-    ensure!(says(&refused, "MDB800"), "{}", told(&refused));
-    let saved = by_the_page(
+    let refused = run_expecting_exit(stage, &["rebuild", &pod, "--yes", LONG_POD_TIMEOUT_FLAG], 5)?;
+    ensure!(
+        stdout_contains(&refused, "MDB800"),
+        "{}",
+        describe_output(&refused)
+    );
+    let saved = run_with_documented_roles(
         stage,
         &[
             "backup",
@@ -105,22 +110,26 @@ pub fn without_its_own(stage: &Stage, ordinal: u32) -> Result<Duration> {
             &pod,
             "--to",
             &format!("{pod}.sql"),
-            PATIENT,
+            LONG_POD_TIMEOUT_FLAG,
         ],
     )?;
-    ensure!(says(&saved, "Saved "), "{}", told(&saved));
+    ensure!(
+        stdout_contains(&saved, "Saved "),
+        "{}",
+        describe_output(&saved)
+    );
     let accepted = refused
         .stdout
         .split_whitespace()
         .find(|word| word.starts_with("--accept-data-loss="));
     let began = Instant::now();
-    by_the_page(
+    run_with_documented_roles(
         stage,
         &[
             "rebuild",
             &pod,
             "--yes",
-            PATIENT,
+            LONG_POD_TIMEOUT_FLAG,
             accepted.context("the words that accept it")?,
         ],
     )?;
@@ -129,8 +138,8 @@ pub fn without_its_own(stage: &Stage, ordinal: u32) -> Result<Duration> {
 
 /// The node of a replica is lost. The primary can move meanwhile, and the replica is rebuilt on
 /// another node.
-pub fn lost_volume(stage: &Stage) -> Result<()> {
-    let old = primary(stage)?;
+pub fn lost_volume(stage: &TestStage) -> Result<()> {
+    let old = primary_ordinal(stage)?;
     let leader = (old + 1) % 3;
     let replica = (old + 2) % 3;
     let pod = format!("db-{replica}");
@@ -150,21 +159,34 @@ pub fn lost_volume(stage: &Stage) -> Result<()> {
         ensure!(ready == "False", "Ready is {ready}");
         Ok(())
     })?;
-    let moved = done(
+    let moved = run_expecting_exit(
         stage,
-        &["switchover", "db", "--to", &to, "--yes", PATIENT],
+        &[
+            "switchover",
+            "db",
+            "--to",
+            &to,
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         0,
     )?;
     ensure!(
-        says(&moved, &format!("{pod} does not respond")),
+        stdout_contains(&moved, &format!("{pod} does not respond")),
         "{}",
-        told(&moved)
+        describe_output(&moved)
     );
     stage.cluster.kubectl(&["delete", "node", &node])?;
     let began = Instant::now();
-    done(
+    run_expecting_exit(
         stage,
-        &["rebuild", &pod, "--new-volume", "--yes", PATIENT],
+        &[
+            "rebuild",
+            &pod,
+            "--new-volume",
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         0,
     )?;
     let took = began.elapsed();
@@ -187,8 +209,8 @@ pub fn lost_volume(stage: &Stage) -> Result<()> {
 
 /// A replica of mariadb-operator replicates from another replica, which forwards no transactions.
 /// So the next switchover never ends, and no client can write.
-pub fn holds_a_switchover_up(stage: &Stage) -> Result<()> {
-    let next = (primary(stage)? + 1) % 3;
+pub fn holds_a_switchover_up(stage: &TestStage) -> Result<()> {
+    let next = (primary_ordinal(stage)? + 1) % 3;
     held_up(
         stage,
         &json!({ "spec": { "replication": { "primary": { "podIndex": next } } } }),
@@ -197,7 +219,7 @@ pub fn holds_a_switchover_up(stage: &Stage) -> Result<()> {
 
 /// The same when new pods are rolled out: the operator moves the primary before its pod is
 /// replaced.
-pub fn holds_an_update_up(stage: &Stage) -> Result<()> {
+pub fn holds_an_update_up(stage: &TestStage) -> Result<()> {
     held_up(
         stage,
         &json!({ "spec": { "podMetadata": { "annotations": { "trial": "update" } } } }),
@@ -206,7 +228,7 @@ pub fn holds_an_update_up(stage: &Stage) -> Result<()> {
 
 /// The same while the operator has nothing to do: `status` names the command, and the operator
 /// keeps running meanwhile.
-pub fn follows_the_wrong_server(stage: &Stage) -> Result<()> {
+pub fn follows_the_wrong_server(stage: &TestStage) -> Result<()> {
     let (leader, pod) = astray(stage)?;
     let clients = WriteTarget::Service("db-primary".to_owned());
     let writers = Writers::start_with_delay(
@@ -214,27 +236,27 @@ pub fn follows_the_wrong_server(stage: &Stage) -> Result<()> {
         &clients,
         3,
         Duration::from_millis(40),
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     std::thread::sleep(Duration::from_secs(2));
     let command = format!("rebuild {pod}");
-    stage.status(&Expected {
-        exit: 3,
-        codes: &["MDB335"],
-        says: &[&command],
-        ..Expected::default()
+    stage.expect_status(&ExpectedStatus {
+        exit_code: 3,
+        required_codes: &["MDB335"],
+        table_texts: &[&command],
+        ..ExpectedStatus::default()
     })?;
     let began = Instant::now();
-    done(stage, &["rebuild", &pod, "--yes", PATIENT], 0)?;
+    run_expecting_exit(stage, &["rebuild", &pod, "--yes", LONG_POD_TIMEOUT_FLAG], 0)?;
     let took = began.elapsed();
-    stage.cluster.wait_healthy(SOON)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     ensure!(
-        primary(stage)? == leader,
+        primary_ordinal(stage)? == leader,
         "the operator has moved the primary"
     );
     let written = writers.stop()?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "a replica follows the wrong server, and mariadb-operator does not notice"
             .to_owned(),
         plugin_actions: "`rebuild` gave it a copy of the primary beside the working operator"
@@ -245,8 +267,8 @@ pub fn follows_the_wrong_server(stage: &Stage) -> Result<()> {
 }
 
 /// Makes a replica replicate from the other one. Returns the primary, and the pod of that replica.
-fn astray(stage: &Stage) -> Result<(u32, String)> {
-    let leader = primary(stage)?;
+fn astray(stage: &TestStage) -> Result<(u32, String)> {
+    let leader = primary_ordinal(stage)?;
     let other = (leader + 1) % 3;
     let stray = (leader + 2) % 3;
     let status = stage.cluster.sql(stray, "SHOW SLAVE STATUS")?;
@@ -262,7 +284,7 @@ fn astray(stage: &Stage) -> Result<(u32, String)> {
     Ok((leader, format!("db-{stray}")))
 }
 
-fn held_up(stage: &Stage, change: &Value) -> Result<()> {
+fn held_up(stage: &TestStage, change: &Value) -> Result<()> {
     let cluster = &stage.cluster;
     let (leader, pod) = astray(stage)?;
     let old = format!("db-{leader}");
@@ -272,7 +294,7 @@ fn held_up(stage: &Stage, change: &Value) -> Result<()> {
         &clients,
         3,
         Duration::from_millis(40),
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     std::thread::sleep(Duration::from_secs(2));
     cluster.kubectl(&[
@@ -284,7 +306,7 @@ fn held_up(stage: &Stage, change: &Value) -> Result<()> {
         &change.to_string(),
     ])?;
     // In an update, the operator replaces the pods of the replicas first.
-    wait_until("the primary is read-only", 3 * SOON, || {
+    wait_until("the primary is read-only", 3 * DEFAULT_WAIT_TIMEOUT, || {
         ensure!(
             cluster.sql(leader, "SELECT @@read_only")? != "0",
             "it is writable"
@@ -296,15 +318,15 @@ fn held_up(stage: &Stage, change: &Value) -> Result<()> {
         cluster.sql(leader, "SELECT @@read_only")? != "0",
         "the operator has not waited for {pod}"
     );
-    let refused = done(stage, &["rebuild", &pod, "--yes", PATIENT], 5)?;
+    let refused = run_expecting_exit(stage, &["rebuild", &pod, "--yes", LONG_POD_TIMEOUT_FLAG], 5)?;
     ensure!(
-        says(&refused, "MDB802") && says(&refused, "suspend db"),
+        stdout_contains(&refused, "MDB802") && stdout_contains(&refused, "suspend db"),
         "{}",
-        told(&refused)
+        describe_output(&refused)
     );
     let began = Instant::now();
-    done(stage, &["suspend", "db", "--yes", PATIENT], 0)?;
-    done(
+    run_expecting_exit(stage, &["suspend", "db", "--yes", LONG_POD_TIMEOUT_FLAG], 0)?;
+    run_expecting_exit(
         stage,
         &[
             "sql",
@@ -318,23 +340,35 @@ fn held_up(stage: &Stage, change: &Value) -> Result<()> {
         0,
     )?;
     let writable = began.elapsed();
-    done(stage, &["rebuild", &pod, "--yes", PATIENT], 0)?;
-    done(stage, &["unsuspend", "db", "--yes", PATIENT], 0)?;
-    wait_until("the operator has moved the primary", SOON, || {
-        let now = cluster.get_object("mariadb/db")?["status"]["currentPrimaryPodIndex"].clone();
-        ensure!(now.is_number() && now != leader, "it is {now}");
-        Ok(())
-    })?;
+    run_expecting_exit(stage, &["rebuild", &pod, "--yes", LONG_POD_TIMEOUT_FLAG], 0)?;
+    run_expecting_exit(
+        stage,
+        &["unsuspend", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+        0,
+    )?;
+    wait_until(
+        "the operator has moved the primary",
+        DEFAULT_WAIT_TIMEOUT,
+        || {
+            let now = cluster.get_object("mariadb/db")?["status"]["currentPrimaryPodIndex"].clone();
+            ensure!(now.is_number() && now != leader, "it is {now}");
+            Ok(())
+        },
+    )?;
     let took = began.elapsed();
     // mariadb-operator 25.10.4 leaves the old primary writable after its restart in an update.
-    wait_until("the old primary has restarted", SOON, || {
-        ensure!(
-            cluster.pod(leader)?.is_ready && cluster.replication_source(leader)?.is_some(),
-            "{old} is no replica yet"
-        );
-        Ok(())
-    })?;
-    done(
+    wait_until(
+        "the old primary has restarted",
+        DEFAULT_WAIT_TIMEOUT,
+        || {
+            ensure!(
+                cluster.pod(leader)?.is_ready && cluster.replication_source(leader)?.is_some(),
+                "{old} is no replica yet"
+            );
+            Ok(())
+        },
+    )?;
+    run_expecting_exit(
         stage,
         &[
             "sql",
@@ -347,10 +381,10 @@ fn held_up(stage: &Stage, change: &Value) -> Result<()> {
         ],
         0,
     )?;
-    cluster.wait_healthy(SOON)?;
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     let written = writers.stop()?;
     oracle::check_final_state(cluster, &written.acknowledged)?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "a replica follows the wrong server: mariadb-operator waits for it, and keeps the primary read-only".to_owned(),
         plugin_actions: format!("clients could write again after {:.0} s, and the operator completed its work", writable.as_secs_f32()),
         duration: Some(took),

@@ -11,14 +11,22 @@ use bed::testing::run::wait_until;
 use bed::testing::shape::{ClusterKind, ManifestSource, WRITER_DATABASE};
 use bed::testing::writers::AcknowledgedRows;
 
-use crate::backup::{create_claim, writing};
-use crate::operations::{done, kill_when, says, told};
-use crate::permissions::by_the_page;
-use crate::stage::{SOON, Stage};
-use crate::upgrade::PATIENT;
+use crate::backup::{create_pvc, start_writers};
+use crate::operations::{
+    describe_output, run_and_kill_on_cluster_state, run_expecting_exit, stdout_contains,
+};
+use crate::permissions::run_with_documented_roles;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 const RESTORE: [&str; 7] = [
-    "restore", "db", "--method", "physical", "--yes", PATIENT, "--from",
+    "restore",
+    "db",
+    "--method",
+    "physical",
+    "--yes",
+    LONG_POD_TIMEOUT_FLAG,
+    "--from",
 ];
 
 fn restore<'a>(from: &[&'a str]) -> Vec<&'a str> {
@@ -26,9 +34,9 @@ fn restore<'a>(from: &[&'a str]) -> Vec<&'a str> {
 }
 
 /// The ordinal of a server that accepts writes.
-pub fn writable(stage: &Stage) -> Result<u32> {
+pub fn writable_ordinal(stage: &TestStage) -> Result<u32> {
     if stage.cluster.shape.kind == ClusterKind::Replication {
-        crate::switchover::primary(stage)
+        crate::switchover::primary_ordinal(stage)
     } else {
         Ok(0)
     }
@@ -36,18 +44,25 @@ pub fn writable(stage: &Stage) -> Result<u32> {
 
 /// Writers write until the servers stop. The backup is restored, and then the archive of what it
 /// replaced.
-pub fn there_and_back(stage: &Stage) -> Result<()> {
+pub fn there_and_back(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
-    let primary = writable(stage)?;
-    let (writers, first) = writing(stage)?;
+    let primary = writable_ordinal(stage)?;
+    let (writers, first) = start_writers(stage)?;
     cluster.sql(
         primary,
         &format!("CREATE EVENT {WRITER_DATABASE}.tidy ON SCHEDULE EVERY 1 YEAR DO DO 0; CREATE USER app IDENTIFIED BY 'old'"),
     )?;
-    done(
+    run_expecting_exit(
         stage,
         &[
-            "backup", "create", "db", "--method", "physical", "--to", "physical", PATIENT,
+            "backup",
+            "create",
+            "db",
+            "--method",
+            "physical",
+            "--to",
+            "physical",
+            LONG_POD_TIMEOUT_FLAG,
         ],
         0,
     )?;
@@ -57,7 +72,7 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
     )?;
     let began = Instant::now();
     let (ended, written) = thread::scope(|scope| {
-        let restoring = scope.spawn(|| done(stage, &restore(&["physical"]), 0));
+        let restoring = scope.spawn(|| run_expecting_exit(stage, &restore(&["physical"]), 0));
         while !restoring.is_finished() && !cluster.pods().is_ok_and(|pods| pods.is_empty()) {
             thread::sleep(Duration::from_millis(500));
         }
@@ -87,12 +102,12 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
         .stdout
         .split([' ', '\n', '.', ','])
         .find(|word| word.starts_with("pvc/"))
-        .with_context(|| told(&ended))?;
-    done(stage, &restore(&[archive]), 0)?;
+        .with_context(|| describe_output(&ended))?;
+    run_expecting_exit(stage, &restore(&[archive]), 0)?;
     serves(stage, &written)?;
     ensure!(cluster.sql(primary, "SELECT status FROM mysql.event")? == "ENABLED");
-    serves(stage, &writing(stage)?.0.stop()?.acknowledged)?;
-    stage.record(TrialRecord {
+    serves(stage, &start_writers(stage)?.0.stop()?.acknowledged)?;
+    stage.record_result(TrialRecord {
         fault: "the files of a backup are restored while writers write".to_owned(),
         plugin_actions: "restored them; the archive of the old data had every row that was acknowledged until the stop".to_owned(),
         duration: Some(took),
@@ -102,37 +117,44 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
 
 /// A snapshot under load is restored, up to the second before a table was dropped if there is a
 /// binary log.
-pub fn snapshot(stage: &Stage) -> Result<()> {
+pub fn snapshot(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
-    let primary = writable(stage)?;
+    let primary = writable_ordinal(stage)?;
     let place = "volumesnapshot/monday";
     let run = |args: &[&str]| {
         if cluster.shape.source == ManifestSource::Operator {
-            done(stage, args, 0)
+            run_expecting_exit(stage, args, 0)
         } else {
-            by_the_page(stage, args)
+            run_with_documented_roles(stage, args)
         }
     };
-    let (writers, first) = writing(stage)?;
-    run(&["backup", "create", "db", "--to", place, PATIENT])?;
-    ensure!(says(
+    let (writers, first) = start_writers(stage)?;
+    run(&[
+        "backup",
+        "create",
+        "db",
+        "--to",
+        place,
+        LONG_POD_TIMEOUT_FLAG,
+    ])?;
+    ensure!(stdout_contains(
         &run(&["backup", "list", "volumesnapshot/"])?,
         "monday"
     ));
     thread::sleep(Duration::from_secs(1));
     let written = writers.stop()?;
     let at = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
-    ensure!(says(
+    ensure!(stdout_contains(
         &run(&["backup", "verify", place, "--level", "start"])?,
         "without an error"
     ));
     cluster.sql(primary, &format!("DROP TABLE {WRITER_DATABASE}.w0"))?;
     let has_log = cluster.sql(primary, "SELECT @@log_bin")? == "1";
-    let shown = run(&["backup", "show", "db", PATIENT])?;
+    let shown = run(&["backup", "show", "db", LONG_POD_TIMEOUT_FLAG])?;
     ensure!(
-        says(&shown, "until now can be restored") == has_log,
+        stdout_contains(&shown, "until now can be restored") == has_log,
         "{}",
-        told(&shown)
+        describe_output(&shown)
     );
     let began = Instant::now();
     run(&if has_log {
@@ -147,7 +169,7 @@ pub fn snapshot(stage: &Stage) -> Result<()> {
         &first
     };
     serves(stage, rows)?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "a table is dropped after a snapshot".to_owned(),
         plugin_actions: format!(
             "restored the snapshot; clients waited {:.2} s at most while it was taken",
@@ -159,11 +181,11 @@ pub fn snapshot(stage: &Stage) -> Result<()> {
 }
 
 /// No server starts any more, and the plugin is killed while it replaces their files.
-pub fn destroyed(stage: &Stage) -> Result<()> {
+pub fn destroyed(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
-    create_claim(stage, "rescue")?;
-    let written = writing(stage)?.0.stop()?.acknowledged;
-    done(
+    create_pvc(stage, "rescue")?;
+    let written = start_writers(stage)?.0.stop()?.acknowledged;
+    run_expecting_exit(
         stage,
         &[
             "backup",
@@ -173,7 +195,7 @@ pub fn destroyed(stage: &Stage) -> Result<()> {
             "physical",
             "--to",
             "pvc/rescue/monday",
-            PATIENT,
+            LONG_POD_TIMEOUT_FLAG,
         ],
         0,
     )?;
@@ -184,32 +206,40 @@ pub fn destroyed(stage: &Stage) -> Result<()> {
             &format!("cd {datadir} && rm ibdata1 && echo damaged >ibdata1"),
             "",
         )?;
-        ensure!(ended.code == Some(0), "{}", told(&ended));
+        ensure!(ended.code == Some(0), "{}", describe_output(&ended));
     }
     stage.faults.kill_servers(&cluster.pods()?)?;
     if matches!(cluster.shape.source, ManifestSource::Plain(_)) {
         // No file can be read in a container that waits for its restart, so nothing shows the kind
         // of cluster.
-        wait_until("every container waits for its restart", 3 * SOON, || {
-            let pods = cluster.pods()?;
-            ensure!(
-                pods.iter()
-                    .all(|pod| pod.container_state.contains("CrashLoopBackOff")),
-                "{pods:?}"
-            );
-            Ok(())
-        })?;
+        wait_until(
+            "every container waits for its restart",
+            3 * DEFAULT_WAIT_TIMEOUT,
+            || {
+                let pods = cluster.pods()?;
+                ensure!(
+                    pods.iter()
+                        .all(|pod| pod.container_state.contains("CrashLoopBackOff")),
+                    "{pods:?}"
+                );
+                Ok(())
+            },
+        )?;
     }
     let began = Instant::now();
-    kill_when(stage, &restore(&["pvc/rescue/monday"]), |set, pods| {
+    run_and_kill_on_cluster_state(stage, &restore(&["pvc/rescue/monday"]), |set, pods| {
         set["spec"]["replicas"] == 0
             && ["db-0-drill", "db-0-store"]
                 .iter()
                 .all(|job| pods.iter().any(|pod| pod.starts_with(job)))
     })?;
-    done(stage, &["operation", "resume", "db", "--yes", PATIENT], 0)?;
+    run_expecting_exit(
+        stage,
+        &["operation", "resume", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+        0,
+    )?;
     serves(stage, &written)?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "the files of all servers are damaged, and the plugin is killed during the restore"
             .to_owned(),
         plugin_actions: "`operation resume` completed the restore".to_owned(),
@@ -219,27 +249,38 @@ pub fn destroyed(stage: &Stage) -> Result<()> {
 }
 
 /// The plugin is killed while it archives the old data.
-pub fn aborted(stage: &Stage) -> Result<()> {
-    let (writers, _) = writing(stage)?;
-    done(
+pub fn aborted(stage: &TestStage) -> Result<()> {
+    let (writers, _) = start_writers(stage)?;
+    run_expecting_exit(
         stage,
         &[
-            "backup", "create", "db", "--method", "physical", "--to", "physical", PATIENT,
+            "backup",
+            "create",
+            "db",
+            "--method",
+            "physical",
+            "--to",
+            "physical",
+            LONG_POD_TIMEOUT_FLAG,
         ],
         0,
     )?;
     let claims = || stage.cluster.kubectl(&["get", "pvc", "-o", "name"]);
     let before = claims()?;
-    kill_when(stage, &restore(&["physical"]), |set, pods| {
+    run_and_kill_on_cluster_state(stage, &restore(&["physical"]), |set, pods| {
         set["spec"]["replicas"] == 0 && pods.iter().any(|pod| pod.contains("store"))
     })?;
-    done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
+    run_expecting_exit(
+        stage,
+        &["operation", "abort", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+        0,
+    )?;
     serves(stage, &writers.stop()?.acknowledged)?;
-    wait_until("the new PVCs are gone", 2 * SOON, || {
+    wait_until("the new PVCs are gone", 2 * DEFAULT_WAIT_TIMEOUT, || {
         ensure!(claims()? == before, "{}", claims()?);
         Ok(())
     })?;
-    stage.said(
+    stage.record_message(
         "the plugin is killed after it has stopped the servers",
         "`operation abort` started them on their old data",
     )
@@ -247,8 +288,8 @@ pub fn aborted(stage: &Stage) -> Result<()> {
 
 /// A dump that `kubectl exec` has cut between two statements is not restored. A whole one is, also
 /// of a single database.
-pub fn dump_by_hand(stage: &Stage) -> Result<()> {
-    let written = writing(stage)?.0.stop()?.acknowledged;
+pub fn dump_by_hand(stage: &TestStage) -> Result<()> {
+    let written = start_writers(stage)?.0.stop()?.acknowledged;
     let dump = stage
         .cluster
         .exec(
@@ -265,45 +306,63 @@ pub fn dump_by_hand(stage: &Stage) -> Result<()> {
             "",
         )?
         .stdout;
-    fs::write(stage.folder.join("whole.sql"), single)?;
+    fs::write(stage.artifacts_folder.join("whole.sql"), single)?;
     fs::write(
-        stage.folder.join("cut.sql"),
+        stage.artifacts_folder.join("cut.sql"),
         dump.split_once("-- Dumping data for table `w2`")
             .context("no dump")?
             .0,
     )?;
-    let refused = done(
+    let refused = run_expecting_exit(
         stage,
-        &["restore", "db", "--from", "cut.sql", "--yes", PATIENT],
+        &[
+            "restore",
+            "db",
+            "--from",
+            "cut.sql",
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         1,
     )?;
-    ensure!(refused.stderr.contains("incomplete"), "{}", told(&refused));
+    ensure!(
+        refused.stderr.contains("incomplete"),
+        "{}",
+        describe_output(&refused)
+    );
     oracle::check_final_state(&stage.cluster, &written)?;
     stage
         .cluster
         .sql(0, &format!("DROP TABLE {WRITER_DATABASE}.w0"))?;
     ensure!(
         std::process::Command::new("gzip")
-            .arg(stage.folder.join("whole.sql"))
+            .arg(stage.artifacts_folder.join("whole.sql"))
             .status()?
             .success()
     );
-    done(
+    run_expecting_exit(
         stage,
-        &["restore", "db", "--from", "whole.sql.gz", "--yes", PATIENT],
+        &[
+            "restore",
+            "db",
+            "--from",
+            "whole.sql.gz",
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         0,
     )?;
     oracle::check_final_state(&stage.cluster, &written)?;
-    stage.said(
+    stage.record_message(
         "a dump of another program ends between two statements",
         "it is incomplete, and is not restored",
     )
 }
 
 /// The cluster is healthy with these rows, and nothing of the temporary server remains.
-fn serves(stage: &Stage, rows: &AcknowledgedRows) -> Result<()> {
+fn serves(stage: &TestStage, rows: &AcknowledgedRows) -> Result<()> {
     let cluster = &stage.cluster;
-    cluster.wait_healthy(SOON)?;
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     oracle::check_final_state(cluster, rows)?;
     for ordinal in 0..cluster.shape.members {
         ensure!(
@@ -318,12 +377,12 @@ fn serves(stage: &Stage, rows: &AcknowledgedRows) -> Result<()> {
         ensure!(
             !ended.stderr.contains("Access denied"),
             "the probes of db-{ordinal}: {}",
-            told(&ended)
+            describe_output(&ended)
         );
     }
     wait_until(
         "the staging PVC is gone, and status finds no error",
-        SOON,
+        DEFAULT_WAIT_TIMEOUT,
         || {
             ensure!(
                 !cluster
@@ -331,7 +390,7 @@ fn serves(stage: &Stage, rows: &AcknowledgedRows) -> Result<()> {
                     .contains("-restore-"),
                 "it exists"
             );
-            done(stage, &["status", "db", PATIENT], 0).map(drop)
+            run_expecting_exit(stage, &["status", "db", LONG_POD_TIMEOUT_FLAG], 0).map(drop)
         },
     )
     .map(drop)

@@ -13,26 +13,30 @@ use bed::testing::shape::{CLIENT_SERVICE, WRITER_DATABASE};
 use bed::testing::writers::{WriteTarget, Writers};
 use serde_json::json;
 
-use crate::operations::{done, says, told};
-use crate::stage::{Expected, SOON, Stage};
-use crate::switchover_habits::leads_to;
-use crate::upgrade::{PATIENT, led_by};
+use crate::operations::{describe_output, run_expecting_exit, stdout_contains};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
+use crate::switchover_habits::wait_for_endpoints;
+use crate::upgrade::{LONG_POD_TIMEOUT_FLAG, ensure_primary_is};
 
-fn start_writers(stage: &Stage) -> Result<Writers> {
+fn start_writers(stage: &TestStage) -> Result<Writers> {
     let service = WriteTarget::Service(CLIENT_SERVICE.to_owned());
-    let log = stage.folder.join("acknowledged");
+    let log = stage.artifacts_folder.join("acknowledged");
     Writers::start_steady(&stage.cluster, &service, 2, Duration::from_millis(50), &log)
 }
 
-fn expect_refusal(stage: &Stage, args: &[&str], code: &str) -> Result<()> {
-    let ended = done(stage, &[args, &["--yes", PATIENT]].concat(), 5)?;
-    ensure!(says(&ended, code), "{}", told(&ended));
+fn expect_refusal(stage: &TestStage, args: &[&str], code: &str) -> Result<()> {
+    let ended = run_expecting_exit(
+        stage,
+        &[args, &["--yes", LONG_POD_TIMEOUT_FLAG]].concat(),
+        5,
+    )?;
+    ensure!(stdout_contains(&ended, code), "{}", describe_output(&ended));
     Ok(())
 }
 
 /// db-2 needs binary logs that were purged, so a failover leaves it on db-0, which then returns
 /// writable.
-pub fn replica_left_behind(stage: &Stage) -> Result<()> {
+pub fn replica_left_behind(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     cluster.sql(2, "STOP SLAVE")?;
     cluster.sql(
@@ -54,16 +58,21 @@ pub fn replica_left_behind(stage: &Stage) -> Result<()> {
     // The failover ends before the old primary is back.
     cluster.exec(0, "chmod 000 /var/lib/mysql/ibdata1", "")?;
     cluster.sql(0, "SHUTDOWN")?;
-    wait_until("db-0 is crash-looping", 2 * SOON, || {
+    wait_until("db-0 is crash-looping", 2 * DEFAULT_WAIT_TIMEOUT, || {
         let pod = cluster.get_object("pod/db-0")?.to_string();
         ensure!(pod.contains("CrashLoopBackOff"), "it still starts");
         Ok(())
     })?;
-    let failover = done(stage, &["failover", "db", "--yes", PATIENT], 0)?;
+    let failover = run_expecting_exit(
+        stage,
+        &["failover", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+        0,
+    )?;
     ensure!(
-        says(&failover, "rebuild db-2") && says(&failover, "db-1 accepts writes"),
+        stdout_contains(&failover, "rebuild db-2")
+            && stdout_contains(&failover, "db-1 accepts writes"),
         "{}",
-        told(&failover)
+        describe_output(&failover)
     );
     let writers = start_writers(stage)?;
 
@@ -72,33 +81,46 @@ pub fn replica_left_behind(stage: &Stage) -> Result<()> {
         .host_path(cluster.pod(0)?.node()?, &cluster.volume_path(0)?)?;
     fs::set_permissions(volume.join("ibdata1"), Permissions::from_mode(0o660))?;
     cluster.kubectl(&["delete", "pod", "db-0"])?;
-    wait_until("db-0 is back", 3 * SOON, || cluster.make_writable(0))?;
-    stage.status(&Expected {
-        exit: 3,
-        codes: &["MDB303"],
-        without: &["MDB357"],
-        ..Expected::default()
+    wait_until("db-0 is back", 3 * DEFAULT_WAIT_TIMEOUT, || {
+        cluster.make_writable(0)
+    })?;
+    stage.expect_status(&ExpectedStatus {
+        exit_code: 3,
+        required_codes: &["MDB303"],
+        forbidden_codes: &["MDB357"],
+        ..ExpectedStatus::default()
     })?;
     expect_refusal(stage, &["rebuild", "db-1"], "db-1 is the primary")?;
     expect_refusal(stage, &["rebuild", "db-0"], "MDB811")?;
 
-    done(stage, &["rebuild", "db-2", "--yes", PATIENT], 0)?;
-    done(
+    run_expecting_exit(
         stage,
-        &["switchover", "db", "--to", "db-1", "--yes", PATIENT],
+        &["rebuild", "db-2", "--yes", LONG_POD_TIMEOUT_FLAG],
+        0,
+    )?;
+    run_expecting_exit(
+        stage,
+        &[
+            "switchover",
+            "db",
+            "--to",
+            "db-1",
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         0,
     )?;
     let written = writers.stop()?;
-    led_by(stage, 1)?;
+    ensure_primary_is(stage, 1)?;
     oracle::check_final_state(cluster, &written.acknowledged)?;
-    stage.said(
+    stage.record_message(
         "a failover leaves a replica on the old primary, which returns writable",
         "kept the promoted server as the primary, and rebuilt the replica from it",
     )
 }
 
 /// Services select labels that were added to the pods by hand.
-pub fn labels_survive_a_restart(stage: &Stage) -> Result<()> {
+pub fn labels_survive_a_restart(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let service = |name: &str, role: &str| {
         let spec = json!({"selector": {"app": "db", "role": role}, "ports": [{"port": 3306}]});
@@ -111,16 +133,16 @@ pub fn labels_survive_a_restart(stage: &Stage) -> Result<()> {
         service(CLIENT_SERVICE, "primary"),
         service("db-read", "replica"),
     ])?;
-    leads_to(stage, CLIENT_SERVICE, &["db-0"])?;
+    wait_for_endpoints(stage, CLIENT_SERVICE, &["db-0"])?;
 
     let writers = start_writers(stage)?;
-    done(stage, &["restart", "db", "--yes", PATIENT], 0)?;
-    leads_to(stage, CLIENT_SERVICE, &["db-0"])?;
-    leads_to(stage, "db-read", &["db-1", "db-2"])?;
+    run_expecting_exit(stage, &["restart", "db", "--yes", LONG_POD_TIMEOUT_FLAG], 0)?;
+    wait_for_endpoints(stage, CLIENT_SERVICE, &["db-0"])?;
+    wait_for_endpoints(stage, "db-read", &["db-1", "db-2"])?;
 
     let written = writers.stop()?;
     oracle::check_final_state(cluster, &written.acknowledged)?;
-    stage.said(
+    stage.record_message(
         "Services select role labels that are not in the template",
         "`restart` labelled each new pod",
     )
@@ -128,7 +150,7 @@ pub fn labels_survive_a_restart(stage: &Stage) -> Result<()> {
 
 /// On db-1 alone, the replication account is first missing, and then lacks its
 /// privilege.
-pub fn account_is_missing(stage: &Stage) -> Result<()> {
+pub fn account_is_missing(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let switchover = ["switchover", "db", "--to", "db-1"];
     let unlogged = |statement: &str| cluster.sql(1, &format!("SET sql_log_bin = 0; {statement}"));
@@ -140,18 +162,22 @@ pub fn account_is_missing(stage: &Stage) -> Result<()> {
     expect_refusal(stage, &switchover, "lacks REPLICATION SLAVE")?;
 
     unlogged("GRANT REPLICATION SLAVE ON *.* TO replication")?;
-    done(stage, &[&switchover[..], &["--yes", PATIENT]].concat(), 0)?;
+    run_expecting_exit(
+        stage,
+        &[&switchover[..], &["--yes", LONG_POD_TIMEOUT_FLAG]].concat(),
+        0,
+    )?;
     let written = writers.stop()?;
-    led_by(stage, 1)?;
+    ensure_primary_is(stage, 1)?;
     oracle::check_final_state(cluster, &written.acknowledged)?;
-    stage.said(
+    stage.record_message(
         "the replication account does not work on the new primary",
         "refused before writes stopped",
     )
 }
 
 /// The replicas verify a certificate whose only name is that of the Service for clients.
-pub fn certificate_names_the_service(stage: &Stage) -> Result<()> {
+pub fn certificate_names_the_service(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let issued = rcgen::generate_simple_self_signed([CLIENT_SERVICE.to_owned()])?;
     let configuration = cluster.get_object("configmap/db")?["data"]["db.cnf"].take();
@@ -164,7 +190,7 @@ pub fn certificate_names_the_service(stage: &Stage) -> Result<()> {
         ),
     }});
     cluster.kubectl(&["patch", "configmap", "db", "-p", &patch.to_string()])?;
-    done(stage, &["restart", "db", "--yes", PATIENT], 0)?;
+    run_expecting_exit(stage, &["restart", "db", "--yes", LONG_POD_TIMEOUT_FLAG], 0)?;
 
     let change = format!(
         "STOP SLAVE; CHANGE MASTER TO MASTER_HOST='{CLIENT_SERVICE}', MASTER_SSL=1, \
@@ -176,15 +202,22 @@ pub fn certificate_names_the_service(stage: &Stage) -> Result<()> {
 
     let writers = start_writers(stage)?;
     for pod in ["db-1", "db-0"] {
-        let ended = done(
+        let ended = run_expecting_exit(
             stage,
-            &["switchover", "db", "--to", pod, "--yes", PATIENT],
+            &[
+                "switchover",
+                "db",
+                "--to",
+                pod,
+                "--yes",
+                LONG_POD_TIMEOUT_FLAG,
+            ],
             0,
         )?;
         ensure!(
-            says(&ended, &format!("{pod} accepts writes")),
+            stdout_contains(&ended, &format!("{pod} accepts writes")),
             "{}",
-            told(&ended)
+            describe_output(&ended)
         );
     }
     let written = writers.stop()?;
@@ -196,7 +229,7 @@ pub fn certificate_names_the_service(stage: &Stage) -> Result<()> {
         );
     }
     oracle::check_final_state(cluster, &written.acknowledged)?;
-    stage.said(
+    stage.record_message(
         "the certificate names only the Service of the primary",
         "attached the replicas through that Service",
     )

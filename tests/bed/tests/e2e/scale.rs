@@ -14,14 +14,14 @@ use bed::testing::shape::ClusterKind;
 use bed::testing::writers::{AcknowledgedRows, WriteTarget, Writers};
 use serde_json::{Value, json};
 
-use crate::grastate::{nothing_left, on_volume};
-use crate::stage::{SOON, Stage};
+use crate::grastate::{ensure_no_helpers_remain, run_script_on_volume};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
 /// Two SSTs one after the other on a busy machine, after a check that the heartbeat of a dead
 /// holder stands still.
 const LIMIT: Duration = Duration::from_secs(550);
 
-pub fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<ProcessOutput> {
+pub fn run_and_log_duration(stage: &TestStage, args: &[&str], exit: i32) -> Result<ProcessOutput> {
     let args = [args, &["-n", &stage.cluster.namespace, "--pod-timeout=15s"]].concat();
     let began = Instant::now();
     let ended = stage.plugin.run_within(&args, LIMIT)?;
@@ -40,8 +40,13 @@ pub fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<ProcessOutput> 
     Ok(ended)
 }
 
-pub fn scale(stage: &Stage, replicas: u32, more: &[&str], exit: i32) -> Result<ProcessOutput> {
-    let ended = plugin(
+pub fn run_scale(
+    stage: &TestStage,
+    replicas: u32,
+    more: &[&str],
+    exit: i32,
+) -> Result<ProcessOutput> {
+    let ended = run_and_log_duration(
         stage,
         &[
             &["scale", "db", "--replicas", &replicas.to_string(), "-y"],
@@ -56,9 +61,9 @@ pub fn scale(stage: &Stage, replicas: u32, more: &[&str], exit: i32) -> Result<P
     Ok(ended)
 }
 
-/// The output contains `words`, however its lines are broken.
-pub fn says(ended: &ProcessOutput, words: &str) -> Result<()> {
-    let told = ended
+/// Fails unless the plugin's stdout contains `words`, ignoring line breaks and repeated spaces.
+pub fn ensure_stdout_contains(output: &ProcessOutput, words: &str) -> Result<()> {
+    let told = output
         .stdout
         .split_whitespace()
         .collect::<Vec<_>>()
@@ -68,25 +73,29 @@ pub fn says(ended: &ProcessOutput, words: &str) -> Result<()> {
 }
 
 /// The cluster is healthy with this number of members, and no object of the plugin is left.
-fn whole(stage: &Stage, members: u32) -> Result<()> {
-    stage.cluster.with_members(members).wait_healthy(SOON)?;
+fn whole(stage: &TestStage, members: u32) -> Result<()> {
+    stage
+        .cluster
+        .with_members(members)
+        .wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     let journal = stage.cluster.get_object("configmap/kubectl-mariadb.db")?;
     ensure!(
         journal["data"]["current"].is_null(),
         "the journal is not closed: {journal:#}"
     );
-    nothing_left(stage)
+    ensure_no_helpers_remain(stage)
 }
 
-fn claim(stage: &Stage, ordinal: u32) -> String {
+fn claim(stage: &TestStage, ordinal: u32) -> String {
     format!(
         "pvc/{}-db-{ordinal}",
         stage.cluster.shape.layout().claim_name
     )
 }
 
-/// The uid of the PVC of an ordinal, which must not be about to be deleted.
-pub fn kept(stage: &Stage, ordinal: u32) -> Result<String> {
+/// Returns the uid of a member's PVC. Fails if the PVC is being deleted, or has an owner with which
+/// it would be deleted.
+pub fn retained_pvc_uid(stage: &TestStage, ordinal: u32) -> Result<String> {
     let claim = stage.cluster.get_object(&claim(stage, ordinal))?;
     let metadata = &claim["metadata"];
     ensure!(
@@ -99,8 +108,8 @@ pub fn kept(stage: &Stage, ordinal: u32) -> Result<String> {
         .context("a claim has a uid")
 }
 
-/// Deletes volumes of former members: the next trial begins without them.
-pub fn forget(stage: &Stage, ordinals: &[u32]) -> Result<()> {
+/// Deletes the PVCs of former members, so that the next test starts without them.
+pub fn delete_pvcs(stage: &TestStage, ordinals: &[u32]) -> Result<()> {
     ordinals.iter().try_for_each(|ordinal| {
         stage
             .cluster
@@ -109,9 +118,10 @@ pub fn forget(stage: &Stage, ordinals: &[u32]) -> Result<()> {
     })
 }
 
-/// Runs `work` while writers write; then every acknowledged row is on every one of `members`.
-pub fn written(
-    stage: &Stage,
+/// Runs `work` while clients insert rows, and checks that each of the `members` servers has every
+/// acknowledged row. Returns these rows, and how long `work` took.
+pub fn run_under_load_and_verify(
+    stage: &TestStage,
     target: &WriteTarget,
     members: u32,
     work: impl FnOnce() -> Result<()>,
@@ -129,7 +139,7 @@ pub fn written(
         target,
         writers,
         rest,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(2));
     let began = Instant::now();
@@ -151,13 +161,13 @@ pub fn written(
     Ok((written.acknowledged, took))
 }
 
-pub fn record(
-    stage: &Stage,
+pub fn record_scale_result(
+    stage: &TestStage,
     fault: &str,
     did: &str,
     (acknowledged, took): &(AcknowledgedRows, Duration),
 ) -> Result<()> {
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: fault.to_owned(),
         plugin_actions: did.to_owned(),
         duration: Some(*took),
@@ -166,40 +176,40 @@ pub fn record(
 }
 
 /// Row 22: 3→5→3→1→3→5→3. Volumes stay, are reused, and are then deleted and created again.
-pub fn out_and_in(stage: &Stage) -> Result<()> {
-    let history = stage.wsrep(0)?.state_uuid;
+pub fn out_and_in(stage: &TestStage) -> Result<()> {
+    let history = stage.wsrep_status(0)?.state_uuid;
     let uid = stage.cluster.pod(0)?.uid;
-    let done = written(stage, &WriteTarget::Any, 3, || {
-        scale(stage, 5, &[], 0)?;
-        let before = [kept(stage, 3)?, kept(stage, 4)?];
-        says(
-            &scale(stage, 3, &["--current-replicas", "5"], 0)?,
+    let done = run_under_load_and_verify(stage, &WriteTarget::Any, 3, || {
+        run_scale(stage, 5, &[], 0)?;
+        let before = [retained_pvc_uid(stage, 3)?, retained_pvc_uid(stage, 4)?];
+        ensure_stdout_contains(
+            &run_scale(stage, 3, &["--current-replicas", "5"], 0)?,
             "the volumes of db-3, db-4 are kept",
         )?;
-        says(
-            &scale(stage, 1, &[], 0)?,
+        ensure_stdout_contains(
+            &run_scale(stage, 1, &[], 0)?,
             "the volumes of db-1, db-2, db-3, db-4 are kept",
         )?;
-        says(&scale(stage, 3, &[], 5)?, "MDB751")?;
-        scale(stage, 3, &["--reuse-pvcs"], 0)?;
+        ensure_stdout_contains(&run_scale(stage, 3, &[], 5)?, "MDB751")?;
+        run_scale(stage, 3, &["--reuse-pvcs"], 0)?;
         ensure!(
-            before == [kept(stage, 3)?, kept(stage, 4)?],
+            before == [retained_pvc_uid(stage, 3)?, retained_pvc_uid(stage, 4)?],
             "other volumes"
         );
-        scale(stage, 5, &["--prune-pvcs"], 0)?;
-        let after = [kept(stage, 3)?, kept(stage, 4)?];
+        run_scale(stage, 5, &["--prune-pvcs"], 0)?;
+        let after = [retained_pvc_uid(stage, 3)?, retained_pvc_uid(stage, 4)?];
         ensure!(
             before[0] != after[0] && before[1] != after[1],
             "the volumes are the old ones"
         );
-        scale(stage, 3, &[], 0).map(drop)
+        run_scale(stage, 3, &[], 0).map(drop)
     })?;
     ensure!(
-        stage.cluster.pod(0)?.uid == uid && stage.wsrep(0)?.state_uuid == history,
+        stage.cluster.pod(0)?.uid == uid && stage.wsrep_status(0)?.state_uuid == history,
         "db-0 was touched"
     );
-    forget(stage, &[3, 4])?;
-    record(
+    delete_pvcs(stage, &[3, 4])?;
+    record_scale_result(
         stage,
         "none: 3 to 5 to 3 to 1 to 3 to 5 to 3 members, while writers write",
         "one member at a time",
@@ -208,28 +218,28 @@ pub fn out_and_in(stage: &Stage) -> Result<()> {
 }
 
 /// Row 23: a volume with more transactions than the members is named, and not deleted.
-pub fn stale_volumes(stage: &Stage) -> Result<()> {
-    scale(stage, 4, &[], 0)?;
-    scale(stage, 3, &[], 0)?;
-    let before = kept(stage, 3)?;
-    let abort = || plugin(stage, &["operation", "abort", "db", "-y"], 0).map(drop);
-    on_volume(
+pub fn stale_volumes(stage: &TestStage) -> Result<()> {
+    run_scale(stage, 4, &[], 0)?;
+    run_scale(stage, 3, &[], 0)?;
+    let before = retained_pvc_uid(stage, 3)?;
+    let abort = || run_and_log_duration(stage, &["operation", "abort", "db", "-y"], 0).map(drop);
+    run_script_on_volume(
         stage,
         3,
         "cp grastate.dat grastate.kept; sed -i 's/^seqno:.*/seqno:   900000000/' grastate.dat",
     )?;
     for flag in ["--reuse-pvcs", "--prune-pvcs"] {
-        says(&scale(stage, 4, &[flag], 5)?, "MDB753")?;
+        ensure_stdout_contains(&run_scale(stage, 4, &[flag], 5)?, "MDB753")?;
         abort()?;
     }
-    on_volume(
+    run_script_on_volume(
         stage,
         3,
         "sed -i 's/^uuid:.*/uuid:    650ade90-e4f7-11f1-9ccc-d3c02d18f50e/' grastate.dat",
     )?;
-    says(&scale(stage, 4, &["--reuse-pvcs"], 5)?, "MDB752")?;
+    ensure_stdout_contains(&run_scale(stage, 4, &["--reuse-pvcs"], 5)?, "MDB752")?;
     abort()?;
-    let refused = scale(stage, 4, &["--prune-pvcs"], 5)?;
+    let refused = run_scale(stage, 4, &["--prune-pvcs"], 5)?;
     let words = refused
         .stdout
         .split_whitespace()
@@ -243,16 +253,19 @@ pub fn stale_volumes(stage: &Stage) -> Result<()> {
         "{words}"
     );
     ensure!(
-        kept(stage, 3)? == before && stage.cluster.pods()?.len() == 3,
+        retained_pvc_uid(stage, 3)? == before && stage.cluster.pods()?.len() == 3,
         "the volume was touched"
     );
-    let done = written(stage, &WriteTarget::Any, 4, || {
-        scale(stage, 4, &["--prune-pvcs", &words], 0).map(drop)
+    let done = run_under_load_and_verify(stage, &WriteTarget::Any, 4, || {
+        run_scale(stage, 4, &["--prune-pvcs", &words], 0).map(drop)
     })?;
-    ensure!(kept(stage, 3)? != before, "the volume is the old one");
-    scale(stage, 3, &[], 0)?;
-    forget(stage, &[3])?;
-    record(
+    ensure!(
+        retained_pvc_uid(stage, 3)? != before,
+        "the volume is the old one"
+    );
+    run_scale(stage, 3, &[], 0)?;
+    delete_pvcs(stage, &[3])?;
+    record_scale_result(
         stage,
         "the volume of an earlier member is ahead, or of another history",
         "read it first, left it alone, and deleted it only when its loss was accepted by name",
@@ -261,7 +274,7 @@ pub fn stale_volumes(stage: &Stage) -> Result<()> {
 }
 
 /// A set that deletes the volumes of removed pods: the volumes are kept, and so is its policy.
-pub fn when_scaled_delete(stage: &Stage) -> Result<()> {
+pub fn when_scaled_delete(stage: &TestStage) -> Result<()> {
     let policy = |value: &str| {
         let patch = json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": value, "whenDeleted": "Retain"}}});
         stage.cluster.kubectl(&[
@@ -275,19 +288,19 @@ pub fn when_scaled_delete(stage: &Stage) -> Result<()> {
     };
     policy("Delete")?;
     let before = kept_of_member(stage, 2)?;
-    let done = written(stage, &WriteTarget::Any, 3, || {
-        scale(stage, 2, &[], 0)?;
+    let done = run_under_load_and_verify(stage, &WriteTarget::Any, 3, || {
+        run_scale(stage, 2, &[], 0)?;
         ensure!(
             set(stage)?["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete",
             "the set is another one"
         );
         // Gives the controller time to act on the policy.
         thread::sleep(Duration::from_secs(15));
-        ensure!(kept(stage, 2)? == before, "another volume");
-        scale(stage, 3, &["--reuse-pvcs"], 0).map(drop)
+        ensure!(retained_pvc_uid(stage, 2)? == before, "another volume");
+        run_scale(stage, 3, &["--reuse-pvcs"], 0).map(drop)
     })?;
     policy("Retain")?;
-    record(
+    record_scale_result(
         stage,
         "none: whenScaled is Delete",
         "kept the volume of the member that left, and the policy",
@@ -295,8 +308,8 @@ pub fn when_scaled_delete(stage: &Stage) -> Result<()> {
     )
 }
 
-/// As [`kept`], for a PVC that the set may own.
-fn kept_of_member(stage: &Stage, ordinal: u32) -> Result<String> {
+/// Like [`retained_pvc_uid`], but for a PVC that the StatefulSet may own.
+fn kept_of_member(stage: &TestStage, ordinal: u32) -> Result<String> {
     let claim = stage.cluster.get_object(&claim(stage, ordinal))?;
     claim["metadata"]["uid"]
         .as_str()
@@ -305,16 +318,16 @@ fn kept_of_member(stage: &Stage, ordinal: u32) -> Result<String> {
 }
 
 /// A new replica starts from a copy of another one while writers write, and is removed again.
-pub fn new_replica(stage: &Stage) -> Result<()> {
-    let done = written(stage, &WriteTarget::Pod(0), 4, || {
-        says(&scale(stage, 4, &[], 0)?, "db has 4 members")
+pub fn new_replica(stage: &TestStage) -> Result<()> {
+    let done = run_under_load_and_verify(stage, &WriteTarget::Pod(0), 4, || {
+        ensure_stdout_contains(&run_scale(stage, 4, &[], 0)?, "db has 4 members")
     })?;
-    says(
-        &scale(stage, 3, &[], 0)?,
+    ensure_stdout_contains(
+        &run_scale(stage, 3, &[], 0)?,
         "db has 3 members; the volume of db-3 is kept",
     )?;
-    forget(stage, &[3])?;
-    record(
+    delete_pvcs(stage, &[3])?;
+    record_scale_result(
         stage,
         "none: a new replica, while writers write",
         "copied another one before it started",
@@ -324,44 +337,47 @@ pub fn new_replica(stage: &Stage) -> Result<()> {
 
 /// Row 22 of replication: new replicas start from a copy of another one, or resume where they
 /// stopped, and the last one is removed while writers write.
-pub fn replicas_come_and_go(stage: &Stage) -> Result<()> {
+pub fn replicas_come_and_go(stage: &TestStage) -> Result<()> {
     let prune = || {
-        says(
-            &plugin(stage, &["pvc", "prune", "db", "-y"], 0)?,
+        ensure_stdout_contains(
+            &run_and_log_duration(stage, &["pvc", "prune", "db", "-y"], 0)?,
             "every member has all transactions of its log",
         )
     };
-    let out = written(stage, &WriteTarget::Pod(0), 5, || {
-        says(&scale(stage, 5, &[], 0)?, "db has 5 members")
+    let out = run_under_load_and_verify(stage, &WriteTarget::Pod(0), 5, || {
+        ensure_stdout_contains(&run_scale(stage, 5, &[], 0)?, "db has 5 members")
     })?;
-    let done = written(stage, &WriteTarget::Pod(0), 3, || {
-        says(
-            &scale(stage, 3, &["--current-replicas", "5"], 0)?,
+    let done = run_under_load_and_verify(stage, &WriteTarget::Pod(0), 3, || {
+        ensure_stdout_contains(
+            &run_scale(stage, 3, &["--current-replicas", "5"], 0)?,
             "the volumes of db-3, db-4 are kept",
         )?;
-        says(&scale(stage, 5, &[], 5)?, "MDB751")?;
-        let before = [kept(stage, 3)?, kept(stage, 4)?];
-        scale(stage, 5, &["--reuse-pvcs"], 0)?;
+        ensure_stdout_contains(&run_scale(stage, 5, &[], 5)?, "MDB751")?;
+        let before = [retained_pvc_uid(stage, 3)?, retained_pvc_uid(stage, 4)?];
+        run_scale(stage, 5, &["--reuse-pvcs"], 0)?;
         ensure!(
-            before == [kept(stage, 3)?, kept(stage, 4)?],
+            before == [retained_pvc_uid(stage, 3)?, retained_pvc_uid(stage, 4)?],
             "other volumes"
         );
-        scale(stage, 3, &[], 0)?;
+        run_scale(stage, 3, &[], 0)?;
         prune()?;
-        says(
-            &scale(stage, 1, &[], 0)?,
+        ensure_stdout_contains(
+            &run_scale(stage, 1, &[], 0)?,
             "db has 1 member; the volumes of db-1, db-2 are kept",
         )?;
-        says(&scale(stage, 3, &[], 5)?, "--replicas 3 --reuse-pvcs")?;
-        scale(stage, 3, &["--reuse-pvcs"], 0)?;
-        scale(stage, 2, &[], 0)?;
-        let before = kept(stage, 2)?;
-        scale(stage, 3, &["--prune-pvcs"], 0)?;
-        ensure!(before != kept(stage, 2)?, "the volume is the old one");
+        ensure_stdout_contains(&run_scale(stage, 3, &[], 5)?, "--replicas 3 --reuse-pvcs")?;
+        run_scale(stage, 3, &["--reuse-pvcs"], 0)?;
+        run_scale(stage, 2, &[], 0)?;
+        let before = retained_pvc_uid(stage, 2)?;
+        run_scale(stage, 3, &["--prune-pvcs"], 0)?;
+        ensure!(
+            before != retained_pvc_uid(stage, 2)?,
+            "the volume is the old one"
+        );
         Ok(())
     })?;
     let rows = out.0.row_count() + done.0.row_count();
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "none: 3 to 5 to 3 to 5 to 3 to 1 to 3 to 2 to 3 servers, while writers write".to_owned(),
         plugin_actions: "gave each new replica a copy of another one before it started; kept the volumes of those that left, and had them go on \
               there, or deleted them when every server had logged what they held"
@@ -373,7 +389,7 @@ pub fn replicas_come_and_go(stage: &Stage) -> Result<()> {
 
 /// Row 23 of replication: the volume of a server that was primary for a moment, and has
 /// transactions that no other server has.
-pub fn former_primary(stage: &Stage) -> Result<()> {
+pub fn former_primary(stage: &TestStage) -> Result<()> {
     stage.cluster.sql(
         2,
         "STOP SLAVE; SET GLOBAL read_only=0; CREATE DATABASE written_alone; SET GLOBAL read_only=1",
@@ -381,23 +397,26 @@ pub fn former_primary(stage: &Stage) -> Result<()> {
     stage
         .cluster
         .kubectl(&["scale", "statefulset", "db", "--replicas=2"])?;
-    wait_until("db-2 is gone", SOON, || {
+    wait_until("db-2 is gone", DEFAULT_WAIT_TIMEOUT, || {
         let pods = stage.cluster.pods()?;
         ensure!(pods.len() == 2, "{pods:?}");
         Ok(())
     })?;
-    let before = kept(stage, 2)?;
+    let before = retained_pvc_uid(stage, 2)?;
     let refused = |volumes| {
-        let refused = scale(stage, 3, &[volumes], 5)?;
-        says(&refused, "0-102-")?;
-        plugin(stage, &["operation", "abort", "db", "-y"], 0)?;
+        let refused = run_scale(stage, 3, &[volumes], 5)?;
+        ensure_stdout_contains(&refused, "0-102-")?;
+        run_and_log_duration(stage, &["operation", "abort", "db", "-y"], 0)?;
         Ok::<_, anyhow::Error>(refused)
     };
-    says(&plugin(stage, &["pvc", "prune", "db", "-y"], 5)?, "0-102-")?;
+    ensure_stdout_contains(
+        &run_and_log_duration(stage, &["pvc", "prune", "db", "-y"], 5)?,
+        "0-102-",
+    )?;
     refused("--reuse-pvcs")?;
     let refused = refused("--prune-pvcs")?;
     ensure!(
-        kept(stage, 2)? == before && stage.cluster.pods()?.len() == 2,
+        retained_pvc_uid(stage, 2)? == before && stage.cluster.pods()?.len() == 2,
         "the volume was touched"
     );
     let words = refused
@@ -407,15 +426,18 @@ pub fn former_primary(stage: &Stage) -> Result<()> {
     let words = words
         .with_context(|| format!("no words: {}", refused.stdout))?
         .to_owned();
-    let done = written(stage, &WriteTarget::Pod(0), 3, || {
-        scale(stage, 3, &["--prune-pvcs", &words], 0).map(drop)
+    let done = run_under_load_and_verify(stage, &WriteTarget::Pod(0), 3, || {
+        run_scale(stage, 3, &["--prune-pvcs", &words], 0).map(drop)
     })?;
-    ensure!(kept(stage, 2)? != before, "the volume is the old one");
+    ensure!(
+        retained_pvc_uid(stage, 2)? != before,
+        "the volume is the old one"
+    );
     let alone = stage
         .cluster
         .sql(2, "SHOW DATABASES LIKE 'written_alone'")?;
     ensure!(alone.is_empty(), "it came back: {alone}");
-    record(
+    record_scale_result(
         stage,
         "the volume of a former primary holds a transaction that nobody else has",
         "read it first, named the transaction, and deleted the volume only when its loss was accepted by name",
@@ -425,11 +447,11 @@ pub fn former_primary(stage: &Stage) -> Result<()> {
 
 /// The plugin is killed while it copies the data to a new replica: once the operation is reverted,
 /// and once it is resumed.
-pub fn seeding_killed(stage: &Stage) -> Result<()> {
-    let done = written(stage, &WriteTarget::Pod(0), 4, || {
+pub fn seeding_killed(stage: &TestStage) -> Result<()> {
+    let done = run_under_load_and_verify(stage, &WriteTarget::Pod(0), 4, || {
         kill_in_seeding(stage)?;
-        says(&scale(stage, 3, &[], 5)?, "MDB701")?;
-        plugin(stage, &["operation", "abort", "db", "-y"], 0)?;
+        ensure_stdout_contains(&run_scale(stage, 3, &[], 5)?, "MDB701")?;
+        run_and_log_duration(stage, &["operation", "abort", "db", "-y"], 0)?;
         whole(stage, 3)?;
         let left = stage.cluster.kubectl(&[
             "get",
@@ -440,12 +462,12 @@ pub fn seeding_killed(stage: &Stage) -> Result<()> {
         ])?;
         ensure!(left.is_empty(), "an unused volume is left: {left}");
         kill_in_seeding(stage)?;
-        plugin(stage, &["operation", "resume", "db", "-y"], 0)?;
+        run_and_log_duration(stage, &["operation", "resume", "db", "-y"], 0)?;
         whole(stage, 4)
     })?;
-    scale(stage, 3, &[], 0)?;
-    forget(stage, &[3])?;
-    record(
+    run_scale(stage, 3, &[], 0)?;
+    delete_pvcs(stage, &[3])?;
+    record_scale_result(
         stage,
         "whoever seeds a new replica is killed, twice",
         "took it back once, and finished it once",
@@ -454,7 +476,7 @@ pub fn seeding_killed(stage: &Stage) -> Result<()> {
 }
 
 /// Starts the plugin, and kills it a while after the copy has begun.
-fn kill_in_seeding(stage: &Stage) -> Result<()> {
+fn kill_in_seeding(stage: &TestStage) -> Result<()> {
     let args = [
         "scale",
         "db",
@@ -492,8 +514,8 @@ fn kill_in_seeding(stage: &Stage) -> Result<()> {
 /// Row 22 of mariadb-operator: it copies the data to one more replica while writers write, and
 /// removes that replica again. The second time, leftovers of the operator's first backup would
 /// exclude every node but one.
-pub fn operated(stage: &Stage) -> Result<()> {
-    says(&scale(stage, 4, &[], 5)?, "MDB776")?;
+pub fn operated(stage: &TestStage) -> Result<()> {
+    ensure_stdout_contains(&run_scale(stage, 4, &[], 5)?, "MDB776")?;
     model_of_backups(stage)?;
     let clients = WriteTarget::Service("db-primary".to_owned());
     let uids = || {
@@ -502,23 +524,24 @@ pub fn operated(stage: &Stage) -> Result<()> {
             .collect::<Result<Vec<String>>>()
     };
     let before = uids()?;
-    let out = written(stage, &clients, 4, || scale(stage, 4, &[], 0).map(drop))?;
+    let out =
+        run_under_load_and_verify(stage, &clients, 4, || run_scale(stage, 4, &[], 0).map(drop))?;
     ensure!(
         stage.cluster.get_object("pvc/db-pb-scaleout").is_err(),
         "the claim of the backup is left"
     );
-    written(stage, &clients, 3, || {
-        says(
-            &scale(stage, 3, &[], 0)?,
+    run_under_load_and_verify(stage, &clients, 3, || {
+        ensure_stdout_contains(
+            &run_scale(stage, 3, &[], 0)?,
             "db has 3 members; the volume of db-3 is kept",
         )
     })?;
-    kept(stage, 3)?;
-    says(&scale(stage, 4, &[], 5)?, "MDB777")?;
-    forget(stage, &[3])?;
-    written(stage, &clients, 4, || scale(stage, 4, &[], 0).map(drop))?;
+    retained_pvc_uid(stage, 3)?;
+    ensure_stdout_contains(&run_scale(stage, 4, &[], 5)?, "MDB777")?;
+    delete_pvcs(stage, &[3])?;
+    run_under_load_and_verify(stage, &clients, 4, || run_scale(stage, 4, &[], 0).map(drop))?;
     ensure!(uids()? == before, "a pod that was to stay is another one");
-    record(
+    record_scale_result(
         stage,
         "none: mariadb-operator runs a replica more, one fewer, and one more",
         "one at a time by its object",
@@ -527,7 +550,7 @@ pub fn operated(stage: &Stage) -> Result<()> {
 }
 
 /// The template for the backups from which mariadb-operator creates new replicas.
-fn model_of_backups(stage: &Stage) -> Result<()> {
+fn model_of_backups(stage: &TestStage) -> Result<()> {
     stage.cluster.apply(&[json!({
         "apiVersion": "k8s.mariadb.com/v1alpha1", "kind": "PhysicalBackup", "metadata": {"name": "db-model"},
         "spec": {
@@ -548,7 +571,7 @@ fn model_of_backups(stage: &Stage) -> Result<()> {
     stage
         .cluster
         .kubectl(&["delete", "mariadb.k8s.mariadb.com", "db", "--wait=true"])?;
-    wait_until("its pods are gone", SOON * 2, || {
+    wait_until("its pods are gone", DEFAULT_WAIT_TIMEOUT * 2, || {
         let pods = stage.cluster.pods()?;
         ensure!(pods.is_empty(), "{pods:?}");
         Ok(())
@@ -560,31 +583,34 @@ fn model_of_backups(stage: &Stage) -> Result<()> {
         "apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": {"name": "db"}, "spec": object["spec"],
     });
     stage.cluster.apply(&[again])?;
-    stage.cluster.wait_healthy(SOON * 4).map(drop)
+    stage
+        .cluster
+        .wait_healthy(DEFAULT_WAIT_TIMEOUT * 4)
+        .map(drop)
 }
 
 /// The plugin is killed during scale-outs and scale-ins: one operation is resumed, and two are
 /// reverted.
-pub fn killed(stage: &Stage) -> Result<()> {
-    let done = written(stage, &WriteTarget::Any, 3, || {
+pub fn killed(stage: &TestStage) -> Result<()> {
+    let done = run_under_load_and_verify(stage, &WriteTarget::Any, 3, || {
         kill_when(stage, 5, |replicas| replicas == 4)?;
-        says(&scale(stage, 3, &[], 5)?, "MDB701")?;
-        plugin(stage, &["operation", "resume", "db", "-y"], 0)?;
+        ensure_stdout_contains(&run_scale(stage, 3, &[], 5)?, "MDB701")?;
+        run_and_log_duration(stage, &["operation", "resume", "db", "-y"], 0)?;
         whole(stage, 5)?;
         kill_when(stage, 3, |replicas| replicas <= 4)?;
-        plugin(stage, &["operation", "abort", "db", "-y"], 0)?;
+        run_and_log_duration(stage, &["operation", "abort", "db", "-y"], 0)?;
         whole(stage, 5)?;
-        scale(stage, 3, &[], 0)?;
-        forget(stage, &[3, 4])?;
+        run_scale(stage, 3, &[], 0)?;
+        delete_pvcs(stage, &[3, 4])?;
         kill_when(stage, 5, |replicas| replicas == 4)?;
-        says(
-            &plugin(stage, &["operation", "abort", "db", "-y"], 0)?,
+        ensure_stdout_contains(
+            &run_and_log_duration(stage, &["operation", "abort", "db", "-y"], 0)?,
             "is kept",
         )?;
         whole(stage, 3)
     })?;
-    forget(stage, &[3])?;
-    record(
+    delete_pvcs(stage, &[3])?;
+    record_scale_result(
         stage,
         "whoever scales is killed, three times",
         "went on once, and was taken back twice",
@@ -594,7 +620,7 @@ pub fn killed(stage: &Stage) -> Result<()> {
 
 /// Starts the plugin, and kills it up to four seconds after `is_so` holds: the name of the trial
 /// determines the moment.
-fn kill_when(stage: &Stage, to: u32, is_so: impl Fn(u64) -> bool) -> Result<()> {
+fn kill_when(stage: &TestStage, to: u32, is_so: impl Fn(u64) -> bool) -> Result<()> {
     let args = [
         "scale",
         "db",
@@ -617,7 +643,7 @@ fn kill_when(stage: &Stage, to: u32, is_so: impl Fn(u64) -> bool) -> Result<()> 
         Ok(())
     });
     let mut seed = DefaultHasher::new();
-    (&stage.trial, to).hash(&mut seed);
+    (&stage.test_name, to).hash(&mut seed);
     let after = Duration::from_millis(seed.finish() % 4000);
     eprintln!("         killed {} ms later", after.as_millis());
     thread::sleep(after);
@@ -626,24 +652,24 @@ fn kill_when(stage: &Stage, to: u32, is_so: impl Fn(u64) -> bool) -> Result<()> 
     reached.map(drop)
 }
 
-fn set(stage: &Stage) -> Result<Value> {
+fn set(stage: &TestStage) -> Result<Value> {
     stage.cluster.get_object("statefulset/db")
 }
 
 /// The SST to a third member stalls, so that its liveness probe kills it.
-pub fn probe_kills_joiner(stage: &Stage) -> Result<()> {
+pub fn probe_kills_joiner(stage: &TestStage) -> Result<()> {
     let writers = Writers::start(
         &stage.cluster,
         &WriteTarget::Any,
         2,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(2));
     let written = writers.stop()?;
 
     let (refused, stalled_sst) = thread::scope(|scope| {
-        let scaling = scope.spawn(|| scale(stage, 3, &[], 5));
-        let stalled_sst = stage.hold_copy();
+        let scaling = scope.spawn(|| run_scale(stage, 3, &[], 5));
+        let stalled_sst = stage.pause_next_sst();
         (scaling.join(), stalled_sst)
     });
     let refused = refused.map_err(|_| anyhow::anyhow!("the thread of `scale` panicked"))??;
@@ -652,13 +678,13 @@ pub fn probe_kills_joiner(stage: &Stage) -> Result<()> {
         "no warning: {}",
         refused.stderr
     );
-    says(&refused, "because its liveness probe fails")?;
+    ensure_stdout_contains(&refused, "because its liveness probe fails")?;
 
     drop(stalled_sst?);
-    plugin(stage, &["operation", "abort", "db", "-y"], 0)?;
+    run_and_log_duration(stage, &["operation", "abort", "db", "-y"], 0)?;
     whole(stage, 2)?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
-    stage.said(
+    stage.record_message(
         "a liveness probe kills the joiner during its SST",
         "`scale` named the probe; `operation abort` removed the joiner",
     )

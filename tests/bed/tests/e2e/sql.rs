@@ -13,12 +13,12 @@ use bed::testing::run::{ProcessOutput, run_with_timeout, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::stage::Stage;
-use crate::status::access::command_lines;
+use crate::stage::TestStage;
+use crate::status::access::collect_command_lines;
 
 const LIMIT: Duration = Duration::from_secs(90);
 
-fn command(stage: &Stage, args: &[&str]) -> Command {
+fn command(stage: &TestStage, args: &[&str]) -> Command {
     let all = [
         &[
             "sql",
@@ -33,12 +33,12 @@ fn command(stage: &Stage, args: &[&str]) -> Command {
     stage.plugin.command(&all)
 }
 
-fn sql(stage: &Stage, args: &[&str]) -> Result<ProcessOutput> {
+fn sql(stage: &TestStage, args: &[&str]) -> Result<ProcessOutput> {
     run_with_timeout(command(stage, args), "", LIMIT)
 }
 
 /// The rows of the only result set of the only statement.
-fn rows(stage: &Stage, args: &[&str]) -> Result<Value> {
+fn rows(stage: &TestStage, args: &[&str]) -> Result<Value> {
     let ended = sql(stage, &[args, &["-o", "json"]].concat())?;
     ensure!(
         ended.is_success(),
@@ -67,7 +67,7 @@ fn expect(what: &str, seen: &ProcessOutput, code: i32, says: &str) -> Result<()>
 }
 
 /// Each `--on` runs the statement on that server; a write reaches all of them through replication.
-pub fn right_server_of_replication(stage: &Stage) -> Result<()> {
+pub fn right_server_of_replication(stage: &TestStage) -> Result<()> {
     for (on, hosts) in [
         ("primary", &["db-0"][..]),
         ("replica", &["db-1", "db-2"]),
@@ -125,7 +125,7 @@ pub fn right_server_of_replication(stage: &Stage) -> Result<()> {
 }
 
 /// Any Synced member runs statements and accepts writes.
-pub fn right_server_of_galera(stage: &Stage) -> Result<()> {
+pub fn right_server_of_galera(stage: &TestStage) -> Result<()> {
     expect(
         "the default",
         &sql(stage, &["-e", "SELECT @@wsrep_on"])?,
@@ -156,7 +156,7 @@ pub fn right_server_of_galera(stage: &Stage) -> Result<()> {
 }
 
 /// NULL, its name, binary, other alphabets and lines: exact in JSON, told apart in the table.
-pub fn values_are_exact(stage: &Stage) -> Result<()> {
+pub fn values_are_exact(stage: &TestStage) -> Result<()> {
     let odd = "SELECT NULL a, 'NULL' a, '' b, X'00ff41' c, 'é✓漢' d, 'l\\n\\tx\\\\' e, '<x>&\"' f, 1.50 g, CAST('{}' AS CHAR) h";
     let seen = rows(stage, &["-e", odd])?;
     let expected = serde_json::json!([[
@@ -192,7 +192,7 @@ pub fn values_are_exact(stage: &Stage) -> Result<()> {
 }
 
 /// Without `--write` nothing changes, however the statement is disguised (safety G4).
-pub fn slips_change_nothing(stage: &Stage) -> Result<()> {
+pub fn slips_change_nothing(stage: &TestStage) -> Result<()> {
     stage.cluster.sql(
         0,
         "CREATE TABLE trial.kept (i INT PRIMARY KEY); INSERT INTO trial.kept VALUES (1);\n\
@@ -253,10 +253,10 @@ pub fn slips_change_nothing(stage: &Stage) -> Result<()> {
 }
 
 /// A million rows: the first are shown at once, and memory does not grow with them.
-pub fn large_results_stream(stage: &Stage) -> Result<()> {
+pub fn large_results_stream(stage: &TestStage) -> Result<()> {
     let statement = "SELECT seq, MD5(seq) FROM seq_1_to_1000000";
     for form in ["table", "json"] {
-        let file = fs::File::create(stage.folder.join("rows"))?;
+        let file = fs::File::create(stage.artifacts_folder.join("rows"))?;
         let mut child = command(stage, &["-D", "trial", "-o", form, "-e", statement])
             .stdin(Stdio::null())
             .stdout(file)
@@ -275,7 +275,7 @@ pub fn large_results_stream(stage: &Stage) -> Result<()> {
             }
             thread::sleep(Duration::from_millis(20));
         };
-        let lines = fs::read_to_string(stage.folder.join("rows"))?
+        let lines = fs::read_to_string(stage.artifacts_folder.join("rows"))?
             .lines()
             .count();
         eprintln!("a million rows as {form}: {most} kB at most");
@@ -289,7 +289,7 @@ pub fn large_results_stream(stage: &Stage) -> Result<()> {
 }
 
 /// Ctrl-C stops the statement on the server, and so does a reader that closes the pipe.
-pub fn interrupt_stops_the_statement(stage: &Stage) -> Result<()> {
+pub fn interrupt_stops_the_statement(stage: &TestStage) -> Result<()> {
     let running = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE '%kept_awake%' AND ID <> CONNECTION_ID()";
     let runs = |expected: &str| {
         wait_until("the process list", Duration::from_secs(20), || {
@@ -345,7 +345,7 @@ pub fn interrupt_stops_the_statement(stage: &Stage) -> Result<()> {
 }
 
 /// Accounts: one that the user chooses, a wrong password, and one that requires TLS.
-pub fn accounts(stage: &Stage) -> Result<()> {
+pub fn accounts(stage: &TestStage) -> Result<()> {
     let from = |key: &str| format!("secret/db-passwords:{key}");
     let writer = from("writer");
     let who = [
@@ -402,12 +402,12 @@ pub fn accounts(stage: &Stage) -> Result<()> {
 }
 
 /// No password and no SQL in any argument list or in the audit log.
-pub fn nothing_leaks(stage: &Stage) -> Result<()> {
+pub fn nothing_leaks(stage: &TestStage) -> Result<()> {
     let audit = AuditLogCursor::from_now(stage.cluster.bed.layout())?;
     let pods = stage.cluster.pods()?;
     let done = AtomicBool::new(false);
     let (printed, lines) = thread::scope(|scope| {
-        let watcher = scope.spawn(|| command_lines(stage, &pods, &done));
+        let watcher = scope.spawn(|| collect_command_lines(stage, &pods, &done));
         let run = || -> Result<String> {
             let mut printed = String::new();
             for _ in 0..5 {
@@ -457,7 +457,7 @@ pub fn nothing_leaks(stage: &Stage) -> Result<()> {
 }
 
 /// A large input is sent ahead of its results, and still ends at its first error.
-pub fn large_input_stops_at_an_error(stage: &Stage) -> Result<()> {
+pub fn large_input_stops_at_an_error(stage: &TestStage) -> Result<()> {
     let mut input = "CREATE TEMPORARY TABLE short (s CHAR(1)); SET sql_mode = ''; INSERT INTO short VALUES ('long');\n\
         CREATE TABLE loaded (id INT PRIMARY KEY);\n"
         .to_owned();

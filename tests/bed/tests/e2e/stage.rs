@@ -13,38 +13,39 @@ use bed::testing::reliability::{self, TrialRecord, TrialSetup};
 use bed::testing::run::wait_until;
 use bed::testing::shape::ManifestSource;
 
-/// Long enough for anything that a healthy machine does by itself.
-pub const SOON: Duration = Duration::from_secs(60);
+/// The time limit for anything that a healthy cluster does by itself.
+pub const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub struct Stage {
-    /// `row_2::11.8`.
-    pub trial: String,
-    /// The folder in which the bed keeps the records of trials.
-    pub root: PathBuf,
+/// What a test works with: its cluster, the plugin, and the means to inject faults.
+pub struct TestStage {
+    /// The name of the test, such as `row_2::11.8`.
+    pub test_name: String,
+    /// The folder in which the results of all tests are stored.
+    pub results_folder: PathBuf,
     pub cluster: TestCluster,
-    /// Images of the cluster's series, for upgrades.
-    pub images: UpgradePair,
+    /// The images of the cluster's MariaDB release series between which upgrades are tested.
+    pub upgrade_images: UpgradePair,
     pub plugin: Plugin,
     pub faults: FaultInjector,
-    /// Kept when the trial fails.
-    pub folder: PathBuf,
+    /// The folder for this test's files. It is kept if the test fails.
+    pub artifacts_folder: PathBuf,
 }
 
 /// The expected result of `status`.
 #[derive(Debug, Default)]
-pub struct Expected<'a> {
-    pub exit: i32,
-    /// Codes that must be among the findings.
-    pub codes: &'a [&'a str],
-    /// Codes that must not.
-    pub without: &'a [&'a str],
-    /// Text that the table must contain.
-    pub says: &'a [&'a str],
+pub struct ExpectedStatus<'a> {
+    pub exit_code: i32,
+    /// The codes of the findings that `status` must report.
+    pub required_codes: &'a [&'a str],
+    /// The codes of the findings that `status` must not report.
+    pub forbidden_codes: &'a [&'a str],
+    /// Texts that the table output of `status` must contain.
+    pub table_texts: &'a [&'a str],
 }
 
-impl Stage {
-    /// Keeps the result of this trial for `docs/reliability.md`. The last call of a trial.
-    pub fn record(&self, record: TrialRecord) -> Result<()> {
+impl TestStage {
+    /// Saves the result of this test for `docs/reliability.md`. Call it at the end of the test.
+    pub fn record_result(&self, record: TrialRecord) -> Result<()> {
         let shape = &self.cluster.shape;
         let source = match shape.source {
             ManifestSource::Operator => "mariadb-operator",
@@ -58,29 +59,29 @@ impl Stage {
             source: source.to_owned(),
             version: shape.version.to_string(),
         };
-        reliability::save_record(&self.root, &self.trial, place, record)
+        reliability::save_record(&self.results_folder, &self.test_name, place, record)
     }
 
-    /// Keeps the result of a trial of `status`: the first findings, as written. The last call of a
-    /// trial.
-    pub fn saw(&self, fault: &str, seen: &StatusOutput) -> Result<()> {
-        let worrying = seen
+    /// Saves the first findings of `status` as the result of this test, for `docs/reliability.md`.
+    /// Call it at the end of the test.
+    pub fn record_status_findings(&self, fault: &str, status_output: &StatusOutput) -> Result<()> {
+        let worrying = status_output
             .findings()
             .filter(|finding| finding["severity"] != "info")
             .take(3);
         let said = worrying
             .map(|finding| format!("{} {}", finding["code"], finding["summary"]).replace('"', ""));
-        self.said(
+        self.record_message(
             fault,
             &format!("`status`: {}", said.collect::<Vec<_>>().join("; ")),
         )
     }
 
-    /// Keeps the result of a trial that changed nothing.
-    pub fn said(&self, fault: &str, said: &str) -> Result<()> {
+    /// Saves the plugin's message as the result of a test in which the plugin changed nothing.
+    pub fn record_message(&self, fault: &str, said: &str) -> Result<()> {
         let fault = fault.to_owned();
         let plugin_actions = said.to_owned();
-        self.record(TrialRecord {
+        self.record_result(TrialRecord {
             fault,
             plugin_actions,
             duration: None,
@@ -88,39 +89,42 @@ impl Stage {
         })
     }
 
-    /// Runs `status` as the administrator and compares. It has a long pod timeout: the machine may
-    /// be busy with other clusters.
-    pub fn status(&self, expected: &Expected<'_>) -> Result<StatusOutput> {
+    /// Runs `status` as the administrator, and fails unless the result is as `expected`. It uses a
+    /// long pod timeout, because the machine may be busy with other clusters.
+    pub fn expect_status(&self, expected: &ExpectedStatus<'_>) -> Result<StatusOutput> {
         let seen = self.plugin.status(&self.cluster, &["--pod-timeout=15s"])?;
-        compare(&seen, expected)?;
+        ensure_status_matches(&seen, expected)?;
         Ok(seen)
     }
 
-    /// As [`Self::status`], with the default timeouts.
-    pub fn status_in_time(&self, expected: &Expected<'_>) -> Result<StatusOutput> {
+    /// Like [`Self::expect_status`], but with the plugin's default timeouts.
+    pub fn expect_status_with_default_timeouts(
+        &self,
+        expected: &ExpectedStatus<'_>,
+    ) -> Result<StatusOutput> {
         let seen = self.plugin.status(&self.cluster, &[])?;
-        compare(&seen, expected)?;
+        ensure_status_matches(&seen, expected)?;
         Ok(seen)
     }
 
-    /// Waits until `is_so` holds for every member of `ordinals`.
-    pub fn wait_wsrep(
+    /// Waits until `condition` is true for the wsrep status of every member in `ordinals`.
+    pub fn wait_for_wsrep_status(
         &self,
         what: &str,
         ordinals: &[u32],
-        is_so: impl Fn(&WsrepStatus) -> bool,
+        condition: impl Fn(&WsrepStatus) -> bool,
     ) -> Result<Duration> {
-        wait_until(what, SOON, || {
+        wait_until(what, DEFAULT_WAIT_TIMEOUT, || {
             for ordinal in ordinals {
-                let wsrep = self.wsrep(*ordinal)?;
-                ensure!(is_so(&wsrep), "db-{ordinal}: {wsrep:?}");
+                let wsrep = self.wsrep_status(*ordinal)?;
+                ensure!(condition(&wsrep), "db-{ordinal}: {wsrep:?}");
             }
             Ok(())
         })
     }
 
-    /// Waits until an SST to the third member begins, and stops its processes at the donor.
-    pub fn hold_copy(&self) -> Result<ActiveFault> {
+    /// Waits until an SST to db-2 begins, and then pauses its process on the donor.
+    pub fn pause_next_sst(&self) -> Result<ActiveFault> {
         let possible = [self.cluster.pod(0)?, self.cluster.pod(1)?];
         let began = Instant::now();
         loop {
@@ -135,47 +139,56 @@ impl Stage {
             {
                 return Ok(paused);
             }
-            ensure!(began.elapsed() < SOON, "no state transfer began");
+            ensure!(
+                began.elapsed() < DEFAULT_WAIT_TIMEOUT,
+                "no state transfer began"
+            );
             // An SST this small is over within a second.
             thread::sleep(Duration::from_millis(3));
         }
     }
 
-    pub fn wsrep(&self, ordinal: u32) -> Result<WsrepStatus> {
+    pub fn wsrep_status(&self, ordinal: u32) -> Result<WsrepStatus> {
         WsrepStatus::query(&mut self.cluster.connect(&self.cluster.pod(ordinal)?)?)
     }
 }
 
-pub fn compare(seen: &StatusOutput, expected: &Expected<'_>) -> Result<()> {
+pub fn ensure_status_matches(
+    status_output: &StatusOutput,
+    expected: &ExpectedStatus<'_>,
+) -> Result<()> {
     let mut wrong = Vec::new();
-    for (form, ended) in [("table", &seen.table_run), ("json", &seen.json_run)] {
-        if ended.code != Some(expected.exit) {
+    for (form, ended) in [
+        ("table", &status_output.table_run),
+        ("json", &status_output.json_run),
+    ] {
+        if ended.code != Some(expected.exit_code) {
             wrong.push(format!(
                 "exit code {:?} of the {form} instead of {}",
-                ended.code, expected.exit
+                ended.code, expected.exit_code
             ));
         }
     }
-    let codes = seen.finding_codes();
+    let codes = status_output.finding_codes();
     wrong.extend(
         expected
-            .codes
+            .required_codes
             .iter()
             .filter(|code| !codes.contains(**code))
             .map(|code| format!("no {code}")),
     );
     wrong.extend(
         expected
-            .without
+            .forbidden_codes
             .iter()
             .filter(|code| codes.contains(**code))
             .map(|code| format!("a {code} too many")),
     );
     wrong.extend(
         expected
-            .says
+            .table_texts
             .iter()
-            .filter(|text| !seen.table_run.stdout.contains(**text))
+            .filter(|text| !status_output.table_run.stdout.contains(**text))
             .map(|text| format!("the table does not contain {text:?}")),
     );
     if wrong.is_empty() {
@@ -184,6 +197,6 @@ pub fn compare(seen: &StatusOutput, expected: &Expected<'_>) -> Result<()> {
     bail!(
         "{}; findings {codes:?}\n{}",
         wrong.join("; "),
-        seen.transcript()
+        status_output.transcript()
     )
 }

@@ -14,22 +14,22 @@ use bed::testing::writers::{WriteTarget, Writers};
 use mysql::prelude::Queryable;
 use serde_json::{Value, json};
 
-use crate::grastate::{nothing_left, outage};
-use crate::stage::{Expected, SOON, Stage};
+use crate::grastate::{ensure_no_helpers_remain, outage};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
 
 /// The operator restarts one pod after the other, each with its own probes, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(900);
 
 /// A forced bootstrap was left set, and names the member that is behind. All servers are killed:
 /// the operator alone would discard the rows of the others.
-pub fn would_lose(stage: &Stage) -> Result<()> {
-    let history = stage.wsrep(0)?.state_uuid;
+pub fn would_lose(stage: &TestStage) -> Result<()> {
+    let history = stage.wsrep_status(0)?.state_uuid;
     patch(
         stage,
         &json!({"galera": {"recovery": {"forceClusterBootstrapInPod": "db-2"}}}),
     )?;
     let cut = fall_behind(stage)?;
-    outage::kill(stage, &[0, 1, 2])?;
+    outage::kill_without_saved_view(stage, &[0, 1, 2])?;
     cut.into_iter().try_for_each(ActiveFault::heal)?;
     let (took, recovered) = timed(|| run(stage, &["galera", "recover", "db", "-y"], 0))?;
     let said = recovered["said"].as_str().unwrap_or_default();
@@ -48,7 +48,7 @@ pub fn would_lose(stage: &Stage) -> Result<()> {
             "db-{ordinal} holds {rows} of 20 rows\n{recovered:#}"
         );
     }
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "forceClusterBootstrapInPod was left and names the member behind; all killed"
             .to_owned(),
         plugin_actions: format!(
@@ -61,10 +61,10 @@ pub fn would_lose(stage: &Stage) -> Result<()> {
 }
 
 /// The user chooses the bootstrap node: the operator is suspended meanwhile, and then resumes.
-pub fn chosen(stage: &Stage) -> Result<()> {
-    let history = stage.wsrep(0)?.state_uuid;
+pub fn chosen(stage: &TestStage) -> Result<()> {
+    let history = stage.wsrep_status(0)?.state_uuid;
     let cut = fall_behind(stage)?;
-    outage::kill(stage, &[0, 1, 2])?;
+    outage::kill_without_saved_view(stage, &[0, 1, 2])?;
     cut.into_iter().try_for_each(ActiveFault::heal)?;
     let (took, bootstrapped) = timed(|| run(stage, &["galera", "bootstrap", "db-1", "-y"], 0))?;
     let said = bootstrapped["said"].as_str().unwrap_or_default();
@@ -83,7 +83,7 @@ pub fn chosen(stage: &Stage) -> Result<()> {
             "db-{ordinal} holds {rows} of 20 rows\n{bootstrapped:#}"
         );
     }
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "one member cut off and behind, then all killed; the user chooses db-1 (`galera bootstrap`)".to_owned(),
         plugin_actions: format!("suspended the operator, founded from db-1, gave it back; {}", bootstrapped["message"]),
         duration: Some(took),
@@ -92,20 +92,20 @@ pub fn chosen(stage: &Stage) -> Result<()> {
 }
 
 /// All are killed under load: the operator's choice is correct, so the plugin waits for it.
-pub fn left_alone(stage: &Stage) -> Result<()> {
+pub fn left_alone(stage: &TestStage) -> Result<()> {
     let writers = write(stage)?;
     thread::sleep(Duration::from_secs(3));
-    outage::kill(stage, &[0, 1, 2])?;
+    outage::kill_without_saved_view(stage, &[0, 1, 2])?;
     let (took, recovered) = timed(|| run(stage, &["galera", "recover", "db", "-y"], 0))?;
     ensure!(recovered["outcome"] == "nothingToDo", "{recovered:#}");
     let written = writers.stop()?;
-    stage.cluster.wait_healthy(SOON * 3)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT * 3)?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     ensure!(
         !said(stage)?["suspend"].as_bool().unwrap_or(false),
         "it was suspended"
     );
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "all servers killed while writers write, no saved view left".to_owned(),
         plugin_actions: "saw that the operator would choose right, and waited for it".to_owned(),
         duration: Some(took),
@@ -114,12 +114,12 @@ pub fn left_alone(stage: &Stage) -> Result<()> {
 }
 
 /// Suspends the operator. `unsuspend` is refused while a forced bootstrap is set.
-pub fn suspend_and_unsuspend(stage: &Stage) -> Result<()> {
+pub fn suspend_and_unsuspend(stage: &TestStage) -> Result<()> {
     run(stage, &["suspend", "db", "-y"], 0)?;
-    stage.status(&Expected {
-        exit: 0,
-        codes: &["MDB501"],
-        ..Expected::default()
+    stage.expect_status(&ExpectedStatus {
+        exit_code: 0,
+        required_codes: &["MDB501"],
+        ..ExpectedStatus::default()
     })?;
     ensure!(
         run(stage, &["suspend", "db", "-y"], 0)?["outcome"] == "nothingToDo",
@@ -141,17 +141,17 @@ pub fn suspend_and_unsuspend(stage: &Stage) -> Result<()> {
     )?;
     run(stage, &["unsuspend", "db", "-y"], 0)?;
     stage
-        .status(&Expected {
-            exit: 0,
-            without: &["MDB501"],
-            ..Expected::default()
+        .expect_status(&ExpectedStatus {
+            exit_code: 0,
+            forbidden_codes: &["MDB501"],
+            ..ExpectedStatus::default()
         })
         .map(drop)
 }
 
 /// Stopped under load and started again, with the operator suspended meanwhile.
-pub fn stop_and_start(stage: &Stage) -> Result<()> {
-    let history = stage.wsrep(0)?.state_uuid;
+pub fn stop_and_start(stage: &TestStage) -> Result<()> {
+    let history = stage.wsrep_status(0)?.state_uuid;
     let writers = write(stage)?;
     thread::sleep(Duration::from_secs(2));
     let began = Instant::now();
@@ -171,7 +171,7 @@ pub fn stop_and_start(stage: &Stage) -> Result<()> {
     let written = writers.stop()?;
     whole(stage, &history)?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "none: `stop`, then `start`, while writers write".to_owned(),
         plugin_actions: "suspended the operator, stopped all in order; named the last one to it and let it work again".to_owned(),
         duration: Some(took),
@@ -181,9 +181,9 @@ pub fn stop_and_start(stage: &Stage) -> Result<()> {
 
 /// Every member is Synced with the same state UUID as before, the operator is not suspended, and no
 /// setting is left that it would use later.
-fn whole(stage: &Stage, history: &str) -> Result<()> {
-    stage.cluster.wait_healthy(SOON)?;
-    nothing_left(stage)?;
+fn whole(stage: &TestStage, history: &str) -> Result<()> {
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
+    ensure_no_helpers_remain(stage)?;
     let spec = said(stage)?;
     ensure!(
         !spec["suspend"].as_bool().unwrap_or(false),
@@ -209,47 +209,51 @@ fn whole(stage: &Stage, history: &str) -> Result<()> {
             ended.stdout
         );
     }
-    let now = stage.wsrep(0)?.state_uuid;
+    let now = stage.wsrep_status(0)?.state_uuid;
     ensure!(now == history, "the history was {history} and is {now}");
     stage
-        .status(&Expected {
-            without: &["MDB501", "MDB505", "MDB507"],
-            ..Expected::default()
+        .expect_status(&ExpectedStatus {
+            forbidden_codes: &["MDB501", "MDB505", "MDB507"],
+            ..ExpectedStatus::default()
         })
         .map(drop)
 }
 
 /// Two writers.
-fn write(stage: &Stage) -> Result<Writers> {
-    account(stage)?;
+fn write(stage: &TestStage) -> Result<Writers> {
+    wait_for_writer_account(stage)?;
     Writers::start(
         &stage.cluster,
         &WriteTarget::Any,
         2,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )
 }
 
 /// The operator creates the account of the writers some time after the cluster is healthy.
-pub fn account(stage: &Stage) -> Result<()> {
-    let made = wait_until("the writers have an account", SOON * 2, || {
-        stage
-            .cluster
-            .connect_writer(&stage.cluster.pod(0)?)?
-            .query_drop("CREATE TABLE IF NOT EXISTS trial.made (id INT PRIMARY KEY)")?;
-        Ok(())
-    });
+pub fn wait_for_writer_account(stage: &TestStage) -> Result<()> {
+    let made = wait_until(
+        "the writers have an account",
+        DEFAULT_WAIT_TIMEOUT * 2,
+        || {
+            stage
+                .cluster
+                .connect_writer(&stage.cluster.pod(0)?)?
+                .query_drop("CREATE TABLE IF NOT EXISTS trial.made (id INT PRIMARY KEY)")?;
+            Ok(())
+        },
+    );
     made.map(drop)
 }
 
 /// Disconnects db-2 while the others write twenty rows.
-fn fall_behind(stage: &Stage) -> Result<Vec<ActiveFault>> {
+fn fall_behind(stage: &TestStage) -> Result<Vec<ActiveFault>> {
     let pods = stage.cluster.pods()?;
     let [a, b, c] = pods.as_slice() else {
         anyhow::bail!("three pods")
     };
     let cut = stage.faults.partition(&[a, b], &[c])?;
-    stage.wait_wsrep("the majority goes on", &[0, 1], |wsrep| {
+    stage.wait_for_wsrep_status("the majority goes on", &[0, 1], |wsrep| {
         wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
     let mut writer = stage.cluster.connect(a)?;
@@ -258,10 +262,10 @@ fn fall_behind(stage: &Stage) -> Result<Vec<ActiveFault>> {
     for id in 0..20 {
         writer.query_drop(format!("REPLACE INTO trial.ahead VALUES ({id})"))?;
     }
-    wait_until("both have all rows", SOON, || {
+    wait_until("both have all rows", DEFAULT_WAIT_TIMEOUT, || {
         let [a, b] = [
-            stage.wsrep(0)?.last_committed,
-            stage.wsrep(1)?.last_committed,
+            stage.wsrep_status(0)?.last_committed,
+            stage.wsrep_status(1)?.last_committed,
         ];
         ensure!(a == b, "{a} and {b}");
         Ok(())
@@ -270,7 +274,7 @@ fn fall_behind(stage: &Stage) -> Result<Vec<ActiveFault>> {
 }
 
 /// The JSON document of a command, with its stderr as `said`.
-fn run(stage: &Stage, args: &[&str], exit: i32) -> Result<Value> {
+fn run(stage: &TestStage, args: &[&str], exit: i32) -> Result<Value> {
     let args = [
         args,
         &[
@@ -299,7 +303,7 @@ fn run(stage: &Stage, args: &[&str], exit: i32) -> Result<Value> {
     Ok(document)
 }
 
-fn patch(stage: &Stage, spec: &Value) -> Result<()> {
+fn patch(stage: &TestStage, spec: &Value) -> Result<()> {
     let patch = json!({"spec": spec}).to_string();
     stage
         .cluster
@@ -315,7 +319,7 @@ fn patch(stage: &Stage, spec: &Value) -> Result<()> {
 }
 
 /// `spec` of the cluster's `MariaDB` object.
-fn said(stage: &Stage) -> Result<Value> {
+fn said(stage: &TestStage) -> Result<Value> {
     Ok(stage.cluster.get_object("mariadb.k8s.mariadb.com/db")?["spec"].clone())
 }
 

@@ -13,25 +13,28 @@ use bed::testing::writers::{WriteTarget, Writers};
 use mysql::prelude::Queryable as _;
 use serde_json::{Value, json};
 
-use crate::operations::{begin, done, kill_when, says, told};
-use crate::permissions::by_the_page;
-use crate::stage::{Expected, SOON, Stage};
-use crate::upgrade::{PATIENT, led_by};
+use crate::operations::{
+    describe_output, run_and_kill_on_cluster_state, run_expecting_exit, spawn_plugin,
+    stdout_contains,
+};
+use crate::permissions::run_with_documented_roles;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
+use crate::upgrade::{LONG_POD_TIMEOUT_FLAG, ensure_primary_is};
 
 /// Of each writer after a row: short enough for writes to be in flight when the primary is closed.
 const REST: Duration = Duration::from_millis(20);
 
 /// Each server in turn becomes the primary.
-pub fn in_turn(stage: &Stage) -> Result<()> {
+pub fn in_turn(stage: &TestStage) -> Result<()> {
     switched(stage, 3)
 }
 
 /// The same fifty times.
-pub fn fifty_times(stage: &Stage) -> Result<()> {
+pub fn fifty_times(stage: &TestStage) -> Result<()> {
     switched(stage, 50)
 }
 
-fn switched(stage: &Stage, times: u32) -> Result<()> {
+fn switched(stage: &TestStage, times: u32) -> Result<()> {
     let is_operated = stage.cluster.shape.source == ManifestSource::Operator;
     // mariadb-operator makes the new primary writable before the replicas have their positions:
     // clients have to use its Service.
@@ -45,7 +48,7 @@ fn switched(stage: &Stage, times: u32) -> Result<()> {
         &target,
         3,
         REST,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     let mut gaps = Vec::new();
     let began = Instant::now();
@@ -53,25 +56,32 @@ fn switched(stage: &Stage, times: u32) -> Result<()> {
         let to = format!("db-{}", number % 3);
         std::thread::sleep(Duration::from_secs(1));
         let _ = writers.longest_gap();
-        let args = ["switchover", "db", "--to", &to, "--yes", PATIENT];
+        let args = [
+            "switchover",
+            "db",
+            "--to",
+            &to,
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ];
         let ended = if number == 1 && !is_operated {
-            by_the_page(stage, &args)?
+            run_with_documented_roles(stage, &args)?
         } else {
-            done(stage, &args, 0)?
+            run_expecting_exit(stage, &args, 0)?
         };
         ensure!(
-            says(&ended, &format!("{to} is the primary of db")),
+            stdout_contains(&ended, &format!("{to} is the primary of db")),
             "{}",
-            told(&ended)
+            describe_output(&ended)
         );
         std::thread::sleep(Duration::from_millis(300));
         gaps.push(writers.longest_gap());
     }
     let took = began.elapsed() / times;
     let written = writers.stop()?;
-    stage.cluster.wait_healthy(SOON)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
-    stage.status(&Expected::default())?;
+    stage.expect_status(&ExpectedStatus::default())?;
     gaps.sort_unstable();
     let median = gaps[gaps.len() / 2];
     let longest = *gaps.last().context("a gap")?;
@@ -85,9 +95,9 @@ fn switched(stage: &Stage, times: u32) -> Result<()> {
         took.as_secs_f32()
     );
     if !is_operated {
-        led_by(stage, times % 3)?;
+        ensure_primary_is(stage, times % 3)?;
     }
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: format!("none: {times} switchovers, while writers write"),
         plugin_actions: format!("moved the primary each time; {figures}"),
         duration: Some(took),
@@ -96,7 +106,7 @@ fn switched(stage: &Stage, times: u32) -> Result<()> {
 }
 
 /// What clients of the Service see, with the plugin and without it, in turns.
-pub fn compared(stage: &Stage) -> Result<()> {
+pub fn compared(stage: &TestStage) -> Result<()> {
     const ROUNDS: usize = 3;
     let is_operated = stage.cluster.shape.source == ManifestSource::Operator;
     let target = WriteTarget::Service(
@@ -124,12 +134,12 @@ pub fn compared(stage: &Stage) -> Result<()> {
             &target,
             3,
             REST,
-            &stage.folder.join("compared"),
+            &stage.artifacts_folder.join("compared"),
         )?;
-        let old = primary(stage)?;
+        let old = primary_ordinal(stage)?;
         let new = (old + 1) % 3;
         match (with_plugin, is_operated) {
-            (true, _) => drop(done(
+            (true, _) => drop(run_expecting_exit(
                 stage,
                 &[
                     "switchover",
@@ -137,7 +147,7 @@ pub fn compared(stage: &Stage) -> Result<()> {
                     "--to",
                     &format!("db-{new}"),
                     "--yes",
-                    PATIENT,
+                    LONG_POD_TIMEOUT_FLAG,
                 ],
                 0,
             )?),
@@ -146,7 +156,7 @@ pub fn compared(stage: &Stage) -> Result<()> {
         }
         thread::sleep(Duration::from_secs(3));
         let written = writers.stop()?;
-        stage.cluster.wait_healthy(SOON)?;
+        stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
         oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
         rows += written.acknowledged.row_count();
         let way = if with_plugin { "with" } else { "without" };
@@ -159,7 +169,7 @@ pub fn compared(stage: &Stage) -> Result<()> {
     }
     let fault =
         "none: switchovers with and without the plugin, while writers use the Service".to_owned();
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault,
         plugin_actions: figures.join(", "),
         duration: None,
@@ -168,7 +178,7 @@ pub fn compared(stage: &Stage) -> Result<()> {
 }
 
 /// The same order as a script of `kubectl` commands.
-fn by_hand(stage: &Stage, old: u32, new: u32) -> Result<()> {
+fn by_hand(stage: &TestStage, old: u32, new: u32) -> Result<()> {
     let cluster = &stage.cluster;
     let password = cluster
         .exec(old, "printf %s \"$REPLICATION_PASSWORD\"", "")?
@@ -204,7 +214,7 @@ fn by_hand(stage: &Stage, old: u32, new: u32) -> Result<()> {
         .map(drop)
 }
 
-fn by_the_operator(stage: &Stage, new: u32) -> Result<()> {
+fn by_the_operator(stage: &TestStage, new: u32) -> Result<()> {
     let object = stage.cluster.shape.target();
     let change = json!({"spec": {"replication": {"primary": {"podIndex": new}}}});
     stage
@@ -217,24 +227,29 @@ fn by_the_operator(stage: &Stage, new: u32) -> Result<()> {
         );
         Ok(())
     };
-    wait_until("the operator has moved the primary", SOON, is_moved).map(drop)
+    wait_until(
+        "the operator has moved the primary",
+        DEFAULT_WAIT_TIMEOUT,
+        is_moved,
+    )
+    .map(drop)
 }
 
 /// Two users choose different servers at the same time. Afterwards the pod of the old primary is
 /// replaced, and stays a replica.
-pub fn two_at_once(stage: &Stage) -> Result<()> {
+pub fn two_at_once(stage: &TestStage) -> Result<()> {
     let writers = Writers::start_steady(
         &stage.cluster,
         &WriteTarget::Writable,
         3,
         REST,
-        &stage.folder.join("two"),
+        &stage.artifacts_folder.join("two"),
     )?;
-    let old = primary(stage)?;
+    let old = primary_ordinal(stage)?;
     let pod = format!("db-{old}");
     let choices = [(old + 1) % 3, (old + 2) % 3];
     let start = |to| {
-        begin(
+        spawn_plugin(
             stage,
             &[
                 "switchover",
@@ -244,7 +259,7 @@ pub fn two_at_once(stage: &Stage) -> Result<()> {
                 "--expected-primary",
                 &pod,
                 "--yes",
-                PATIENT,
+                LONG_POD_TIMEOUT_FLAG,
             ],
         )
     };
@@ -257,9 +272,9 @@ pub fn two_at_once(stage: &Stage) -> Result<()> {
     );
     stage.cluster.kubectl(&["delete", "pod", &pod])?;
     let written = writers.stop()?;
-    led_by(stage, choices[usize::from(exits[1] == Some(0))])?;
+    ensure_primary_is(stage, choices[usize::from(exits[1] == Some(0))])?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
-    stage.said(
+    stage.record_message(
         "two users run `switchover` at once; the old primary restarts",
         "one was refused; the old primary stayed a replica",
     )
@@ -267,20 +282,20 @@ pub fn two_at_once(stage: &Stage) -> Result<()> {
 
 /// The plugin is killed as soon as the old primary is read-only: `operation resume` finishes the
 /// switchover, `operation abort` reverts it.
-pub fn killed(stage: &Stage) -> Result<()> {
+pub fn killed(stage: &TestStage) -> Result<()> {
     let writers = Writers::start_steady(
         &stage.cluster,
         &WriteTarget::Writable,
         3,
         REST,
-        &stage.folder.join("killed"),
+        &stage.artifacts_folder.join("killed"),
     )?;
     let began = Instant::now();
     for (number, way) in ["resume", "abort", "resume", "abort"]
         .into_iter()
         .enumerate()
     {
-        let primary = primary(stage)?;
+        let primary = primary_ordinal(stage)?;
         let to = format!("db-{}", (primary + 1) % 3);
         let is_closed = |_: &Value, _: &[String]| {
             stage
@@ -288,14 +303,25 @@ pub fn killed(stage: &Stage) -> Result<()> {
                 .sql(primary, "SELECT @@read_only")
                 .is_ok_and(|value| value == "1")
         };
-        kill_when(
+        run_and_kill_on_cluster_state(
             stage,
-            &["switchover", "db", "--to", &to, "--yes", PATIENT],
+            &[
+                "switchover",
+                "db",
+                "--to",
+                &to,
+                "--yes",
+                LONG_POD_TIMEOUT_FLAG,
+            ],
             is_closed,
         )?;
-        done(stage, &["operation", way, "db", "--yes", PATIENT], 0)?;
-        let now = self::primary(stage)?;
-        led_by(stage, now)?;
+        run_expecting_exit(
+            stage,
+            &["operation", way, "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            0,
+        )?;
+        let now = self::primary_ordinal(stage)?;
+        ensure_primary_is(stage, now)?;
         eprintln!(
             "         {number}: killed, then {way}: the primary was db-{primary} and is db-{now}"
         );
@@ -306,7 +332,7 @@ pub fn killed(stage: &Stage) -> Result<()> {
     }
     let written = writers.stop()?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "the plugin is killed during a switchover, while no client can write".to_owned(),
         plugin_actions: "`operation resume` finished it, `operation abort` gave the role back or left it with the promoted server"
             .to_owned(),
@@ -317,7 +343,7 @@ pub fn killed(stage: &Stage) -> Result<()> {
 
 /// The writers of a Galera cluster use one member, and keep their connections. `--drain` closes
 /// them, but waits for open transactions until its time is over.
-pub fn drained(stage: &Stage) -> Result<()> {
+pub fn drained(stage: &TestStage) -> Result<()> {
     const PATIENCE: Duration = Duration::from_secs(4);
     let cluster = &stage.cluster;
     let selector = json!({ "statefulset.kubernetes.io/pod-name": "db-0" });
@@ -333,13 +359,19 @@ pub fn drained(stage: &Stage) -> Result<()> {
             .get_object("endpoints/db-writer")
             .map(|found| found["subsets"][0]["addresses"][0]["targetRef"]["name"].clone())
     };
-    wait_until("the Service leads to db-0", SOON, || {
+    wait_until("the Service leads to db-0", DEFAULT_WAIT_TIMEOUT, || {
         is_led().and_then(|pod| {
             ensure!(pod == "db-0", "{pod}");
             Ok(())
         })
     })?;
-    let writers = Writers::start_steady(cluster, &target, 3, REST, &stage.folder.join("drained"))?;
+    let writers = Writers::start_steady(
+        cluster,
+        &target,
+        3,
+        REST,
+        &stage.artifacts_folder.join("drained"),
+    )?;
     let old = cluster.pod(0)?;
     let mut short = cluster.connect_writer(&old)?;
     let mut long = cluster.connect_writer(&old)?;
@@ -354,7 +386,7 @@ pub fn drained(stage: &Stage) -> Result<()> {
         thread::sleep(PATIENCE / 2);
         short.query_drop("COMMIT")
     });
-    let ended = done(
+    let ended = run_expecting_exit(
         stage,
         &[
             "switchover",
@@ -364,14 +396,14 @@ pub fn drained(stage: &Stage) -> Result<()> {
             "--drain",
             "4s",
             "--yes",
-            PATIENT,
+            LONG_POD_TIMEOUT_FLAG,
         ],
         0,
     )?;
     ensure!(
-        says(&ended, "The client connections to db-0 were closed."),
+        stdout_contains(&ended, "The client connections to db-0 were closed."),
         "{}",
-        told(&ended)
+        describe_output(&ended)
     );
     commits
         .join()
@@ -387,7 +419,7 @@ pub fn drained(stage: &Stage) -> Result<()> {
             "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'writer'",
         )
     };
-    wait_until("the writers are back", SOON, || {
+    wait_until("the writers are back", DEFAULT_WAIT_TIMEOUT, || {
         on(1).and_then(|count| {
             ensure!(count == "3", "{count} on db-1");
             Ok(())
@@ -403,7 +435,7 @@ pub fn drained(stage: &Stage) -> Result<()> {
         )? == "1",
         "only the short one was committed"
     );
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "none: the writers of a Galera cluster are moved to another member".to_owned(),
         plugin_actions: format!(
             "closed their connections; writers waited {:.2} s at most",
@@ -416,9 +448,9 @@ pub fn drained(stage: &Stage) -> Result<()> {
 
 /// Every pod has a Service of its own, and an administrator's event writes every second: only the
 /// primary may run it.
-pub fn events_and_services(stage: &Stage) -> Result<()> {
+pub fn events_and_services(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
-    let old = primary(stage)?;
+    let old = primary_ordinal(stage)?;
     let all = 0..3;
     let pod = "statefulset.kubernetes.io/pod-name";
     let service = |ordinal: u32| {
@@ -439,7 +471,7 @@ pub fn events_and_services(stage: &Stage) -> Result<()> {
     let to = (old + 1) % 3;
     for (to, back) in [(to, old), (old, to)] {
         thread::sleep(Duration::from_secs(2));
-        done(
+        run_expecting_exit(
             stage,
             &[
                 "switchover",
@@ -447,7 +479,7 @@ pub fn events_and_services(stage: &Stage) -> Result<()> {
                 "--to",
                 &format!("db-{to}"),
                 "--yes",
-                PATIENT,
+                LONG_POD_TIMEOUT_FLAG,
             ],
             0,
         )?;
@@ -469,7 +501,7 @@ pub fn events_and_services(stage: &Stage) -> Result<()> {
             status == "SLAVESIDE_DISABLED",
             "the event is {status} on db-{back}"
         );
-        led_by(stage, to)?;
+        ensure_primary_is(stage, to)?;
     }
     for ordinal in all {
         let found =
@@ -481,7 +513,7 @@ pub fn events_and_services(stage: &Stage) -> Result<()> {
         );
     }
     cluster.sql(old, &format!("DROP EVENT {WRITER_DATABASE}.tick"))?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "none: the primary runs a scheduled event, and every pod has a Service of its own"
             .to_owned(),
         plugin_actions: "the event runs on the new primary only, and these Services stay as they are"
@@ -491,8 +523,8 @@ pub fn events_and_services(stage: &Stage) -> Result<()> {
     })
 }
 
-/// The one server that accepts writes.
-pub fn primary(stage: &Stage) -> Result<u32> {
+/// Returns the ordinal of the server that accepts writes. Fails unless there is exactly one.
+pub fn primary_ordinal(stage: &TestStage) -> Result<u32> {
     let writable = (0..3).filter(|ordinal| {
         stage
             .cluster

@@ -13,42 +13,49 @@ use bed::testing::writers::{WriteTarget, Writers};
 use mysql::prelude::Queryable as _;
 use serde_json::json;
 
-use crate::documents::words;
-use crate::operations::{done, says, told};
-use crate::stage::{Expected, SOON, Stage};
-use crate::upgrade::{PATIENT, led_by};
+use crate::documents::split_shell_words;
+use crate::operations::{describe_output, run_expecting_exit, stdout_contains};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
+use crate::upgrade::{LONG_POD_TIMEOUT_FLAG, ensure_primary_is};
 
-fn writers(stage: &Stage) -> Result<Writers> {
+fn writers(stage: &TestStage) -> Result<Writers> {
     let service = WriteTarget::Service(CLIENT_SERVICE.to_owned());
     Writers::start_steady(
         &stage.cluster,
         &service,
         3,
         Duration::from_millis(20),
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )
 }
 
-fn switchover(stage: &Stage, to: &str, exit: i32) -> Result<ProcessOutput> {
-    done(
+fn switchover(stage: &TestStage, to: &str, exit: i32) -> Result<ProcessOutput> {
+    run_expecting_exit(
         stage,
-        &["switchover", "db", "--to", to, "--yes", PATIENT],
+        &[
+            "switchover",
+            "db",
+            "--to",
+            to,
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         exit,
     )
 }
 
-fn refused(stage: &Stage, to: &str, reason: &str) -> Result<ProcessOutput> {
+fn refused(stage: &TestStage, to: &str, reason: &str) -> Result<ProcessOutput> {
     let ended = switchover(stage, to, 5)?;
     ensure!(
-        says(&ended, reason) && says(&ended, "Nothing was changed"),
+        stdout_contains(&ended, reason) && stdout_contains(&ended, "Nothing was changed"),
         "{}",
-        told(&ended)
+        describe_output(&ended)
     );
     Ok(ended)
 }
 
 /// Waits until a Service has exactly these endpoints.
-pub fn leads_to(stage: &Stage, service: &str, pods: &[&str]) -> Result<()> {
+pub fn wait_for_endpoints(stage: &TestStage, service: &str, pods: &[&str]) -> Result<()> {
     let is_so = || {
         let found = stage.cluster.kubectl(&[
             "get",
@@ -62,12 +69,12 @@ pub fn leads_to(stage: &Stage, service: &str, pods: &[&str]) -> Result<()> {
         ensure!(found == pods, "{service} leads to {found:?}");
         Ok(())
     };
-    wait_until("the endpoints are right", SOON, is_so).map(drop)
+    wait_until("the endpoints are right", DEFAULT_WAIT_TIMEOUT, is_so).map(drop)
 }
 
 /// Services select a role or an ordinal, replication is semi-synchronous and has a named
 /// connection, and there are two GTID domains.
-pub fn labels_and_semi_sync(stage: &Stage) -> Result<()> {
+pub fn labels_and_semi_sync(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let service = |name: &str, key: &str, value: &str| {
         let spec = json!({"selector": {"app": "db", key: value}, "ports": [{"port": 3306}]});
@@ -108,9 +115,9 @@ pub fn labels_and_semi_sync(stage: &Stage) -> Result<()> {
     ] {
         let pod = format!("db-{to}");
         switchover(stage, &pod, 0)?;
-        leads_to(stage, CLIENT_SERVICE, &[&pod])?;
-        leads_to(stage, "db-admin", &[&pod])?;
-        leads_to(stage, "db-read", &readers)?;
+        wait_for_endpoints(stage, CLIENT_SERVICE, &[&pod])?;
+        wait_for_endpoints(stage, "db-admin", &[&pod])?;
+        wait_for_endpoints(stage, "db-read", &readers)?;
         cluster.sql(
             to,
             &format!("SET gtid_domain_id = 7; INSERT INTO {WRITER_DATABASE}.other VALUES ({to})"),
@@ -124,25 +131,25 @@ pub fn labels_and_semi_sync(stage: &Stage) -> Result<()> {
         );
     }
     let paused = stage.faults.pause_process(&cluster.pod(2)?, "mariadbd")?;
-    let ended = done(stage, &["failover", "db", "--yes"], 0)?;
+    let ended = run_expecting_exit(stage, &["failover", "db", "--yes"], 0)?;
     drop(paused);
-    let new = crate::switchover::primary(stage)?;
-    leads_to(stage, CLIENT_SERVICE, &[&format!("db-{new}")])?;
+    let new = crate::switchover::primary_ordinal(stage)?;
+    wait_for_endpoints(stage, CLIENT_SERVICE, &[&format!("db-{new}")])?;
     // With semi-sync no acknowledged row is lost, but the old primary may have one that was not
     // acknowledged.
     let written = writers.stop()?;
-    if says(&ended, "db-2 has transactions") {
-        crate::replica::without_its_own(stage, 2)?;
+    if stdout_contains(&ended, "db-2 has transactions") {
+        crate::replica::save_errant_and_rebuild(stage, 2)?;
     }
     oracle::check_final_state(cluster, &written.acknowledged)?;
-    stage.said(
+    stage.record_message(
         "Services select a role; semi-sync, two domains, a named connection",
         "moved labels, selectors and semi-sync",
     )
 }
 
 /// db-2 replicates by file and position, then with a delay, then from a second source as well.
-pub fn other_replicas(stage: &Stage) -> Result<()> {
+pub fn other_replicas(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let writers = writers(stage)?;
     let change = |options: &str| {
@@ -159,12 +166,16 @@ pub fn other_replicas(stage: &Stage) -> Result<()> {
         .filter_map(|line| line.strip_prefix("  → kubectl mariadb "))
     {
         let ended = stage.plugin.run(
-            &words(command)
+            &split_shell_words(command)
                 .iter()
                 .map(String::as_str)
                 .collect::<Vec<_>>(),
         )?;
-        ensure!(ended.code == Some(0), "{command}: {}", told(&ended));
+        ensure!(
+            ended.code == Some(0),
+            "{command}: {}",
+            describe_output(&ended)
+        );
     }
     change("MASTER_DELAY = 3600")?;
     thread::sleep(Duration::from_secs(2));
@@ -175,7 +186,7 @@ pub fn other_replicas(stage: &Stage) -> Result<()> {
     cluster.sql(0, "STOP SLAVE; RESET MASTER; START SLAVE")?;
     refused(stage, "db-0", "the binary log of db-0 begins after")?;
     change("MASTER_DELAY = 0")?;
-    cluster.wait_healthy(SOON)?;
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
 
     let other = TestCluster::create(
         &cluster.bed,
@@ -185,17 +196,17 @@ pub fn other_replicas(stage: &Stage) -> Result<()> {
     other.delete()?;
     result?;
     let written = writers.stop()?;
-    led_by(stage, 0)?;
+    ensure_primary_is(stage, 0)?;
     oracle::check_final_state(cluster, &written.acknowledged)?;
-    stage.said(
+    stage.record_message(
         "a replica uses file and position, is delayed, or has two sources",
         "it was not promoted, and followed the new primary",
     )
 }
 
-fn second_source(stage: &Stage, other: &TestCluster) -> Result<()> {
+fn second_source(stage: &TestStage, other: &TestCluster) -> Result<()> {
     let cluster = &stage.cluster;
-    other.finish_startup(2 * SOON)?;
+    other.finish_startup(2 * DEFAULT_WAIT_TIMEOUT)?;
     other.sql(0, "GRANT REPLICATION SLAVE ON *.* TO erp IDENTIFIED BY 'erp'; RESET MASTER; SET GLOBAL gtid_domain_id = 9")?;
     other.sql(0, "CREATE DATABASE erp")?;
     let source = format!(
@@ -207,9 +218,11 @@ fn second_source(stage: &Stage, other: &TestCluster) -> Result<()> {
     refused(stage, "db-2", "has 2 replication sources")?;
     switchover(stage, "db-0", 0)?;
     other.sql(0, "CREATE TABLE erp.later (id INT)")?;
-    wait_until("the second source still replicates", SOON, || {
-        cluster.sql(2, "SELECT * FROM erp.later").map(drop)
-    })?;
+    wait_until(
+        "the second source still replicates",
+        DEFAULT_WAIT_TIMEOUT,
+        || cluster.sql(2, "SELECT * FROM erp.later").map(drop),
+    )?;
     cluster
         .sql(2, "STOP SLAVE 'erp'; RESET SLAVE 'erp' ALL")
         .map(drop)
@@ -217,7 +230,7 @@ fn second_source(stage: &Stage, other: &TestCluster) -> Result<()> {
 
 /// The scorecard names an open transaction and a backup; a locked table and a long statement are
 /// refused.
-pub fn busy_primary(stage: &Stage) -> Result<()> {
+pub fn busy_primary(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let connect = || cluster.connect(&cluster.pod(0)?);
     let mut client = connect()?;
@@ -232,7 +245,16 @@ pub fn busy_primary(stage: &Stage) -> Result<()> {
     ))?;
     backup.query_drop("BACKUP STAGE START")?;
     thread::sleep(Duration::from_secs(3));
-    let plan = done(stage, &["switchover", "db", "--dry-run=server", PATIENT], 0)?;
+    let plan = run_expecting_exit(
+        stage,
+        &[
+            "switchover",
+            "db",
+            "--dry-run=server",
+            LONG_POD_TIMEOUT_FLAG,
+        ],
+        0,
+    )?;
     for expected in [
         "will be rolled back: connection",
         "BACKUP STAGE",
@@ -240,7 +262,11 @@ pub fn busy_primary(stage: &Stage) -> Result<()> {
         "errant GTIDs none",
         "binary log begins",
     ] {
-        ensure!(says(&plan, expected), "no {expected:?}: {}", told(&plan));
+        ensure!(
+            stdout_contains(&plan, expected),
+            "no {expected:?}: {}",
+            describe_output(&plan)
+        );
     }
     drop((client, backup));
     thread::scope(|scope| {
@@ -253,7 +279,7 @@ pub fn busy_primary(stage: &Stage) -> Result<()> {
         thread::sleep(Duration::from_secs(5));
         refused(stage, "db-1", "`INSERT INTO …` has been running")
     })?;
-    stage.said(
+    stage.record_message(
         "the primary has a locked table, a long statement, an open transaction, or a backup",
         "refused, or warned",
     )
@@ -261,40 +287,51 @@ pub fn busy_primary(stage: &Stage) -> Result<()> {
 
 /// Without `gtid_strict_mode`, a rebuilt replica becomes the primary. Its binary log knows nothing
 /// of the first primary, whose transactions are not errant for that; a write on a replica is.
-pub fn rebuilt_primary(stage: &Stage) -> Result<()> {
+pub fn rebuilt_primary(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let writers = writers(stage)?;
     switchover(stage, "db-1", 0)?;
-    done(stage, &["rebuild", "db-2", "--yes", PATIENT], 0)?;
+    run_expecting_exit(
+        stage,
+        &["rebuild", "db-2", "--yes", LONG_POD_TIMEOUT_FLAG],
+        0,
+    )?;
     (0..3).try_for_each(|ordinal| {
         cluster
             .sql(ordinal, "SET GLOBAL gtid_strict_mode = OFF")
             .map(drop)
     })?;
     switchover(stage, "db-2", 0)?;
-    stage.status(&Expected {
-        without: &["MDB341"],
-        ..Expected::default()
+    stage.expect_status(&ExpectedStatus {
+        forbidden_codes: &["MDB341"],
+        ..ExpectedStatus::default()
     })?;
     switchover(stage, "db-0", 0)?;
     cluster.sql(1, "CREATE DATABASE errant")?;
     refused(stage, "db-1", "db-1 has transactions that db-0 lacks")?;
-    let saved = done(
+    let saved = run_expecting_exit(
         stage,
-        &["backup", "errant", "db-1", "--to", "errant.sql", PATIENT],
+        &[
+            "backup",
+            "errant",
+            "db-1",
+            "--to",
+            "errant.sql",
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         0,
     )?;
     ensure!(
-        says(&saved, "Saved 1 transaction of db-1"),
+        stdout_contains(&saved, "Saved 1 transaction of db-1"),
         "{}",
-        told(&saved)
+        describe_output(&saved)
     );
     cluster.sql(1, "FLUSH LOCAL BINARY LOGS; CREATE DATABASE later")?;
     // 10.11 has no such variable.
     cluster
         .sql(1, "SET GLOBAL slave_connections_needed_for_purge = 0")
         .ok();
-    wait_until("the older logs are purged", SOON, || {
+    wait_until("the older logs are purged", DEFAULT_WAIT_TIMEOUT, || {
         let left = cluster.sql(
             1,
             "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY; SHOW BINARY LOGS",
@@ -302,14 +339,25 @@ pub fn rebuilt_primary(stage: &Stage) -> Result<()> {
         ensure!(left.lines().count() == 1, "{left}");
         Ok(())
     })?;
-    let part = done(
+    let part = run_expecting_exit(
         stage,
-        &["backup", "errant", "db-1", "--to", "part.sql", PATIENT],
+        &[
+            "backup",
+            "errant",
+            "db-1",
+            "--to",
+            "part.sql",
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         1,
     )?;
-    ensure!(part.stderr.contains("has the last 1"), "{}", told(&part));
+    ensure!(
+        part.stderr.contains("has the last 1"),
+        "{}",
+        describe_output(&part)
+    );
     oracle::check_final_state(cluster, &writers.stop()?.acknowledged)?;
-    stage.said(
+    stage.record_message(
         "a rebuilt replica becomes the primary",
         "reported only real errant transactions",
     )

@@ -13,17 +13,20 @@ use bed::testing::shape::{CLIENT_SERVICE, ClusterKind, ManifestSource, MariadbSe
 use bed::testing::writers::{WriteReport, WriteTarget, Writers};
 use serde_json::Value;
 
-use crate::operations::{done, kill_when, says, set, timed, told};
-use crate::permissions::by_the_page;
-use crate::stage::{Expected, SOON, Stage};
+use crate::operations::{
+    describe_output, get_stateful_set, measure_seconds, run_and_kill_on_cluster_state,
+    run_expecting_exit, stdout_contains,
+};
+use crate::permissions::run_with_documented_roles;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
 
 /// With this label a Service selects one pod.
 const POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";
-/// A long timeout for pods, on a busy machine.
-pub const PATIENT: &str = "--pod-timeout=15s";
+/// The flag that gives pods a long time to respond, because the test machine may be busy.
+pub const LONG_POD_TIMEOUT_FLAG: &str = "--pod-timeout=15s";
 
-/// Runs `work` while writers write.
-pub fn under_load(stage: &Stage, work: impl FnOnce() -> Result<()>) -> Result<WriteReport> {
+/// Runs `work` while clients insert rows, and returns the clients' report.
+pub fn run_under_load(stage: &TestStage, work: impl FnOnce() -> Result<()>) -> Result<WriteReport> {
     let target = match stage.cluster.shape.kind {
         // Clients that write to the new primary while the operator still connects the replicas to
         // it lose rows (25.10.4, seen): the operator sets the replicas to the current position of
@@ -34,22 +37,23 @@ pub fn under_load(stage: &Stage, work: impl FnOnce() -> Result<()>) -> Result<Wr
         ClusterKind::Replication => WriteTarget::Pod(0),
         _ => WriteTarget::Any,
     };
-    written_to(stage, &target, Duration::ZERO, work)
+    run_under_load_on(stage, &target, Duration::ZERO, work)
 }
 
-/// As [`under_load`], with another target, and a pause after each row.
-pub fn written_to(
-    stage: &Stage,
+/// Runs `work` while clients insert rows on `target`, and returns the clients' report. Each client
+/// waits for `pause` after each row.
+pub fn run_under_load_on(
+    stage: &TestStage,
     target: &WriteTarget,
-    rest: Duration,
+    pause: Duration,
     work: impl FnOnce() -> Result<()>,
 ) -> Result<WriteReport> {
     let writers = Writers::start_with_delay(
         &stage.cluster,
         target,
         3,
-        rest,
-        &stage.folder.join("acknowledged"),
+        pause,
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     std::thread::sleep(Duration::from_secs(2));
     work()?;
@@ -62,19 +66,20 @@ pub fn written_to(
     Ok(written)
 }
 
-fn is_operated(stage: &Stage) -> bool {
+fn is_operated(stage: &TestStage) -> bool {
     stage.cluster.shape.source == ManifestSource::Operator
 }
 
-/// Each of the three runs this image, according to its pod and its server.
-pub fn are(stage: &Stage, expected: [&ServerImage; 3]) -> Result<()> {
+/// Checks that each of the three members runs its `expected` image, according to both its pod and
+/// its server.
+pub fn ensure_member_images(stage: &TestStage, expected: [&ServerImage; 3]) -> Result<()> {
     (0..)
         .zip(expected)
-        .try_for_each(|(ordinal, server)| is(stage, ordinal, server))
+        .try_for_each(|(ordinal, server)| ensure_member_image(stage, ordinal, server))
 }
 
-/// As [`are`], for one pod.
-pub fn is(stage: &Stage, ordinal: u32, server: &ServerImage) -> Result<()> {
+/// Checks that a member runs the image `server`, according to both its pod and its server.
+pub fn ensure_member_image(stage: &TestStage, ordinal: u32, server: &ServerImage) -> Result<()> {
     let pod = stage.cluster.get_object(&format!("pod/db-{ordinal}"))?;
     let own = stage.cluster.shape.layout().container;
     let container = pod["spec"]["containers"]
@@ -94,12 +99,16 @@ pub fn is(stage: &Stage, ordinal: u32, server: &ServerImage) -> Result<()> {
     Ok(())
 }
 
-/// The cluster is healthy, every row is there, no operation is unfinished, and the set has this
-/// partition.
-pub fn whole(stage: &Stage, written: &WriteReport, partition: u64) -> Result<()> {
-    stage.cluster.wait_healthy(SOON)?;
+/// Checks that the cluster is healthy, has every acknowledged row, and has no unfinished operation.
+/// The StatefulSet's update partition must equal `partition`.
+pub fn ensure_cluster_intact(
+    stage: &TestStage,
+    written: &WriteReport,
+    partition: u64,
+) -> Result<()> {
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
-    let set = set(stage)?;
+    let set = get_stateful_set(stage)?;
     let now = &set["spec"]["updateStrategy"]["rollingUpdate"]["partition"];
     ensure!(now.as_u64().unwrap_or(0) == partition, "partition {now}");
     let jobs =
@@ -130,50 +139,63 @@ fn upgrade<'a>(image: &'a str, partition: &'a str) -> Vec<&'a str> {
         "--partition",
         partition,
         "--yes",
-        PATIENT,
+        LONG_POD_TIMEOUT_FLAG,
     ]
 }
 
 /// By partition 2, 1 and 0, and back to the old image: no row is lost, and each upgrade stops at
 /// its partition.
-pub fn by_partition(stage: &Stage) -> Result<()> {
-    let UpgradePair { newest, other } = &stage.images;
-    are(stage, [newest; 3])?;
+pub fn by_partition(stage: &TestStage) -> Result<()> {
+    let UpgradePair { newest, other } = &stage.upgrade_images;
+    ensure_member_images(stage, [newest; 3])?;
     let mut took = 0.0;
-    let written = under_load(stage, || {
+    let written = run_under_load(stage, || {
         for (partition, versions) in [
             ("2", [newest, newest, other]),
             ("1", [newest, other, other]),
             ("0", [other, other, other]),
         ] {
-            let (seconds, ended) = timed(|| done(stage, &upgrade(&other.image, partition), 0))?;
+            let (seconds, ended) = measure_seconds(|| {
+                run_expecting_exit(stage, &upgrade(&other.image, partition), 0)
+            })?;
             took += seconds;
             eprintln!("         partition {partition}: {seconds:.1} s");
-            ensure!(says(&ended, &other.version), "{}", told(&ended));
-            are(stage, versions)?;
+            ensure!(
+                stdout_contains(&ended, &other.version),
+                "{}",
+                describe_output(&ended)
+            );
+            ensure_member_images(stage, versions)?;
             if partition == "2" && !is_operated(stage) {
-                stage.status(&Expected {
-                    says: &["held by partition 2"],
-                    ..Expected::default()
+                stage.expect_status(&ExpectedStatus {
+                    table_texts: &["held by partition 2"],
+                    ..ExpectedStatus::default()
                 })?;
             }
         }
         Ok(())
     })?;
-    whole(stage, &written, 0)?;
-    tell(&written);
-    let back = under_load(stage, || {
-        done(
+    ensure_cluster_intact(stage, &written, 0)?;
+    print_write_report(&written);
+    let back = run_under_load(stage, || {
+        run_expecting_exit(
             stage,
-            &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
+            &[
+                "upgrade",
+                "db",
+                "--image",
+                &newest.image,
+                "--yes",
+                LONG_POD_TIMEOUT_FLAG,
+            ],
             0,
         )
         .map(drop)
     })?;
-    are(stage, [newest; 3])?;
-    whole(stage, &back, 0)?;
-    tell(&back);
-    stage.record(TrialRecord {
+    ensure_member_images(stage, [newest; 3])?;
+    ensure_cluster_intact(stage, &back, 0)?;
+    print_write_report(&back);
+    stage.record_result(TrialRecord {
         fault: "none: an upgrade by partition 2, 1, 0, and back, while writers write".to_owned(),
         plugin_actions: format!("replaced one pod after the other, each gated by the servers; longest gap between writes {}", gap(&written)),
         duration: Some(Duration::from_secs_f32(took)),
@@ -183,16 +205,23 @@ pub fn by_partition(stage: &Stage) -> Result<()> {
 
 /// The primary is not the pod that is replaced last: a switchover comes before the first
 /// replacement, and clients follow.
-pub fn primary_elsewhere(stage: &Stage) -> Result<()> {
-    let UpgradePair { newest, other } = &stage.images;
-    done(
+pub fn primary_elsewhere(stage: &TestStage) -> Result<()> {
+    let UpgradePair { newest, other } = &stage.upgrade_images;
+    run_expecting_exit(
         stage,
-        &["upgrade", "db", "--image", &other.image, "--yes", PATIENT],
+        &[
+            "upgrade",
+            "db",
+            "--image",
+            &other.image,
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         0,
     )?;
-    are(stage, [other; 3])?;
+    ensure_member_images(stage, [other; 3])?;
     lead_from_db_1(stage)?;
-    let planned = done(
+    let planned = run_expecting_exit(
         stage,
         &[
             "upgrade",
@@ -200,26 +229,27 @@ pub fn primary_elsewhere(stage: &Stage) -> Result<()> {
             "--image",
             &newest.image,
             "--dry-run",
-            PATIENT,
+            LONG_POD_TIMEOUT_FLAG,
         ],
         0,
     )?;
     let note = format!("Clients reach db-0 instead of db-1 through Service {CLIENT_SERVICE}.");
     ensure!(
-        says(&planned, &note) && says(&planned, "Nothing was changed"),
+        stdout_contains(&planned, &note) && stdout_contains(&planned, "Nothing was changed"),
         "{}",
-        told(&planned)
+        describe_output(&planned)
     );
-    led_by(stage, 1)?;
+    ensure_primary_is(stage, 1)?;
     let audit = AuditLogCursor::from_now(stage.cluster.bed.layout())?;
     let mut took = 0.0;
     // No client can write until the replicas have applied all earlier writes: they must not be far
     // behind.
     let clients = WriteTarget::Service(CLIENT_SERVICE.to_owned());
     let rest = Duration::from_millis(4);
-    let written = written_to(stage, &clients, rest, || {
-        let (seconds, ended) =
-            timed(|| by_the_page(stage, &["upgrade", "db", "--image", &newest.image, "--yes"]))?;
+    let written = run_under_load_on(stage, &clients, rest, || {
+        let (seconds, ended) = measure_seconds(|| {
+            run_with_documented_roles(stage, &["upgrade", "db", "--image", &newest.image, "--yes"])
+        })?;
         took = seconds;
         eprintln!("         upgraded in {took:.1} s");
         let journal =
@@ -236,13 +266,13 @@ pub fn primary_elsewhere(stage: &Stage) -> Result<()> {
         );
         Ok(())
     })?;
-    are(stage, [newest; 3])?;
-    whole(stage, &written, 0)?;
-    led_by(stage, 0)?;
+    ensure_member_images(stage, [newest; 3])?;
+    ensure_cluster_intact(stage, &written, 0)?;
+    ensure_primary_is(stage, 0)?;
     // The old primary has no transactions of its own either.
-    stage.status(&Expected::default())?;
-    tell(&written);
-    stage.record(TrialRecord {
+    stage.expect_status(&ExpectedStatus::default())?;
+    print_write_report(&written);
+    stage.record_result(TrialRecord {
         fault: "none: an upgrade while the primary is db-1, while writers write".to_owned(),
         plugin_actions: format!(
             "handed the role and the clients of db-1 over to db-0, then replaced one pod after the other; longest gap between writes {}",
@@ -255,15 +285,29 @@ pub fn primary_elsewhere(stage: &Stage) -> Result<()> {
 
 /// The plugin is killed during the switchover, while no client can write: the upgrade is aborted,
 /// and then resumed.
-pub fn interrupted_switchover(stage: &Stage) -> Result<()> {
-    let UpgradePair { newest, other } = &stage.images;
-    done(
+pub fn interrupted_switchover(stage: &TestStage) -> Result<()> {
+    let UpgradePair { newest, other } = &stage.upgrade_images;
+    run_expecting_exit(
         stage,
-        &["upgrade", "db", "--image", &other.image, "--yes", PATIENT],
+        &[
+            "upgrade",
+            "db",
+            "--image",
+            &other.image,
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         0,
     )?;
     lead_from_db_1(stage)?;
-    let upgrade = ["upgrade", "db", "--image", &newest.image, "--yes", PATIENT];
+    let upgrade = [
+        "upgrade",
+        "db",
+        "--image",
+        &newest.image,
+        "--yes",
+        LONG_POD_TIMEOUT_FLAG,
+    ];
     let is_closed = |_: &Value, _: &[String]| {
         stage
             .cluster
@@ -274,33 +318,41 @@ pub fn interrupted_switchover(stage: &Stage) -> Result<()> {
     let mut went_back = false;
     let clients = WriteTarget::Service(CLIENT_SERVICE.to_owned());
     let rest = Duration::from_millis(4);
-    let written = written_to(stage, &clients, rest, || {
-        kill_when(stage, &upgrade, is_closed)?;
-        done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
-        are(stage, [other; 3])?;
+    let written = run_under_load_on(stage, &clients, rest, || {
+        run_and_kill_on_cluster_state(stage, &upgrade, is_closed)?;
+        run_expecting_exit(
+            stage,
+            &["operation", "abort", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            0,
+        )?;
+        ensure_member_images(stage, [other; 3])?;
         // The switchover is not reverted once the new primary may be writable.
         went_back = stage.cluster.sql(0, "SELECT @@read_only")? == "1";
-        led_by(stage, u32::from(went_back))?;
+        ensure_primary_is(stage, u32::from(went_back))?;
         if went_back {
-            kill_when(stage, &upgrade, is_closed)?;
-            done(stage, &["operation", "resume", "db", "--yes", PATIENT], 0)?;
-            are(stage, [newest; 3])?;
+            run_and_kill_on_cluster_state(stage, &upgrade, is_closed)?;
+            run_expecting_exit(
+                stage,
+                &["operation", "resume", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+                0,
+            )?;
+            ensure_member_images(stage, [newest; 3])?;
         }
         Ok(())
     })?;
-    whole(stage, &written, 0)?;
-    led_by(stage, 0)?;
-    tell(&written);
+    ensure_cluster_intact(stage, &written, 0)?;
+    ensure_primary_is(stage, 0)?;
+    print_write_report(&written);
     if !went_back {
         // The next trial expects the newest version.
-        done(stage, &upgrade, 0)?;
+        run_expecting_exit(stage, &upgrade, 0)?;
     }
     let taken_back = if went_back {
         "`operation abort` gave the role back to db-1; killed again, `operation resume` finished it"
     } else {
         "too late: the role stayed with db-0"
     };
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "the plugin is killed while it hands the primary over from db-1 to db-0, and nobody can write".to_owned(),
         plugin_actions: format!("{taken_back}; longest gap between writes {}", gap(&written)),
         duration: Some(began.elapsed()),
@@ -310,7 +362,7 @@ pub fn interrupted_switchover(stage: &Stage) -> Result<()> {
 
 /// Makes db-1 the primary in place of db-0, as an administrator does by hand while no client
 /// writes.
-fn lead_from_db_1(stage: &Stage) -> Result<()> {
+fn lead_from_db_1(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     cluster.sql(0, "SET GLOBAL read_only=1")?;
     let position = cluster.sql(0, "SELECT @@gtid_binlog_pos")?;
@@ -343,15 +395,15 @@ fn lead_from_db_1(stage: &Stage) -> Result<()> {
         &selector,
     ])?;
     cluster.make_writable(1)?;
-    cluster.wait_healthy(SOON)?;
-    led_by(stage, 1)
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
+    ensure_primary_is(stage, 1)
 }
 
-/// Only one server accepts writes, the others replicate from it, and the Service of the clients
-/// selects it.
-pub fn led_by(stage: &Stage, primary: u32) -> Result<()> {
+/// Checks that only the member `primary` accepts writes, that the others replicate from it, and
+/// that the clients' Service selects it.
+pub fn ensure_primary_is(stage: &TestStage, primary: u32) -> Result<()> {
     let cluster = &stage.cluster;
-    cluster.wait_healthy(SOON)?;
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     for ordinal in 0..3 {
         let is_open = cluster.sql(ordinal, "SELECT @@read_only")? == "0";
         ensure!(
@@ -380,7 +432,7 @@ fn gap(written: &WriteReport) -> String {
     format!("{:.1} s", written.longest_gap.as_secs_f32())
 }
 
-pub fn tell(written: &WriteReport) {
+pub fn print_write_report(written: &WriteReport) {
     let rows = written.acknowledged.row_count();
     let errors = written.error_count;
     eprintln!(
@@ -390,10 +442,10 @@ pub fn tell(written: &WriteReport) {
 }
 
 /// The update strategy of the operator is restored in the end.
-pub fn strategies(stage: &Stage) -> Result<()> {
-    let UpgradePair { newest, other } = &stage.images;
+pub fn strategies(stage: &TestStage) -> Result<()> {
+    let UpgradePair { newest, other } = &stage.upgrade_images;
     let began = Instant::now();
-    let written = under_load(stage, || {
+    let written = run_under_load(stage, || {
         for (strategy, server) in [("RollingUpdate", other), ("OnDelete", newest)] {
             let patch =
                 serde_json::json!({"spec": {"updateStrategy": {"type": strategy}}}).to_string();
@@ -405,29 +457,40 @@ pub fn strategies(stage: &Stage) -> Result<()> {
             } else {
                 "RollingUpdate"
             };
-            wait_until("the operator has passed it on", SOON, || {
-                let now = set(stage)?["spec"]["updateStrategy"]["type"].clone();
-                ensure!(now == passed_on, "it is {now}");
-                Ok(())
-            })?;
-            let (seconds, _) = timed(|| {
-                done(
+            wait_until(
+                "the operator has passed it on",
+                DEFAULT_WAIT_TIMEOUT,
+                || {
+                    let now = get_stateful_set(stage)?["spec"]["updateStrategy"]["type"].clone();
+                    ensure!(now == passed_on, "it is {now}");
+                    Ok(())
+                },
+            )?;
+            let (seconds, _) = measure_seconds(|| {
+                run_expecting_exit(
                     stage,
-                    &["upgrade", "db", "--image", &server.image, "--yes", PATIENT],
+                    &[
+                        "upgrade",
+                        "db",
+                        "--image",
+                        &server.image,
+                        "--yes",
+                        LONG_POD_TIMEOUT_FLAG,
+                    ],
                     0,
                 )
             })?;
             eprintln!("         {strategy}: {seconds:.1} s");
-            are(stage, [server; 3])?;
+            ensure_member_images(stage, [server; 3])?;
             let told =
                 stage.cluster.get_object("mariadb/db")?["spec"]["updateStrategy"]["type"].clone();
             ensure!(told == strategy, "the operator's strategy is {told}");
         }
         Ok(())
     })?;
-    whole(stage, &written, 0)?;
-    tell(&written);
-    stage.record(TrialRecord {
+    ensure_cluster_intact(stage, &written, 0)?;
+    print_write_report(&written);
+    stage.record_result(TrialRecord {
         fault: "none: upgrades while the operator's own update strategy is RollingUpdate, and OnDelete".to_owned(),
         plugin_actions: format!(
             "steered by the MariaDB object alone, and gave its strategy back; longest gap between writes {}",
@@ -440,20 +503,20 @@ pub fn strategies(stage: &Stage) -> Result<()> {
 
 /// To the next long-term series, as the user requires: the tables of every server are converted,
 /// which cannot be undone.
-pub fn next_series(stage: &Stage) -> Result<()> {
-    let UpgradePair { newest, .. } = &stage.images;
+pub fn next_series(stage: &TestStage) -> Result<()> {
+    let UpgradePair { newest, .. } = &stage.upgrade_images;
     let next = &images::upgrade_versions(&MariadbSeries::V11_8.to_string())?.newest;
     let is_galera = stage.cluster.shape.kind == ClusterKind::Galera;
     if is_galera {
-        let refused = done(stage, &upgrade(&next.image, "2"), 5)?;
+        let refused = run_expecting_exit(stage, &upgrade(&next.image, "2"), 5)?;
         ensure!(
-            says(&refused, "MDB735") && says(&refused, "Nothing was changed"),
+            stdout_contains(&refused, "MDB735") && stdout_contains(&refused, "Nothing was changed"),
             "{}",
-            told(&refused)
+            describe_output(&refused)
         );
     }
     let mut took = 0.0;
-    let written = under_load(stage, || {
+    let written = run_under_load(stage, || {
         for (partition, versions) in [
             ("2", [newest, newest, next]),
             ("1", [newest, next, next]),
@@ -464,10 +527,10 @@ pub fn next_series(stage: &Stage) -> Result<()> {
                 .into_iter()
                 .chain(skip)
                 .collect();
-            let (seconds, ended) = timed(|| done(stage, &args, 0))?;
+            let (seconds, ended) = measure_seconds(|| run_expecting_exit(stage, &args, 0))?;
             took += seconds;
             eprintln!("         partition {partition}: {seconds:.1} s");
-            are(stage, versions)?;
+            ensure_member_images(stage, versions)?;
             let planned = ended
                 .stderr
                 .split_whitespace()
@@ -476,18 +539,25 @@ pub fn next_series(stage: &Stage) -> Result<()> {
             ensure!(
                 planned.contains("While versions are mixed, do not change tables"),
                 "{}",
-                told(&ended)
+                describe_output(&ended)
             );
             if partition == "2" {
-                let back = done(
+                let back = run_expecting_exit(
                     stage,
-                    &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
+                    &[
+                        "upgrade",
+                        "db",
+                        "--image",
+                        &newest.image,
+                        "--yes",
+                        LONG_POD_TIMEOUT_FLAG,
+                    ],
                     5,
                 )?;
                 ensure!(
-                    says(&back, "MDB741") && says(&back, "db-2"),
+                    stdout_contains(&back, "MDB741") && stdout_contains(&back, "db-2"),
                     "{}",
-                    told(&back)
+                    describe_output(&back)
                 );
             }
         }
@@ -505,9 +575,9 @@ pub fn next_series(stage: &Stage) -> Result<()> {
             info.stdout
         );
     }
-    whole(stage, &written, 0)?;
-    tell(&written);
-    stage.record(TrialRecord {
+    ensure_cluster_intact(stage, &written, 0)?;
+    print_write_report(&written);
+    stage.record_result(TrialRecord {
         fault: "none: an upgrade from 10.11 to 11.8 by partition 2, 1, 0, while writers write".to_owned(),
         plugin_actions: format!(
             "{}warned of tables changed meanwhile; converted the tables of each server; refused the way back; longest gap between writes {}",
@@ -521,18 +591,25 @@ pub fn next_series(stage: &Stage) -> Result<()> {
 
 /// An image that cannot be pulled, or has no server, changes nothing; if a server does not start,
 /// no further pod is replaced.
-pub fn does_not_come_up(stage: &Stage) -> Result<()> {
-    let UpgradePair { newest, other } = &stage.images;
+pub fn does_not_come_up(stage: &TestStage) -> Result<()> {
+    let UpgradePair { newest, other } = &stage.upgrade_images;
     for image in ["bed.local/mariadb:nope", "bed.local/coredns:1"] {
-        let ended = done(
+        let ended = run_expecting_exit(
             stage,
-            &["upgrade", "db", "--image", image, "--yes", PATIENT],
+            &[
+                "upgrade",
+                "db",
+                "--image",
+                image,
+                "--yes",
+                LONG_POD_TIMEOUT_FLAG,
+            ],
             5,
         )?;
         ensure!(
-            says(&ended, "MDB738") && says(&ended, "Nothing was changed"),
+            stdout_contains(&ended, "MDB738") && stdout_contains(&ended, "Nothing was changed"),
             "{}",
-            told(&ended)
+            describe_output(&ended)
         );
     }
     let config = stage.cluster.get_object("configmap/db")?["data"]["db.cnf"]
@@ -546,26 +623,38 @@ pub fn does_not_come_up(stage: &Stage) -> Result<()> {
             .kubectl(&["patch", "configmap", "db", "--type=merge", "-p", &patch])
             .map(drop)
     };
-    let written = under_load(stage, || {
+    let written = run_under_load(stage, || {
         configure(&format!("{config}no_such_option=1\n"))?;
-        let ended = done(
+        let ended = run_expecting_exit(
             stage,
-            &["upgrade", "db", "--image", &other.image, "--yes", PATIENT],
+            &[
+                "upgrade",
+                "db",
+                "--image",
+                &other.image,
+                "--yes",
+                LONG_POD_TIMEOUT_FLAG,
+            ],
             5,
         )?;
         ensure!(
-            says(&ended, "MDB737") && says(&ended, "db-2"),
+            stdout_contains(&ended, "MDB737") && stdout_contains(&ended, "db-2"),
             "{}",
-            told(&ended)
+            describe_output(&ended)
         );
-        (0..2).try_for_each(|ordinal| is(stage, ordinal, newest))?;
+        (0..2).try_for_each(|ordinal| ensure_member_image(stage, ordinal, newest))?;
         configure(&config)?;
-        done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0).map(drop)
+        run_expecting_exit(
+            stage,
+            &["operation", "abort", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            0,
+        )
+        .map(drop)
     })?;
-    are(stage, [newest; 3])?;
-    whole(stage, &written, 0)?;
-    tell(&written);
-    stage.record(TrialRecord {
+    ensure_member_images(stage, [newest; 3])?;
+    ensure_cluster_intact(stage, &written, 0)?;
+    print_write_report(&written);
+    stage.record_result(TrialRecord {
         fault: "an image that is no server; a server that does not start with its configuration, under an upgrade".to_owned(),
         plugin_actions: "changed nothing for the first; stopped at the first pod with the partition closed, and `operation abort` brought the old image back"
             .to_owned(),
@@ -575,25 +664,47 @@ pub fn does_not_come_up(stage: &Stage) -> Result<()> {
 }
 
 /// The plugin is killed during two upgrades: one is resumed, one is aborted.
-pub fn killed(stage: &Stage) -> Result<()> {
-    let UpgradePair { newest, other } = &stage.images;
+pub fn killed(stage: &TestStage) -> Result<()> {
+    let UpgradePair { newest, other } = &stage.upgrade_images;
     let began = Instant::now();
-    let written = under_load(stage, || {
-        let args = ["upgrade", "db", "--image", &other.image, "--yes", PATIENT];
-        kill_when(stage, &args, |set, _| partition(set) == 2)?;
-        done(stage, &["operation", "resume", "db", "--yes", PATIENT], 0)?;
-        are(stage, [other; 3])?;
-        kill_when(
+    let written = run_under_load(stage, || {
+        let args = [
+            "upgrade",
+            "db",
+            "--image",
+            &other.image,
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ];
+        run_and_kill_on_cluster_state(stage, &args, |set, _| update_partition(set) == 2)?;
+        run_expecting_exit(
             stage,
-            &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
-            |set, _| partition(set) == 1,
+            &["operation", "resume", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            0,
         )?;
-        done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
-        are(stage, [other; 3])
+        ensure_member_images(stage, [other; 3])?;
+        run_and_kill_on_cluster_state(
+            stage,
+            &[
+                "upgrade",
+                "db",
+                "--image",
+                &newest.image,
+                "--yes",
+                LONG_POD_TIMEOUT_FLAG,
+            ],
+            |set, _| update_partition(set) == 1,
+        )?;
+        run_expecting_exit(
+            stage,
+            &["operation", "abort", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            0,
+        )?;
+        ensure_member_images(stage, [other; 3])
     })?;
-    whole(stage, &written, 0)?;
-    tell(&written);
-    stage.record(TrialRecord {
+    ensure_cluster_intact(stage, &written, 0)?;
+    print_write_report(&written);
+    stage.record_result(TrialRecord {
         fault: "the plugin is killed in the middle of two upgrades".to_owned(),
         plugin_actions:
             "`operation resume` finished the one, `operation abort` took the other back".to_owned(),
@@ -602,15 +713,15 @@ pub fn killed(stage: &Stage) -> Result<()> {
     })
 }
 
-pub fn partition(set: &Value) -> u64 {
+pub fn update_partition(set: &Value) -> u64 {
     set["spec"]["updateStrategy"]["rollingUpdate"]["partition"]
         .as_u64()
         .unwrap_or(0)
 }
 
 /// Pods restart one after the other, and the template does not change.
-pub fn restart(stage: &Stage) -> Result<()> {
-    let before = set(stage)?["status"]["updateRevision"].clone();
+pub fn restart(stage: &TestStage) -> Result<()> {
+    let before = get_stateful_set(stage)?["status"]["updateRevision"].clone();
     let old: Vec<String> = stage
         .cluster
         .pods()?
@@ -618,8 +729,11 @@ pub fn restart(stage: &Stage) -> Result<()> {
         .map(|pod| pod.uid)
         .collect();
     let mut took = 0.0;
-    let written = under_load(stage, || {
-        took = timed(|| done(stage, &["restart", "db", "--yes", PATIENT], 0))?.0;
+    let written = run_under_load(stage, || {
+        took = measure_seconds(|| {
+            run_expecting_exit(stage, &["restart", "db", "--yes", LONG_POD_TIMEOUT_FLAG], 0)
+        })?
+        .0;
         eprintln!("         restarted in {took:.1} s");
         Ok(())
     })?;
@@ -634,12 +748,12 @@ pub fn restart(stage: &Stage) -> Result<()> {
         "a pod was not replaced"
     );
     ensure!(
-        set(stage)?["status"]["updateRevision"] == before,
+        get_stateful_set(stage)?["status"]["updateRevision"] == before,
         "the template was changed"
     );
-    whole(stage, &written, 0)?;
-    tell(&written);
-    stage.record(TrialRecord {
+    ensure_cluster_intact(stage, &written, 0)?;
+    print_write_report(&written);
+    stage.record_result(TrialRecord {
         fault: "none: `restart` of every pod, while writers write".to_owned(),
         plugin_actions: format!(
             "evicted one after the other, each gated by the servers; longest gap between writes {}",
@@ -651,10 +765,10 @@ pub fn restart(stage: &Stage) -> Result<()> {
 }
 
 /// For comparison: `kubectl set image`, where Kubernetes waits only for Ready.
-pub fn plain_way(stage: &Stage) -> Result<()> {
-    let UpgradePair { other, .. } = &stage.images;
+pub fn plain_way(stage: &TestStage) -> Result<()> {
+    let UpgradePair { other, .. } = &stage.upgrade_images;
     let mut took = Duration::ZERO;
-    let written = under_load(stage, || {
+    let written = run_under_load(stage, || {
         let container = stage.cluster.shape.layout().container;
         stage.cluster.kubectl(&[
             "set",
@@ -665,7 +779,7 @@ pub fn plain_way(stage: &Stage) -> Result<()> {
         took = wait_until(
             "every server runs the image",
             Duration::from_secs(400),
-            || are(stage, [other; 3]),
+            || ensure_member_images(stage, [other; 3]),
         )?;
         Ok(())
     })?;
@@ -678,10 +792,10 @@ pub fn plain_way(stage: &Stage) -> Result<()> {
             .to_owned();
         stage.cluster.sql(0, "SET GLOBAL read_only=0")?;
     }
-    stage.cluster.wait_healthy(SOON)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
-    tell(&written);
-    stage.record(TrialRecord {
+    print_write_report(&written);
+    stage.record_result(TrialRecord {
         fault: "`kubectl set image` while writers write: the plain way, for comparison".to_owned(),
         plugin_actions: format!("nothing: {} failed statements, {gap}", written.error_count),
         duration: Some(took),

@@ -7,11 +7,11 @@ use bed::testing::reliability::TrialRecord;
 use bed::testing::shape::{ClusterKind, ManifestSource, WRITER_DATABASE};
 use bed::testing::writers::{WriteTarget, Writers};
 
-use crate::operations::{done, says, told};
-use crate::stage::{Expected, SOON, Stage};
+use crate::operations::{describe_output, run_expecting_exit, stdout_contains};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
 
 /// Rows of one server are changed without replication.
-pub fn differences(stage: &Stage) -> Result<()> {
+pub fn differences(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let is_replication = cluster.shape.kind == ClusterKind::Replication;
     let target = match cluster.shape.source {
@@ -20,7 +20,7 @@ pub fn differences(stage: &Stage) -> Result<()> {
         _ => WriteTarget::Any,
     };
     let primary = if is_replication {
-        crate::switchover::primary(stage)?
+        crate::switchover::primary_ordinal(stage)?
     } else {
         0
     };
@@ -34,14 +34,14 @@ pub fn differences(stage: &Stage) -> Result<()> {
         &target,
         3,
         Duration::from_millis(20),
-        &stage.folder.join("compared"),
+        &stage.artifacts_folder.join("compared"),
     )?;
     std::thread::sleep(Duration::from_secs(2));
-    let same = done(stage, &["verify-data", "db"], 0)?;
+    let same = run_expecting_exit(stage, &["verify-data", "db"], 0)?;
     ensure!(
-        says(&same, "all servers have the same data"),
+        stdout_contains(&same, "all servers have the same data"),
         "{}",
-        told(&same)
+        describe_output(&same)
     );
 
     // Without the binary log, and without replication to other members.
@@ -55,21 +55,21 @@ pub fn differences(stage: &Stage) -> Result<()> {
     );
     cluster.sql(other, &change)?;
     let began = Instant::now();
-    let found = done(stage, &["verify-data", "db"], 3)?;
+    let found = run_expecting_exit(stage, &["verify-data", "db"], 3)?;
     let took = began.elapsed();
     let written = writers.stop()?;
     let words =
         format!("{WRITER_DATABASE}.still on db-{other}: id=7 (other values); id=29999 (missing)");
     ensure!(
-        says(&found, &words) && found.stdout.matches(" on db-").count() == 1,
+        stdout_contains(&found, &words) && found.stdout.matches(" on db-").count() == 1,
         "{}",
-        told(&found)
+        describe_output(&found)
     );
 
     cluster.sql(primary, &format!("DROP TABLE {WRITER_DATABASE}.still"))?;
-    cluster.wait_healthy(SOON)?;
-    stage.status(&Expected::default())?;
-    stage.record(TrialRecord {
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
+    stage.expect_status(&ExpectedStatus::default())?;
+    stage.record_result(TrialRecord {
         fault: "rows of one server are changed behind the back of the others, while writers write"
             .to_owned(),
         plugin_actions: "`verify-data` named exactly those rows".to_owned(),

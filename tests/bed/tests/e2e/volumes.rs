@@ -11,9 +11,9 @@ use bed::testing::writers::{WriteTarget, Writers};
 use mysql::prelude::Queryable;
 use serde_json::Value;
 
-use crate::grastate::{nothing_left, on_volume};
-use crate::rebuild::kill_when;
-use crate::stage::{SOON, Stage};
+use crate::grastate::{ensure_no_helpers_remain, run_script_on_volume};
+use crate::rebuild::run_and_kill_when;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
 /// Two checks, helper pods one after the other, and a heartbeat that must stand still: on a busy
 /// machine.
@@ -22,7 +22,7 @@ const LIMIT: Duration = Duration::from_secs(300);
 /// A state UUID of another cluster.
 const FOREIGN: &str = "650ade90-e4f7-11f1-9ccc-d3c02d18f50e";
 
-fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<ProcessOutput> {
+fn plugin(stage: &TestStage, args: &[&str], exit: i32) -> Result<ProcessOutput> {
     let args = [args, &["-n", &stage.cluster.namespace, "--pod-timeout=15s"]].concat();
     let ended = stage.plugin.run_within(&args, LIMIT)?;
     ensure!(
@@ -35,7 +35,7 @@ fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<ProcessOutput> {
     Ok(ended)
 }
 
-fn refused(stage: &Stage, args: &[&str], code: &str) -> Result<ProcessOutput> {
+fn refused(stage: &TestStage, args: &[&str], code: &str) -> Result<ProcessOutput> {
     let before = claims(stage)?;
     let ended = plugin(stage, args, 5)?;
     ensure!(ended.stdout.contains(code), "no {code}: {}", ended.stdout);
@@ -43,12 +43,12 @@ fn refused(stage: &Stage, args: &[&str], code: &str) -> Result<ProcessOutput> {
         claims(stage)? == before,
         "a claim was changed although it was refused"
     );
-    nothing_left(stage)?;
+    ensure_no_helpers_remain(stage)?;
     Ok(ended)
 }
 
 /// The uid and the requested size of each PVC.
-fn claims(stage: &Stage) -> Result<BTreeMap<String, (String, String)>> {
+fn claims(stage: &TestStage) -> Result<BTreeMap<String, (String, String)>> {
     let list: Value = serde_json::from_str(&stage.cluster.kubectl(&["get", "pvc", "-o", "json"])?)?;
     let claim = |claim: &Value| {
         let text = |value: &Value| value.as_str().map(str::to_owned).context("a claim has it");
@@ -67,7 +67,7 @@ fn claims(stage: &Stage) -> Result<BTreeMap<String, (String, String)>> {
 }
 
 /// The verdict of `pvc list` on the volume of an ordinal.
-fn verdict(stage: &Stage, ordinal: u32, more: &[&str]) -> Result<Value> {
+fn verdict(stage: &TestStage, ordinal: u32, more: &[&str]) -> Result<Value> {
     let seen = plugin(
         stage,
         &[&["pvc", "list", "db", "-o", "json"], more].concat(),
@@ -81,11 +81,11 @@ fn verdict(stage: &Stage, ordinal: u32, more: &[&str]) -> Result<Value> {
 }
 
 /// Scales to 2 with kubectl, and waits until the other members are alone.
-fn scale_in(stage: &Stage) -> Result<()> {
+fn scale_in(stage: &TestStage) -> Result<()> {
     stage
         .cluster
         .kubectl(&["scale", "statefulset/db", "--replicas=2"])?;
-    wait_until("db-2 is gone", SOON * 2, || {
+    wait_until("db-2 is gone", DEFAULT_WAIT_TIMEOUT * 2, || {
         let pods = stage.cluster.pods()?.len();
         ensure!(pods == 2, "{pods} pods");
         Ok(())
@@ -93,11 +93,11 @@ fn scale_in(stage: &Stage) -> Result<()> {
     two_are_well(stage)
 }
 
-fn two_are_well(stage: &Stage) -> Result<()> {
-    stage.wait_wsrep("both are Synced alone", &[0, 1], |wsrep| {
+fn two_are_well(stage: &TestStage) -> Result<()> {
+    stage.wait_for_wsrep_status("both are Synced alone", &[0, 1], |wsrep| {
         wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2 && wsrep.is_ready
     })?;
-    wait_until("both are Ready", SOON, || {
+    wait_until("both are Ready", DEFAULT_WAIT_TIMEOUT, || {
         ensure!(
             stage.cluster.pods()?.iter().all(|pod| pod.is_ready),
             "one is not"
@@ -111,7 +111,7 @@ const PRUNE: &[&str] = &["pvc", "prune", "db", "-y"];
 
 /// A scale-in leaves a volume: it is listed, refused in every state in which it may be the best
 /// copy, and only it is deleted.
-pub fn pruned(stage: &Stage) -> Result<()> {
+pub fn pruned(stage: &TestStage) -> Result<()> {
     let all = stage.plugin.run_within(
         &["pvc", "list", "-A", "-o", "json", "--pod-timeout=15s"],
         LIMIT,
@@ -140,13 +140,13 @@ pub fn pruned(stage: &Stage) -> Result<()> {
         "{unread:#}"
     );
     let read = verdict(stage, 2, &["--inspect", "-y"])?;
-    let history = stage.wsrep(0)?.state_uuid;
+    let history = stage.wsrep_status(0)?.state_uuid;
     let position = read["position"].as_str().unwrap_or_default();
     ensure!(
         read["verdict"] == "mayGo" && position.starts_with(&format!("{history}:")),
         "{read:#}"
     );
-    nothing_left(stage)?;
+    ensure_no_helpers_remain(stage)?;
     // A member that does not respond.
     let paused = stage
         .faults
@@ -193,7 +193,7 @@ pub fn pruned(stage: &Stage) -> Result<()> {
         "{}",
         done.stdout
     );
-    nothing_left(stage)?;
+    ensure_no_helpers_remain(stage)?;
     let after = claims(stage)?;
     let expected: BTreeMap<_, _> = before
         .into_iter()
@@ -206,20 +206,23 @@ pub fn pruned(stage: &Stage) -> Result<()> {
     stage
         .cluster
         .kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
-    stage.cluster.wait_healthy(SOON * 3).map(drop)
+    stage
+        .cluster
+        .wait_healthy(DEFAULT_WAIT_TIMEOUT * 3)
+        .map(drop)
 }
 
 /// Writes a state to `grastate.dat` on the volume of db-2.
-fn write_state(stage: &Stage, uuid: &str, seqno: &str) -> Result<()> {
-    on_volume(stage, 2, &format!("sed -i -e 's/^uuid:.*/uuid:    {uuid}/' -e 's/^seqno:.*/seqno:   {seqno}/' grastate.dat"))
+fn write_state(stage: &TestStage, uuid: &str, seqno: &str) -> Result<()> {
+    run_script_on_volume(stage, 2, &format!("sed -i -e 's/^uuid:.*/uuid:    {uuid}/' -e 's/^seqno:.*/seqno:   {seqno}/' grastate.dat"))
         .map(drop)
 }
 
 /// The plugin was killed while it stopped the cluster: no volume counts as left over until that
 /// operation is finished or reverted.
-pub fn unfinished(stage: &Stage) -> Result<()> {
+pub fn unfinished(stage: &TestStage) -> Result<()> {
     scale_in(stage)?;
-    kill_when(stage, &["stop", "db", "-y"], "it has begun", || {
+    run_and_kill_when(stage, &["stop", "db", "-y"], "it has begun", || {
         let journal = stage.cluster.get_object("configmap/kubectl-mariadb.db")?;
         ensure!(journal["data"]["current"].is_string(), "not yet");
         Ok(())
@@ -240,12 +243,15 @@ pub fn unfinished(stage: &Stage) -> Result<()> {
     stage
         .cluster
         .kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
-    stage.cluster.wait_healthy(SOON * 3).map(drop)
+    stage
+        .cluster
+        .wait_healthy(DEFAULT_WAIT_TIMEOUT * 3)
+        .map(drop)
 }
 
 /// Kills the plugin when its journal contains `state`, and resumes the operation.
-fn killed_and_resumed(stage: &Stage, args: &[&str], state: &str) -> Result<ProcessOutput> {
-    kill_when(stage, args, state, || {
+fn killed_and_resumed(stage: &TestStage, args: &[&str], state: &str) -> Result<ProcessOutput> {
+    run_and_kill_when(stage, args, state, || {
         let journal = stage.cluster.get_object("configmap/kubectl-mariadb.db")?;
         ensure!(
             journal["data"]["current"]
@@ -259,12 +265,12 @@ fn killed_and_resumed(stage: &Stage, args: &[&str], state: &str) -> Result<Proce
 }
 
 /// The plugin is killed during a prune and during an expansion, while clients write.
-pub fn resumed(stage: &Stage) -> Result<()> {
+pub fn resumed(stage: &TestStage) -> Result<()> {
     let writers = Writers::start(
         &stage.cluster,
         &WriteTarget::Any,
         2,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     let expanded = killed_and_resumed(
         stage,
@@ -287,16 +293,16 @@ pub fn resumed(stage: &Stage) -> Result<()> {
         "{}",
         pruned.stdout
     );
-    nothing_left(stage)?;
+    ensure_no_helpers_remain(stage)?;
     stage
         .cluster
         .kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
-    stage.cluster.wait_healthy(SOON * 3)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT * 3)?;
     oracle::check_final_state(&stage.cluster, &writers.stop()?.acknowledged)
 }
 
 /// The StorageClass of these volumes does not allow expansion.
-pub fn not_expanded(stage: &Stage) -> Result<()> {
+pub fn not_expanded(stage: &TestStage) -> Result<()> {
     refused(
         stage,
         &["pvc", "expand", "db", "--size", "2Gi", "-y"],
@@ -311,7 +317,7 @@ pub fn not_expanded(stage: &Stage) -> Result<()> {
 }
 
 /// File systems that really grow, while the servers run on them.
-pub fn expanded(stage: &Stage) -> Result<()> {
+pub fn expanded(stage: &TestStage) -> Result<()> {
     let mut client = stage.cluster.connect_writer(&stage.cluster.pod(0)?)?;
     client.query_drop("CREATE OR REPLACE TABLE trial.large (id INT PRIMARY KEY)")?;
     client.query_drop("INSERT INTO trial.large SELECT seq FROM trial.seq_1_to_1000")?;
@@ -358,12 +364,12 @@ pub fn expanded(stage: &Stage) -> Result<()> {
         &["pvc", "expand", "db", "--size", "800Mi", "-y"],
         "MDB759",
     )?;
-    stage.cluster.wait_healthy(SOON).map(drop)
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT).map(drop)
 }
 
 /// Pastes the commands that `pvc expand` has printed into a shell. The claim template must have the
 /// new size afterwards, and the pods must be the same.
-fn replace_stateful_set_as_printed(stage: &Stage, printed: &str) -> Result<()> {
+fn replace_stateful_set_as_printed(stage: &TestStage, printed: &str) -> Result<()> {
     let pod_uids = || -> Result<Vec<String>> {
         Ok(stage
             .cluster
@@ -384,8 +390,8 @@ fn replace_stateful_set_as_printed(stage: &Stage, printed: &str) -> Result<()> {
     let mut shell = Command::new("sh");
     shell
         .args(["-ec", &script.join("\n")])
-        .current_dir(&stage.folder);
-    checked_stdout(shell, "", SOON)?;
+        .current_dir(&stage.artifacts_folder);
+    checked_stdout(shell, "", DEFAULT_WAIT_TIMEOUT)?;
 
     let set = stage.cluster.get_object("statefulset/db")?;
     let requests = &set["spec"]["volumeClaimTemplates"][0]["spec"]["resources"]["requests"];
@@ -393,17 +399,21 @@ fn replace_stateful_set_as_printed(stage: &Stage, printed: &str) -> Result<()> {
         requests["storage"] == "1Gi",
         "the claim template requests {requests}"
     );
-    wait_until("the new StatefulSet has adopted its pods", SOON, || {
-        let status = &stage.cluster.get_object("statefulset/db")?["status"];
-        ensure!(status["readyReplicas"] == 3, "{status}");
-        Ok(())
-    })?;
+    wait_until(
+        "the new StatefulSet has adopted its pods",
+        DEFAULT_WAIT_TIMEOUT,
+        || {
+            let status = &stage.cluster.get_object("statefulset/db")?["status"];
+            ensure!(status["readyReplicas"] == 3, "{status}");
+            Ok(())
+        },
+    )?;
     ensure!(pod_uids()? == uids_before, "a pod was replaced");
     Ok(())
 }
 
 /// KiB of the file system of the data directory, as the pod sees it.
-fn file_system(stage: &Stage, ordinal: u32) -> Result<u64> {
+fn file_system(stage: &TestStage, ordinal: u32) -> Result<u64> {
     let ended = stage.cluster.exec(
         ordinal,
         &format!("df -kP {}", stage.cluster.shape.layout().datadir),

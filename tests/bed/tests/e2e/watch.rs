@@ -15,7 +15,7 @@ use bed::testing::writers::{WriteTarget, Writers};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::stage::{SOON, Stage};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
 /// A running `status --watch -o jsonl`, and its documents as they arrive.
 struct Following {
@@ -31,7 +31,7 @@ impl Drop for Following {
 }
 
 impl Following {
-    fn start(stage: &Stage) -> Result<Self> {
+    fn start(stage: &TestStage) -> Result<Self> {
         let args = [
             "status",
             "sts/db",
@@ -66,7 +66,7 @@ impl Following {
         let began = Instant::now();
         let mut last = Value::Null;
         // A server that was killed often waits for its next start.
-        while began.elapsed() < SOON * 3 {
+        while began.elapsed() < DEFAULT_WAIT_TIMEOUT * 3 {
             match self.documents.recv_timeout(Duration::from_secs(1)) {
                 Ok(document) if is(&document) => return Ok(document),
                 Ok(document) => last = document,
@@ -89,14 +89,14 @@ fn is_healthy(document: &Value) -> bool {
     document["state"] == "healthy" && document["lost"].is_null()
 }
 
-fn ask(stage: &Stage, args: &[&str]) -> Result<ProcessOutput> {
+fn ask(stage: &TestStage, args: &[&str]) -> Result<ProcessOutput> {
     let command = stage
         .plugin
         .command(&[args, &["-n", &stage.cluster.namespace, "--pod-timeout=10s"]].concat());
     run_with_timeout(command, "", Duration::from_secs(150))
 }
 
-fn ends(stage: &Stage, args: &[&str], code: i32) -> Result<ProcessOutput> {
+fn ends(stage: &TestStage, args: &[&str], code: i32) -> Result<ProcessOutput> {
     let ended = ask(stage, args)?;
     ensure!(
         ended.code == Some(code),
@@ -109,7 +109,7 @@ fn ends(stage: &Stage, args: &[&str], code: i32) -> Result<ProcessOutput> {
 }
 
 /// A member is killed and restarts during a watch; Ctrl-C ends the watch with exit code 130.
-pub fn member_killed(stage: &Stage) -> Result<()> {
+pub fn member_killed(stage: &TestStage) -> Result<()> {
     let following = Following::start(stage)?;
     following.until("healthy at first", is_healthy)?;
     let killed = Instant::now();
@@ -122,11 +122,11 @@ pub fn member_killed(stage: &Stage) -> Result<()> {
     following.until("healthy again", is_healthy)?;
     let code = following.interrupt()?;
     ensure!(code == Some(130), "Ctrl-C ended it with {code:?}");
-    stage.cluster.wait_healthy(SOON).map(drop)
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT).map(drop)
 }
 
 /// The API server dies during a watch: the watch reports it, and continues when it is back.
-pub fn api_server_restart(stage: &Stage) -> Result<()> {
+pub fn api_server_restart(stage: &TestStage) -> Result<()> {
     let following = Following::start(stage)?;
     following.until("healthy at first", is_healthy)?;
     let down = stage.faults.kill_api_server()?;
@@ -150,7 +150,7 @@ pub fn api_server_restart(stage: &Stage) -> Result<()> {
 
 /// A pod that `can-stop` allows is stopped while clients write. Meanwhile `can-stop` allows no
 /// other one, and `wait` notices its return.
-pub fn allowed_stop_loses_nothing(stage: &Stage) -> Result<()> {
+pub fn allowed_stop_loses_nothing(stage: &TestStage) -> Result<()> {
     ends(
         stage,
         &[
@@ -166,7 +166,7 @@ pub fn allowed_stop_loses_nothing(stage: &Stage) -> Result<()> {
         &stage.cluster,
         &WriteTarget::Pod(0),
         1,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     let allowed = (0..3).find_map(|_| {
         ask(stage, &["can-stop", "pod/db-1"])
@@ -199,12 +199,12 @@ pub fn allowed_stop_loses_nothing(stage: &Stage) -> Result<()> {
         written.error_count == 0,
         "clients of db-0 saw errors: {written:?}"
     );
-    stage.cluster.wait_healthy(SOON)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)
 }
 
 /// The primary may not stop, a replica may; two servers of one node may not stop at once.
-pub fn replication_keeps_its_primary(stage: &Stage) -> Result<()> {
+pub fn replication_keeps_its_primary(stage: &TestStage) -> Result<()> {
     ends(
         stage,
         &[

@@ -52,8 +52,8 @@ impl AwsProfile {
     }
 }
 
-/// Parses the settings in `[NAME]` and `[profile NAME]`. Settings indented below `s3 =` are
-/// included; those of other services are not.
+/// Parses the settings of one profile from an AWS configuration file, in the sections `[NAME]` and
+/// `[profile NAME]`. Of the nested per-service settings, only those under `s3 =` are included.
 fn parse_profile_section(text: &str, name: &str) -> BTreeMap<String, String> {
     let mut settings = BTreeMap::new();
     let mut is_wanted = false;

@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use crate::carry_out::backup::storage::StorageError;
 use crate::model::backup::place::Bucket;
 
-/// The variable that allows requesting credentials from the cloud's metadata address. That is off
-/// by default, because on a shared host it would yield an identity other than the user's.
+/// The environment variable that allows fetching credentials from the cloud's instance metadata
+/// service. This is off by default, because on a shared host those credentials are not the user's
+/// own.
 const ALLOW_METADATA_VARIABLE: &str = "KUBECTL_MARIADB_CLOUD_METADATA";
 
-/// The settings for an object store: the user's variables and files, or their equivalents from an
-/// object of mariadb-operator.
+/// The source of the settings for an object store: either the user's environment variables and
+/// files, or the same settings taken from a mariadb-operator backup object.
 #[derive(Clone, Default)]
 pub struct ObjectStoreEnvironment {
     pub variables: BTreeMap<String, String>,

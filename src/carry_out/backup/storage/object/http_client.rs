@@ -21,15 +21,15 @@ use crate::carry_out::backup::storage::StorageError;
 use super::ObjectStoreEnvironment;
 use super::environment::unreadable_file_error;
 
-/// The variable with an IP address to which the store's host name resolves, for use with `kubectl
-/// port-forward`.
+/// The environment variable that overrides the IP address of the object store's host name, for use
+/// with `kubectl port-forward`.
 const STORE_IP_VARIABLE: &str = "KUBECTL_MARIADB_STORE_IP";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for a response, including the upload of one part.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// How requests are retried. The pauses add up to less than a minute, because after that the
-/// MariaDB server ends a dump that is not being read.
+/// The retry policy for object store requests. All pauses together stay below one minute, because
+/// the MariaDB server aborts a dump that is not read for that long.
 pub(super) const RETRY_CONFIG: RetryConfig = RetryConfig {
     backoff: BackoffConfig {
         init_backoff: Duration::from_millis(500),

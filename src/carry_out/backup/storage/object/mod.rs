@@ -146,8 +146,8 @@ impl BucketStorage {
         }
     }
 
-    /// Reads the part of an object that `hasher` has not seen yet. `etag` ensures that all attempts
-    /// read the same version.
+    /// Downloads the rest of an object, starting after the bytes that `hasher` has already
+    /// processed. `etag` ensures that a resumed download reads the same version of the object.
     async fn read_remaining_bytes(
         &self,
         key: &str,
@@ -238,8 +238,9 @@ impl Storage for BucketStorage {
         }))
     }
 
-    /// Downloads a file, and resumes as long as each attempt brings more bytes. The `object_store`
-    /// crate resumes only a few times, and only in the first minutes.
+    /// Downloads a file, and resumes after an error as long as each attempt makes progress. The
+    /// resuming built into the `object_store` crate is not enough: it stops after a few attempts or
+    /// minutes.
     async fn read_file(
         &self,
         path: &str,

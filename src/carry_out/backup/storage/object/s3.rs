@@ -103,8 +103,9 @@ async fn discover_region(http_client: &ObjectStoreHttpClient, bucket_url: &str) 
 
 #[derive(Debug, PartialEq, Eq)]
 enum S3CredentialSource<'a> {
-    /// Options from which `object_store` gets the credentials. Without keys and without a web
-    /// identity, it asks the metadata address.
+    /// Configuration options from which the `object_store` crate gets the credentials. If they
+    /// contain neither access keys nor a web identity, the crate asks the cloud's instance metadata
+    /// service.
     ConfigOptions(Vec<(Key, Option<&'a str>)>),
     /// A command line that prints the credentials.
     Command(Vec<String>),
@@ -200,9 +201,9 @@ impl S3Settings<'_> {
         }
     }
 
-    /// Returns the URL of a bucket. The name goes into the path for stores other than AWS, which
-    /// often have no host name per bucket, and for names with dots, which the AWS certificate does
-    /// not match.
+    /// Returns the URL of a bucket. Path-style addressing is used in two cases: for stores other
+    /// than AWS, which often have no host name per bucket, and for bucket names with dots, which
+    /// the AWS certificate does not match.
     fn bucket_url(
         &self,
         bucket: &str,

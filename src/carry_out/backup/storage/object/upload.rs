@@ -17,15 +17,16 @@ const MIB: u64 = 1 << 20;
 const MIN_PART_SIZE: u64 = 8 * MIB;
 /// The largest part that Azure accepts. The limit of S3 is 5 GiB.
 const MAX_PART_SIZE: u64 = 4000 * MIB;
-/// How many parts have the regular size. S3 accepts 10,000 parts; the last thousand are larger, as
-/// a reserve for an estimate that was far too low.
+/// How many parts of a multipart upload have the regular size. S3 accepts 10,000 parts. The last
+/// thousand are made larger, in case the file is much bigger than estimated.
 const REGULAR_PART_COUNT: u64 = 9000;
 const RESERVE_PART_SIZE_FACTOR: u64 = 16;
-/// The limit for the total size of the parts that are being sent, unless a single part is larger.
+/// The maximum total size of the parts that are uploaded at the same time. A single part may exceed
+/// it.
 const MAX_BYTES_IN_FLIGHT: u64 = 24 * MIB;
 
-/// Returns the size of the part with this index. Cloudflare R2 requires parts of equal size, so the
-/// regular parts together hold twice the expected size.
+/// Returns the size of one part of a multipart upload. Cloudflare R2 requires parts of equal size,
+/// so the regular size is generous: the regular parts can hold twice `expected_size`.
 fn part_size(expected_size: u64, index: u64) -> u64 {
     let size = (expected_size / REGULAR_PART_COUNT * 2)
         .next_multiple_of(MIB)

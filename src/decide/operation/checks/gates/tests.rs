@@ -8,7 +8,7 @@ fn cluster_with_unresponsive_server(why: Why) -> Snapshot {
     let member = snapshot.members.get_mut(&Ordinal(2)).unwrap();
     member.server = Fact::Unknown(why);
     if let Fact::Known(disk) = &mut member.files {
-        disk.is_awaiting_database_open = true;
+        disk.has_yet_to_open_databases = true;
     }
     snapshot
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::decide::operation::galera::outside_members::record_last_view;
+use crate::decide::operation::galera::outside_members::external_members_in_last_view;
 use crate::model::fact::Fact;
 use crate::model::testing::{galera_state_mut, healthy_galera};
 use crate::model::wsrep::ViewMember;
@@ -8,10 +8,11 @@ fn refusal_code(change: impl Fn(&mut Snapshot)) -> Option<&'static str> {
     let mut snapshot = healthy_galera();
     change(&mut snapshot);
     let recovery = RecoveryProgress {
-        outside_members: record_last_view(&snapshot),
+        members_outside_stateful_set: external_members_in_last_view(&snapshot),
         ..RecoveryProgress::default()
     };
-    recovery_obstacle(&snapshot, &Memo::new(&snapshot), &recovery).map(|refusal| refusal.rule.code)
+    refuse_unsafe_recovery(&snapshot, &Memo::new(&snapshot), &recovery)
+        .map(|refusal| refusal.rule.code)
 }
 
 #[test]

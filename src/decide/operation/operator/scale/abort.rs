@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 
 use crate::decide::manager;
 use crate::decide::manager::conditions::scale_blockers;
-use crate::decide::operation::checks::gates::{pod_outside_range, wait_for_controller};
+use crate::decide::operation::checks::gates::{pod_outside_ordinal_range, wait_for_controller};
 use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::model::names::Ordinal;
-use crate::model::operator::OperatorView;
+use crate::model::operator::MariaDbObject;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
@@ -40,7 +40,7 @@ pub fn plan_operator_scale_abort(
     let requested = view.spec.replicas;
 
     // Another client has changed `spec.replicas`, so it stays as it is.
-    if !is_own_replica_count(scale, requested, original) {
+    if !is_expected_replica_count(scale, requested, original) {
         return Decision::Done;
     }
 
@@ -59,7 +59,7 @@ pub fn plan_operator_scale_abort(
         );
     }
 
-    if let Some(pod) = pod_outside_range(snapshot, current) {
+    if let Some(pod) = pod_outside_ordinal_range(snapshot, current) {
         return wait_decision(format!("{} is stopping", pod.name), SHUTDOWN_TIMEOUT);
     }
     if is_scale_out && current.replicas > original.replicas {
@@ -69,8 +69,13 @@ pub fn plan_operator_scale_abort(
     finish_operator_scale_abort(snapshot, scale, view, original)
 }
 
-/// Whether `spec.replicas` of the `MariaDB` object has a value that this operation found or wrote.
-fn is_own_replica_count(scale: &OperatorScale, requested: u32, original: OrdinalRange) -> bool {
+/// Whether `requested`, the `spec.replicas` of the `MariaDB` object, is either the original value
+/// or one that this operation wrote.
+fn is_expected_replica_count(
+    scale: &OperatorScale,
+    requested: u32,
+    original: OrdinalRange,
+) -> bool {
     scale.written_replicas.contains(&requested) || requested == original.replicas
 }
 
@@ -84,7 +89,7 @@ fn single_step_decision(step: Step) -> Decision {
 fn remove_added_replicas(
     snapshot: &Snapshot,
     memo: &Memo,
-    view: &OperatorView,
+    view: &MariaDbObject,
     current: OrdinalRange,
 ) -> Decision {
     if view.spec.is_suspended {
@@ -101,7 +106,7 @@ fn remove_added_replicas(
     }
 
     // A pod that never became a replica may be removed, if the others are healthy without it.
-    let others_health = checks::current_replication_formation(snapshot)
+    let others_health = checks::current_replication_topology(snapshot)
         .and_then(|formation| formation.verify_healthy(snapshot, &BTreeSet::from([newest])));
     if let Err(why) = others_health {
         return wait_decision(why, OPERATOR_BUSY_TIMEOUT);
@@ -137,7 +142,7 @@ fn remove_added_replicas(
 fn finish_operator_scale_abort(
     snapshot: &Snapshot,
     scale: &OperatorScale,
-    view: &OperatorView,
+    view: &MariaDbObject,
     original: OrdinalRange,
 ) -> Decision {
     let pending_scale_out = view
@@ -155,14 +160,16 @@ fn finish_operator_scale_abort(
 
     // A PVC that is unknown or still in use is left where it is: the abort does not depend on it.
     match delete_backup_claim_step(snapshot, view) {
-        Ok(Some(step)) if scale.highest_requested > original.replicas => single_step_decision(step),
+        Ok(Some(step)) if scale.highest_requested_replicas > original.replicas => {
+            single_step_decision(step)
+        }
         _ => Decision::Done,
     }
 }
 
-/// After a timeout, cancels a replica count that the operator has not applied yet: it would apply
-/// it later, while no command checks the result (safety B7). A new pod that could not be scheduled
-/// is cancelled for the same reason.
+/// The step that withdraws a change of `spec.replicas` after a timeout, if the operator has not
+/// applied it or the new pod cannot be scheduled. Otherwise the change could take effect later,
+/// when no command is checking the result (safety B7).
 pub fn cancel_unapplied_scale_step(
     snapshot: &Snapshot,
     memo: &Memo,

@@ -5,7 +5,8 @@
 use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
 use crate::decide::manager::conditions::describe_condition;
 use crate::decide::manager::replica_backup::{
-    missing_template_refusal, scale_out_backup, scale_out_backup_claim, scale_out_backup_name,
+    missing_backup_template_refusal, scale_out_backup, scale_out_backup_claim,
+    scale_out_backup_name,
 };
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::decide::operation::checks::gates::reasons_against_stop;
@@ -15,22 +16,22 @@ use crate::decide::rules::operations as rules;
 use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
-use crate::model::operator::OperatorView;
+use crate::model::operator::MariaDbObject;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::OperatorScale;
 
-/// The formation of a replicating cluster, as the servers report it now: the operator may have
-/// moved the primary meanwhile.
+/// The replication topology as the servers report it now. It is not stored, because the operator
+/// may change the primary at any time.
 ///
 /// # Errors
 /// There is no primary from which all others replicate.
-pub fn current_replication_formation(snapshot: &Snapshot) -> Result<ExpectedTopology, WaitReason> {
+pub fn current_replication_topology(snapshot: &Snapshot) -> Result<ExpectedTopology, WaitReason> {
     match Topology::from_snapshot(snapshot) {
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } => Ok(ExpectedTopology::Replication {
             primary,
             was_writable: true,
@@ -41,19 +42,19 @@ pub fn current_replication_formation(snapshot: &Snapshot) -> Result<ExpectedTopo
     }
 }
 
-/// The refusal if the operator cannot add a replica. Checked again before each one.
+/// Refuses if mariadb-operator cannot add a replica now. This runs before each new replica.
 ///
 /// # Errors
-/// The PVCs are not known.
+/// The PVCs could not be read.
 pub fn operator_scale_out_refusal(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     current: OrdinalRange,
     replicas: u32,
 ) -> Result<Option<Refusal>, Why> {
-    match missing_template_refusal(snapshot, view) {
+    match missing_backup_template_refusal(snapshot, view) {
         Some(refusal) => Ok(Some(refusal)),
-        None => stale_claims_refusal(snapshot, current, replicas),
+        None => refuse_if_new_ordinals_have_pvcs(snapshot, current, replicas),
     }
 }
 
@@ -63,7 +64,7 @@ pub fn operator_scale_out_refusal(
 /// The PVCs or the backups are not known.
 pub fn leftover_backup_refusal(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
 ) -> Result<Option<Refusal>, Why> {
     let name = &snapshot.target.name;
     let backup_name = scale_out_backup_name(view);
@@ -96,7 +97,7 @@ pub fn leftover_backup_refusal(
     Ok(Some(refusal))
 }
 
-fn stale_claims_refusal(
+fn refuse_if_new_ordinals_have_pvcs(
     snapshot: &Snapshot,
     current: OrdinalRange,
     replicas: u32,
@@ -131,11 +132,11 @@ fn stale_claims_refusal(
     ))
 }
 
-/// The refusal if a server that must stay would be removed, or if the operator would not remove
-/// any.
+/// Refuses a scale-in that would remove the primary, or that mariadb-operator would ignore because
+/// of its update strategy.
 pub fn operator_scale_in_refusal(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     current: OrdinalRange,
     replicas: u32,
 ) -> Option<Refusal> {
@@ -149,7 +150,7 @@ pub fn operator_scale_in_refusal(
 
     let primary = match Topology::from_snapshot(snapshot) {
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } => Some(primary),
         _ => None,
     };
@@ -187,11 +188,12 @@ pub fn operator_scale_in_refusal(
     })
 }
 
-/// The reasons why `can-stop` would not let all removed replicas stop together. They leave one at a
-/// time, but the remaining servers must suffice.
+/// The reasons why `can-stop` would refuse to stop all the replicas that a scale-in removes. They
+/// are checked together, although they leave one at a time, because the remaining servers must be
+/// enough.
 ///
 /// # Errors
-/// A required fact is not known.
+/// Required information about the cluster could not be read.
 pub fn reasons_against_removal(
     snapshot: &Snapshot,
     current: OrdinalRange,
@@ -209,9 +211,9 @@ pub fn reasons_against_removal(
     )
 }
 
-/// Why the operator's scale-out has failed, as the operator reports it. The backup may have failed
-/// although its condition is Complete.
-pub fn scale_out_failure(snapshot: &Snapshot, view: &OperatorView) -> Option<String> {
+/// The reason why a scale-out by mariadb-operator has failed, if it has. The backup that the
+/// operator takes for it can fail even when its condition says Complete.
+pub fn scale_out_failure(snapshot: &Snapshot, view: &MariaDbObject) -> Option<String> {
     if let Some(condition) = view
         .status
         .condition("ScaledOut")
@@ -228,7 +230,7 @@ pub fn scale_out_failure(snapshot: &Snapshot, view: &OperatorView) -> Option<Str
 /// Describes what the operator is doing to add the next replica, as its conditions report it.
 pub fn describe_scale_out_progress(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     scale: &OperatorScale,
     current: OrdinalRange,
 ) -> String {

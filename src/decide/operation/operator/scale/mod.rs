@@ -22,9 +22,9 @@ use crate::decide::manager::replica_backup::{
 };
 use crate::decide::operation::checks::expected_topology::permanent_start_failure;
 use crate::decide::operation::checks::gates::{
-    pod_outside_range, require_complete_snapshot, wait_for_controller,
+    pod_outside_ordinal_range, require_complete_snapshot, wait_for_controller,
 };
-use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion_for;
+use crate::decide::operation::checks::preflight::refuse_pending_deletion_of_selected_pvcs;
 use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
@@ -44,12 +44,12 @@ use crate::decide::stop_record::ClusterStopRecord;
 use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
-use crate::model::operator::OperatorView;
+use crate::model::operator::MariaDbObject;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
-/// How long to wait for work of the operator that ends by itself: a rollout, a switchover, or
-/// reading its object.
+/// How long to wait while mariadb-operator is busy, for example with a rollout or a switchover, or
+/// has not processed the latest spec yet.
 const OPERATOR_BUSY_TIMEOUT: Duration = SHUTDOWN_TIMEOUT;
 
 /// A change of the number of replicas that mariadb-operator carries out, as the journal stores it.
@@ -61,10 +61,10 @@ pub struct OperatorScale {
     /// Every value of `spec.replicas` that this operation may have written.
     #[serde(rename = "told")]
     pub written_replicas: Vec<u32>,
-    /// The highest number of replicas that this operation has requested. After a scale-out, a
-    /// leftover backup PVC belongs to this operation.
+    /// The highest number of replicas that this operation has requested. If it is above the
+    /// original number, any leftover backup PVC comes from this operation's scale-out.
     #[serde(rename = "reached")]
-    pub highest_requested: u32,
+    pub highest_requested_replicas: u32,
     /// Why the last new replica was cancelled.
     #[serde(default)]
     #[serde(rename = "failed")]
@@ -79,9 +79,9 @@ impl Procedure for OperatorScale {
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
-        _stopped: Option<&ClusterStopRecord>,
+        _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
-        completion::scale_completion(snapshot, false)
+        completion::scale_completion_summary(snapshot, false)
     }
 
     fn abort_summary(
@@ -99,14 +99,19 @@ impl Procedure for OperatorScale {
             );
         }
 
-        completion::with_kept_volumes(snapshot, reverted)
+        completion::with_kept_volumes_note(snapshot, reverted)
     }
 
-    fn plan_abort(&self, snapshot: &Snapshot, memo: &Memo, _begun: &[StartedStep]) -> Decision {
+    fn plan_abort(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        _started_steps: &[StartedStep],
+    ) -> Decision {
         abort::plan_operator_scale_abort(snapshot, memo, self)
     }
 
-    fn verify_two_checks(
+    fn verify_stable_between(
         &self,
         first: &Snapshot,
         second: &Snapshot,
@@ -116,7 +121,7 @@ impl Procedure for OperatorScale {
         if aborting {
             Ok(())
         } else {
-            checks::current_replication_formation(first)?.verify_two_checks(first, second)
+            checks::current_replication_topology(first)?.verify_stable_between(first, second)
         }
     }
 
@@ -124,9 +129,10 @@ impl Procedure for OperatorScale {
         &self,
         snapshot: &Snapshot,
         memo: &Memo,
-        begun: &[StartedStep],
+        started_steps: &[StartedStep],
     ) -> Option<Step> {
-        abort::cancel_unapplied_scale_step(snapshot, memo, self).filter(|_| !begun.is_empty())
+        abort::cancel_unapplied_scale_step(snapshot, memo, self)
+            .filter(|_| !started_steps.is_empty())
     }
 
     fn desired_members(&self) -> Option<u32> {
@@ -141,19 +147,24 @@ impl Procedure for OperatorScale {
         } = &step.action
         {
             self.written_replicas = vec![*from, *to];
-            self.highest_requested = self.highest_requested.max(*to);
+            self.highest_requested_replicas = self.highest_requested_replicas.max(*to);
             self.cancel_reason.clone_from(failure_reason);
         }
     }
 
-    fn record_result(&mut self, action: &Action, _learned: &ActionResults, _aborting: bool) {
+    fn record_result(&mut self, action: &Action, _results: &ActionResults, _aborting: bool) {
         if let Action::SetOperatorReplicas { to, .. } = action {
             self.written_replicas = vec![*to];
         }
     }
 
-    /// Also forgets the last failure, which the user has corrected by now.
-    fn adopt_external_changes(&mut self, snapshot: &Snapshot, _begun: &[StartedStep]) -> bool {
+    /// Accepts a `spec.replicas` that another client has set. Also clears the last failure,
+    /// assuming that the user has fixed its cause before resuming.
+    fn adopt_external_changes(
+        &mut self,
+        snapshot: &Snapshot,
+        _started_steps: &[StartedStep],
+    ) -> bool {
         self.cancel_reason = None;
         if let Some(view) = manager::mariadb_object(snapshot)
             .filter(|view| !self.written_replicas.contains(&view.spec.replicas))
@@ -177,7 +188,7 @@ pub fn begin_operator_scale(
 
 fn check_and_begin_scale(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     replicas: u32,
     current: OrdinalRange,
 ) -> Result<BeginDecision<OperatorScale>, Why> {
@@ -231,7 +242,7 @@ fn check_and_begin_scale(
     let scale = OperatorScale {
         replicas,
         written_replicas: vec![current.replicas],
-        highest_requested: current.replicas,
+        highest_requested_replicas: current.replicas,
         cancel_reason: None,
     };
     Ok(BeginDecision::from_snapshot(snapshot, scale))
@@ -240,7 +251,7 @@ fn check_and_begin_scale(
 /// The refusal while the operator has not completed an earlier change.
 fn pending_scale_refusal(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     current: OrdinalRange,
 ) -> Refusal {
     let name = &snapshot.target.name;
@@ -269,7 +280,7 @@ fn pending_scale_refusal(
         ))
 }
 
-fn suspended_operator_refusal(snapshot: &Snapshot, view: &OperatorView) -> Refusal {
+fn suspended_operator_refusal(snapshot: &Snapshot, view: &MariaDbObject) -> Refusal {
     let name = &snapshot.target.name;
     let summary =
         format!("mariadb-operator is suspended for {name}: it would scale only after `unsuspend`");
@@ -280,7 +291,7 @@ fn suspended_operator_refusal(snapshot: &Snapshot, view: &OperatorView) -> Refus
 
 /// Checks that every replica replicates from the primary, has caught up, is read-only and is Ready.
 fn ensure_replicas_healthy(snapshot: &Snapshot) -> Result<(), WaitReason> {
-    checks::current_replication_formation(snapshot)?.verify_healthy(snapshot, &BTreeSet::new())
+    checks::current_replication_topology(snapshot)?.verify_healthy(snapshot, &BTreeSet::new())
 }
 
 fn decide_operator_scale(
@@ -327,17 +338,17 @@ fn decide_operator_scale(
             SHUTDOWN_TIMEOUT,
         ));
     }
-    if let Some(pod) = pod_outside_range(snapshot, current) {
+    if let Some(pod) = pod_outside_ordinal_range(snapshot, current) {
         return Ok(wait_decision(
             format!("{} is stopping", pod.name),
             SHUTDOWN_TIMEOUT,
         ));
     }
 
-    decide_between_changes(snapshot, memo, view, scale, current)
+    decide_when_replica_counts_match(snapshot, memo, view, scale, current)
 }
 
-fn replicas_changed_refusal(view: &OperatorView, scale: &OperatorScale) -> Refusal {
+fn replicas_changed_refusal(view: &MariaDbObject, scale: &OperatorScale) -> Refusal {
     let summary = format!(
         "another client changed MariaDB {} during this operation; nothing was overwritten",
         view.name
@@ -364,12 +375,14 @@ fn failed_scale_out_refusal(snapshot: &Snapshot, reason: &str) -> Refusal {
         .suggest_plugin(&format!("operation resume {name}"))
 }
 
-/// Decides while one more replica is requested and the StatefulSet has not grown yet. After a
-/// failure the request is cancelled at once, without a second check: the operator retries forever,
-/// and if anything else interferes, it lets the StatefulSet grow without a copy of the data.
+/// Decides the next step while mariadb-operator prepares a new replica and the StatefulSet has not
+/// grown yet.
+///
+/// On any failure, the request is cancelled immediately. Otherwise the operator would retry
+/// forever, or could add the pod without a copy of the data.
 fn decide_while_adding_replica(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     scale: &OperatorScale,
     current: OrdinalRange,
 ) -> Decision {
@@ -395,7 +408,7 @@ fn decide_while_adding_replica(
 /// StatefulSet.
 fn cancel_scale_step(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     current: OrdinalRange,
     failure_reason: Option<String>,
 ) -> Step {
@@ -418,16 +431,16 @@ fn cancel_scale_step(
 }
 
 /// Decides once the StatefulSet has as many pods as the `MariaDB` object requests.
-fn decide_between_changes(
+fn decide_when_replica_counts_match(
     snapshot: &Snapshot,
     memo: &Memo,
-    view: &OperatorView,
+    view: &MariaDbObject,
     scale: &OperatorScale,
     current: OrdinalRange,
 ) -> Result<Decision, Why> {
     let pending_changes = operator_busy_reasons(snapshot, view);
     if pending_changes.is_empty()
-        && let Ok(formation) = checks::current_replication_formation(snapshot)
+        && let Ok(formation) = checks::current_replication_topology(snapshot)
         && let Some(step) = formation
             .make_replica_read_only_step(snapshot, |ordinal| ordinal.0 >= memo.original_range.end())
     {
@@ -444,7 +457,7 @@ fn decide_between_changes(
         return Ok(wait_decision(why, OPERATOR_BUSY_TIMEOUT));
     }
 
-    let cleanup = if scale.highest_requested > memo.original_range.replicas {
+    let cleanup = if scale.highest_requested_replicas > memo.original_range.replicas {
         delete_backup_claim_step(snapshot, view)
     } else {
         Ok(None)
@@ -454,7 +467,7 @@ fn decide_between_changes(
         Err(halt) => return halt.into_decision(),
     };
 
-    if let Some(refusal) = refuse_pending_pvc_deletion_for(snapshot, |ordinal| {
+    if let Some(refusal) = refuse_pending_deletion_of_selected_pvcs(snapshot, |ordinal| {
         snapshot.objects.stateful_set.includes_ordinal(ordinal)
     })? {
         return Ok(Decision::Refuse(refusal));
@@ -503,7 +516,7 @@ fn wait_for_healthy_replicas(
 /// operation began, so it belongs to a replica that this operation added.
 fn delete_backup_claim_step(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
 ) -> Result<Option<Step>, Halt> {
     if let Some(backup) = scale_out_backup(snapshot, view)? {
         return Err(Halt::wait(
@@ -541,14 +554,16 @@ fn delete_backup_claim_step(
 
 fn plan_operator_scale_out(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     scale: &OperatorScale,
     current: OrdinalRange,
 ) -> Result<Decision, Why> {
     if let Some(refusal) =
         checks::operator_scale_out_refusal(snapshot, view, current, scale.replicas)?
     {
-        return Ok(Decision::Refuse(with_midway_commands(snapshot, refusal)));
+        return Ok(Decision::Refuse(with_resume_or_abort_command(
+            snapshot, refusal,
+        )));
     }
 
     let steps = (current.replicas..scale.replicas).map(|replicas| {
@@ -567,9 +582,10 @@ fn plan_operator_scale_out(
     }))
 }
 
-/// Adds the commands that fit a refusal between two steps. `pvc prune` requires that the operation
-/// is aborted first.
-fn with_midway_commands(snapshot: &Snapshot, refusal: Refusal) -> Refusal {
+/// Adds the next commands to a refusal that occurs in the middle of a scale. This is `operation
+/// resume`, or `operation abort` if the user has to run `pvc prune`, which needs the operation to
+/// have ended.
+fn with_resume_or_abort_command(snapshot: &Snapshot, refusal: Refusal) -> Refusal {
     let name = &snapshot.target.name;
     if refusal.rule != &rules::OPERATOR_LEFTOVERS {
         return refusal.suggest_plugin(&format!("operation resume {name}"));
@@ -586,14 +602,16 @@ fn with_midway_commands(snapshot: &Snapshot, refusal: Refusal) -> Refusal {
 
 fn plan_operator_scale_in(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     scale: &OperatorScale,
     current: OrdinalRange,
 ) -> Result<Decision, Why> {
     if let Some(refusal) =
         checks::operator_scale_in_refusal(snapshot, view, current, scale.replicas)
     {
-        return Ok(Decision::Refuse(with_midway_commands(snapshot, refusal)));
+        return Ok(Decision::Refuse(with_resume_or_abort_command(
+            snapshot, refusal,
+        )));
     }
     let reasons = checks::reasons_against_removal(snapshot, current, scale.replicas)?;
     if !reasons.is_empty() {
@@ -636,7 +654,7 @@ fn set_replicas_step(id: String, description: String, from: u32, to: u32) -> Ste
 
 fn operator_scale_out_notes(
     snapshot: &Snapshot,
-    view: &OperatorView,
+    view: &MariaDbObject,
     scale: &OperatorScale,
     current: OrdinalRange,
 ) -> Vec<String> {

@@ -49,7 +49,7 @@ fn scale_out_backup_with(reason: &str) -> OperatorBackup {
             reason,
         )),
         last_scheduled: None,
-        copy_succeeded_at: None,
+        one_off_succeeded_at: None,
         runs: Fact::Known(Vec::new()),
     }
 }
@@ -256,7 +256,11 @@ fn a_new_replica_has_to_follow_be_ready_and_take_no_writes() {
     let mut elsewhere = snapshot.clone();
     server_report_mut(&mut elsewhere, 3).channels.clear();
     assert!(next_steps(&elsewhere, &operation).is_err());
-    assert!(operation.verify_two_checks(&snapshot, &snapshot).is_ok());
+    assert!(
+        operation
+            .verify_stable_between(&snapshot, &snapshot)
+            .is_ok()
+    );
 }
 
 #[test]

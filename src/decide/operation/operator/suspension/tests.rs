@@ -1,6 +1,6 @@
 use super::*;
 use crate::model::fact::Fact;
-use crate::model::manager::{Manager, Operator};
+use crate::model::manager::{ClusterManager, OperatorObjects};
 use crate::model::operator::{Condition, MaintenanceMode};
 use crate::model::testing::{
     galera_state_mut, healthy_galera, healthy_operator_view, make_unresponsive, noon,
@@ -29,7 +29,7 @@ fn suspended_galera_cluster(galera_ready: Option<bool>) -> Snapshot {
     let name = view.name.clone();
     let not_asked = || Fact::Unknown(Why::NotAsked);
     let backups = Fact::Unknown(Why::NotAsked);
-    let operator = Operator {
+    let operator = OperatorObjects {
         group,
         name,
         owns_stateful_set: true,
@@ -37,7 +37,7 @@ fn suspended_galera_cluster(galera_ready: Option<bool>) -> Snapshot {
         backups,
         deployments: not_asked(),
     };
-    snapshot.objects.manager = Manager::Operator(Box::new(operator));
+    snapshot.objects.manager = ClusterManager::Operator(Box::new(operator));
     snapshot
 }
 
@@ -103,7 +103,7 @@ fn unsuspend_is_allowed_if_all_are_synced_or_the_operator_sees_no_outage() {
 fn an_operator_that_keeps_clients_out_on_purpose_is_not_waited_for() {
     let mut snapshot = suspended_galera_cluster(Some(true));
     let memo = Memo::new(&snapshot);
-    let Manager::Operator(operator) = &mut snapshot.objects.manager else {
+    let ClusterManager::Operator(operator) = &mut snapshot.objects.manager else {
         panic!("no operator")
     };
     let Fact::Known(view) = &mut operator.view else {

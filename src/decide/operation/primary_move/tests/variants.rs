@@ -40,7 +40,10 @@ fn a_delayed_replica_is_not_waited_for_if_the_new_primary_has_what_it_needs() {
     delayed.channels[0].delay_seconds = 3600;
     (delayed.gtid.slave_pos, delayed.gtid.binlog_pos) =
         ("0-10-100".parse().unwrap(), "0-10-100".parse().unwrap());
-    assert!(needs_binlog_start(&snapshot) && !needs_binlog_start(&cluster_with_primary_service()));
+    assert!(
+        needs_binlog_start_position(&snapshot)
+            && !needs_binlog_start_position(&cluster_with_primary_service())
+    );
 
     let log_start_after = |gtid: &str| {
         Some(Fact::Known(BinlogStart::after_gtids([gtid
@@ -137,7 +140,7 @@ fn semi_sync_moves_unless_the_new_primary_has_it() {
     ) = (true, Some(700));
     assert_eq!(
         move_to_db1(&snapshot).unwrap().semi_sync,
-        Some(SemiSyncWait {
+        Some(SemiSyncWaitSettings {
             timeout_ms: 700,
             waits_after_sync: false
         })

@@ -4,9 +4,9 @@ use uuid::Uuid;
 
 use crate::decide::backup::logs::ReplayBase;
 use crate::decide::manager;
-use crate::decide::operation::checks::standby::standby_refusal;
+use crate::decide::operation::checks::standby::refuse_restore_into_standby;
 use crate::decide::refusal::{CheckFailure, Refusal};
-use crate::decide::route::MemberTraffic;
+use crate::decide::route::MemberTrafficEncryption;
 use crate::decide::rules::restore as rules;
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::decide::stop_record::ClusterStopRecord;
@@ -21,11 +21,11 @@ use crate::model::operator::ClusterMode;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 use crate::model::version::Version;
 
 use super::obstacle::PhysicalRestoreObstacle;
-use super::starting::FormerRoles;
+use super::starting::RolesBeforeRestore;
 use crate::decide::operation::plan::physical_restore::{RestorePoint, RestoreVolumes};
 
 /// What the user requests with `restore --method physical`.
@@ -59,14 +59,14 @@ impl PhysicalRestoreRequest {
 pub(super) struct PhysicalRestoreTarget {
     pub range: OrdinalRange,
     pub volumes: RestoreVolumes,
-    pub roles: FormerRoles,
+    pub roles: RolesBeforeRestore,
     pub accounts_source: Option<Ordinal>,
 }
 
 pub(super) fn examine_restore_target(
     request: &PhysicalRestoreRequest,
     snapshot: &Snapshot,
-    stopped: Option<&ClusterStopRecord>,
+    stop_record: Option<&ClusterStopRecord>,
 ) -> Result<PhysicalRestoreTarget, CheckFailure> {
     let name = &snapshot.target.name;
     let claims: Vec<&str> = snapshot
@@ -85,12 +85,12 @@ pub(super) fn examine_restore_target(
     if let Some(why) = unknown_reasons.find(|why| matches!(why, Why::Forbidden(_))) {
         return Err(why.clone().into());
     }
-    if let Some(refusal) = standby_refusal(snapshot) {
+    if let Some(refusal) = refuse_restore_into_standby(snapshot) {
         return Err(refusal.into());
     }
 
     let summary = format!("the files of {name} cannot be replaced by those of this backup");
-    describe_target(request, snapshot, stopped, &claims).map_err(|why| {
+    describe_target(request, snapshot, stop_record, &claims).map_err(|why| {
         Refusal::new(&rules::NOT_REPLACEABLE, summary)
             .with_evidence([why.to_string()])
             .into()
@@ -109,8 +109,8 @@ fn describe_target(
     // mariadb-operator scales the StatefulSet to 0 for a recovery of its own.
     let known_sizes = [
         Some(current.replicas),
-        stopped.map(|stopped| stopped.original_range.replicas),
-        manager::declared_members(snapshot),
+        stopped.map(|stopped| stopped.original_ordinals.replicas),
+        manager::declared_member_count(snapshot),
     ];
     let range = match (
         known_sizes
@@ -172,9 +172,9 @@ fn describe_target(
             restore_id: snapshot.taken_at.strftime("%Y%m%dt%H%M%S").to_string(),
             datadir,
             data_claims,
-            member_traffic: MemberTraffic::from_snapshot(snapshot),
+            member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
         },
-        roles: FormerRoles {
+        roles: RolesBeforeRestore {
             is_galera,
             state_uuid: request.state_uuid,
             primary,
@@ -188,8 +188,8 @@ fn describe_target(
     })
 }
 
-/// Fails if no server responds although one may be running. Such a server is not down, and its
-/// accounts and its role would be ignored.
+/// Fails if no server responds but at least one may be running. Treating that cluster as down would
+/// ignore the running server's accounts and role.
 fn ensure_reachable_or_down(snapshot: &Snapshot) -> Result<(), PhysicalRestoreObstacle> {
     let may_be_running = |why: &&Why| match why {
         Why::NoSql { obstacle, .. } => {
@@ -218,8 +218,8 @@ fn ensure_reachable_or_down(snapshot: &Snapshot) -> Result<(), PhysicalRestoreOb
     }
 }
 
-/// Refuses if a server has started on a directory other than the replaced one, which was only a
-/// guess if no server ran.
+/// Refuses if the restarted servers use a different data directory than the one that the backup was
+/// restored to. This can happen because the path has to be guessed when no server is running.
 pub(super) fn wrong_datadir_refusal(
     snapshot: &Snapshot,
     replaced_datadir: &str,
@@ -311,7 +311,8 @@ fn ensure_backup_fits_server(
     Ok(())
 }
 
-/// Returns whether this is a Galera cluster and, if it is not, its primary as far as that is known.
+/// Detects the kind of cluster. Returns whether it is a Galera cluster, and the ordinal of its
+/// primary if it has a known one.
 fn detect_galera_or_primary(
     snapshot: &Snapshot,
     range: OrdinalRange,
@@ -336,12 +337,12 @@ fn detect_galera_or_primary(
             }
         }
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } => Ok((false, Some(primary))),
         Topology::Single => Ok((false, only_member)),
         Topology::Unknown { .. }
         | Topology::Replication {
-            primary: Primary::Unclear,
+            primary: ReplicationPrimary::Unidentified,
         } => {
             let has_galera_signs = snapshot.members.is_empty()
                 && !snapshot

@@ -22,7 +22,7 @@ use crate::decide::finding::NextCommand;
 use crate::decide::manager;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::rules::backup::ARCHIVE_AHEAD;
-use crate::model::disk::{Disk, StateFile};
+use crate::model::disk::{DataDirState, StateFile};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
@@ -47,7 +47,7 @@ use crate::decide::operation::plan::physical_restore::{
     PhysicalRestoreAction, RestorePoint, RestoreVolumes,
 };
 pub use begin::PhysicalRestoreRequest;
-use starting::FormerRoles;
+use starting::RolesBeforeRestore;
 
 /// The last completed step of a physical restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -58,11 +58,11 @@ enum PhysicalRestorePhase {
     #[serde(rename = "staged")]
     BackupStaged,
     #[serde(rename = "reserved")]
-    ArchiveClaimsCreated,
+    OldDataPvcsCreated,
     #[serde(rename = "read")]
     StateFilesRead,
     #[serde(rename = "archived")]
-    DataArchived,
+    OldDataArchived,
     #[serde(rename = "replaced")]
     DataReplaced,
     /// Servers may have started on the new data.
@@ -79,17 +79,18 @@ enum PhysicalRestorePhase {
 pub struct PhysicalRestore {
     pub point: RestorePoint,
     volumes: RestoreVolumes,
-    roles: FormerRoles,
-    /// The server whose accounts are kept. `None`: no server responded, so that only the files show
-    /// the kind of cluster.
+    roles: RolesBeforeRestore,
+    /// The server whose current user accounts are carried over into the restored data. `None` if no
+    /// server responded, in which case only the data files can show the kind of cluster.
     #[serde(rename = "accounts")]
     accounts_source: Option<Ordinal>,
     #[serde(rename = "reached")]
     phase: PhysicalRestorePhase,
-    /// How often the data was archived. It is archived again if servers may have run since.
+    /// How many times the old data has been archived. It is archived anew whenever servers may have
+    /// changed it after the last time.
     #[serde(rename = "archives")]
     archive_count: u32,
-    /// The server that had every transaction, if that is known.
+    /// The server that had every transaction before the restore, if that is known.
     #[serde(rename = "newest")]
     most_advanced_server: Option<Ordinal>,
     /// How far the start of a Galera cluster on the new data has come.
@@ -100,18 +101,18 @@ impl PhysicalRestore {
     /// Checks whether a physical restore can begin.
     ///
     /// # Errors
-    /// A required fact is not known.
+    /// Required information about the cluster could not be read.
     pub fn begin(
         request: &PhysicalRestoreRequest,
         snapshot: &Snapshot,
-        stopped: Option<&ClusterStopRecord>,
+        stop_record: Option<&ClusterStopRecord>,
     ) -> Result<BeginDecision<Self>, Why> {
         let begin::PhysicalRestoreTarget {
             range: original_range,
             volumes,
             roles,
             accounts_source,
-        } = match begin::examine_restore_target(request, snapshot, stopped) {
+        } = match begin::examine_restore_target(request, snapshot, stop_record) {
             Ok(found) => found,
             Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
         };
@@ -130,12 +131,12 @@ impl PhysicalRestore {
         };
 
         Ok(
-            BeginDecision::from_snapshot(snapshot, restore).map_memo(|memo| match stopped {
+            BeginDecision::from_snapshot(snapshot, restore).map_memo(|memo| match stop_record {
                 Some(stopped) => Memo {
                     original_range,
                     is_stop_record_current: false,
                     was_when_scaled_delete: memo.was_when_scaled_delete
-                        || stopped.was_when_scaled_delete,
+                        || stopped.had_delete_on_scale_policy,
                     original_operator_settings: stopped.original_operator_settings.clone(),
                     ..memo
                 },
@@ -168,33 +169,33 @@ impl PhysicalRestore {
             next_commands.push(NextCommand::Plugin(split_words(format!(
                 "restore {} --method physical --from {}",
                 self.volumes.stateful_set,
-                self.archive_location(ordinal)
+                self.old_data_location(ordinal)
             ))));
         }
         next_commands.push(NextCommand::Kubectl(split_words(format!(
             "delete pvc {}",
-            self.archive_claims().join(" ")
+            self.old_data_pvc_names().join(" ")
         ))));
         next_commands
     }
 
-    fn archive_location(&self, ordinal: Ordinal) -> String {
+    fn old_data_location(&self, ordinal: Ordinal) -> String {
         format!(
             "pvc/{}/{}",
-            self.volumes.archive_claim(ordinal),
-            archive_file_name(1)
+            self.volumes.old_data_pvc_name(ordinal),
+            old_data_file_name(1)
         )
     }
 
-    fn archive_claims(&self) -> Vec<String> {
+    fn old_data_pvc_names(&self) -> Vec<String> {
         self.volumes
             .data_claims
             .keys()
-            .map(|ordinal| self.volumes.archive_claim(*ordinal))
+            .map(|ordinal| self.volumes.old_data_pvc_name(*ordinal))
             .collect()
     }
 
-    fn file_step(
+    fn restore_action_step(
         &self,
         id: &str,
         description: impl Into<String>,
@@ -217,9 +218,9 @@ impl PhysicalRestore {
             if self.roles.is_galera
                 && memo.original_range.replicas > 1
                 && self.bootstrap.trial_result.is_none()
-                && !manager::manager_bootstraps(snapshot)
+                && !manager::operator_handles_bootstrap(snapshot)
             {
-                steps.extend(trial_start::trial_step_if_required(
+                steps.extend(trial_start::startup_test_step_if_required(
                     snapshot,
                     memo,
                     Ordinal(memo.original_range.start),
@@ -237,9 +238,9 @@ impl PhysicalRestore {
             });
             let description = format!(
                 "restore {location} to the new PVC {}{binlog_clause}, and check that a server starts on it",
-                self.volumes.staging_claim()
+                self.volumes.staging_pvc_name()
             );
-            steps.push(self.file_step(
+            steps.push(self.restore_action_step(
                 "stage the backup",
                 description,
                 PhysicalRestoreAction::StageBackup {
@@ -249,14 +250,14 @@ impl PhysicalRestore {
             ));
         }
 
-        if self.phase < PhysicalRestorePhase::ArchiveClaimsCreated {
-            steps.push(self.file_step(
+        if self.phase < PhysicalRestorePhase::OldDataPvcsCreated {
+            steps.push(self.restore_action_step(
                 "create PVCs",
                 format!(
                     "create a PVC for the old data of each server: {}",
-                    self.archive_claims().join(", ")
+                    self.old_data_pvc_names().join(", ")
                 ),
-                PhysicalRestoreAction::CreateArchiveClaims {
+                PhysicalRestoreAction::CreateOldDataPvcs {
                     is_topology_known: self.roles.is_galera || self.roles.primary.is_some(),
                 },
             ));
@@ -269,7 +270,8 @@ impl PhysicalRestore {
         steps
     }
 
-    /// The steps that read, archive and replace the data directories.
+    /// The steps that read the data directories, save a copy of them, and replace them with the
+    /// backup.
     fn replacement_steps(&self, snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
         // After a change of the StatefulSet, servers may have run, and clients may have written.
         let is_current = memo.volume_reads.generation_when_read
@@ -277,11 +279,11 @@ impl PhysicalRestore {
         let phase = if is_current {
             self.phase
         } else {
-            PhysicalRestorePhase::ArchiveClaimsCreated
+            PhysicalRestorePhase::OldDataPvcsCreated
         };
 
-        let file = archive_file_name(
-            self.archive_count + u32::from(phase < PhysicalRestorePhase::DataArchived),
+        let file = old_data_file_name(
+            self.archive_count + u32::from(phase < PhysicalRestorePhase::OldDataArchived),
         );
         let read = Action::ReadDataDirectories {
             ordinals: memo.original_range.ordinals().collect(),
@@ -293,7 +295,7 @@ impl PhysicalRestore {
         let description = format!(
             "replace all databases on every server by those of {} as of {}",
             self.point.backup.describe_cluster(),
-            self.point.as_of()
+            self.point.data_timestamp()
         );
 
         let steps = [
@@ -306,16 +308,16 @@ impl PhysicalRestore {
                 ),
             ),
             (
-                PhysicalRestorePhase::DataArchived,
-                self.file_step(
+                PhysicalRestorePhase::OldDataArchived,
+                self.restore_action_step(
                     "archive the data",
                     "archive each data directory on its new PVC",
-                    PhysicalRestoreAction::ArchiveData { file },
+                    PhysicalRestoreAction::ArchiveOldData { file },
                 ),
             ),
             (
                 PhysicalRestorePhase::DataReplaced,
-                self.file_step("replace the data", description, replace)
+                self.restore_action_step("replace the data", description, replace)
                     .into_irreversible(),
             ),
         ];
@@ -327,7 +329,8 @@ impl PhysicalRestore {
             .collect()
     }
 
-    /// The steps that lead from the range `current` to the running cluster.
+    /// The steps that start the cluster on the restored data. `current` is the StatefulSet's
+    /// present range of ordinals.
     fn start_steps(&self, snapshot: &Snapshot, memo: &Memo, current: OrdinalRange) -> Vec<Step> {
         let is_kind_known = self.roles.is_galera
             || self.accounts_source.is_some()
@@ -348,17 +351,17 @@ impl PhysicalRestore {
             .roles
             .resolve_primary(snapshot)
             .unwrap_or(Ordinal(memo.original_range.start));
-        let events = self.file_step(
+        let events = self.restore_action_step(
             "enable events",
             "enable the scheduled events of the backup on one server",
             PhysicalRestoreAction::EnableEvents { ordinal },
         );
-        let description = format!("delete the PVC {}", self.volumes.staging_claim());
-        let release = self.file_step(
+        let description = format!("delete the PVC {}", self.volumes.staging_pvc_name());
+        let release = self.restore_action_step(
             "delete the staging PVC",
             description,
             PhysicalRestoreAction::DeleteClaims {
-                includes_archives: false,
+                includes_old_data_pvcs: false,
             },
         );
 
@@ -389,7 +392,7 @@ impl PhysicalRestore {
         all_notes
     }
 
-    fn record_state_files(&mut self, files: &BTreeMap<Ordinal, Disk>) {
+    fn record_state_files(&mut self, files: &BTreeMap<Ordinal, DataDirState>) {
         self.phase = PhysicalRestorePhase::StateFilesRead;
         if self.archive_count > 0 {
             return;
@@ -413,9 +416,10 @@ impl PhysicalRestore {
     }
 }
 
-/// The Galera member with the highest seqno, if all have shut down with one state UUID.
-fn most_advanced_member(files: &BTreeMap<Ordinal, Disk>) -> Option<Ordinal> {
-    let position = |(ordinal, disk): (&Ordinal, &Disk)| {
+/// The Galera member with the highest seqno. Returns `None` unless all members shut down cleanly
+/// with the same state UUID.
+fn most_advanced_member(files: &BTreeMap<Ordinal, DataDirState>) -> Option<Ordinal> {
+    let position = |(ordinal, disk): (&Ordinal, &DataDirState)| {
         let state = disk
             .grastate
             .parsed()
@@ -430,10 +434,10 @@ fn most_advanced_member(files: &BTreeMap<Ordinal, Disk>) -> Option<Ordinal> {
     (first.0 == last.0).then_some(last.2.0)
 }
 
-/// The warning if mariadb-operator archives the binary logs: it skips every number that it has
-/// archived before, without an error.
+/// The warning that binary log archiving by mariadb-operator will not work after the restore. The
+/// log numbers restart at 1, and the operator silently skips numbers that it has already archived.
 fn binlog_archive_warning(snapshot: &Snapshot) -> Option<String> {
-    let archive = manager::binary_log_archive(snapshot)?;
+    let archive = manager::point_in_time_recovery_name(snapshot)?;
     Some(format!(
         "Warning: mariadb-operator does not archive the new binary logs to PointInTimeRecovery {archive}, because their numbers begin \
          at 1 again. After the restore, begin a new archive as `kubectl mariadb explain {}` shows. --method logical keeps the archive working.",
@@ -441,7 +445,7 @@ fn binlog_archive_warning(snapshot: &Snapshot) -> Option<String> {
     ))
 }
 
-fn archive_file_name(number: u32) -> String {
+fn old_data_file_name(number: u32) -> String {
     if number == 1 {
         "data".to_owned()
     } else {
@@ -462,7 +466,7 @@ fn stop_all_servers_steps(
             "stop all servers: no client can read or write until they have started again";
         steps.push(Step {
             is_irreversible,
-            ..Step::change_range(
+            ..Step::change_ordinal_range(
                 "stop every pod",
                 description,
                 current,
@@ -508,7 +512,7 @@ impl Procedure for PhysicalRestore {
         }
 
         if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)?.or_else(|| {
-            trial_start::refuse_after_failed_trial(
+            trial_start::refuse_if_startup_test_failed(
                 snapshot,
                 self.bootstrap.trial_result.as_ref(),
                 Goal::Stop,
@@ -564,12 +568,12 @@ impl Procedure for PhysicalRestore {
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
-        _stopped: Option<&ClusterStopRecord>,
+        _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
         let message = format!(
             "{} is running with the data of {}.",
             snapshot.target.name,
-            self.point.as_of()
+            self.point.data_timestamp()
         );
         OperationSummary {
             message,
@@ -577,29 +581,35 @@ impl Procedure for PhysicalRestore {
         }
     }
 
-    /// The archives can be deleted, because no data directory has been changed yet.
-    fn plan_abort(&self, snapshot: &Snapshot, memo: &Memo, begun: &[StartedStep]) -> Decision {
-        let is_restarting = begun
+    /// Decides the next step of an abort. The abort also deletes the copies of the old data, which
+    /// is safe because no data directory has been replaced yet.
+    fn plan_abort(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        started_steps: &[StartedStep],
+    ) -> Decision {
+        let is_restarting = started_steps
             .iter()
-            .any(|step| step.action.range_change().is_some())
+            .any(|step| step.action.ordinal_range_change().is_some())
             && OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set)
                 == memo.original_range;
         if let Some(decision) = self
             .roles
-            .decide_abort_restart(snapshot)
+            .decide_restart_during_abort(snapshot)
             .filter(|_| is_restarting)
         {
             return decision;
         }
 
-        let release = self.file_step(
+        let release = self.restore_action_step(
             "delete the new PVCs",
             "delete the PVCs that this restore has created",
             PhysicalRestoreAction::DeleteClaims {
-                includes_archives: true,
+                includes_old_data_pvcs: true,
             },
         );
-        plan_bootstrap_abort(snapshot, memo, &self.bootstrap, begun).with_steps_appended(
+        plan_bootstrap_abort(snapshot, memo, &self.bootstrap, started_steps).with_steps_appended(
             (self.phase < PhysicalRestorePhase::ClaimsDeleted).then_some(release),
         )
     }
@@ -609,8 +619,8 @@ impl Procedure for PhysicalRestore {
         if self.archive_count == 0 {
             return vec![format!(
                 "This restore may have created the PVCs {}, {}.",
-                self.volumes.staging_claim(),
-                self.archive_claims().join(", ")
+                self.volumes.staging_pvc_name(),
+                self.old_data_pvc_names().join(", ")
             )];
         }
 
@@ -618,13 +628,13 @@ impl Procedure for PhysicalRestore {
             .volumes
             .data_claims
             .keys()
-            .map(|ordinal| self.archive_location(*ordinal))
+            .map(|ordinal| self.old_data_location(*ordinal))
             .collect();
         let old_data_remark = match self.most_advanced_server {
             Some(newest) => {
                 format!(
                     "The old data is in {}. You can restore it, or delete the PVCs of all archives.",
-                    self.archive_location(newest)
+                    self.old_data_location(newest)
                 )
             }
             None => format!(
@@ -637,7 +647,7 @@ impl Procedure for PhysicalRestore {
         if self.archive_count > 1 {
             lines.push(format!(
         "Servers may have run during the restore: that state is in the files up to {} there.",
-        archive_file_name(self.archive_count)
+        old_data_file_name(self.archive_count)
     ));
         }
         if self.phase >= PhysicalRestorePhase::DataReplaced {
@@ -648,7 +658,9 @@ impl Procedure for PhysicalRestore {
 
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
         self.bootstrap.record_step_start(step);
-        if self.phase == PhysicalRestorePhase::DataReplaced && FormerRoles::is_start_step(step) {
+        if self.phase == PhysicalRestorePhase::DataReplaced
+            && RolesBeforeRestore::is_start_step(step)
+        {
             self.phase = PhysicalRestorePhase::ServersStarting;
         }
     }
@@ -667,14 +679,18 @@ impl Procedure for PhysicalRestore {
                 self.record_state_files(&results.data_directories);
             }
             Action::PhysicalRestoreStep { action, .. } => {
-                self.archive_count +=
-                    u32::from(matches!(action, PhysicalRestoreAction::ArchiveData { .. }));
+                self.archive_count += u32::from(matches!(
+                    action,
+                    PhysicalRestoreAction::ArchiveOldData { .. }
+                ));
                 self.phase = match action {
                     PhysicalRestoreAction::StageBackup { .. } => PhysicalRestorePhase::BackupStaged,
-                    PhysicalRestoreAction::CreateArchiveClaims { .. } => {
-                        PhysicalRestorePhase::ArchiveClaimsCreated
+                    PhysicalRestoreAction::CreateOldDataPvcs { .. } => {
+                        PhysicalRestorePhase::OldDataPvcsCreated
                     }
-                    PhysicalRestoreAction::ArchiveData { .. } => PhysicalRestorePhase::DataArchived,
+                    PhysicalRestoreAction::ArchiveOldData { .. } => {
+                        PhysicalRestorePhase::OldDataArchived
+                    }
                     PhysicalRestoreAction::ReplaceData { .. } => PhysicalRestorePhase::DataReplaced,
                     PhysicalRestoreAction::EnableEvents { .. } => {
                         PhysicalRestorePhase::EventsEnabled

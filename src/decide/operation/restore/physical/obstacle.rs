@@ -1,6 +1,6 @@
 //! What can prevent a physical restore.
 
-use crate::decide::backup::logs::BinlogDiscontinuity;
+use crate::decide::backup::logs::BinlogReplayError;
 use crate::model::fact::Why;
 use crate::model::folders::{DataNotOnOnePvc, FolderContents};
 use crate::model::version::Version;
@@ -18,7 +18,7 @@ pub(super) enum PhysicalRestoreObstacle {
     )]
     UnreachableServer { pod: String, why: Why },
     #[error(transparent)]
-    UnreachableTargetTime(#[from] BinlogDiscontinuity),
+    UnreachableTargetTime(#[from] BinlogReplayError),
     #[error(transparent)]
     DataNotOnOnePvc(#[from] DataNotOnOnePvc),
     #[error("{pod} has no PVC {claim} yet")]

@@ -29,7 +29,7 @@ use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::replica::ReplicationChannel;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 /// The id of the first step that starts servers on the new data.
 const START_STEP_ID: &str = "start on the new data";
@@ -37,18 +37,18 @@ const START_STEP_ID: &str = "start on the new data";
 /// The roles that the servers had before a physical restore, and get again afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct FormerRoles {
+pub(super) struct RolesBeforeRestore {
     pub is_galera: bool,
     /// A new state UUID, so that no volume with old data can join by IST.
     pub state_uuid: Uuid,
     /// The former primary. `None`: it is unknown until the replicas run again.
     pub primary: Option<Ordinal>,
-    /// The servers that accepted writes before.
+    /// The servers that were writable before the restore.
     #[serde(rename = "writable")]
     pub writable_servers: BTreeSet<Ordinal>,
 }
 
-impl FormerRoles {
+impl RolesBeforeRestore {
     pub(super) fn is_start_step(step: &Step) -> bool {
         step.id == START_STEP_ID
     }
@@ -56,13 +56,14 @@ impl FormerRoles {
     pub(super) fn resolve_primary(&self, snapshot: &Snapshot) -> Option<Ordinal> {
         match Topology::from_snapshot(snapshot) {
             Topology::Replication {
-                primary: Primary::Pod(primary),
+                primary: ReplicationPrimary::Pod(primary),
             } => self.primary.or(Some(primary)),
             _ => self.primary,
         }
     }
 
-    /// The steps that lead from the range `current` to the running cluster.
+    /// The expected steps that start the cluster on the restored data. `current` is the
+    /// StatefulSet's present range of ordinals.
     pub(super) fn forecast_start_steps(
         &self,
         snapshot: &Snapshot,
@@ -75,12 +76,12 @@ impl FormerRoles {
         } else {
             vec![start_all_servers_step(memo, current)]
         };
-        [steps, restore_fields_steps(snapshot, memo)].concat()
+        [steps, restore_stateful_set_settings_steps(snapshot, memo)].concat()
     }
 
-    /// Forecasts the start before the state files show whether this is a Galera cluster. The user
-    /// confirms the steps for both cases, so that the restore does not stop halfway for another
-    /// confirmation.
+    /// The expected steps that start the cluster, when it is not known yet whether it uses Galera.
+    /// The steps for both cases are listed, so that the restore does not stop halfway to ask for
+    /// another confirmation.
     pub(super) fn forecast_for_any_topology(
         &self,
         snapshot: &Snapshot,
@@ -101,7 +102,7 @@ impl FormerRoles {
             };
         }
 
-        [steps, restore_fields_steps(snapshot, memo)].concat()
+        [steps, restore_stateful_set_settings_steps(snapshot, memo)].concat()
     }
 
     fn bootstrap_steps(
@@ -138,7 +139,7 @@ impl FormerRoles {
         steps
     }
 
-    /// Decides what to do once the first start step has begun.
+    /// Decides the next step while the servers are being started on the restored data.
     pub(super) fn decide_start(
         &self,
         snapshot: &Snapshot,
@@ -165,7 +166,7 @@ impl FormerRoles {
         if progress.recovery.has_begun() {
             return recover::decide_recovery(snapshot, memo, progress);
         }
-        if let Some(stray) = &memo.second_cluster_step {
+        if let Some(stray) = &memo.second_cluster_stop_step_id {
             return Ok(Decision::Refuse(second_cluster_refusal(snapshot, stray)));
         }
 
@@ -191,7 +192,7 @@ impl FormerRoles {
     /// The refusal if another server has become the primary while the backup was staged.
     pub(super) fn primary_changed_refusal(&self, snapshot: &Snapshot) -> Option<Refusal> {
         let Topology::Replication {
-            primary: Primary::Pod(current_primary),
+            primary: ReplicationPrimary::Pod(current_primary),
         } = Topology::from_snapshot(snapshot)
         else {
             return None;
@@ -207,9 +208,9 @@ impl FormerRoles {
         })
     }
 
-    /// Decides during an abort, while the servers start on their old data. `None`: clients can
-    /// write as before.
-    pub(super) fn decide_abort_restart(&self, snapshot: &Snapshot) -> Option<Decision> {
+    /// Decides the next step of an abort while the servers restart on their old data. Returns
+    /// `None` once there is nothing more to correct or to wait for.
+    pub(super) fn decide_restart_during_abort(&self, snapshot: &Snapshot) -> Option<Decision> {
         let primary = self
             .primary
             .filter(|primary| self.writable_servers.contains(primary))?;
@@ -249,8 +250,8 @@ impl FormerRoles {
         }
     }
 
-    /// The next step that restores a role which a server's configuration does not restore at its
-    /// start.
+    /// The next step that gives a restarted server its former role back: making a replica
+    /// read-only, starting its replication, or making the primary writable.
     fn role_correction_step(&self, snapshot: &Snapshot, primary: Ordinal) -> Option<Step> {
         let source =
             responding_server(snapshot, primary).filter(|server| server.channels.is_empty())?;
@@ -309,22 +310,23 @@ fn start_all_servers_step(memo: &Memo, current: OrdinalRange) -> Step {
         "start all servers, and make the primary writable when all replicas follow it";
     Step {
         undo_action: None,
-        ..Step::change_range(START_STEP_ID, description, current, memo.original_range)
+        ..Step::change_ordinal_range(START_STEP_ID, description, current, memo.original_range)
     }
 }
 
-/// The last steps, which restore the fields of the StatefulSet, forecast as they will be once
-/// `whenScaled` is Retain.
-fn restore_fields_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
+/// The final steps that restore the StatefulSet's original settings. They are planned as if
+/// `whenScaled` had already been changed to `Retain`.
+fn restore_stateful_set_settings_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
     if snapshot.objects.stateful_set.deletes_claims_when_scaled {
-        vec![Step::restore_when_scaled()]
+        vec![Step::restore_pvc_retention_policy()]
     } else {
         cleanup_steps(snapshot, memo)
     }
 }
 
-/// The memo without the state files that were read, because they have been replaced. A single
-/// member keeps them: it still requires their directory.
+/// A copy of the operation's state without the state files that were read, which the restore has
+/// made obsolete. For a single member they are kept, because the path of its data directory is
+/// still needed.
 fn without_state_files(memo: &Memo) -> Memo {
     if is_single_member(memo) {
         memo.clone()

@@ -141,7 +141,7 @@ fn data_on_which_servers_may_have_run_since_is_archived_again_under_another_name
         restore.archive_count,
         memo.volume_reads.generation_when_read,
     ) = (
-        PhysicalRestorePhase::DataArchived,
+        PhysicalRestorePhase::OldDataArchived,
         1,
         Some(snapshot.objects.stateful_set.generation),
     );
@@ -163,7 +163,7 @@ fn data_on_which_servers_may_have_run_since_is_archived_again_under_another_name
 
     snapshot.objects.stateful_set.generation += 2;
     snapshot.objects.stateful_set.observed_generation += 2;
-    let archive = PhysicalRestoreAction::ArchiveData {
+    let archive = PhysicalRestoreAction::ArchiveOldData {
         file: "data-2".to_owned(),
     };
     assert!(

@@ -48,7 +48,7 @@ fn a_new_pod_gets_the_labels_that_were_added_to_the_old_one() {
         }]);
         pod_mut(&mut snapshot, ordinal).labels = parse_labels(old_pod);
         let mut stored_labels = AddedPodLabels::from_snapshot(&snapshot);
-        assert_eq!(stored_labels.correction_steps(&snapshot), []);
+        assert_eq!(stored_labels.steps_to_restore_labels(&snapshot), []);
 
         let pod = pod_mut(&mut snapshot, ordinal);
         (pod.uid, pod.labels) = ("new".to_owned(), parse_labels(new_pod));

@@ -66,17 +66,17 @@ pub fn record_terminations(
     *terminations != before
 }
 
-/// Marks exceeded grace periods as known to the user. A user who resumes the operation has seen the
-/// refusal, or reads it in the plan.
+/// Marks the pods that exceeded their grace period as known to the user. Called on resume, when the
+/// user has either seen the refusal about them or sees them in the new plan.
 pub fn acknowledge_killed_pods(memo: &mut Memo) {
     for termination in memo.pod_terminations.values_mut() {
         termination.is_acknowledged |= termination.has_exceeded_grace_period();
     }
 }
 
-/// Returns `decision`, or a refusal if it would stop another pod although one was killed at the end
-/// of its grace period and the user does not know that yet. `pending_pods` are the pods still to be
-/// stopped, the next one first.
+/// Replaces `decision` with a refusal if it would stop another pod after an earlier pod was killed
+/// at the end of its grace period. Once the user has acknowledged that kill, only a note is added
+/// to the plan. `pending_pods` are the pods still to be stopped, in order.
 pub fn apply_grace_period_check(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -124,7 +124,7 @@ fn exceeded_grace_refusal(
     let pod = &termination.pod;
     let summary = format!(
         "{pod} {}, so {} is not stopped yet",
-        termination.describe_overrun(),
+        termination.describe_grace_period_overrun(),
         snapshot.pod_name(next)
     );
 
@@ -150,7 +150,8 @@ fn exceeded_grace_refusal(
         .suggest_plugin(&format!("operation resume {name}"))
 }
 
-/// The plan's note on how long the next pods may take to stop, and how long the first ones took.
+/// A note for the plan about how long the remaining pods may take to stop, and how long the pods
+/// replaced so far took.
 fn grace_period_note(snapshot: &Snapshot, memo: &Memo, pending_pods: &[Ordinal]) -> Option<String> {
     let pods = pending_pods
         .iter()
@@ -169,7 +170,7 @@ fn grace_period_note(snapshot: &Snapshot, memo: &Memo, pending_pods: &[Ordinal])
         return Some(format!(
             "{} {}: another server that takes as long to stop is killed, too.",
             termination.pod,
-            termination.describe_overrun()
+            termination.describe_grace_period_overrun()
         ));
     }
 
@@ -225,7 +226,7 @@ pub fn termination_remark(memo: &Memo) -> Option<String> {
         return Some(format!(
             "{} {} (terminationGracePeriodSeconds). Kubernetes kills a server then: see {code}.",
             termination.pod,
-            termination.describe_overrun()
+            termination.describe_grace_period_overrun()
         ));
     }
 

@@ -61,7 +61,8 @@ pub struct Upgrade {
     pub from: RolloutSettings,
     /// The desired image and partition.
     pub to: RolloutSettings,
-    pub formation: ExpectedTopology,
+    #[serde(rename = "formation")]
+    pub topology: ExpectedTopology,
     /// The update strategy that mariadb-operator had before the upgrade.
     #[serde(default)]
     #[serde(rename = "strategy")]
@@ -76,14 +77,16 @@ pub struct Upgrade {
     /// The version that each server ran before the upgrade.
     #[serde(rename = "before")]
     pub original_versions: BTreeMap<Ordinal, Version>,
-    /// The result of starting the image in a pod of its own. `None`: not tried yet.
+    /// The result of test-starting the new image in a helper pod. `None` until that test has run.
     #[serde(default)]
     #[serde(rename = "tried")]
-    pub image_trial: Option<ImageTestResult>,
-    /// `status.updateRevision` with the image in the template, once it was seen.
+    pub image_test_result: Option<ImageTestResult>,
+    /// The StatefulSet's `status.updateRevision` for the pod template with the new image. `None`
+    /// until it has been observed.
     #[serde(default)]
     pub revision: Option<String>,
-    /// The switchover in progress. Until it is complete, `formation` has the old primary.
+    /// The switchover in progress, if any. `topology` keeps naming the old primary until the
+    /// switchover is complete.
     #[serde(default, rename = "handover")]
     pub primary_move: Option<PrimaryMove>,
     /// Every combination of image and partition that this operation may have written.
@@ -92,21 +95,22 @@ pub struct Upgrade {
     /// Members whose system tables were converted.
     #[serde(default)]
     #[serde(rename = "converted")]
-    pub converted_members: BTreeSet<Ordinal>,
+    pub members_with_upgraded_tables: BTreeSet<Ordinal>,
     /// The only server, if it accepted writes when the operation began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub single_writer: Option<Ordinal>,
+    #[serde(rename = "singleWriter")]
+    pub writable_standalone_server: Option<Ordinal>,
     #[serde(default, skip_serializing_if = "AddedPodLabels::is_empty")]
     pub labels: AddedPodLabels,
 }
 
 impl Upgrade {
     fn primary_to_restore(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
-        RestartedPrimary::from_topology(snapshot, self.formation, self.single_writer)
+        RestartedPrimary::from_topology(snapshot, self.topology, self.writable_standalone_server)
     }
 
-    /// The primary, once the partition has released its pod, or the pod was replaced. During a
-    /// switchover it is read-only on purpose.
+    /// The primary to make writable again, returned only once the replacement of its pod has begun.
+    /// Returns `None` during a switchover, when the primary is read-only on purpose.
     fn restarted_primary(
         &self,
         snapshot: &Snapshot,
@@ -126,14 +130,14 @@ impl Upgrade {
 
     /// The version of the image, as its server reports it, or else from its tag.
     fn target_version(&self) -> Option<Version> {
-        match &self.image_trial {
+        match &self.image_test_result {
             Some(ImageTestResult::Version(version)) => Some(version.clone()),
             _ => version_from_image_tag(&self.to.image),
         }
     }
 
-    /// Whether a replaced pod must not return to its old image (safety D4). If the version is
-    /// unknown, it must not.
+    /// Whether upgraded pods must not be rolled back to the old image, for example because the
+    /// release series changes (safety D4). Also true if the new version is unknown.
     fn is_irreversible(&self) -> bool {
         let Some(version) = self.target_version() else {
             return true;
@@ -213,11 +217,11 @@ pub fn begin_upgrade(
     }
 
     let broken = pods_failing_to_start(snapshot, &outdated);
-    let formation = match ExpectedTopology::from_snapshot(snapshot, "upgrade", &broken) {
+    let topology = match ExpectedTopology::from_snapshot(snapshot, "upgrade", &broken) {
         Ok(formation) => formation,
         Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
     };
-    if let Err(why) = formation.verify_healthy(snapshot, &broken) {
+    if let Err(why) = topology.verify_healthy(snapshot, &broken) {
         let summary = format!("{} is not healthy, so no pod of it is replaced", set.name);
         let refusal = Refusal::new(&rules::UNHEALTHY_FOR_RESTART, summary)
             .into_transient()
@@ -226,7 +230,7 @@ pub fn begin_upgrade(
         return Ok(BeginDecision::Refuse(refusal));
     }
     if let Some(refusal) =
-        pods::pod_replacement_refusal(snapshot, &formation, &outdated, &broken, &to)
+        pods::pod_replacement_refusal(snapshot, &topology, &outdated, &broken, &to)
     {
         return Ok(BeginDecision::Refuse(refusal));
     }
@@ -248,21 +252,21 @@ pub fn begin_upgrade(
         original_strategy: from.operator_strategy.clone(),
         from,
         to,
-        formation,
+        topology,
         allows_lts_skip: request.allows_lts_skip,
         pods_to_replace: outdated.into_iter().collect(),
         original_versions,
-        image_trial: None,
+        image_test_result: None,
         revision: None,
         primary_move: None,
-        converted_members: BTreeSet::new(),
-        single_writer: single_writable_server(snapshot, formation),
+        members_with_upgraded_tables: BTreeSet::new(),
+        writable_standalone_server: single_writable_server(snapshot, topology),
         labels: AddedPodLabels::from_snapshot(snapshot),
     };
 
     // The version in the tag suffices for a refusal. The server in the image is asked for its
     // version before anything is changed.
-    if let Some(refusal) = versions::image_refusal(snapshot, &upgrade) {
+    if let Some(refusal) = versions::unsuitable_image_refusal(snapshot, &upgrade) {
         return Ok(BeginDecision::Refuse(refusal));
     }
 
@@ -336,7 +340,7 @@ impl Procedure for Upgrade {
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
-        _stopped: Option<&ClusterStopRecord>,
+        _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
         let completion = OperationSummary::new(upgrade_completion_message(snapshot, self));
         let set = &snapshot.objects.stateful_set;
@@ -381,8 +385,8 @@ impl Procedure for Upgrade {
         }
 
         let primary = self.restarted_primary(snapshot, begun_steps);
-        let mut steps = self.labels.correction_steps(snapshot);
-        steps.extend(primary.and_then(|primary| primary.correction_step(snapshot)));
+        let mut steps = self.labels.steps_to_restore_labels(snapshot);
+        steps.extend(primary.and_then(|primary| primary.make_writable_step_if_needed(snapshot)));
         steps
     }
 
@@ -402,8 +406,8 @@ impl Procedure for Upgrade {
     }
 
     fn interrupts_writes(&self) -> bool {
-        self.formation.primary().is_some()
-            || self.single_writer.is_some()
+        self.topology.primary().is_some()
+            || self.writable_standalone_server.is_some()
             || !self.labels.is_empty()
     }
 
@@ -412,12 +416,12 @@ impl Procedure for Upgrade {
     }
 
     fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
-        still_read_only_note(snapshot, self.formation)
+        still_read_only_note(snapshot, self.topology)
             .into_iter()
             .collect()
     }
 
-    fn verify_two_checks(
+    fn verify_stable_between(
         &self,
         first: &Snapshot,
         second: &Snapshot,
@@ -430,24 +434,24 @@ impl Procedure for Upgrade {
             Some(primary_move) if primary_move.has_promotion_begun(second) => return Ok(()),
             Some(primary_move) => primary_move.ensure_no_new_writes(first, second)?,
             // Replicas may be unable to catch up until the primary has its label.
-            None if !self.labels.correction_steps(second).is_empty() => return Ok(()),
+            None if !self.labels.steps_to_restore_labels(second).is_empty() => return Ok(()),
             None if self
                 .primary_to_restore(second)
-                .and_then(|primary| primary.correction_step(second))
+                .and_then(|primary| primary.make_writable_step_if_needed(second))
                 .is_some() =>
             {
                 return Ok(());
             }
             None => {}
         }
-        self.formation.verify_two_checks(first, second)
+        self.topology.verify_stable_between(first, second)
     }
 
     fn revert_after_timeout(
         &self,
         snapshot: &Snapshot,
         _memo: &Memo,
-        _begun: &[StartedStep],
+        _started_steps: &[StartedStep],
     ) -> Option<Step> {
         let (from, to) = partition_change_after_timeout(snapshot, self)?;
         let description =
@@ -493,15 +497,15 @@ impl Procedure for Upgrade {
         }
     }
 
-    fn record_result(&mut self, action: &Action, learned: &ActionResults, _aborting: bool) {
+    fn record_result(&mut self, action: &Action, results: &ActionResults, _aborting: bool) {
         match action {
             Action::SetRollout { to, .. } => self.written_rollouts = vec![to.clone()],
-            Action::TestImage { .. } => self.image_trial.clone_from(&learned.image_test),
+            Action::TestImage { .. } => self.image_test_result.clone_from(&results.image_test),
             Action::BeginPrimaryMove { primary_move } => {
                 self.primary_move = Some(primary_move.clone());
             }
             Action::OperatorSwitchover { to: primary } => {
-                self.formation = ExpectedTopology::Replication {
+                self.topology = ExpectedTopology::Replication {
                     primary: *primary,
                     was_writable: true,
                 }
@@ -510,20 +514,25 @@ impl Procedure for Upgrade {
                 ordinal: primary, ..
             } => {
                 self.primary_move = None;
-                self.formation = ExpectedTopology::Replication {
+                self.topology = ExpectedTopology::Replication {
                     primary: *primary,
                     was_writable: true,
                 };
             }
             Action::UpgradeSystemTables { ordinal } => {
-                self.converted_members.insert(*ordinal);
+                self.members_with_upgraded_tables.insert(*ordinal);
             }
             _ => {}
         }
     }
 
-    /// An image that another client has set is not adopted.
-    fn adopt_external_changes(&mut self, snapshot: &Snapshot, _begun: &[StartedStep]) -> bool {
+    /// Accepts a partition that another client has set, provided that the image is still the
+    /// upgrade's old or new one.
+    fn adopt_external_changes(
+        &mut self,
+        snapshot: &Snapshot,
+        _started_steps: &[StartedStep],
+    ) -> bool {
         if let Some(current) = RolloutSettings::from_snapshot(snapshot)
             .filter(|current| current.image == self.to.image || current.image == self.from.image)
         {
@@ -543,7 +552,7 @@ fn decide_upgrade(snapshot: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result
     if let Some(decision) = check_stateful_set_unchanged(snapshot, memo, upgrade) {
         return Ok(decision);
     }
-    if let Some(refusal) = versions::image_refusal(snapshot, upgrade)
+    if let Some(refusal) = versions::unsuitable_image_refusal(snapshot, upgrade)
         .or_else(|| pods::replaced_pod_refusal(snapshot, upgrade))
     {
         return Ok(Decision::Refuse(refusal));
@@ -551,7 +560,7 @@ fn decide_upgrade(snapshot: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result
 
     let outdated = outdated_pods(snapshot, &upgrade.to);
     let mut steps = Vec::new();
-    if upgrade.image_trial.is_none() && !outdated.is_empty() {
+    if upgrade.image_test_result.is_none() && !outdated.is_empty() {
         let description = format!(
             "start {} in a pod without volumes, to check that it can be pulled and to read its version",
             upgrade.to.image
@@ -566,14 +575,14 @@ fn decide_upgrade(snapshot: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result
         ));
     }
 
-    let restarted: BTreeSet<Ordinal> = upgrade
+    let replaced_pods: BTreeSet<Ordinal> = upgrade
         .pods_to_replace
         .iter()
         .copied()
         .filter(|ordinal| !outdated.contains(ordinal))
         .collect();
     if let Some(refusal) =
-        refuse_if_bootstrapped_alone(snapshot, |ordinal| restarted.contains(ordinal))
+        refuse_if_bootstrapped_alone(snapshot, |ordinal| replaced_pods.contains(ordinal))
     {
         return Ok(Decision::Refuse(refusal));
     }
@@ -583,8 +592,8 @@ fn decide_upgrade(snapshot: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result
         snapshot,
         upgrade,
         target: &upgrade.to,
-        outdated: outdated.clone(),
-        restarted,
+        outdated_pods: outdated.clone(),
+        replaced_pods,
         is_forward: true,
         primary_move,
     };
@@ -594,8 +603,8 @@ fn decide_upgrade(snapshot: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result
     ))
 }
 
-/// The steps of an abort, which restore the old image and partition, also for the pods that were
-/// replaced.
+/// Plans the abort of an upgrade. It restores the old image and partition, and rolls back the pods
+/// that were already replaced.
 fn plan_upgrade_abort(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -654,7 +663,7 @@ fn plan_upgrade_abort(
     let primary = upgrade
         .restarted_primary(snapshot, begun_steps)
         .map(|primary| primary.0);
-    let restarted = set
+    let replaced_pods = set
         .desired_ordinals()
         .filter(|ordinal| {
             outdated.contains(ordinal) || was_reverted(ordinal) || primary == Some(*ordinal)
@@ -665,8 +674,8 @@ fn plan_upgrade_abort(
         snapshot,
         upgrade,
         target: &upgrade.from,
-        outdated: outdated.clone(),
-        restarted,
+        outdated_pods: outdated.clone(),
+        replaced_pods,
         is_forward: false,
         primary_move: None,
     };
@@ -748,9 +757,9 @@ fn check_stateful_set_unchanged(
     )
 }
 
-/// The change after a timeout that holds back the pods that were not replaced yet: otherwise they
-/// might be replaced later, while no command checks the cluster (safety B7). `None`: they are held
-/// back already.
+/// The change, as `(from, to)`, that raises the partition after a timeout so that no more pods are
+/// replaced. Otherwise Kubernetes might replace them later, when no command is checking the cluster
+/// (safety B7). Returns `None` if the partition is already high enough.
 fn partition_change_after_timeout(
     snapshot: &Snapshot,
     upgrade: &Upgrade,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::operation::checks::expected_topology::{
-    ExpectedTopology, POD_RETURN_TIMEOUT, permanent_start_failure,
+    ExpectedTopology, POD_STARTUP_TIMEOUT, permanent_start_failure,
 };
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::waiting::{
@@ -30,10 +30,10 @@ pub struct UpgradePlanner<'a> {
     pub upgrade: &'a Upgrade,
     pub target: &'a RolloutSettings,
     /// The pods that do not match `target` yet.
-    pub outdated: Vec<Ordinal>,
-    /// The pods that have been replaced so far. After its restart, a primary among them is
-    /// read-only or writable as its configuration says.
-    pub restarted: BTreeSet<Ordinal>,
+    pub outdated_pods: Vec<Ordinal>,
+    /// The pods that have been replaced so far. If the primary is one of them, its `read_only`
+    /// setting has been reset to the configured value.
+    pub replaced_pods: BTreeSet<Ordinal>,
     /// `true` in an upgrade, and `false` in its abort.
     pub is_forward: bool,
     /// The switchover in progress.
@@ -55,14 +55,14 @@ impl UpgradePlanner<'_> {
         let Self {
             snapshot, upgrade, ..
         } = *self;
-        let broken = pods_failing_to_start(snapshot, &self.outdated);
-        let was_restarted = |ordinal: &Ordinal| self.restarted.contains(ordinal);
+        let broken = pods_failing_to_start(snapshot, &self.outdated_pods);
+        let was_restarted = |ordinal: &Ordinal| self.replaced_pods.contains(ordinal);
         let restarted_primary = upgrade
             .primary_to_restore(snapshot)
             .filter(|primary| was_restarted(&primary.0));
-        let correction = (upgrade.labels.correction_steps(snapshot).into_iter().next())
-            .or_else(|| restarted_primary?.correction_step(snapshot))
-            .or_else(|| upgrade.formation.correction_step(snapshot, was_restarted));
+        let correction = (upgrade.labels.steps_to_restore_labels(snapshot).into_iter().next())
+            .or_else(|| restarted_primary?.make_writable_step_if_needed(snapshot))
+            .or_else(|| upgrade.topology.settings_correction_step(snapshot, was_restarted));
         if let Some(step) = correction {
             return Decision::Proceed(Plan {
                 steps: vec![step],
@@ -70,13 +70,13 @@ impl UpgradePlanner<'_> {
             });
         }
 
-        if let Err(why) = upgrade.formation.verify_healthy(snapshot, &broken) {
-            return wait_decision(why, POD_RETURN_TIMEOUT);
+        if let Err(why) = upgrade.topology.verify_healthy(snapshot, &broken) {
+            return wait_decision(why, POD_STARTUP_TIMEOUT);
         }
 
-        let primary = upgrade.formation.primary().filter(|_| self.is_forward);
+        let primary = upgrade.topology.primary().filter(|_| self.is_forward);
         let Some((from, to)) = primary
-            .and_then(|primary| pods::required_switchover(snapshot, primary, &self.outdated))
+            .and_then(|primary| pods::required_switchover(snapshot, primary, &self.outdated_pods))
         else {
             return self.plan_pod_replacements(steps);
         };
@@ -102,8 +102,8 @@ impl UpgradePlanner<'_> {
         }
     }
 
-    /// The refusal if a switchover is required while a replica does not start: every server has to
-    /// replicate from the new primary.
+    /// The refusal because the upgrade needs a switchover, but the replica `broken` cannot start.
+    /// The switchover requires every server to replicate from the new primary.
     fn broken_replica_refusal(&self, broken: Ordinal, from: Ordinal) -> Refusal {
         let snapshot = self.snapshot;
         let name = &self.snapshot.target.name;
@@ -127,18 +127,18 @@ impl UpgradePlanner<'_> {
 
     /// Appends the steps that follow the switchover to `steps`.
     fn plan_after_switchover(&self, primary_move: &PrimaryMove, steps: Vec<Step>) -> Decision {
-        let formation = ExpectedTopology::Replication {
+        let topology = ExpectedTopology::Replication {
             primary: primary_move.to,
             was_writable: true,
         };
         let upgrade = &Upgrade {
-            formation,
+            topology,
             ..self.upgrade.clone()
         };
         let planner = UpgradePlanner {
             upgrade,
-            outdated: self.outdated.clone(),
-            restarted: self.restarted.clone(),
+            outdated_pods: self.outdated_pods.clone(),
+            replaced_pods: self.replaced_pods.clone(),
             primary_move: None,
             ..*self
         };
@@ -164,7 +164,7 @@ impl UpgradePlanner<'_> {
             return wait_decision("the update strategy was changed", CONVERGENCE_TIMEOUT);
         };
 
-        let broken = pods_failing_to_start(snapshot, &self.outdated);
+        let broken = pods_failing_to_start(snapshot, &self.outdated_pods);
         let mut partition = current.partition;
         if current.image != target.image {
             partition = if self.is_forward {
@@ -178,19 +178,19 @@ impl UpgradePlanner<'_> {
                 &target.with_partition(partition),
             ));
         } else if let Some(decision) = self
-            .wait_for_released_pod(&current, &broken)
+            .wait_for_pending_pod_replacement(&current, &broken)
             .filter(|_| steps.is_empty())
         {
             return decision;
         }
 
         steps.extend(
-            self.servers_to_convert()
-                .map(|ordinal| convert_tables_step(snapshot, ordinal)),
+            self.servers_needing_table_upgrade()
+                .map(|ordinal| upgrade_system_tables_step(snapshot, ordinal)),
         );
-        let mut formation = upgrade.formation;
-        let mut remaining = self.outdated.clone();
-        for ordinal in &self.outdated {
+        let mut formation = upgrade.topology;
+        let mut remaining = self.outdated_pods.clone();
+        for ordinal in &self.outdated_pods {
             if let Some((new_formation, step)) =
                 formation.operator_switchover_before_stop(snapshot, *ordinal, &remaining)
             {
@@ -202,7 +202,7 @@ impl UpgradePlanner<'_> {
         }
 
         // Nothing was changed yet, so the operator still has its own update strategy.
-        let last_written = if self.outdated.is_empty() && current.image == target.image {
+        let last_written = if self.outdated_pods.is_empty() && current.image == target.image {
             current.clone()
         } else {
             target.with_partition(partition)
@@ -212,29 +212,30 @@ impl UpgradePlanner<'_> {
         }
 
         let first = self
-            .outdated
+            .outdated_pods
             .first()
             .filter(|first| !broken.contains(first));
-        match first.and_then(|first| upgrade.formation.reason_not_to_stop(snapshot, *first)) {
+        match first.and_then(|first| upgrade.topology.reason_not_to_stop(snapshot, *first)) {
             Some(why)
                 if matches!(
                     steps.first().map(|step| &step.action),
                     Some(Action::SetRollout { .. })
                 ) =>
             {
-                wait_decision(why, POD_RETURN_TIMEOUT)
+                wait_decision(why, POD_STARTUP_TIMEOUT)
             }
             _ if steps.is_empty() => Decision::Done,
             _ => Decision::Proceed(Plan {
                 steps,
-                notes: pods::upgrade_notes(snapshot, upgrade, &self.outdated),
+                notes: pods::upgrade_notes(snapshot, upgrade, &self.outdated_pods),
                 ..Plan::default()
             }),
         }
     }
 
-    /// The wait if the partition has released a pod that the controller has not replaced yet.
-    fn wait_for_released_pod(
+    /// Decides to wait if the partition already allows a pod to be replaced, but Kubernetes has not
+    /// replaced it yet.
+    fn wait_for_pending_pod_replacement(
         &self,
         current: &RolloutSettings,
         broken: &BTreeSet<Ordinal>,
@@ -244,7 +245,7 @@ impl UpgradePlanner<'_> {
         };
         // Kubernetes might never replace a pod that does not start.
         let ordinal = self
-            .outdated
+            .outdated_pods
             .iter()
             .filter(is_released)
             .find(|ordinal| !broken.contains(ordinal))?;
@@ -292,25 +293,25 @@ impl UpgradePlanner<'_> {
             steps.push(delete_broken_pod_step(snapshot, ordinal));
         }
 
-        steps.extend(upgrade.labels.planned_step(snapshot, ordinal));
+        steps.extend(upgrade.labels.planned_label_step(snapshot, ordinal));
         if is_forward {
-            steps.extend(forecast_conversion_step(snapshot, upgrade, ordinal));
+            steps.extend(forecast_table_upgrade_step(snapshot, upgrade, ordinal));
         }
         if let Some(primary) = upgrade
             .primary_to_restore(snapshot)
             .filter(|primary| primary.0 == ordinal)
         {
-            steps.push(primary.planned_step(snapshot));
+            steps.push(primary.planned_make_writable_step(snapshot));
         }
 
         partition.min(index)
     }
 
-    /// The servers of the new series whose system tables are of an older one.
-    fn servers_to_convert(&self) -> impl Iterator<Item = Ordinal> {
+    /// The upgraded servers whose system tables still have the format of an older release series.
+    fn servers_needing_table_upgrade(&self) -> impl Iterator<Item = Ordinal> {
         let set = &self.snapshot.objects.stateful_set;
         set.desired_ordinals().filter(|ordinal| {
-            self.is_forward && needs_table_conversion(self.snapshot, self.upgrade, *ordinal)
+            self.is_forward && needs_system_table_upgrade(self.snapshot, self.upgrade, *ordinal)
         })
     }
 }
@@ -326,7 +327,7 @@ fn primary_not_last_refusal(
     let new = snapshot.pod_name(to);
     let name = &snapshot.target.name;
     let refusal = match obstacle {
-        PromotionObstacle::StartsWritable(_) => {
+        PromotionObstacle::OldPrimaryStartsWritable(_) => {
             let summary =
                 format!("{old} would become a replica, and would accept writes after its restart");
             Refusal::new(&rules::REPLICA_RESTARTS_WRITABLE, summary)
@@ -410,7 +411,7 @@ fn replace_pod_step(
     to: RolloutSettings,
 ) -> Step {
     let pod = snapshot.pod_name(ordinal);
-    let wait_condition = match upgrade.formation {
+    let wait_condition = match upgrade.topology {
         ExpectedTopology::Galera { .. } => {
             "until it is Synced again in one component with all others"
         }
@@ -420,7 +421,7 @@ fn replace_pod_step(
         ExpectedTopology::Replication { .. } | ExpectedTopology::ExternalPrimary => {
             "until it replicates from the primary again and has caught up"
         }
-        ExpectedTopology::SingleServer | ExpectedTopology::OnlyPod { .. } => {
+        ExpectedTopology::SingleServer | ExpectedTopology::UnknownWithServerDown { .. } => {
             "until it accepts connections again; no client can connect until then"
         }
     };
@@ -445,8 +446,8 @@ pub fn replace_step_id(snapshot: &Snapshot, ordinal: Ordinal) -> String {
     format!("replace {}", snapshot.pod_name(ordinal))
 }
 
-/// The step that deletes a pod that does not start. With `OrderedReady`, Kubernetes would not
-/// replace a pod that is not Ready, but wait for it forever (safety D3).
+/// The step that deletes a pod whose server cannot start. With `OrderedReady`, Kubernetes would
+/// wait forever for that pod to become Ready instead of replacing it (safety D3).
 fn delete_broken_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
     let pod = snapshot.pod_name(ordinal);
     let description = format!(
@@ -491,11 +492,11 @@ fn final_partition_step(snapshot: &Snapshot, from: RolloutSettings, to: RolloutS
     )
 }
 
-/// Whether the server's system tables are of an older series. Every member has its own, because
-/// their conversion is neither replicated nor logged.
-fn needs_table_conversion(snapshot: &Snapshot, upgrade: &Upgrade, ordinal: Ordinal) -> bool {
+/// Whether this server's system tables still have the format of an older release series. Each
+/// server has to upgrade its own, because the change is neither replicated nor logged.
+fn needs_system_table_upgrade(snapshot: &Snapshot, upgrade: &Upgrade, ordinal: Ordinal) -> bool {
     let Some(server) = responding_server(snapshot, ordinal)
-        .filter(|_| !upgrade.converted_members.contains(&ordinal))
+        .filter(|_| !upgrade.members_with_upgraded_tables.contains(&ordinal))
     else {
         return false;
     };
@@ -519,7 +520,7 @@ fn needs_table_conversion(snapshot: &Snapshot, upgrade: &Upgrade, ordinal: Ordin
             })
 }
 
-fn convert_tables_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
+fn upgrade_system_tables_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
     let pod = snapshot.pod_name(ordinal);
     let description = format!(
         "convert the system tables of {pod} (mariadb-upgrade), as every server of a new series requires"
@@ -532,7 +533,7 @@ fn convert_tables_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
     .into_irreversible()
 }
 
-fn forecast_conversion_step(
+fn forecast_table_upgrade_step(
     snapshot: &Snapshot,
     upgrade: &Upgrade,
     ordinal: Ordinal,
@@ -545,5 +546,5 @@ fn forecast_conversion_step(
             .is_some_and(|(original_version, new_version)| {
                 new_version.series() == original_version.series()
             });
-    (!is_same_series).then(|| convert_tables_step(snapshot, ordinal))
+    (!is_same_series).then(|| upgrade_system_tables_step(snapshot, ordinal))
 }

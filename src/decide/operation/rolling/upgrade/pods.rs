@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::data_volume::data_node;
+use crate::decide::data_volume::node_holding_data;
 use crate::decide::exit::database_container;
 use crate::decide::finding::Severity;
 use crate::decide::manager::rollout::RolloutSettings;
@@ -48,7 +48,8 @@ pub fn template_image(snapshot: &Snapshot) -> &str {
     &snapshot.objects.stateful_set.layout.image
 }
 
-/// The pods that `target` covers and that do not match it yet, the highest ordinal first.
+/// The pods at or above the partition of `target` that still have to be replaced, the highest
+/// ordinal first.
 pub fn outdated_pods(snapshot: &Snapshot, target: &RolloutSettings) -> Vec<Ordinal> {
     let set = &snapshot.objects.stateful_set;
     let current_partition =
@@ -80,8 +81,8 @@ pub fn outdated_pods(snapshot: &Snapshot, target: &RolloutSettings) -> Vec<Ordin
     outdated
 }
 
-/// The `outdated` pods that were created from a newer template than the others and do not start.
-/// Another image may correct that.
+/// The pods in `outdated` that already have a newer pod template than the rest and cannot start. An
+/// upgrade to another image may fix them.
 pub fn pods_failing_to_start(snapshot: &Snapshot, outdated: &[Ordinal]) -> BTreeSet<Ordinal> {
     let has_newer_revision = |ordinal: &Ordinal| {
         let pod = snapshot
@@ -131,9 +132,9 @@ pub fn pods_with_new_image(snapshot: &Snapshot, upgrade: &Upgrade) -> Vec<Ordina
     replaced
 }
 
-/// The partition that holds back all pods, except one that does not start. Below the partition,
-/// that pod would be created again from the old revision, on data that a newer server may have
-/// opened.
+/// The partition with which an upgrade starts. Normally it holds back all pods. If one pod already
+/// has a newer template and cannot start, that pod is not held back: it would otherwise be
+/// recreated with the old image, on data that a newer server may have opened.
 pub fn initial_partition(
     snapshot: &Snapshot,
     broken: &BTreeSet<Ordinal>,
@@ -158,15 +159,16 @@ pub fn initial_partition(
     }
 }
 
-/// Whether `target` has the image of the pods that were not replaced.
+/// Whether the image of `target` is the one that the pods not yet updated still run, so that the
+/// rollout is a rollback.
 fn returns_to_old_image(snapshot: &Snapshot, target: &RolloutSettings) -> bool {
     snapshot.expected_members().any(|(ordinal, _)| {
         !has_update_revision(snapshot, ordinal) && runs_image(snapshot, ordinal, &target.image)
     })
 }
 
-/// Refuses if `status` reports an error although all members are healthy, such as a full volume or
-/// a bootstrap switch (safety D4).
+/// Refuses an upgrade if `status` reports any error, such as a full volume or a setting that forces
+/// a bootstrap, even though all members are healthy (safety D4).
 pub fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     let verdict = compute_verdict(snapshot);
     let mut errors = verdict.findings.iter().filter(|finding| {
@@ -190,9 +192,9 @@ pub fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     )
 }
 
-/// The switchover that a plain StatefulSet needs before the first pod is replaced: from the primary
-/// to the lowest ordinal. A primary must not be newer than its replicas, and the highest ordinal is
-/// replaced first (safety D3).
+/// The switchover needed before the first pod is upgraded in a cluster without an operator, as
+/// `(current primary, lowest ordinal)`. A primary must not be newer than its replicas, and
+/// Kubernetes replaces the lowest ordinal last (safety D3).
 pub fn required_switchover(
     snapshot: &Snapshot,
     primary: Ordinal,
@@ -208,7 +210,7 @@ pub fn required_switchover(
         ordinal < primary
             && (outdated.contains(&ordinal) || !has_update_revision(snapshot, ordinal))
     };
-    let is_required = !manager::manager_sets_roles(snapshot)
+    let is_required = !manager::operator_manages_roles(snapshot)
         && outdated.contains(&primary)
         && snapshot
             .objects
@@ -222,7 +224,7 @@ pub fn required_switchover(
 /// again.
 pub fn pod_replacement_refusal(
     snapshot: &Snapshot,
-    formation: &ExpectedTopology,
+    topology: &ExpectedTopology,
     outdated: &[Ordinal],
     broken: &BTreeSet<Ordinal>,
     target: &RolloutSettings,
@@ -230,7 +232,7 @@ pub fn pod_replacement_refusal(
     let set = &snapshot.objects.stateful_set;
     let name = &set.name;
     if let Some(refusal) =
-        writable_replicas::refuse_if_replica_turns_writable(snapshot, *formation, outdated)
+        writable_replicas::refuse_if_replica_turns_writable(snapshot, *topology, outdated)
     {
         return Some(refusal);
     }
@@ -283,7 +285,8 @@ pub fn pod_replacement_refusal(
                 .iter()
                 .find(|node| Some(&node.name) == pod.node.as_ref() && node.is_cordoned)?;
             let pinned_claim = snapshot.objects.claims.known().ok()?.iter().find(|claim| {
-                pod.claim_names.contains(&claim.name) && data_node(snapshot, claim).is_some()
+                pod.claim_names.contains(&claim.name)
+                    && node_holding_data(snapshot, claim).is_some()
             })?;
             let summary = format!(
                 "{} could not start again: its node {} is cordoned, and its volume may be there",
@@ -300,8 +303,8 @@ pub fn pod_replacement_refusal(
         })
 }
 
-/// The refusal if a replaced pod does not start, or has another version than the image had when it
-/// was tried.
+/// Refuses to continue if an upgraded pod cannot start, or runs a different version than the new
+/// image reported in its test before the upgrade.
 pub fn replaced_pod_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
     let set = &snapshot.objects.stateful_set;
     let name = &set.name;
@@ -332,7 +335,7 @@ pub fn replaced_pod_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Re
         return Some(refusal.suggest_plugin(&format!("upgrade {name} --image ANOTHER")));
     }
 
-    let Some(ImageTestResult::Version(version)) = &upgrade.image_trial else {
+    let Some(ImageTestResult::Version(version)) = &upgrade.image_test_result else {
         return None;
     };
     let with_other_version = |ordinal: Ordinal| {
@@ -371,7 +374,7 @@ pub fn upgrade_notes(snapshot: &Snapshot, upgrade: &Upgrade, outdated: &[Ordinal
     }
     notes.extend(versions::other_containers_note(snapshot, upgrade));
     notes.extend(versions::gtid_reset_note(snapshot, upgrade, outdated));
-    if upgrade.is_irreversible() && upgrade.image_trial.is_none() {
+    if upgrade.is_irreversible() && upgrade.image_test_result.is_none() {
         notes.push(
             "`operation abort` cannot revert these steps. Within a series, `upgrade --image` with the old image can; after a server of a \
              newer series has opened the data, nothing can."
@@ -399,13 +402,13 @@ pub fn upgrade_notes(snapshot: &Snapshot, upgrade: &Upgrade, outdated: &[Ordinal
 
     notes.extend(
         upgrade
-            .formation
+            .topology
             .operator_switchover_warning(snapshot, outdated),
     );
-    notes.extend(outside_replicas_note(snapshot, upgrade, outdated));
+    notes.extend(external_replicas_note(snapshot, upgrade, outdated));
     notes.extend(writable_replicas::writable_replicas_note(
         snapshot,
-        upgrade.formation,
+        upgrade.topology,
     ));
     notes.extend(rejoin_note(snapshot, outdated, crosses_series));
     if let Some(probe) = &set.layout.liveness_probe
@@ -420,15 +423,15 @@ pub fn upgrade_notes(snapshot: &Snapshot, upgrade: &Upgrade, outdated: &[Ordinal
     notes
 }
 
-/// The note about replicas outside of this StatefulSet, which are not checked, and must not be
-/// older than their primary.
-fn outside_replicas_note(
+/// A note that replicas outside this StatefulSet must not be older than their primary, and that the
+/// plugin does not check them.
+fn external_replicas_note(
     snapshot: &Snapshot,
     upgrade: &Upgrade,
     outdated: &[Ordinal],
 ) -> Option<String> {
     let primary = upgrade
-        .formation
+        .topology
         .primary()
         .filter(|primary| outdated.contains(primary))?;
     let replicas = external_replica_count(snapshot, primary);

@@ -12,7 +12,7 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::procedure::Procedure;
 use crate::model::fact::Fact;
 use crate::model::kubernetes::UpdateStrategy;
-use crate::model::manager::Manager;
+use crate::model::manager::ClusterManager;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
@@ -45,19 +45,19 @@ fn upgrade_between(before: [&str; 3], to: &str) -> Upgrade {
     Upgrade {
         from: rollout_of("db:old", 0),
         to: rollout_of("db:new", 0),
-        formation: ExpectedTopology::Galera {
+        topology: ExpectedTopology::Galera {
             state_uuid: Uuid::nil(),
         },
         original_strategy: None,
         allows_lts_skip: false,
         pods_to_replace: BTreeSet::new(),
         original_versions,
-        image_trial: Some(ImageTestResult::Version(parse_version(to))),
+        image_test_result: Some(ImageTestResult::Version(parse_version(to))),
         revision: None,
         primary_move: None,
         written_rollouts: vec![rollout_of("db:old", 0)],
-        converted_members: BTreeSet::new(),
-        single_writer: None,
+        members_with_upgraded_tables: BTreeSet::new(),
+        writable_standalone_server: None,
         labels: super::AddedPodLabels::default(),
     }
 }
@@ -66,7 +66,7 @@ fn upgrade_between(before: [&str; 3], to: &str) -> Upgrade {
 fn no_series_is_skipped_and_none_is_downgraded() {
     let snapshot = healthy_galera();
     let code = |upgrade: &Upgrade| {
-        versions::image_refusal(&snapshot, upgrade).map_or("", |refusal| refusal.rule.code)
+        versions::unsuitable_image_refusal(&snapshot, upgrade).map_or("", |refusal| refusal.rule.code)
     };
     for (before, to, expected, expected_irreversible) in [
         (["11.8.5"; 3], "11.8.6", "", false),
@@ -86,7 +86,7 @@ fn no_series_is_skipped_and_none_is_downgraded() {
         );
 
         // Only in a Galera cluster do two versions replicate with each other in both directions.
-        for formation in [
+        for topology in [
             ExpectedTopology::SingleServer,
             ExpectedTopology::Replication {
                 primary: Ordinal(0),
@@ -94,7 +94,7 @@ fn no_series_is_skipped_and_none_is_downgraded() {
             },
         ] {
             let other = Upgrade {
-                formation,
+                topology,
                 ..upgrade.clone()
             };
             assert_eq!(
@@ -123,13 +123,13 @@ fn no_series_is_skipped_and_none_is_downgraded() {
     assert_eq!(code(&above_partition), "", "only db-2 gets it");
 
     let unusable = Upgrade {
-        image_trial: Some(ImageTestResult::Unusable("no server".into())),
+        image_test_result: Some(ImageTestResult::Unusable("no server".into())),
         ..upgrade_between(["11.8.6"; 3], "11.8.6")
     };
     assert_eq!(code(&unusable), "MDB738");
 
     let without_provider = Upgrade {
-        image_trial: Some(ImageTestResult::MissingGaleraLibrary(
+        image_test_result: Some(ImageTestResult::MissingGaleraLibrary(
             "/usr/lib/libgalera_smm.so".into(),
         )),
         ..upgrade_between(["11.8.6"; 3], "11.8.6")
@@ -162,11 +162,11 @@ fn other_containers_of_the_pods_are_named() {
         .map(|(name, image)| (name.to_owned(), image.to_owned()))
         .collect();
 
-    let formation =
+    let topology =
         ExpectedTopology::from_snapshot(&snapshot, "upgrade", &BTreeSet::new()).unwrap();
     let now = RolloutSettings::from_snapshot(&snapshot).unwrap();
     let subject = Upgrade {
-        formation,
+        topology,
         from: now.clone(),
         written_rollouts: vec![now],
         ..upgrade_between(["11.8.5"; 3], "11.8.6")
@@ -369,8 +369,8 @@ fn a_restarted_replica_that_the_operator_has_left_writable_is_made_read_only() {
         let mut view = healthy_operator_view();
         view.spec.primary_index = Some(Ordinal(index));
         snapshot.objects.manager =
-            Manager::detect(&snapshot.objects.stateful_set, Fact::Known(Some(view)));
-        if let Manager::Operator(operator) = &mut snapshot.objects.manager {
+            ClusterManager::detect(&snapshot.objects.stateful_set, Fact::Known(Some(view)));
+        if let ClusterManager::Operator(operator) = &mut snapshot.objects.manager {
             operator.owns_stateful_set = true;
         }
         snapshot
@@ -397,7 +397,7 @@ fn a_restarted_replica_that_the_operator_has_left_writable_is_made_read_only() {
     );
 
     let mut unmanaged = with_writable(2, 0);
-    unmanaged.objects.manager = Manager::StatefulSet;
+    unmanaged.objects.manager = ClusterManager::StatefulSet;
     assert_eq!(
         read_only_step_id(&unmanaged),
         None,
@@ -407,13 +407,13 @@ fn a_restarted_replica_that_the_operator_has_left_writable_is_made_read_only() {
 
 #[test]
 fn the_plan_notes_what_an_upgrade_means_for_replicas() {
-    let formation = ExpectedTopology::Replication {
+    let topology = ExpectedTopology::Replication {
         primary: Ordinal(0),
         was_writable: true,
     };
     let notes_for = |snapshot: &Snapshot, to: &str| {
         let upgrade = Upgrade {
-            formation,
+            topology,
             ..upgrade_between(["11.8.5"; 3], to)
         };
         upgrade_notes(snapshot, &upgrade, &[2, 1, 0].map(Ordinal)).join("\n")

@@ -11,15 +11,15 @@ use super::Upgrade;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::decide::operation::plan::action_results::ImageTestResult;
 
-/// Refuses an image that must not run on these data directories, as far as that is known by now.
-pub fn image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
+/// Refuses the upgrade if the new image is known to be unsuitable for the existing data.
+pub fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
     let image = &upgrade.to.image;
-    if let Some(ImageTestResult::Unusable(why)) = &upgrade.image_trial {
+    if let Some(ImageTestResult::Unusable(why)) = &upgrade.image_test_result {
         let summary = format!("{image} cannot be used: its server did not report a version");
         let refusal = Refusal::new(&rules::IMAGE_UNUSABLE, summary).with_evidence([why.clone()]);
         return Some(refusal);
     }
-    if let Some(ImageTestResult::MissingGaleraLibrary(path)) = &upgrade.image_trial {
+    if let Some(ImageTestResult::MissingGaleraLibrary(path)) = &upgrade.image_test_result {
         let summary = format!(
             "{image} has no Galera library, so no member of {} could start with it",
             snapshot.target.name
@@ -56,7 +56,7 @@ pub fn image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> 
     // a replica may skip a series.
     if skipped.is_empty()
         || upgrade.allows_lts_skip
-        || !matches!(upgrade.formation, ExpectedTopology::Galera { .. })
+        || !matches!(upgrade.topology, ExpectedTopology::Galera { .. })
     {
         return None;
     }
@@ -87,8 +87,8 @@ pub fn image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> 
     )
 }
 
-/// A note on other containers of the pod template that use another tag of the server's image. They
-/// keep it, so their tools may not fit the server.
+/// A note about other containers in the pod template that use a different tag of the server's
+/// image. The upgrade does not change them, so their tools may not match the new server version.
 pub fn other_containers_note(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<String> {
     let layout = &snapshot.objects.stateful_set.layout;
     let is_other_tag = |image: &String| {
@@ -122,7 +122,8 @@ fn image_repository(image: &str) -> &str {
     }
 }
 
-/// The note about replicas that would lose their GTID setting.
+/// A warning that the target version resets `MASTER_USE_GTID` on upgraded replicas (MDEV-39788), if
+/// it does.
 pub fn gtid_reset_note(
     snapshot: &Snapshot,
     upgrade: &Upgrade,

@@ -14,7 +14,7 @@ fn only_data_that_every_server_has_is_deleted_or_reused_by_a_replica() {
             .collect();
         files
     };
-    let empty = Disk {
+    let empty = DataDirState {
         is_empty: true,
         ..stopped_replica(None, false)
     };

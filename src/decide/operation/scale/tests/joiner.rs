@@ -132,7 +132,10 @@ fn an_abort_removes_the_joiner_without_waiting_for_its_sst() {
     let (mut snapshot, mut operation) = during_sst(healthy_galera(), 2);
 
     let action = begin_abort_step(&snapshot, &mut operation);
-    assert_eq!(action.range_change().map(|(_, to)| to.replicas), Some(2));
+    assert_eq!(
+        action.ordinal_range_change().map(|(_, to)| to.replicas),
+        Some(2)
+    );
 
     snapshot.objects.stateful_set.replicas = 2;
     let ordinals = vec![Ordinal(2)];
@@ -170,7 +173,7 @@ fn a_single_member_outweighs_the_joiner_while_that_is_removed() {
     galera.status.cluster_weight = Some(4);
     assert!(
         begin_abort_step(&snapshot, &mut operation)
-            .range_change()
+            .ordinal_range_change()
             .is_some()
     );
 

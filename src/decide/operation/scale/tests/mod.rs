@@ -20,7 +20,7 @@ use crate::decide::operation::scale::ExistingVolumePolicy;
 use crate::decide::operation::testing::{self, NewOperation};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::Claim;
-use crate::model::manager::{Manager, Operator};
+use crate::model::manager::{ClusterManager, OperatorObjects};
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;
 use crate::model::ordinal_range::OrdinalRange;
@@ -481,7 +481,7 @@ fn an_operator_cluster_is_scaled_by_patching_its_mariadb_object() {
         let not_asked = || Fact::Unknown(Why::NotAsked);
         let backups = not_asked();
         let deployments = Fact::Unknown(Why::NotAsked);
-        let operator = Operator {
+        let operator = OperatorObjects {
             group,
             name,
             owns_stateful_set: true,
@@ -489,7 +489,7 @@ fn an_operator_cluster_is_scaled_by_patching_its_mariadb_object() {
             backups,
             deployments,
         };
-        snapshot.objects.manager = Manager::Operator(Box::new(operator));
+        snapshot.objects.manager = ClusterManager::Operator(Box::new(operator));
         snapshot
     };
 

@@ -118,7 +118,7 @@ fn each_new_replica_gets_a_volume_a_copy_and_a_pod_in_this_order() {
     // As soon as its pod exists, the PVC is the volume of a member.
     let scale = new_scale.scale();
     (
-        scale.highest_end,
+        scale.highest_ordinal_range_end,
         scale.seeding.as_mut().unwrap().created_claims,
     ) = (4, [("data-db-3".to_owned(), "another".to_owned())].into());
     assert!(delete_unused_claims_steps(&with_claim, scale).is_empty());

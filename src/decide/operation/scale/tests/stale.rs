@@ -17,8 +17,8 @@ use crate::decide::operation::scale::Scale;
 use crate::decide::operation::scale::galera_volumes::{
     MemberStates, VolumeComparison, compare_volume, delete_claim_step,
 };
-use crate::decide::recover::elect_at_rest;
-use crate::model::disk::{Disk, StateFile};
+use crate::decide::recover::elect_among_stopped_members;
+use crate::model::disk::{DataDirState, StateFile};
 use crate::model::fact::Fact;
 use crate::model::grastate::Grastate;
 use crate::model::gvwstate::Gvwstate;
@@ -263,7 +263,7 @@ fn a_resumed_operation_reads_the_volumes_that_are_new_since_it_began() {
             "this operation has made it"
         );
         let mut already_used = Scale {
-            highest_end: 5,
+            highest_ordinal_range_end: 5,
             ..scale.clone()
         };
         assert!(
@@ -358,14 +358,14 @@ fn after_an_irreversible_step_a_refusal_names_resume_and_not_abort() {
     );
 }
 
-fn disk_stopped_at(uuid: Uuid, seqno: Option<u64>) -> Disk {
+fn disk_stopped_at(uuid: Uuid, seqno: Option<u64>) -> DataDirState {
     let state = Grastate {
         version: None,
         uuid,
         seqno,
         safe_to_bootstrap: Some(false),
     };
-    Disk {
+    DataDirState {
         grastate: StateFile::Parsed(state),
         ..running_server_disk(None)
     }
@@ -396,16 +396,16 @@ fn a_data_directory_is_judged_by_history_and_position() {
         }),
     };
     let foreign = Uuid::from_u128(2);
-    let incomplete_sst = || Disk {
+    let incomplete_sst = || DataDirState {
         transfer_markers: vec!["sst_in_progress".to_owned()],
         ..disk_stopped_at(foreign, Some(3))
     };
-    let empty = || Disk {
+    let empty = || DataDirState {
         is_initialised: false,
         grastate: StateFile::Absent,
         ..running_server_disk(None)
     };
-    let without_state = || Disk {
+    let without_state = || DataDirState {
         grastate: StateFile::Absent,
         ..running_server_disk(None)
     };
@@ -420,7 +420,7 @@ fn a_data_directory_is_judged_by_history_and_position() {
             seqno,
             safe_to_bootstrap: Some(safe),
         };
-        Disk {
+        DataDirState {
             grastate: StateFile::Parsed(state),
             ..running_server_disk(None)
         }
@@ -434,7 +434,7 @@ fn a_data_directory_is_judged_by_history_and_position() {
             .map(|member| (Uuid::from_u128(7 + u128::from(member)), 0))
             .collect(),
     };
-    let killed = |members| Disk {
+    let killed = |members| DataDirState {
         gvwstate: StateFile::Parsed(view(members)),
         ..with_safe_to_bootstrap(None, false)
     };
@@ -459,7 +459,7 @@ fn a_data_directory_is_judged_by_history_and_position() {
         ),
         (
             "first copy cut",
-            Disk {
+            DataDirState {
                 grastate: StateFile::Empty,
                 ..running_server_disk(None)
             },
@@ -586,7 +586,11 @@ fn a_data_directory_is_judged_by_history_and_position() {
             .into_iter()
             .collect();
         let alone = disk.was_sole_member().then_some(Ordinal(3));
-        let election = elect_at_rest(&snapshot, &BTreeMap::from([(Ordinal(3), disk)]), &positions);
+        let election = elect_among_stopped_members(
+            &snapshot,
+            &BTreeMap::from([(Ordinal(3), disk)]),
+            &positions,
+        );
         assert_eq!(
             compare_volume(&election.candidates[&Ordinal(3)], alone, &members),
             expected,
@@ -594,11 +598,11 @@ fn a_data_directory_is_judged_by_history_and_position() {
         );
     }
 
-    let elsewhere = Disk {
+    let elsewhere = DataDirState {
         datadir: "/tmp/data".to_owned(),
         ..disk_stopped_at(state_uuid, Some(1))
     };
-    let election = elect_at_rest(
+    let election = elect_among_stopped_members(
         &snapshot,
         &BTreeMap::from([(Ordinal(3), elsewhere)]),
         &BTreeMap::new(),

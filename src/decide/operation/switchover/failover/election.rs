@@ -17,16 +17,16 @@ use crate::model::snapshot::Snapshot;
 
 use super::fencing::must_be_fenced;
 
-/// The result of an election: the new primary, and the replicas that may have received more.
+/// The replica chosen as the new primary in a failover, and the data that this choice may lose.
 #[derive(Debug, PartialEq, Eq)]
 pub struct FailoverElection {
-    pub to: Ordinal,
-    pub forfeited: BTreeSet<Ordinal>,
+    pub new_primary: Ordinal,
+    pub replicas_with_lost_transactions: BTreeSet<Ordinal>,
     pub losses: Vec<LossToken>,
 }
 
-/// The transactions of the old primary that a replica has received, applied or not. What it wrote
-/// itself does not count.
+/// The GTID position up to which a replica has received transactions from the old primary, whether
+/// or not it has applied them. The replica's own writes are not included.
 fn received_position(snapshot: &Snapshot, ordinal: Ordinal, replica: &Server) -> GtidList {
     let applied = &replica.gtid.slave_pos;
     upstream_channel(snapshot, ordinal).map_or_else(
@@ -35,8 +35,13 @@ fn received_position(snapshot: &Snapshot, ordinal: Ordinal, replica: &Server) ->
     )
 }
 
-/// The position that a replica can reach without its source.
-pub fn attainable_position(snapshot: &Snapshot, ordinal: Ordinal, replica: &Server) -> GtidList {
+/// The GTID position that a replica can reach by applying its relay log, without receiving anything
+/// more.
+pub fn position_after_relay_log(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    replica: &Server,
+) -> GtidList {
     let loses_relay_log =
         upstream_channel(snapshot, ordinal).is_some_and(|channel| channel.is_stopped());
     if loses_relay_log {
@@ -46,8 +51,8 @@ pub fn attainable_position(snapshot: &Snapshot, ordinal: Ordinal, replica: &Serv
     }
 }
 
-/// The transactions that `replica` has `received` beyond `position`. If it has several sources,
-/// only the domains of `position` are from this cluster.
+/// The transactions in `received` that come after `position`. If `replica` has several sources,
+/// only the GTID domains in `position` are considered, because the others belong to other clusters.
 #[must_use]
 pub fn transactions_beyond(
     replica: &Server,
@@ -67,11 +72,11 @@ pub fn transactions_beyond(
     .errant_after(position)
 }
 
-/// The last transaction that a replica wrote itself, as far as that can be seen without the
-/// primary: the replica did not receive it, or another replica has passed its sequence number and
-/// lacks it.
+/// The GTID of the last transaction that was written directly on this replica, if one can be
+/// detected while the primary is down. A GTID with the replica's server id counts if the replica
+/// never received it from its source, or if another replica is past it and lacks it.
 #[must_use]
-pub fn last_own_write(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Gtid> {
+pub fn last_direct_write_on_replica(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Gtid> {
     let replica = responding_server(snapshot, ordinal)?;
     let received = received_position(snapshot, ordinal, replica);
 
@@ -127,7 +132,7 @@ pub fn transactions_lost_by_promoting(
     to: Ordinal,
 ) -> Vec<(Ordinal, ErrantRange)> {
     let Some(position) =
-        responding_server(snapshot, to).map(|new| attainable_position(snapshot, to, new))
+        responding_server(snapshot, to).map(|new| position_after_relay_log(snapshot, to, new))
     else {
         return Vec::new();
     };
@@ -172,8 +177,9 @@ pub fn unattachable_replicas(
         .collect()
 }
 
-/// Why a server without a source must not become a replica of `to`: it has written transactions of
-/// its own, and would keep them unnoticed.
+/// The reason why a server that has no replication source must not become a replica of `to`: it has
+/// its own transactions that `to` lacks, and would silently keep them. Returns `None` if it has
+/// none.
 fn why_diverged(snapshot: &Snapshot, ordinal: Ordinal, to: Ordinal) -> Option<String> {
     let replica =
         responding_server(snapshot, ordinal).filter(|replica| replica.channels.is_empty())?;
@@ -184,8 +190,9 @@ fn why_diverged(snapshot: &Snapshot, ordinal: Ordinal, to: Ordinal) -> Option<St
     ))
 }
 
-/// The replicas that can be promoted, the best first: the least loss, then no writes of its own,
-/// then the most replicas that can attach, then the least left to apply.
+/// The replicas that can be promoted, best first. They are ranked by least data loss, then by
+/// having no direct writes, then by how many replicas could follow them, then by the smallest relay
+/// log backlog.
 pub fn rank_candidates(snapshot: &Snapshot, from: Ordinal) -> Vec<Ordinal> {
     let mut eligible: Vec<(Ordinal, &Server)> = responding_servers_except(snapshot, from)
         .filter(|(ordinal, _)| why_unfit_for_failover(snapshot, *ordinal, from).is_none())
@@ -207,7 +214,7 @@ pub fn rank_candidates(snapshot: &Snapshot, from: Ordinal) -> Vec<Ordinal> {
         .sum();
         (
             lost,
-            last_own_write(snapshot, *ordinal).is_some(),
+            last_direct_write_on_replica(snapshot, *ordinal).is_some(),
             unattachable_replicas(snapshot, from, *ordinal).len(),
             backlog,
         )
@@ -236,7 +243,7 @@ pub fn elect_new_primary(
     }
 
     let failover_command = |to: Ordinal| format!("failover {name} --to {}", snapshot.pod_name(to));
-    let Some(to) = ranking
+    let Some(new_primary) = ranking
         .iter()
         .copied()
         .find(|ordinal| requested.is_none_or(|requested| requested == *ordinal))
@@ -249,33 +256,37 @@ pub fn elect_new_primary(
     };
 
     let (losses, reasons): (Vec<LossToken>, Vec<String>) =
-        failover_losses(snapshot, from, to).into_iter().unzip();
+        failover_losses(snapshot, from, new_primary)
+            .into_iter()
+            .unzip();
     let loss = LossToken::join(&losses);
     if !losses.is_empty()
         && !accepted_loss.is_some_and(|accepted_loss| accepted_loss.is_same_loss(&loss))
     {
         let summary = format!(
             "a failover to {} may lose transactions",
-            snapshot.pod_name(to)
+            snapshot.pod_name(new_primary)
         );
         let mut refusal = Refusal::new(&rules::PROMOTION_MAY_LOSE, summary).with_evidence(reasons);
-        if let Some(best) = ranking.first().filter(|best| **best != to) {
+        if let Some(best) = ranking.first().filter(|best| **best != new_primary) {
             refusal = refusal.suggest_plugin(&failover_command(*best));
         }
         return Err(refusal.suggest_plugin(&format!(
             "{} --accept-data-loss={}",
-            failover_command(to),
+            failover_command(new_primary),
             loss.0
         )));
     }
 
-    let ahead = transactions_lost_by_promoting(snapshot, from, to)
+    let ahead = transactions_lost_by_promoting(snapshot, from, new_primary)
         .into_iter()
         .map(|(ordinal, _)| ordinal);
     Ok(FailoverElection {
-        to,
+        new_primary,
         losses,
-        forfeited: ahead.chain(unresponsive_replicas(snapshot, from)).collect(),
+        replicas_with_lost_transactions: ahead
+            .chain(unresponsive_replicas(snapshot, from))
+            .collect(),
     })
 }
 
@@ -315,8 +326,9 @@ fn describe_sql_thread_error(snapshot: &Snapshot, ordinal: Ordinal) -> Option<St
     ))
 }
 
-/// The losses that the user has to accept, each with its reason. Transactions that only a dead
-/// primary has are not listed while its volume stays, because no choice of replica would keep them.
+/// The data losses that the user must accept to promote `to`, each as an `--accept-data-loss` value
+/// and a description. Transactions that only the failed primary has are not listed as long as its
+/// volume exists, because they are missing whichever replica is promoted.
 fn failover_losses(snapshot: &Snapshot, from: Ordinal, to: Ordinal) -> Vec<(LossToken, String)> {
     let old = snapshot.pod_name(from);
     let new = snapshot.pod_name(to);
@@ -351,7 +363,7 @@ fn failover_losses(snapshot: &Snapshot, from: Ordinal, to: Ordinal) -> Vec<(Loss
         responding_server(snapshot, from).zip(responding_server(snapshot, to))
     {
         // Clients may still write there, so only the beginning of the loss is fixed.
-        let position = attainable_position(snapshot, to, replica);
+        let position = position_after_relay_log(snapshot, to, replica);
         let logged = &primary.gtid.binlog_pos;
         let why = format!(
             "{old} still runs and is at {logged}, but no replica can connect to it; {new} has received {position}"

@@ -16,11 +16,11 @@ use crate::model::replica::{IoThreadState, ReplicationChannel};
 use crate::model::replication_source::upstream_channel;
 use crate::model::snapshot::Snapshot;
 
-/// Refuses while nothing proves that the old primary does not run on the node of its pod.
-/// `next_command` is the command that continues.
+/// Refuses a promotion if the old primary may still be running on its pod's node. `next_command` is
+/// the command to suggest for retrying.
 ///
 /// # Errors
-/// A required fact is not known.
+/// Required information about the cluster could not be read.
 pub fn primary_may_run_refusal(
     snapshot: &Snapshot,
     from: Ordinal,
@@ -32,7 +32,7 @@ pub fn primary_may_run_refusal(
         return Err(why.clone());
     }
 
-    may_run_on_node_refusal(
+    refuse_if_primary_node_unresponsive(
         snapshot,
         from,
         snapshot
@@ -47,7 +47,7 @@ pub fn primary_may_run_refusal(
 ///
 /// # Errors
 /// The nodes could not be read.
-pub fn may_run_on_node_refusal(
+pub fn refuse_if_primary_node_unresponsive(
     snapshot: &Snapshot,
     from: Ordinal,
     node_name: Option<&String>,
@@ -63,11 +63,11 @@ pub fn may_run_on_node_refusal(
         .map(|node| unresponsive_node_refusal(snapshot, from, node, next_command)))
 }
 
-/// Refuses while any node of the Kubernetes cluster does not respond. This is for an old primary
-/// that has not run in its current pod, or has none: an earlier pod that was deleted by force
-/// leaves its server running on such a node.
+/// Refuses a failover while any Kubernetes node is unresponsive. Used when the old primary's last
+/// node is unknown, because its pod is missing or has never run. A force-deleted earlier pod could
+/// still be running on the unresponsive node.
 #[must_use]
-pub fn may_run_on_any_node_refusal(
+pub fn refuse_if_any_node_unresponsive(
     snapshot: &Snapshot,
     from: Ordinal,
     nodes: &[Node],
@@ -129,8 +129,8 @@ pub fn is_primary_isolated(snapshot: &Snapshot, from: Ordinal) -> bool {
         && channels.all(is_cut_off)
 }
 
-/// Whether the server has run in its current pod. If so, its volume was mounted there, so no
-/// earlier pod of the same name has it.
+/// Whether the server has ever started in its current pod. If so, this pod has mounted the volume,
+/// which proves that no earlier pod of the same name still uses it.
 #[must_use]
 pub fn has_run_in_current_pod(snapshot: &Snapshot, from: Ordinal) -> bool {
     let container = snapshot
@@ -158,7 +158,7 @@ pub fn must_be_fenced(snapshot: &Snapshot, from: Ordinal) -> bool {
         )
 }
 
-pub fn fence_step(snapshot: &Snapshot, from: Ordinal) -> Step {
+pub fn fence_old_primary_step(snapshot: &Snapshot, from: Ordinal) -> Step {
     let pod = snapshot.pod_name(from);
     let description = format!(
         "delete the pod {pod} with a grace period of 1 s, so that its server cannot accept writes any more"

@@ -33,25 +33,27 @@ use crate::model::fact::{SqlObstacle, Why};
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::{
     FailedPrimary, Switchover, SwitchoverMethod, SwitchoverRequest, attach, no_primary_refusal,
     promotion_refusal, resolve_requested_pod,
 };
 use election::{
-    FailoverElection, attainable_position, elect_new_primary, rank_candidates,
+    FailoverElection, elect_new_primary, position_after_relay_log, rank_candidates,
     transactions_lost_by_promoting, unattachable_replicas, unresponsive_replicas,
 };
-pub use election::{last_own_write, transactions_beyond};
-use fencing::{fence_step, is_primary_isolated, may_run_on_node_refusal};
+pub use election::{last_direct_write_on_replica, transactions_beyond};
+use fencing::{fence_old_primary_step, is_primary_isolated, refuse_if_primary_node_unresponsive};
 pub use fencing::{
-    has_run_in_current_pod, may_run_on_any_node_refusal, must_be_fenced, primary_may_run_refusal,
+    has_run_in_current_pod, must_be_fenced, primary_may_run_refusal,
+    refuse_if_any_node_unresponsive,
 };
 use notes::failover_notes;
 pub use notes::failover_remarks;
 
-/// How long the replicas may take to connect to an old primary that is back, and to apply the rest.
+/// How long the replicas may take to reconnect to an old primary that has come back, and to apply
+/// its remaining transactions.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long to wait for the old primary once the new one accepts writes.
 const OLD_PRIMARY_RETURN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -63,7 +65,7 @@ pub struct FailoverRequest {
     pub to: Option<String>,
     /// Whether the user moves the clients, so that no Service is changed (`--routing external`).
     pub has_external_routing: bool,
-    /// The data loss that the user accepts, spelled as in the refusal that named it.
+    /// The value of `--accept-data-loss`, if the user gave one.
     pub accepted_loss: Option<LossToken>,
 }
 
@@ -85,7 +87,7 @@ pub fn begin_failover(
     let name = &snapshot.target.name;
     let from = match Topology::from_snapshot(snapshot) {
         Topology::Replication {
-            primary: Primary::Pod(primary),
+            primary: ReplicationPrimary::Pod(primary),
         } => primary,
         Topology::Galera => {
             let summary = format!(
@@ -98,7 +100,7 @@ pub fn begin_failover(
         }
         Topology::Unknown { .. }
         | Topology::Replication {
-            primary: Primary::Unclear,
+            primary: ReplicationPrimary::Unidentified,
         } => {
             return Err(Why::Failed(
                 "it is unknown which server was the primary: too few servers respond".to_owned(),
@@ -124,31 +126,35 @@ pub fn begin_failover(
     let elected = resolve_requested_pod(snapshot, request.to.as_ref())
         .and_then(|to| elect_new_primary(snapshot, from, to, request.accepted_loss.as_ref()));
     let FailoverElection {
-        to,
-        forfeited: forfeited_replicas,
+        new_primary,
+        replicas_with_lost_transactions: replicas_with_accepted_loss,
         losses,
     } = match elected {
         Ok(elected) => elected,
         Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
     };
 
-    let primary_move =
-        match PrimaryMove::for_failover(snapshot, from, to, request.has_external_routing) {
-            Ok(primary_move) => PrimaryMove {
-                detached_replicas: unattachable_replicas(snapshot, from, to),
-                forfeited_replicas,
-                ..primary_move
-            },
-            Err(PrimaryMoveError::ServicesUnknown(why)) => return Err(why),
-            Err(PrimaryMoveError::Obstacle(obstacle)) => {
-                return Ok(BeginDecision::Refuse(promotion_refusal(
-                    snapshot,
-                    Goal::Failover,
-                    (from, to),
-                    &obstacle,
-                )));
-            }
-        };
+    let primary_move = match PrimaryMove::for_failover(
+        snapshot,
+        from,
+        new_primary,
+        request.has_external_routing,
+    ) {
+        Ok(primary_move) => PrimaryMove {
+            detached_replicas: unattachable_replicas(snapshot, from, new_primary),
+            replicas_with_accepted_loss,
+            ..primary_move
+        },
+        Err(PrimaryMoveError::ServicesUnknown(why)) => return Err(why),
+        Err(PrimaryMoveError::Obstacle(obstacle)) => {
+            return Ok(BeginDecision::Refuse(promotion_refusal(
+                snapshot,
+                Goal::Failover,
+                (from, new_primary),
+                &obstacle,
+            )));
+        }
+    };
 
     let failed_primary = Some(FailedPrimary {
         pod_uid: pod_uid(snapshot, from),
@@ -158,7 +164,7 @@ pub fn begin_failover(
             .and_then(|member| member.pod.as_ref()?.node.clone()),
         is_isolated: is_cut_off,
         losses,
-        detached: primary_move.detached_replicas.clone(),
+        detached_replicas: primary_move.detached_replicas.clone(),
         ..FailedPrimary::default()
     });
 
@@ -168,7 +174,7 @@ pub fn begin_failover(
     let switchover = Switchover {
         primary_move: Some(primary_move),
         failed_primary,
-        ..Switchover::new(from, to, method)
+        ..Switchover::new(from, new_primary, method)
     };
     Ok(BeginDecision::from_snapshot(snapshot, switchover))
 }
@@ -200,8 +206,8 @@ fn primary_responds_refusal(snapshot: &Snapshot, from: Ordinal) -> Option<Refusa
         SqlObstacle::WrongPassword
             | SqlObstacle::NoPassword
             | SqlObstacle::TooManyConnections
-            | SqlObstacle::AccountLimit
-            | SqlObstacle::Tls
+            | SqlObstacle::AccountConnectionLimit
+            | SqlObstacle::TlsMismatch
     );
     is_running.then(|| {
         let summary =
@@ -253,7 +259,7 @@ pub fn decide_failover(
             |why| wait_decision(why, CATCH_UP_TIMEOUT),
             |steps| run_without_confirmation(Ok(steps)),
         ));
-    } else if let Some(refusal) = may_run_on_node_refusal(
+    } else if let Some(refusal) = refuse_if_primary_node_unresponsive(
         snapshot,
         from,
         failed_primary.node.as_ref(),
@@ -264,7 +270,7 @@ pub fn decide_failover(
     }
 
     if let Some(replica) = unresponsive_replicas(snapshot, from)
-        .find(|ordinal| !primary_move.forfeited_replicas.contains(ordinal))
+        .find(|ordinal| !primary_move.replicas_with_accepted_loss.contains(ordinal))
     {
         let why = format!(
             "{} does not respond, and may have received more; a new `failover` can accept that loss",
@@ -273,9 +279,9 @@ pub fn decide_failover(
         return Ok(wait_decision(why, WRITE_OUTAGE_TIMEOUT));
     }
 
-    let position = attainable_position(snapshot, to, new_primary);
+    let position = position_after_relay_log(snapshot, to, new_primary);
     if is_same_pod && must_be_fenced(snapshot, from) {
-        steps.insert(0, fence_step(snapshot, from));
+        steps.insert(0, fence_old_primary_step(snapshot, from));
     } else if let Some(decision) = reelect_if_behind(snapshot, primary_move) {
         return Ok(decision);
     } else if !new_primary.gtid.slave_pos.covers(&position) {
@@ -326,14 +332,14 @@ pub fn decide_failover(
     })
 }
 
-/// Elects another replica if the old primary sent transactions after the election that the elected
-/// replica lacks. `None`: it has all of them.
+/// Elects a different replica if the elected one has fallen behind, because the old primary sent
+/// more transactions after the election. Returns `None` if the elected replica has them all.
 fn reelect_if_behind(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Option<Decision> {
     let from = primary_move.from;
     let missing_transactions = |to: Ordinal| {
         transactions_lost_by_promoting(snapshot, from, to)
             .into_iter()
-            .find(|(ordinal, _)| !primary_move.forfeited_replicas.contains(ordinal))
+            .find(|(ordinal, _)| !primary_move.replicas_with_accepted_loss.contains(ordinal))
     };
     let (ahead, gtids) = missing_transactions(primary_move.to)?;
 
@@ -383,15 +389,16 @@ fn reelect_if_behind(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Option<
     )))
 }
 
-/// Refuses because the election no longer holds. A new failover replaces this one.
+/// Refuses to continue a failover whose elected replica is no longer the right choice, and suggests
+/// starting a new failover.
 fn stale_election_refusal(snapshot: &Snapshot, rule: &'static Rule, why: String) -> Decision {
     Decision::Refuse(
         Refusal::new(rule, why).suggest_plugin(&format!("failover {}", snapshot.target.name)),
     )
 }
 
-/// A plan of steps that follow from what was confirmed, so that the user is not asked again. An
-/// error becomes a wait.
+/// Turns `steps` into a plan that runs without asking the user, because the earlier confirmation
+/// covers it. If `steps` is an error, the decision is to wait for that reason.
 fn run_without_confirmation(steps: Result<Vec<Step>, PrimaryMoveWait>) -> Decision {
     match steps {
         Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
@@ -411,8 +418,8 @@ fn run_without_confirmation(steps: Result<Vec<Step>, PrimaryMoveWait>) -> Decisi
     }
 }
 
-/// Decides once the new primary accepts writes. The old one gets some time to come back as a
-/// replica.
+/// Decides the next step of a failover once the new primary accepts writes. It waits a limited time
+/// for the old primary to come back as a replica.
 fn decide_after_promotion(
     snapshot: &Snapshot,
     switchover: &Switchover,
@@ -448,23 +455,25 @@ fn decide_after_promotion(
         .members
         .values()
         .filter_map(|member| member.server.known().ok());
-    let knows_account =
-        failed_primary.has_kept_source || servers.any(|server| !server.channels.is_empty());
-    let steps = attach::attach_steps(snapshot, to, &failed_primary.detached).map(|mut steps| {
-        steps
-            .retain(|step| knows_account || !matches!(step.action, Action::RepointReplicas { .. }));
-        if switchover.method
-            == (SwitchoverMethod::ReconfigureServers {
-                has_external_routing: true,
-            })
-        {
-            steps.retain(|step| !matches!(step.action, Action::RepointServices { .. }));
-        }
-        steps
-    });
+    let knows_account = failed_primary.new_primary_kept_replica_settings
+        || servers.any(|server| !server.channels.is_empty());
+    let steps = attach::steps_to_attach_replicas(snapshot, to, &failed_primary.detached_replicas)
+        .map(|mut steps| {
+            steps.retain(|step| {
+                knows_account || !matches!(step.action, Action::RepointReplicas { .. })
+            });
+            if switchover.method
+                == (SwitchoverMethod::ReconfigureServers {
+                    has_external_routing: true,
+                })
+            {
+                steps.retain(|step| !matches!(step.action, Action::RepointServices { .. }));
+            }
+            steps
+        });
 
     match steps {
-        Ok(steps) if steps.is_empty() => attach::ensure_attached_replicate(snapshot, to)
+        Ok(steps) if steps.is_empty() => attach::ensure_repointed_servers_replicate(snapshot, to)
             .map_or_else(
                 |why| wait_decision(why, 2 * OLD_PRIMARY_RETURN_TIMEOUT),
                 |()| Decision::Done,

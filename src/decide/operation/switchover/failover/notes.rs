@@ -1,6 +1,6 @@
 //! What the user has to know before and after a failover.
 
-use crate::decide::operation::checks::gates::ordered_ready_blocker;
+use crate::decide::operation::checks::gates::why_pod_would_not_be_recreated;
 use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::plan::action::PrimaryMove;
 use crate::decide::operation::primary_move::own_errant_transactions;
@@ -40,8 +40,8 @@ pub fn failover_notes(
     all_notes
 }
 
-/// A note on semi-synchronous replication after the failover. The settings of the old primary
-/// cannot be read, so those of the new one stay as they are.
+/// A note on the state of semi-synchronous replication after the failover. The new primary keeps
+/// its own settings, because those of the failed primary cannot be read.
 fn semi_sync_note(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Option<String> {
     let pod = snapshot.pod_name(primary_move.to);
     let new_primary = responding_server(snapshot, primary_move.to)?;
@@ -79,7 +79,7 @@ fn detached_replica_notes(
     replicas.iter().map(move |(ordinal, why)| {
         let pod = snapshot.pod_name(*ordinal);
         let new = snapshot.pod_name(primary);
-        let repair_hint = ordered_ready_blocker(snapshot, *ordinal)
+        let repair_hint = why_pod_would_not_be_recreated(snapshot, *ordinal)
             .map_or_else(String::new, |why| {
                 format!(" {why}, so repair that pod first.")
             });
@@ -90,8 +90,8 @@ fn detached_replica_notes(
     })
 }
 
-/// The closing remarks of a failover: every server that does not replicate from the new primary, or
-/// would not stay a replica.
+/// The remarks printed at the end of a failover. They name each server that does not replicate from
+/// the new primary, or would not stay a replica.
 #[must_use]
 pub fn failover_remarks(
     snapshot: &Snapshot,
@@ -125,7 +125,7 @@ pub fn failover_remarks(
     absent_remarks
         .chain(detached_replica_notes(
             snapshot,
-            &failed_primary.detached,
+            &failed_primary.detached_replicas,
             switchover.to,
         ))
         .chain(writable_remark)

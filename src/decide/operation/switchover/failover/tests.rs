@@ -34,11 +34,11 @@ fn a_pod_whose_server_never_started_does_not_say_where_an_earlier_one_runs() {
 
     let mut nodes = snapshot.objects.nodes.known().unwrap().clone();
     assert_eq!(
-        may_run_on_any_node_refusal(&snapshot, Ordinal(0), &nodes),
+        refuse_if_any_node_unresponsive(&snapshot, Ordinal(0), &nodes),
         None
     );
     nodes[2].ready = NodeReady::No("KubeletNotReady".to_owned());
-    let refusal = may_run_on_any_node_refusal(&snapshot, Ordinal(0), &nodes).unwrap();
+    let refusal = refuse_if_any_node_unresponsive(&snapshot, Ordinal(0), &nodes).unwrap();
     assert!(
         refusal.summary.contains(&nodes[2].name),
         "{}",
@@ -62,7 +62,7 @@ fn election_outcome(
         requested.map(Ordinal),
         Some(&LossToken(accepted.to_owned())),
     );
-    elected.map(|elected| elected.to.0)
+    elected.map(|elected| elected.new_primary.0)
 }
 
 /// The evidence and the commands with which the election is refused.

@@ -6,7 +6,7 @@ use crate::model::grastate::Grastate;
 use crate::model::kubernetes::{ContainerState, Event, PodManagement, Probe, ProbeHandler};
 use crate::model::names::Ordinal;
 use crate::model::position::GaleraPosition;
-use crate::model::recovered::LastStart;
+use crate::model::recovered::LastStartOutcome;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
     fixture, galera_from_statuses, galera_state_mut, healthy_galera, healthy_replication,

@@ -95,14 +95,14 @@ fn a_crashing_member_that_is_ahead_of_the_cluster_is_found_by_its_log() {
         .status
         .cluster_state_uuid;
     let started_from = |uuid: uuid::Uuid, seqno: u64| {
-        LastStart::NothingApplied(GaleraPosition {
+        LastStartOutcome::NothingApplied(GaleraPosition {
             uuid,
             seqno: Some(seqno),
             gtid: None,
         })
     };
 
-    let finding_after = |start: LastStart| {
+    let finding_after = |start: LastStartOutcome| {
         let mut snapshot = healthy_galera();
         stop_container(
             &mut snapshot,
@@ -186,7 +186,7 @@ fn a_crashing_member_that_is_ahead_of_the_cluster_is_found_by_its_log() {
     );
 
     assert!(
-        finding_after(LastStart::AheadOfGroup {
+        finding_after(LastStartOutcome::AheadOfGroup {
             own_seqno: committed + 20,
             group_seqno: committed
         })
@@ -199,7 +199,7 @@ fn a_crashing_member_that_is_ahead_of_the_cluster_is_found_by_its_log() {
             && finding_after(started_from(history, committed + 1)).is_none()
     );
     assert!(
-        finding_after(LastStart::AheadOfGroup {
+        finding_after(LastStartOutcome::AheadOfGroup {
             own_seqno: committed,
             group_seqno: 1
         })

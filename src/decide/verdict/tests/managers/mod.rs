@@ -3,7 +3,7 @@ mod cases;
 pub(super) use cases::manager_cases;
 
 use crate::model::kubernetes::{Claim, RoleLabel, Service, UpdateStrategy};
-use crate::model::manager::Manager;
+use crate::model::manager::ClusterManager;
 use crate::model::operator::{
     BackupKind, BackupRun, BackupRunState, ClusterMode, Condition, OperatorBackup,
 };
@@ -21,7 +21,7 @@ fn managed_by_operator(mut snapshot: Snapshot, mode: ClusterMode) -> Snapshot {
     let mut view = healthy_operator_view();
     view.spec.mode = mode;
     snapshot.objects.manager =
-        Manager::detect(&snapshot.objects.stateful_set, Fact::Known(Some(view)));
+        ClusterManager::detect(&snapshot.objects.stateful_set, Fact::Known(Some(view)));
     let operator = managing_operator_mut(&mut snapshot);
     operator.owns_stateful_set = true;
     operator.backups = Fact::Known(vec![nightly_backup()]);
@@ -98,7 +98,7 @@ fn nightly_backup() -> OperatorBackup {
             9 * 3600,
         )),
         last_scheduled: Some(done),
-        copy_succeeded_at: None,
+        one_off_succeeded_at: None,
         runs: Fact::Known(vec![BackupRun {
             job: "nightly-1".into(),
             started_at: Some(done),

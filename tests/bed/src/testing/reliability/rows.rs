@@ -339,7 +339,10 @@ pub const ROWS: &[ReliabilityRow] = &[
         heading: BACKUPS_HEADING,
         scenario: "A dump in the layout of another program, one table, or a copy of a database is restored",
         plugin_behavior: "the result is that of `mariadb < file` on every server, and writers of other databases see no error",
-        trials: &["dumps::as_the_client_loads_them", "dumps::parts_of_a_backup"],
+        trials: &[
+            "dumps::as_the_client_loads_them",
+            "dumps::parts_of_a_backup",
+        ],
     },
     ReliabilityRow {
         heading: BACKUPS_HEADING,

@@ -12,7 +12,7 @@ use bed::testing::shape::{
 
 use crate::contract;
 use crate::grastate;
-use crate::groups::{Group, Scenario};
+use crate::groups::{Scenario, TestGroup};
 use crate::mixes;
 use crate::operations;
 use crate::permissions;
@@ -21,27 +21,28 @@ use crate::rebuild;
 use crate::recover;
 use crate::scale;
 use crate::sql;
-use crate::stage::Stage;
+use crate::stage::TestStage;
 use crate::status::{self, access, galera, habits, nodes, operator, outage, replication, single};
 use crate::steering;
 use crate::upgrade;
 use crate::volumes;
 use crate::watch;
 
-type Body = fn(&Stage) -> Result<()>;
+type Body = fn(&TestStage) -> Result<()>;
 
 /// The cluster can be used for the next scenario.
 const KEEPS: bool = false;
 /// The cluster is deleted after the scenario.
 const SPOILS: bool = true;
 
-/// The groups of the selection, or `all`: then each fault is played on both versions.
-pub fn catalogue(all: bool) -> Vec<Group> {
+/// Returns the test groups to run: the smoke tests, or with `all` every test. The full set injects
+/// each fault on both MariaDB versions.
+pub fn build_catalogue(all: bool) -> Vec<TestGroup> {
     use MariadbSeries::{V10_11, V11_8};
-    let mut groups = smoke::groups();
+    let mut groups = smoke::smoke_groups();
     if all {
         groups.extend(faults(V11_8, V10_11));
-        groups.extend(slow::groups(V11_8, V10_11));
+        groups.extend(slow::slow_groups(V11_8, V10_11));
         groups.extend(
             (0..MIXES)
                 .map(|number| mix_group(number, if number % 2 == 0 { V11_8 } else { V10_11 })),
@@ -49,17 +50,17 @@ pub fn catalogue(all: bool) -> Vec<Group> {
         groups.extend((0..MIXES / 2).map(|number| {
             let scenario = Scenario {
                 name: format!("mixes::restored::{number}"),
-                spoils: SPOILS,
+                breaks_cluster: SPOILS,
                 body: mixes::restored,
             };
-            Group {
+            TestGroup {
                 scenarios: vec![scenario],
                 ..mix_group(number, if number % 2 == 0 { V10_11 } else { V11_8 })
             }
         }));
         groups.extend(faults(V10_11, V11_8));
-        groups.extend(restores::groups());
-        groups.extend(slow::states(V11_8));
+        groups.extend(restores::restore_groups());
+        groups.extend(slow::slow_status_groups(V11_8));
         forget_repeated(&mut groups);
     }
     groups
@@ -67,7 +68,7 @@ pub fn catalogue(all: bool) -> Vec<Group> {
 
 /// Every scenario once, half of them on `one` version and half on the `other`; the healthy ones on
 /// both.
-fn faults(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+fn faults(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     let mut groups = galera_groups(one, other);
     groups.extend(other_groups(one, other));
     groups.extend(operator_groups(one));
@@ -88,7 +89,7 @@ fn faults(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     groups
 }
 
-fn galera_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+fn galera_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     let galera = |version| ClusterShape::new(ClusterKind::Galera, version);
     vec![
         group(
@@ -180,7 +181,7 @@ fn galera_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     ]
 }
 
-fn other_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+fn other_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     vec![
         group(
             ClusterShape::new(ClusterKind::Replication, one),
@@ -270,7 +271,7 @@ fn other_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     ]
 }
 
-fn operator_groups(one: MariadbSeries) -> Vec<Group> {
+fn operator_groups(one: MariadbSeries) -> Vec<TestGroup> {
     vec![
         group(
             ClusterShape::operator(ClusterKind::Galera, one),
@@ -340,7 +341,7 @@ fn operator_groups(one: MariadbSeries) -> Vec<Group> {
     ]
 }
 
-fn bitnami_groups(one: MariadbSeries) -> Vec<Group> {
+fn bitnami_groups(one: MariadbSeries) -> Vec<TestGroup> {
     vec![group(
         ClusterShape::bitnami(one),
         &[
@@ -362,7 +363,7 @@ fn bitnami_groups(one: MariadbSeries) -> Vec<Group> {
 }
 
 /// One server each, but for one of them.
-fn habit_groups(habits: &[Habit], version: MariadbSeries) -> Vec<Group> {
+fn habit_groups(habits: &[Habit], version: MariadbSeries) -> Vec<TestGroup> {
     habits
         .iter()
         .map(|habit| {
@@ -377,22 +378,22 @@ fn habit_groups(habits: &[Habit], version: MariadbSeries) -> Vec<Group> {
 /// The number of combinations of habits that are tried.
 const MIXES: u64 = 16;
 
-fn mix_group(number: u64, version: MariadbSeries) -> Group {
+fn mix_group(number: u64, version: MariadbSeries) -> TestGroup {
     let body = mixes::keep_every_row;
     let name = format!("mixes::keep_every_row::{number}::{version}");
-    Group {
+    TestGroup {
         shape: ClusterShape::mix(number, version),
-        alone: false,
+        is_exclusive: false,
         scenarios: vec![Scenario {
             name,
-            spoils: SPOILS,
+            breaks_cluster: SPOILS,
             body,
         }],
     }
 }
 
 /// Data directories of stopped members.
-fn grastate_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+fn grastate_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     let galera = |version| ClusterShape::new(ClusterKind::Galera, version);
     vec![
         group(
@@ -425,7 +426,7 @@ fn grastate_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
 }
 
 /// Operations, one of each kind of fault.
-fn recovery_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+fn recovery_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     vec![
         group(
             ClusterShape::new(ClusterKind::Galera, one),
@@ -456,7 +457,7 @@ fn recovery_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
 }
 
 /// Upgrades and restarts.
-fn upgrade_groups(older: MariadbSeries) -> Vec<Group> {
+fn upgrade_groups(older: MariadbSeries) -> Vec<TestGroup> {
     let galera = ClusterShape::new(ClusterKind::Galera, older);
     let replication = ClusterShape::new(ClusterKind::Replication, older);
     vec![
@@ -479,7 +480,7 @@ fn upgrade_groups(older: MariadbSeries) -> Vec<Group> {
 }
 
 /// Groups that have the bed to themselves.
-fn lonely_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+fn lonely_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     let nodes = group(
         ClusterShape::new(ClusterKind::Galera, one),
         &[
@@ -512,14 +513,14 @@ fn lonely_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     );
     [nodes, faults]
         .into_iter()
-        .map(|group| Group {
-            alone: true,
+        .map(|group| TestGroup {
+            is_exclusive: true,
             ..group
         })
         .collect()
 }
 
-fn group(shape: ClusterShape, scenarios: &[(&str, bool, Body)]) -> Group {
+fn group(shape: ClusterShape, scenarios: &[(&str, bool, Body)]) -> TestGroup {
     let source = match shape.source {
         ManifestSource::Plain(_) => String::new(),
         _ => format!("::{}", shape.name().trim_start_matches("habit_")),
@@ -527,17 +528,17 @@ fn group(shape: ClusterShape, scenarios: &[(&str, bool, Body)]) -> Group {
     let version = shape.version;
     let scenario = |(name, spoils, body): &(&str, bool, Body)| Scenario {
         name: format!("{name}{source}::{version}"),
-        spoils: *spoils,
+        breaks_cluster: *spoils,
         body: *body,
     };
-    Group {
+    TestGroup {
         shape,
-        alone: false,
+        is_exclusive: false,
         scenarios: scenarios.iter().map(scenario).collect(),
     }
 }
 
-fn forget_repeated(groups: &mut Vec<Group>) {
+fn forget_repeated(groups: &mut Vec<TestGroup>) {
     let mut seen = std::collections::BTreeSet::new();
     for group in groups.iter_mut() {
         group

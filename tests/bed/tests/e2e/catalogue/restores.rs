@@ -4,7 +4,7 @@ use bed::testing::shape::{ClusterKind, ClusterShape, MariadbSeries};
 
 use super::{Body, KEEPS, group};
 use crate::dumps;
-use crate::groups::Group;
+use crate::groups::TestGroup;
 
 const TRIALS: [(&str, Body); 5] = [
     ("rejected", dumps::rejected),
@@ -14,7 +14,7 @@ const TRIALS: [(&str, Body); 5] = [
     ("under_writers", dumps::under_writers),
 ];
 
-pub(super) fn groups() -> Vec<Group> {
+pub(super) fn restore_groups() -> Vec<TestGroup> {
     use MariadbSeries::{V10_11, V11_8};
 
     let shapes = [

@@ -13,7 +13,7 @@ use crate::exactness;
 use crate::failover;
 use crate::formats;
 use crate::grastate;
-use crate::groups::Group;
+use crate::groups::TestGroup;
 use crate::operations;
 use crate::permissions;
 use crate::point_in_time;
@@ -26,8 +26,9 @@ use crate::status::{galera, nodes, operator, outage};
 use crate::{backup, backup_faults, backup_schedule, contents, folders, released, restore};
 use crate::{steering, switchover, switchover_habits, upgrade, verify, volumes};
 
-/// All but the states of [`states`]; each fault on `one` version, or on the `other`.
-pub(super) fn groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+/// Returns the slow test groups, except those in [`slow_status_groups`]. Each fault is tested on
+/// one of the two MariaDB versions, `one` or `other`.
+pub(super) fn slow_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     let mut groups = others(one);
     groups.extend(operations(one, other));
     groups.extend(rebuilds(one, other));
@@ -98,8 +99,9 @@ pub(super) fn groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     groups
 }
 
-/// States of the first groups again on the other sources, and those that take minutes.
-pub(super) fn states(one: MariadbSeries) -> Vec<Group> {
+/// Returns more tests of `status`: those that take minutes, and those that repeat basic cluster
+/// states on other kinds of deployment.
+pub(super) fn slow_status_groups(one: MariadbSeries) -> Vec<TestGroup> {
     let operator = ClusterShape::operator(ClusterKind::Galera, one);
     let plain = ClusterShape::new(ClusterKind::Galera, one);
     let states = [
@@ -133,8 +135,8 @@ pub(super) fn states(one: MariadbSeries) -> Vec<Group> {
             ],
         ),
     ];
-    let dead = [operator, ClusterShape::bitnami(one)].map(|shape| Group {
-        alone: true,
+    let dead = [operator, ClusterShape::bitnami(one)].map(|shape| TestGroup {
+        is_exclusive: true,
         ..group(shape, &[("status::dead_node", SPOILS, nodes::dead_node)])
     });
     states
@@ -145,7 +147,7 @@ pub(super) fn states(one: MariadbSeries) -> Vec<Group> {
 }
 
 /// The rest of them.
-fn operations(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+fn operations(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     let elsewhere = ClusterShape {
         kind: ClusterKind::Galera,
         members: 3,
@@ -283,8 +285,8 @@ fn operations(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
                 ),
             ],
         ),
-        Group {
-            alone: true,
+        TestGroup {
+            is_exclusive: true,
             ..group(
                 ClusterShape::new(ClusterKind::Galera, one),
                 &[(
@@ -329,7 +331,7 @@ fn operations(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
 }
 
 /// The rest of them.
-fn upgrades(older: MariadbSeries) -> Vec<Group> {
+fn upgrades(older: MariadbSeries) -> Vec<TestGroup> {
     let galera = ClusterShape::new(ClusterKind::Galera, older);
     let replication = ClusterShape::new(ClusterKind::Replication, older);
     vec![
@@ -363,8 +365,8 @@ fn upgrades(older: MariadbSeries) -> Vec<Group> {
             },
             &[("disturbed::no_room", SPOILS, disturbed::no_room)],
         ),
-        Group {
-            alone: true,
+        TestGroup {
+            is_exclusive: true,
             ..group(
                 galera.clone(),
                 &[
@@ -428,7 +430,7 @@ fn upgrades(older: MariadbSeries) -> Vec<Group> {
     ]
 }
 
-fn backups(version: MariadbSeries) -> Vec<Group> {
+fn backups(version: MariadbSeries) -> Vec<TestGroup> {
     let of = |shape| {
         let trials: [(_, _, Body); 3] = [
             ("backup::there_and_back", KEEPS, backup::there_and_back),
@@ -506,7 +508,7 @@ fn backups(version: MariadbSeries) -> Vec<Group> {
         .collect()
 }
 
-fn restores(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+fn restores(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     let files: (_, _, Body) = ("restore::there_and_back", KEEPS, restore::there_and_back);
     let snapshot: (_, _, Body) = ("restore::snapshot", KEEPS, restore::snapshot);
     let destroyed: (_, _, Body) = ("restore::destroyed", SPOILS, restore::destroyed);
@@ -585,15 +587,20 @@ fn restores(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
             &[(name, SPOILS, backup::beside_writers)],
         )
     });
-    groups.extend(measured.into_iter().chain([receiver]).map(|group| Group {
-        alone: true,
-        ..group
-    }));
+    groups.extend(
+        measured
+            .into_iter()
+            .chain([receiver])
+            .map(|group| TestGroup {
+                is_exclusive: true,
+                ..group
+            }),
+    );
     groups
 }
 
 /// Repeated switchovers.
-fn switchovers(version: MariadbSeries) -> Vec<Group> {
+fn switchovers(version: MariadbSeries) -> Vec<TestGroup> {
     let all: [(&str, bool, Body); 5] = [
         ("switchover::two_at_once", KEEPS, switchover::two_at_once),
         ("switchover::killed", KEEPS, switchover::killed),
@@ -691,9 +698,12 @@ fn switchovers(version: MariadbSeries) -> Vec<Group> {
             ClusterShape::operator(ClusterKind::Replication, version),
             &all[3..],
         ),
-        Group { alone: true, ..off },
-        Group {
-            alone: true,
+        TestGroup {
+            is_exclusive: true,
+            ..off
+        },
+        TestGroup {
+            is_exclusive: true,
             ..copied
         },
         group(
@@ -724,7 +734,7 @@ fn switchovers(version: MariadbSeries) -> Vec<Group> {
 }
 
 /// Left-over volumes, and volumes that grow.
-fn volume_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+fn volume_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     let grows = ClusterShape {
         storage_class: "bed-xfs-grow",
         size: "768Mi",
@@ -750,7 +760,7 @@ fn volume_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
 }
 
 /// Rebuilds: each fault on one shape, and the usual ones on all.
-fn rebuilds(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+fn rebuilds(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     let green = |version| {
         ClusterShape::plain(
             PlainOptions {
@@ -793,16 +803,16 @@ fn rebuilds(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
         group(ClusterShape::bitnami(other), &usual[1..2]),
         group(ClusterShape::new(ClusterKind::Galera, one), &rare),
         group(ClusterShape::new(ClusterKind::Galera, other), &rare),
-        Group {
-            alone: true,
+        TestGroup {
+            is_exclusive: true,
             ..group(ClusterShape::new(ClusterKind::Galera, one), &lost)
         },
-        Group {
-            alone: true,
+        TestGroup {
+            is_exclusive: true,
             ..group(ClusterShape::bitnami(other), &lost)
         },
-        Group {
-            alone: true,
+        TestGroup {
+            is_exclusive: true,
             ..group(
                 ClusterShape::new(ClusterKind::Galera, other),
                 &out_of_service,
@@ -812,7 +822,7 @@ fn rebuilds(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
 }
 
 /// Other numbers of members: up to five servers, which need the bed to themselves.
-fn scales(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
+fn scales(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     let usual: [(&str, bool, Body); 3] = [
         ("scale::out_and_in", KEEPS, scale::out_and_in),
         ("scale::stale_volumes", KEEPS, scale::stale_volumes),
@@ -861,15 +871,15 @@ fn scales(one: MariadbSeries, other: MariadbSeries) -> Vec<Group> {
     ];
     groups
         .into_iter()
-        .map(|group| Group {
-            alone: true,
+        .map(|group| TestGroup {
+            is_exclusive: true,
             ..group
         })
         .collect()
 }
 
 /// What takes minutes of waiting, and is the same on every version; and the other sources.
-fn others(version: MariadbSeries) -> Vec<Group> {
+fn others(version: MariadbSeries) -> Vec<TestGroup> {
     let plain = ClusterShape::new(ClusterKind::Galera, version);
     let bitnami = ClusterShape::bitnami(version);
     let operator = ClusterShape::operator(ClusterKind::Galera, version);
@@ -987,8 +997,8 @@ fn others(version: MariadbSeries) -> Vec<Group> {
         SPOILS,
         grastate::volumes::lost_node as Body,
     )];
-    groups.extend([plain, bitnami, operator].map(|shape| Group {
-        alone: true,
+    groups.extend([plain, bitnami, operator].map(|shape| TestGroup {
+        is_exclusive: true,
         ..group(shape, &lost)
     }));
     groups

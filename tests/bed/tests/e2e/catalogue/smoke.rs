@@ -6,7 +6,7 @@ use bed::testing::shape::{ClusterKind, ClusterShape, Habit, MariadbSeries};
 use super::{KEEPS, SPOILS, group, habit_groups, mix_group};
 use crate::failover;
 use crate::grastate;
-use crate::groups::Group;
+use crate::groups::TestGroup;
 use crate::operations;
 use crate::permissions;
 use crate::recover;
@@ -19,8 +19,9 @@ use crate::upgrade;
 use crate::verify;
 use crate::{backup, contents, released, restore};
 
-/// The longest groups come first, so that the others run beside them.
-pub(super) fn groups() -> Vec<Group> {
+/// Returns the test groups of the smoke test. The longest come first, so that the shorter ones run
+/// in parallel with them.
+pub(super) fn smoke_groups() -> Vec<TestGroup> {
     use MariadbSeries::{V10_11, V11_8};
     let mut groups = vec![
         group(
@@ -148,8 +149,8 @@ pub(super) fn groups() -> Vec<Group> {
             ("status::api_server_down", SPOILS, nodes::api_server_down),
         ],
     );
-    groups.push(Group {
-        alone: true,
+    groups.push(TestGroup {
+        is_exclusive: true,
         ..nodes
     });
     groups

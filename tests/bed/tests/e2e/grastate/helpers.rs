@@ -7,13 +7,13 @@ use anyhow::{Context, Result, ensure};
 use bed::testing::run::wait_until;
 use serde_json::Value;
 
-use crate::stage::{SOON, Stage};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
-use super::{nothing_left, run, scale_back, scale_to_zero};
+use super::{ensure_no_helpers_remain, run_grastate, scale_to_zero, scale_up_and_wait_healthy};
 
 /// The plugin is killed while its helper pods run: no Service or StatefulSet treats them as
 /// members, and Kubernetes ends and deletes them.
-pub fn killed_plugin(stage: &Stage) -> Result<()> {
+pub fn killed_plugin(stage: &TestStage) -> Result<()> {
     scale_to_zero(stage)?;
     let namespace = stage.cluster.namespace.as_str();
     let mut plugin = stage
@@ -22,14 +22,17 @@ pub fn killed_plugin(stage: &Stage) -> Result<()> {
         .spawn()?;
     // As soon as the first of them exists, and long before the last one is read.
     let began = Instant::now();
-    while helper_pods(stage)?.is_empty() {
-        ensure!(began.elapsed() < SOON, "no helper pod was made");
+    while list_helper_pods(stage)?.is_empty() {
+        ensure!(
+            began.elapsed() < DEFAULT_WAIT_TIMEOUT,
+            "no helper pod was made"
+        );
         thread::sleep(Duration::from_millis(20));
     }
     plugin.kill()?;
     plugin.wait()?;
-    wait_until("a helper pod runs", SOON, || {
-        let pods = helper_pods(stage)?;
+    wait_until("a helper pod runs", DEFAULT_WAIT_TIMEOUT, || {
+        let pods = list_helper_pods(stage)?;
         ensure!(
             pods.iter().any(|pod| pod["status"]["phase"] == "Running"),
             "none of {} runs",
@@ -37,7 +40,7 @@ pub fn killed_plugin(stage: &Stage) -> Result<()> {
         );
         Ok(())
     })?;
-    let pods = helper_pods(stage)?;
+    let pods = list_helper_pods(stage)?;
     pods.iter().try_for_each(harmless)?;
     pods.iter()
         .try_for_each(|pod| beside_its_volume(stage, pod))?;
@@ -57,31 +60,34 @@ pub fn killed_plugin(stage: &Stage) -> Result<()> {
         );
     }
     // A second run reports the pods of the first, and does not use them.
-    let again = run(stage, &["--yes"])?;
+    let again = run_grastate(stage, &["--yes"])?;
     ensure!(
-        again.exit == 4 && again.told().contains("of another command is running"),
+        again.exit_code == 4
+            && again
+                .describe_run()
+                .contains("of another command is running"),
         "{}",
-        again.told()
+        again.describe_run()
     );
     // The pods run for at most 120 s, and are kept for 60 s for their logs.
     wait_until(
         "Kubernetes has removed them all",
         Duration::from_secs(300),
-        || nothing_left(stage),
+        || ensure_no_helpers_remain(stage),
     )?;
     ensure!(
-        run(stage, &["--yes"])?.elected()? == "db-0",
+        run_grastate(stage, &["--yes"])?.elected_pod()? == "db-0",
         "the volumes are free again"
     );
-    nothing_left(stage)?;
-    scale_back(stage)?;
-    stage.said(
+    ensure_no_helpers_remain(stage)?;
+    scale_up_and_wait_healthy(stage)?;
+    stage.record_message(
         "the plugin is killed while its helper pods live, each on the node of its volume",
-        &again.said(),
+        &again.election_message(),
     )
 }
 
-pub(super) fn helper_pods(stage: &Stage) -> Result<Vec<Value>> {
+pub(super) fn list_helper_pods(stage: &TestStage) -> Result<Vec<Value>> {
     let list =
         stage
             .cluster
@@ -94,7 +100,7 @@ pub(super) fn helper_pods(stage: &Stage) -> Result<Vec<Value>> {
 }
 
 /// A helper pod for a node-local volume runs on the node of that volume.
-fn beside_its_volume(stage: &Stage, pod: &Value) -> Result<()> {
+fn beside_its_volume(stage: &TestStage, pod: &Value) -> Result<()> {
     let Some(node) = pod["spec"]["nodeName"].as_str() else {
         return Ok(());
     };

@@ -13,21 +13,22 @@ use bed::testing::run::{ProcessOutput, wait_until};
 use bed::testing::shape::ManifestSource;
 use serde_json::{Value, json};
 
-use crate::stage::{SOON, Stage};
-use crate::status::operator::{RECOVERY, resume, suspend};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::status::operator::{OPERATOR_RECOVERY_TIMEOUT, resume_operator, suspend_operator};
 
-/// Helper pods start and recover one after the other on a busy machine.
-const LIMIT: Duration = Duration::from_secs(240);
+/// The time limit for `galera grastate`. It allows for helper pods that run one after the other on
+/// a busy machine.
+const GRASTATE_TIMEOUT: Duration = Duration::from_secs(240);
 
-/// One run, as a document.
-pub struct Grastate {
-    pub exit: i32,
+/// The exit code and the JSON output of one run of `galera grastate`.
+pub struct GrastateRun {
+    pub exit_code: i32,
     pub document: Value,
-    ended: ProcessOutput,
+    output: ProcessOutput,
 }
 
 /// Runs `galera grastate … -o json`.
-pub fn run(stage: &Stage, more: &[&str]) -> Result<Grastate> {
+pub fn run_grastate(stage: &TestStage, more: &[&str]) -> Result<GrastateRun> {
     let args = [
         &[
             "galera",
@@ -42,76 +43,78 @@ pub fn run(stage: &Stage, more: &[&str]) -> Result<Grastate> {
         more,
     ]
     .concat();
-    let ended = stage.plugin.run_within(&args, LIMIT)?;
-    let exit = ended.code.context("ended by a signal")?;
-    let document = serde_json::from_str(&ended.stdout).with_context(|| {
+    let output = stage.plugin.run_within(&args, GRASTATE_TIMEOUT)?;
+    let exit_code = output.code.context("ended by a signal")?;
+    let document = serde_json::from_str(&output.stdout).with_context(|| {
         format!(
-            "exit {exit} and no document: {}{}",
-            ended.stdout, ended.stderr
+            "exit {exit_code} and no document: {}{}",
+            output.stdout, output.stderr
         )
     })?;
-    Ok(Grastate {
-        exit,
+    Ok(GrastateRun {
+        exit_code,
         document,
-        ended,
+        output,
     })
 }
 
-impl Grastate {
-    /// The elected pod, if its election loses no data.
-    pub fn elected(&self) -> Result<&str> {
+impl GrastateRun {
+    /// Returns the pod that was elected for the bootstrap. Fails unless a pod was elected without
+    /// data loss.
+    pub fn elected_pod(&self) -> Result<&str> {
         let pod = self.document["election"]["pod"].as_str();
-        match pod.filter(|_| self.exit == 0) {
+        match pod.filter(|_| self.exit_code == 0) {
             Some(pod) => Ok(pod),
-            None => bail!("no member is elected:\n{}", self.told()),
+            None => bail!("no member is elected:\n{}", self.describe_run()),
         }
     }
 
-    pub fn member(&self, ordinal: u32) -> Result<&Value> {
+    pub fn member_json(&self, ordinal: u32) -> Result<&Value> {
         let name = format!("db-{ordinal}");
         let mut members = self.document["members"].as_array().into_iter().flatten();
         members
             .find(|member| member["name"] == name.as_str())
-            .with_context(|| format!("no {name}:\n{}", self.told()))
+            .with_context(|| format!("no {name}:\n{}", self.describe_run()))
     }
 
-    /// The pod that the operator would start, if that is known without its recovery, and whether
-    /// the plugin elects another one.
-    pub fn of_operator(&self) -> Result<(Option<&str>, bool)> {
+    /// Returns the pod that mariadb-operator would bootstrap from, and whether the plugin elects a
+    /// different one. The pod is `None` if only the operator's own recovery could determine it.
+    pub fn operator_choice(&self) -> Result<(Option<&str>, bool)> {
         let choice = &self.document["operator"];
         let differs = choice["differs"].as_bool();
         Ok((
             choice["pod"].as_str(),
-            differs.with_context(|| format!("no choice of the operator:\n{}", self.told()))?,
+            differs
+                .with_context(|| format!("no choice of the operator:\n{}", self.describe_run()))?,
         ))
     }
 
-    /// The seqno of a member, and its source.
-    pub fn position(&self, ordinal: u32) -> Result<(u64, &str)> {
-        let position = &self.member(ordinal)?["position"];
+    /// Returns a member's seqno, and where it was read from, such as `grastate` or `recovery`.
+    pub fn seqno_and_source(&self, ordinal: u32) -> Result<(u64, &str)> {
+        let position = &self.member_json(ordinal)?["position"];
         let seqno = position["seqno"]
             .as_str()
             .and_then(|seqno| seqno.parse().ok());
         let known = seqno.zip(position["from"].as_str());
-        known.with_context(|| format!("db-{ordinal} has no position:\n{}", self.told()))
+        known.with_context(|| format!("db-{ordinal} has no position:\n{}", self.describe_run()))
     }
 
-    pub fn refused(&self, exit: i32, reason: &str) -> Result<()> {
+    pub fn ensure_refused(&self, exit: i32, reason: &str) -> Result<()> {
         let mut reasons = self.document["election"]["reasons"]
             .as_array()
             .into_iter()
             .flatten();
         let named = reasons.any(|one| one["reason"] == reason);
         ensure!(
-            self.exit == exit && named,
+            self.exit_code == exit && named,
             "exit {exit} for {reason} was expected:\n{}",
-            self.told()
+            self.describe_run()
         );
         Ok(())
     }
 
-    /// The message about the election.
-    pub fn said(&self) -> String {
+    /// Returns the command's message about the election, for the test report.
+    pub fn election_message(&self) -> String {
         format!(
             "`galera grastate`: {}",
             self.document["election"]["message"]
@@ -120,16 +123,16 @@ impl Grastate {
         )
     }
 
-    pub fn told(&self) -> String {
+    pub fn describe_run(&self) -> String {
         format!(
             "exit {}\n{:#}\n{}",
-            self.exit, self.document, self.ended.stderr
+            self.exit_code, self.document, self.output.stderr
         )
     }
 }
 
-/// No Job and no helper pod is left.
-pub fn nothing_left(stage: &Stage) -> Result<()> {
+/// Fails if a helper Job or a helper pod of the plugin still exists.
+pub fn ensure_no_helpers_remain(stage: &TestStage) -> Result<()> {
     let left = stage.cluster.kubectl(&[
         "get",
         "jobs,pods",
@@ -142,23 +145,25 @@ pub fn nothing_left(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// Suspends mariadb-operator, so that it starts no member while files are read.
-pub fn hands_off(stage: &Stage) -> Result<()> {
+/// Suspends mariadb-operator if it manages the cluster, so that it starts no member while files are
+/// read.
+pub fn suspend_operator_if_present(stage: &TestStage) -> Result<()> {
     if stage.cluster.shape.source == ManifestSource::Operator {
-        suspend(stage)
+        suspend_operator(stage)
     } else {
         Ok(())
     }
 }
 
-/// Stops one member after the other, also in a parallel set; db-0 is the last.
-pub fn stop_in_order(stage: &Stage) -> Result<()> {
-    hands_off(stage)?;
+/// Stops the members one at a time, ending with db-0, even if the StatefulSet manages its pods in
+/// parallel.
+pub fn stop_members_in_order(stage: &TestStage) -> Result<()> {
+    suspend_operator_if_present(stage)?;
     for count in (0..3).rev() {
         stage
             .cluster
             .kubectl(&["scale", "statefulset/db", &format!("--replicas={count}")])?;
-        wait_until("the next member has stopped", SOON, || {
+        wait_until("the next member has stopped", DEFAULT_WAIT_TIMEOUT, || {
             let pods = stage.cluster.pods()?;
             ensure!(pods.len() == count, "{} pods are there", pods.len());
             Ok(())
@@ -167,15 +172,15 @@ pub fn stop_in_order(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// Scales the set to 0 and deletes the pods that the controller leaves: under OrderedReady it stops
-/// at the first unready pod.
-pub fn scale_to_zero(stage: &Stage) -> Result<()> {
-    hands_off(stage)?;
+/// Scales the StatefulSet to 0, and deletes the pods that remain. With `OrderedReady`, the
+/// controller stops deleting at the first pod that is not Ready.
+pub fn scale_to_zero(stage: &TestStage) -> Result<()> {
+    suspend_operator_if_present(stage)?;
     stage
         .cluster
         .kubectl(&["scale", "statefulset/db", "--replicas=0"])?;
     let mut rounds = 0;
-    wait_until("all pods are gone", SOON * 3, || {
+    wait_until("all pods are gone", DEFAULT_WAIT_TIMEOUT * 3, || {
         let pods = stage.cluster.pods()?;
         rounds += 1;
         // Pods that can stop by themselves get time to stop in order.
@@ -194,20 +199,25 @@ pub fn scale_to_zero(stage: &Stage) -> Result<()> {
     .map(drop)
 }
 
-/// Starts the set again. Its own start script bootstraps the member that is marked as safe, or the
-/// operator recovers the cluster.
-pub fn scale_back(stage: &Stage) -> Result<()> {
+/// Scales the StatefulSet back to 3 replicas, and waits until the cluster is healthy. The start
+/// script bootstraps the member that is marked as safe, or else mariadb-operator recovers the
+/// cluster.
+pub fn scale_up_and_wait_healthy(stage: &TestStage) -> Result<()> {
     stage
         .cluster
         .kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
     if stage.cluster.shape.source == ManifestSource::Operator {
-        resume(stage)?;
+        resume_operator(stage)?;
     }
-    stage.cluster.wait_healthy(RECOVERY).map(drop)
+    stage
+        .cluster
+        .wait_healthy(OPERATOR_RECOVERY_TIMEOUT)
+        .map(drop)
 }
 
-/// Runs a script in the data directory of an ordinal that has no pod. Returns its output.
-pub fn on_volume(stage: &Stage, ordinal: u32, script: &str) -> Result<String> {
+/// Runs a shell script in the data directory of a member that has no pod, and returns the script's
+/// output.
+pub fn run_script_on_volume(stage: &TestStage, ordinal: u32, script: &str) -> Result<String> {
     let name = format!("trial-{ordinal}");
     let layout = stage.cluster.shape.layout();
     let mount = if layout.datadir.starts_with("/bitnami/") {
@@ -228,7 +238,7 @@ pub fn on_volume(stage: &Stage, ordinal: u32, script: &str) -> Result<String> {
         },
     });
     stage.cluster.apply(&[pod])?;
-    wait_until("the script is done", SOON, || {
+    wait_until("the script is done", DEFAULT_WAIT_TIMEOUT, || {
         let phase = stage.cluster.get_object(&format!("pod/{name}"))?["status"]["phase"].clone();
         ensure!(phase == "Succeeded", "it is {phase}");
         Ok(())

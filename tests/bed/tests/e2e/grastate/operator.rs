@@ -9,39 +9,39 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::stage::Stage;
+use crate::stage::TestStage;
 
-use super::helpers::helper_pods;
-use super::outage::{crashed, stopped_cleanly};
-use super::{scale_back, stop_in_order};
+use super::helpers::list_helper_pods;
+use super::outage::{check_election_after_clean_stop, check_election_after_crash};
+use super::{scale_up_and_wait_healthy, stop_members_in_order};
 
 /// Row 4: the operator starts the member that stopped last at once, and the plugin elects the same
 /// one.
-pub fn clean_stop(stage: &Stage) -> Result<()> {
-    stop_in_order(stage)?;
-    let seen = stopped_cleanly(stage)?;
+pub fn clean_stop(stage: &TestStage) -> Result<()> {
+    stop_members_in_order(stage)?;
+    let seen = check_election_after_clean_stop(stage)?;
     ensure!(
-        seen.of_operator()? == (Some("db-0"), false),
+        seen.operator_choice()? == (Some("db-0"), false),
         "{}",
-        seen.told()
+        seen.describe_run()
     );
-    scale_back(stage)?;
+    scale_up_and_wait_healthy(stage)?;
     has_started(stage, "db-0")?;
-    stage.said("a clean stop in order", &seen.said())
+    stage.record_message("a clean stop in order", &seen.election_message())
 }
 
 /// Rows 2 and 6: the operator recovers positions by itself, and takes the higher ordinal among
 /// equals.
-pub fn crash(stage: &Stage) -> Result<()> {
+pub fn crash(stage: &TestStage) -> Result<()> {
     let seen = recovery_keeps_to_the_data(stage)?;
     ensure!(seen == (Some("db-1".to_owned()), false), "{seen:?}");
-    scale_back(stage)?;
+    scale_up_and_wait_healthy(stage)?;
     has_started(stage, "db-1")
 }
 
 /// The same without waiting for the operator's own recovery, which takes minutes: only the
 /// prediction.
-pub fn crash_at_rest(stage: &Stage) -> Result<()> {
+pub fn crash_at_rest(stage: &TestStage) -> Result<()> {
     let seen = recovery_keeps_to_the_data(stage)?;
     ensure!(seen == (Some("db-1".to_owned()), false), "{seen:?}");
     Ok(())
@@ -49,8 +49,8 @@ pub fn crash_at_rest(stage: &Stage) -> Result<()> {
 
 /// No helper pod has the operator's init container, agent or token, or can write to its
 /// configuration.
-fn recovery_keeps_to_the_data(stage: &Stage) -> Result<(Option<String>, bool)> {
-    let (seen, pods) = watching(stage, || crashed(stage))?;
+fn recovery_keeps_to_the_data(stage: &TestStage) -> Result<(Option<String>, bool)> {
+    let (seen, pods) = watching(stage, || check_election_after_crash(stage))?;
     for kind in ["inspect", "recover"] {
         let all = pods
             .values()
@@ -87,13 +87,13 @@ fn recovery_keeps_to_the_data(stage: &Stage) -> Result<(Option<String>, bool)> {
             "{name} may write to {config}"
         );
     }
-    let (pod, differs) = seen.of_operator()?;
+    let (pod, differs) = seen.operator_choice()?;
     Ok((pod.map(str::to_owned), differs))
 }
 
 /// Runs `work`. Returns its result, and every helper pod that existed meanwhile, by name.
 fn watching<T>(
-    stage: &Stage,
+    stage: &TestStage,
     work: impl FnOnce() -> Result<T>,
 ) -> Result<(T, BTreeMap<String, Value>)> {
     let done = AtomicBool::new(false);
@@ -101,7 +101,7 @@ fn watching<T>(
         let watcher = scope.spawn(|| {
             let mut seen = BTreeMap::new();
             while !done.load(Ordering::Relaxed) {
-                for pod in helper_pods(stage).unwrap_or_default() {
+                for pod in list_helper_pods(stage).unwrap_or_default() {
                     seen.insert(
                         pod["metadata"]["name"]
                             .as_str()
@@ -122,7 +122,7 @@ fn watching<T>(
 }
 
 /// The member that the operator's own recovery bootstrapped is `pod`.
-fn has_started(stage: &Stage, pod: &str) -> Result<()> {
+fn has_started(stage: &TestStage, pod: &str) -> Result<()> {
     let recovery = stage.cluster.get_object("mariadb/db")?["status"]["galeraRecovery"].clone();
     ensure!(
         recovery["bootstrap"]["pod"] == pod,

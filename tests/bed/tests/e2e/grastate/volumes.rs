@@ -5,17 +5,20 @@ use bed::testing::run::wait_until;
 use bed::testing::shape::ManifestSource;
 use serde_json::{Value, json};
 
-use crate::stage::{SOON, Stage};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
-use super::{nothing_left, on_volume, run, scale_back, stop_in_order};
+use super::{
+    ensure_no_helpers_remain, run_grastate, run_script_on_volume, scale_up_and_wait_healthy,
+    stop_members_in_order,
+};
 
 /// Row 10. The foreign directory has the highest seqno, which must not count.
-pub fn foreign_history(stage: &Stage) -> Result<()> {
-    stop_in_order(stage)?;
+pub fn foreign_history(stage: &TestStage) -> Result<()> {
+    stop_members_in_order(stage)?;
     let foreign = "sed -i -e 's/^uuid:.*/uuid:    650ade90-e4f7-11f1-9ccc-d3c02d18f50e/' -e 's/^seqno:.*/seqno:   900000/' grastate.dat";
-    on_volume(stage, 2, foreign)?;
-    let seen = run(stage, &["--yes"])?;
-    seen.refused(5, "Histories")?;
+    run_script_on_volume(stage, 2, foreign)?;
+    let seen = run_grastate(stage, &["--yes"])?;
+    seen.ensure_refused(5, "Histories")?;
     let message = seen.document["election"]["message"]
         .as_str()
         .unwrap_or_default();
@@ -23,102 +26,102 @@ pub fn foreign_history(stage: &Stage) -> Result<()> {
     if stage.cluster.shape.source == ManifestSource::Operator {
         // The operator would not read the third volume.
         ensure!(
-            seen.of_operator()? == (Some("db-0"), true),
+            seen.operator_choice()? == (Some("db-0"), true),
             "{}",
-            seen.told()
+            seen.describe_run()
         );
     }
-    nothing_left(stage)?;
-    let said = seen.said();
-    on_volume(stage, 2, "rm -rf ./* ./.[!.]*")?;
-    let seen = run(stage, &["--yes"])?;
+    ensure_no_helpers_remain(stage)?;
+    let said = seen.election_message();
+    run_script_on_volume(stage, 2, "rm -rf ./* ./.[!.]*")?;
+    let seen = run_grastate(stage, &["--yes"])?;
     // An empty directory does not prevent the election.
     ensure!(
-        seen.elected()? == "db-0" && seen.member(2)?["trust"] == "never",
+        seen.elected_pod()? == "db-0" && seen.member_json(2)?["trust"] == "never",
         "{}",
-        seen.told()
+        seen.describe_run()
     );
-    scale_back(stage)?;
-    stage.said(
+    scale_up_and_wait_healthy(stage)?;
+    stage.record_message(
         "the volume of db-2 is of another history, with the highest seqno",
         &said,
     )
 }
 
 /// Row 9. The set is scaled to 0, so only the gap between the other PVCs shows that one is missing.
-pub fn volume_gone(stage: &Stage) -> Result<()> {
-    stop_in_order(stage)?;
+pub fn volume_gone(stage: &TestStage) -> Result<()> {
+    stop_members_in_order(stage)?;
     let claim = format!("{}-db-1", stage.cluster.shape.layout().claim_name);
     let before = stage.cluster.get_object(&format!("pvc/{claim}"))?;
     stage
         .cluster
         .kubectl(&["delete", "pvc", &claim, "--wait=true"])?;
-    let seen = run(stage, &["--yes", "--recover-positions"])?;
-    seen.refused(4, "Unread")?;
-    let why = seen.member(1)?["filesUnknown"]["message"]
+    let seen = run_grastate(stage, &["--yes", "--recover-positions"])?;
+    seen.ensure_refused(4, "Unread")?;
+    let why = seen.member_json(1)?["filesUnknown"]["message"]
         .as_str()
         .unwrap_or_default();
     ensure!(
         why.contains(&format!("there is no PVC {claim}")),
         "{}",
-        seen.told()
+        seen.describe_run()
     );
     ensure!(
-        seen.position(0)?.1 == "grastate" && seen.position(2)?.1 == "grastate",
+        seen.seqno_and_source(0)?.1 == "grastate" && seen.seqno_and_source(2)?.1 == "grastate",
         "{}",
-        seen.told()
+        seen.describe_run()
     );
-    nothing_left(stage)?;
+    ensure_no_helpers_remain(stage)?;
     stage.cluster.apply(&[on_its_node(&before)?])?;
-    scale_back(stage)?;
-    stage.said("the volume claim of db-1 is gone", &seen.said())
+    scale_up_and_wait_healthy(stage)?;
+    stage.record_message("the volume claim of db-1 is gone", &seen.election_message())
 }
 
 /// Row 9, with a node that is lost together with the disk of its member: no pod is created that
 /// could only wait for that node.
-pub fn lost_node(stage: &Stage) -> Result<()> {
+pub fn lost_node(stage: &TestStage) -> Result<()> {
     let node = stage.cluster.pod(1)?.node()?.to_owned();
     let claim = format!("{}-db-1", stage.cluster.shape.layout().claim_name);
-    stop_in_order(stage)?;
+    stop_members_in_order(stage)?;
     let off = stage.faults.power_off(&node)?;
     is_ready(stage, &node, "Unknown")?;
-    let seen = run(stage, &["--yes", "--recover-positions"])?;
-    seen.refused(4, "Unread")?;
-    let why = seen.member(1)?["filesUnknown"]["message"]
+    let seen = run_grastate(stage, &["--yes", "--recover-positions"])?;
+    seen.ensure_refused(4, "Unread")?;
+    let why = seen.member_json(1)?["filesUnknown"]["message"]
         .as_str()
         .unwrap_or_default();
     ensure!(
         why == format!("the volume of {claim} is on node {node}, which does not respond"),
         "{}",
-        seen.told()
+        seen.describe_run()
     );
     ensure!(
         seen.document["helpers"]
             .as_array()
             .is_some_and(|helpers| helpers.len() == 2),
         "{}",
-        seen.told()
+        seen.describe_run()
     );
     ensure!(
-        seen.position(0)?.1 == "grastate" && seen.position(2)?.1 == "grastate",
+        seen.seqno_and_source(0)?.1 == "grastate" && seen.seqno_and_source(2)?.1 == "grastate",
         "{}",
-        seen.told()
+        seen.describe_run()
     );
-    nothing_left(stage)?;
-    let said = seen.said();
+    ensure_no_helpers_remain(stage)?;
+    let said = seen.election_message();
     off.heal()?;
     is_ready(stage, &node, "True")?;
-    let seen = run(stage, &["--yes"])?;
-    ensure!(seen.elected()? == "db-0", "{}", seen.told());
-    nothing_left(stage)?;
-    stage.said(
+    let seen = run_grastate(stage, &["--yes"])?;
+    ensure!(seen.elected_pod()? == "db-0", "{}", seen.describe_run());
+    ensure_no_helpers_remain(stage)?;
+    stage.record_message(
         "the node of db-1 is dead, with the disk of its volume",
         &said,
     )
 }
 
-fn is_ready(stage: &Stage, node: &str, wanted: &str) -> Result<()> {
-    wait_until("Kubernetes knows", SOON, || {
+fn is_ready(stage: &TestStage, node: &str, wanted: &str) -> Result<()> {
+    wait_until("Kubernetes knows", DEFAULT_WAIT_TIMEOUT, || {
         let path = "jsonpath={.status.conditions[?(@.type=='Ready')].status}";
         let ready = stage.cluster.kubectl(&["get", "node", node, "-o", path])?;
         ensure!(ready == wanted, "Ready is {ready}");

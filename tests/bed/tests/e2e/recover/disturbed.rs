@@ -15,91 +15,92 @@ use bed::testing::writers::{WriteReport, WriteTarget, Writers};
 use serde_json::{Value, json};
 
 use crate::grastate::outage;
-use crate::operations::{done, set, until};
-use crate::stage::{SOON, Stage};
-use crate::upgrade::{PATIENT, are};
+use crate::operations::{get_stateful_set, run_expecting_exit, wait_for_cluster_state};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::upgrade::{LONG_POD_TIMEOUT_FLAG, ensure_member_images};
 
-use super::rows::{RECOVER, standing};
-use super::{Recover, is_whole, run};
+use super::rows::{RECOVER_ARGS, generation_and_pod_uids};
+use super::{RecoveryRun, ensure_fully_recovered, run_recovery_command};
 
-/// Runs `work` after all servers were killed under the writers, which continue when a server
-/// accepts writes again; no saved view is left.
-pub(super) fn outage_under_load(
-    stage: &Stage,
-    work: impl FnOnce() -> Result<Recover>,
-) -> Result<(Recover, WriteReport)> {
-    let history = stage.wsrep(0)?.state_uuid;
+/// Kills all servers while clients are writing, and runs `work` to recover the cluster. The servers
+/// cannot recover by themselves, because their `gvwstate.dat` is deleted. Afterwards it checks that
+/// no acknowledged row is lost.
+pub(super) fn crash_and_recover_under_load(
+    stage: &TestStage,
+    work: impl FnOnce() -> Result<RecoveryRun>,
+) -> Result<(RecoveryRun, WriteReport)> {
+    let history = stage.wsrep_status(0)?.state_uuid;
     let writers = Writers::start(
         &stage.cluster,
         &WriteTarget::Any,
         3,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(3));
-    outage::kill(stage, &[0, 1, 2])?;
+    outage::kill_without_saved_view(stage, &[0, 1, 2])?;
     thread::sleep(Duration::from_secs(5));
     let recovered = work()?;
-    stage.cluster.wait_healthy(SOON * 3)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT * 3)?;
     let written = writers.stop()?;
-    is_whole(stage, &history)?;
+    ensure_fully_recovered(stage, &history)?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     eprintln!(
         "         {} rows, {:.1} s, {}",
         written.acknowledged.row_count(),
-        recovered.took.as_secs_f32(),
-        recovered.said()
+        recovered.duration.as_secs_f32(),
+        recovered.summary_line()
     );
     Ok((recovered, written))
 }
 
-pub(super) fn record(
-    stage: &Stage,
+pub(super) fn record_recovery_result(
+    stage: &TestStage,
     fault: &str,
     did: &str,
-    (recovered, written): &(Recover, WriteReport),
+    (recovered, written): &(RecoveryRun, WriteReport),
 ) -> Result<()> {
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: fault.to_owned(),
         plugin_actions: did.to_owned(),
-        duration: Some(recovered.took),
+        duration: Some(recovered.duration),
         acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }
 
 /// Runs the plugin, and `disturb` as soon as `is_so` holds.
 fn meanwhile(
-    stage: &Stage,
+    stage: &TestStage,
     args: &[&str],
     is_so: impl Fn(&Value, &[String]) -> bool,
     disturb: impl FnOnce() -> Result<()>,
-) -> Result<Recover> {
+) -> Result<RecoveryRun> {
     thread::scope(|scope| {
-        let recovery = scope.spawn(|| run(stage, args));
+        let recovery = scope.spawn(|| run_recovery_command(stage, args));
         let in_the_middle =
             |set: &Value, pods: &[String]| recovery.is_finished() || is_so(set, pods);
-        let disturbance = until(stage, in_the_middle).and_then(|()| disturb());
+        let disturbance = wait_for_cluster_state(stage, in_the_middle).and_then(|()| disturb());
         let ended = recovery
             .join()
             .map_err(|_| anyhow!("the recovery panicked"))??;
-        disturbance.with_context(|| ended.told())?;
+        disturbance.with_context(|| ended.describe_run())?;
         Ok(ended)
     })
 }
 
-pub(super) fn bootstrap_node(pods: &[String]) -> Option<String> {
+pub(super) fn find_bootstrap_pod(pods: &[String]) -> Option<String> {
     pods.iter().find(|pod| pod.ends_with("-bootstrap")).cloned()
 }
 
-pub(super) fn scaled(stage: &Stage, replicas: u32) -> Result<()> {
+pub(super) fn scale_with_kubectl(stage: &TestStage, replicas: u32) -> Result<()> {
     stage
         .cluster
         .kubectl(&["scale", "statefulset/db", &format!("--replicas={replicas}")])
         .map(drop)
 }
 
-/// No server is Primary without the bootstrap node; `None`: the bootstrap node cannot be queried
-/// yet.
-pub(super) fn one_cluster(stage: &Stage, bootstrap_node: &str) -> Result<Option<()>> {
+/// Checks that every server in a primary component is in the same one as the bootstrap node.
+/// Returns `None` if the bootstrap node cannot be queried yet.
+pub(super) fn ensure_no_split_brain(stage: &TestStage, bootstrap_node: &str) -> Result<Option<()>> {
     let ask = |pod: &PodInfo| {
         stage
             .cluster
@@ -131,42 +132,50 @@ pub(super) fn one_cluster(stage: &Stage, bootstrap_node: &str) -> Result<Option<
 
 /// Another client sets `replicas: 3`, once while no server runs and once while only the bootstrap
 /// node runs.
-pub fn scaled_from_outside(stage: &Stage) -> Result<()> {
-    let seen = outage_under_load(stage, || {
+pub fn scaled_from_outside(stage: &TestStage) -> Result<()> {
+    let seen = crash_and_recover_under_load(stage, || {
         let stopped = |set: &Value, _: &[String]| set["spec"]["replicas"] == 0;
-        let refused = meanwhile(stage, &RECOVER, stopped, || scaled(stage, 3))?;
-        refused.refused("MDB712")?;
+        let refused = meanwhile(stage, &RECOVER_ARGS, stopped, || {
+            scale_with_kubectl(stage, 3)
+        })?;
+        refused.ensure_refused("MDB712")?;
         ensure!(
-            bootstrap_node(&crate::operations::pods(stage)?).is_none(),
+            find_bootstrap_pod(&crate::operations::list_server_pod_names(stage)?).is_none(),
             "there may be two clusters\n{}",
-            refused.told()
+            refused.describe_run()
         );
-        run(stage, &["operation", "abort", "-y"])?.ended(0, "aborted")?;
-        let bootstraps = |_: &Value, pods: &[String]| bootstrap_node(pods).is_some();
-        let refused = meanwhile(stage, &RECOVER, bootstraps, || scaled(stage, 3))?;
-        refused.refused("MDB712")?;
-        let first = bootstrap_node(&crate::operations::pods(stage)?)
+        run_recovery_command(stage, &["operation", "abort", "-y"])?.ensure_outcome(0, "aborted")?;
+        let bootstraps = |_: &Value, pods: &[String]| find_bootstrap_pod(pods).is_some();
+        let refused = meanwhile(stage, &RECOVER_ARGS, bootstraps, || {
+            scale_with_kubectl(stage, 3)
+        })?;
+        refused.ensure_refused("MDB712")?;
+        let first = find_bootstrap_pod(&crate::operations::list_server_pod_names(stage)?)
             .context("the bootstrap node is gone")?;
-        wait_until("the bootstrap node responds", SOON, || {
-            one_cluster(stage, &first)?.context("it does not")
+        wait_until("the bootstrap node responds", DEFAULT_WAIT_TIMEOUT, || {
+            ensure_no_split_brain(stage, &first)?.context("it does not")
         })?;
         for _ in 0..20 {
-            one_cluster(stage, &first)?;
+            ensure_no_split_brain(stage, &first)?;
             thread::sleep(Duration::from_secs(1));
         }
-        let told = refused.told();
+        let told = refused.describe_run();
         ensure!(
             told.contains("--replicas=0") && told.contains("operation resume"),
             "it does not name the next commands: {told}"
         );
-        scaled(stage, 0)?;
-        wait_until("the joiners have left again", SOON * 2, || {
-            let pods = stage.cluster.pods()?;
-            ensure!(pods.iter().all(|pod| pod.name == first), "{pods:?}");
-            Ok(())
-        })?;
-        let resumed = run(stage, &["operation", "resume", "-y"])?;
-        resumed.ended(0, "done")?;
+        scale_with_kubectl(stage, 0)?;
+        wait_until(
+            "the joiners have left again",
+            DEFAULT_WAIT_TIMEOUT * 2,
+            || {
+                let pods = stage.cluster.pods()?;
+                ensure!(pods.iter().all(|pod| pod.name == first), "{pods:?}");
+                Ok(())
+            },
+        )?;
+        let resumed = run_recovery_command(stage, &["operation", "resume", "-y"])?;
+        resumed.ensure_outcome(0, "done")?;
         Ok(resumed)
     })?;
     let claim = format!("pvc/{}-db-3", stage.cluster.shape.layout().claim_name);
@@ -174,7 +183,7 @@ pub fn scaled_from_outside(stage: &Stage) -> Result<()> {
         .cluster
         .kubectl(&["delete", &claim, "--ignore-not-found"])?;
     let did = "stopped there both times and overwrote nothing; never a second primary component; whole after `operation resume`";
-    record(
+    record_recovery_result(
         stage,
         "all killed; somebody sets replicas to 3 before the election, and beside the bootstrap node",
         did,
@@ -184,22 +193,22 @@ pub fn scaled_from_outside(stage: &Stage) -> Result<()> {
 
 /// The bootstrap node is killed before a member has joined it, and the plugin checks everything
 /// again.
-pub fn bootstrap_node_killed(stage: &Stage) -> Result<()> {
-    let seen = outage_under_load(stage, || {
-        let bootstraps = |_: &Value, pods: &[String]| bootstrap_node(pods).is_some();
-        let recovered = meanwhile(stage, &RECOVER, bootstraps, || {
-            let first = bootstrap_node(&crate::operations::pods(stage)?)
+pub fn bootstrap_node_killed(stage: &TestStage) -> Result<()> {
+    let seen = crash_and_recover_under_load(stage, || {
+        let bootstraps = |_: &Value, pods: &[String]| find_bootstrap_pod(pods).is_some();
+        let recovered = meanwhile(stage, &RECOVER_ARGS, bootstraps, || {
+            let first = find_bootstrap_pod(&crate::operations::list_server_pod_names(stage)?)
                 .context("there is no bootstrap node")?;
-            wait_until("its server runs", SOON, || {
+            wait_until("its server runs", DEFAULT_WAIT_TIMEOUT, || {
                 stage.faults.kill_server(&stage.cluster.pod_named(&first)?)
             })
             .map(drop)
         })?;
-        recovered.ended(0, "done")?;
+        recovered.ensure_outcome(0, "done")?;
         Ok(recovered)
     })?;
     let did = "read and elected anew, and founded it again";
-    record(
+    record_recovery_result(
         stage,
         "all killed; the server that founds the cluster is killed before anybody has joined",
         did,
@@ -209,23 +218,23 @@ pub fn bootstrap_node_killed(stage: &Stage) -> Result<()> {
 
 /// The bootstrap node is evicted after the first member has joined: that member keeps the cluster
 /// running.
-pub fn bootstrap_node_evicted(stage: &Stage) -> Result<()> {
-    let seen = outage_under_load(stage, || {
+pub fn bootstrap_node_evicted(stage: &TestStage) -> Result<()> {
+    let seen = crash_and_recover_under_load(stage, || {
         let joined = |set: &Value, pods: &[String]| {
-            bootstrap_node(pods).is_some()
+            find_bootstrap_pod(pods).is_some()
                 && set["spec"]["replicas"] != 0
                 && set["status"]["readyReplicas"].as_u64() > Some(0)
         };
-        let recovered = meanwhile(stage, &RECOVER, joined, || {
-            let first = bootstrap_node(&crate::operations::pods(stage)?)
+        let recovered = meanwhile(stage, &RECOVER_ARGS, joined, || {
+            let first = find_bootstrap_pod(&crate::operations::list_server_pod_names(stage)?)
                 .context("there is no bootstrap node")?;
             evict(stage, &first)
         })?;
-        recovered.ended(0, "done")?;
+        recovered.ensure_outcome(0, "done")?;
         Ok(recovered)
     })?;
     let did = "who had joined carried the cluster; the others joined it";
-    record(
+    record_recovery_result(
         stage,
         "all killed; the pod that founds the cluster is evicted when one has joined",
         did,
@@ -233,11 +242,11 @@ pub fn bootstrap_node_evicted(stage: &Stage) -> Result<()> {
     )
 }
 
-fn evict(stage: &Stage, pod: &str) -> Result<()> {
+fn evict(stage: &TestStage, pod: &str) -> Result<()> {
     let eviction = json!({
         "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod, "namespace": stage.cluster.namespace},
     });
-    let file = stage.folder.join("eviction.json");
+    let file = stage.artifacts_folder.join("eviction.json");
     std::fs::write(&file, eviction.to_string())?;
     let path = format!(
         "/api/v1/namespaces/{}/pods/{pod}/eviction",
@@ -259,21 +268,21 @@ fn evict(stage: &Stage, pod: &str) -> Result<()> {
 
 /// A quota, and an admission policy, refuse helper pods: the plugin finds this out before it stops
 /// anything.
-pub fn helpers_refused(stage: &Stage) -> Result<()> {
-    let seen = outage_under_load(stage, || {
-        let before = standing(stage)?;
+pub fn helpers_refused(stage: &TestStage) -> Result<()> {
+    let seen = crash_and_recover_under_load(stage, || {
+        let before = generation_and_pod_uids(stage)?;
         let refused_as = |words: &str| -> Result<()> {
-            let refused = run(stage, &RECOVER)?;
-            let right = refused.ended.code != Some(0) && refused.told().contains(words);
+            let refused = run_recovery_command(stage, &RECOVER_ARGS)?;
+            let right = refused.output.code != Some(0) && refused.describe_run().contains(words);
             ensure!(
                 right,
                 "a refusal that says {words} was expected:\n{}",
-                refused.told()
+                refused.describe_run()
             );
             ensure!(
-                standing(stage)? == before,
+                generation_and_pod_uids(stage)? == before,
                 "it has changed something:\n{}",
-                refused.told()
+                refused.describe_run()
             );
             let journal = stage
                 .cluster
@@ -283,14 +292,14 @@ pub fn helpers_refused(stage: &Stage) -> Result<()> {
                 journal["data"]["current"].is_null(),
                 "an operation has begun: {journal:#}"
             );
-            eprintln!("         {}", refused.said());
+            eprintln!("         {}", refused.summary_line());
             Ok(())
         };
         let quota = json!({
             "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "tight"}, "spec": {"hard": {"pods": "3"}},
         });
         stage.cluster.apply(&[quota])?;
-        wait_until("the quota counts", SOON, || {
+        wait_until("the quota counts", DEFAULT_WAIT_TIMEOUT, || {
             let used =
                 stage.cluster.get_object("resourcequota/tight")?["status"]["used"]["pods"].clone();
             ensure!(used == "3", "used: {used}");
@@ -303,7 +312,7 @@ pub fn helpers_refused(stage: &Stage) -> Result<()> {
         by_quota?;
         let policy = policy(stage);
         stage.cluster.apply(&policy)?;
-        let by_policy = wait_until("the policy is in force", SOON * 3, || {
+        let by_policy = wait_until("the policy is in force", DEFAULT_WAIT_TIMEOUT * 3, || {
             refused_as("no helpers here")
         });
         for kind in [
@@ -317,12 +326,12 @@ pub fn helpers_refused(stage: &Stage) -> Result<()> {
             ])?;
         }
         by_policy?;
-        let recovered = run(stage, &RECOVER)?;
-        recovered.ended(0, "done")?;
+        let recovered = run_recovery_command(stage, &RECOVER_ARGS)?;
+        recovered.ensure_outcome(0, "done")?;
         Ok(recovered)
     })?;
     let did = "said so before anything was stopped, both times; whole when neither was in the way";
-    record(
+    record_recovery_result(
         stage,
         "all killed; a quota, and then an admission policy, refuse helper pods",
         did,
@@ -330,7 +339,7 @@ pub fn helpers_refused(stage: &Stage) -> Result<()> {
     )
 }
 
-fn policy(stage: &Stage) -> [Value; 2] {
+fn policy(stage: &TestStage) -> [Value; 2] {
     let name = format!("{}-helpers", stage.cluster.namespace);
     [
         json!({
@@ -355,7 +364,7 @@ fn policy(stage: &Stage) -> [Value; 2] {
 }
 
 /// A set that deletes the PVCs of removed pods: the PVCs are kept, and so is the policy.
-pub fn when_scaled_delete(stage: &Stage) -> Result<()> {
+pub fn when_scaled_delete(stage: &TestStage) -> Result<()> {
     let policy = |when: &str| {
         let patch = json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": when}}})
             .to_string();
@@ -371,9 +380,9 @@ pub fn when_scaled_delete(stage: &Stage) -> Result<()> {
     };
     policy("Delete")?;
     let before = claims()?;
-    let seen = outage_under_load(stage, || {
-        let recovered = run(stage, &RECOVER)?;
-        recovered.ended(0, "done")?;
+    let seen = crash_and_recover_under_load(stage, || {
+        let recovered = run_recovery_command(stage, &RECOVER_ARGS)?;
+        recovered.ensure_outcome(0, "done")?;
         Ok(recovered)
     })?;
     ensure!(
@@ -381,11 +390,13 @@ pub fn when_scaled_delete(stage: &Stage) -> Result<()> {
         "other claims: {before} and {}",
         claims()?
     );
-    let now = set(stage)?["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"].clone();
+    let now =
+        get_stateful_set(stage)?["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"]
+            .clone();
     ensure!(now == "Delete", "whenScaled is {now}");
     policy("Retain")?;
     let did = "kept every volume, and the policy";
-    record(
+    record_recovery_result(
         stage,
         "all killed; whenScaled of the set is Delete",
         did,
@@ -395,9 +406,9 @@ pub fn when_scaled_delete(stage: &Stage) -> Result<()> {
 
 /// All die while an upgrade is paused at a partition. A set that is scaled to 0 loses its older
 /// revision, so the user has to decide first.
-pub fn paused_partition(stage: &Stage) -> Result<()> {
-    let UpgradePair { newest, other } = &stage.images;
-    done(
+pub fn paused_partition(stage: &TestStage) -> Result<()> {
+    let UpgradePair { newest, other } = &stage.upgrade_images;
+    run_expecting_exit(
         stage,
         &[
             "upgrade",
@@ -407,20 +418,20 @@ pub fn paused_partition(stage: &Stage) -> Result<()> {
             "--partition",
             "2",
             "--yes",
-            PATIENT,
+            LONG_POD_TIMEOUT_FLAG,
         ],
         0,
     )?;
     let versions = [newest, newest, other];
-    are(stage, versions)?;
-    let seen = outage_under_load(stage, || {
-        let before = standing(stage)?;
-        let refused = run(stage, &RECOVER)?;
-        refused.refused("MDB707")?;
+    ensure_member_images(stage, versions)?;
+    let seen = crash_and_recover_under_load(stage, || {
+        let before = generation_and_pod_uids(stage)?;
+        let refused = run_recovery_command(stage, &RECOVER_ARGS)?;
+        refused.ensure_refused("MDB707")?;
         ensure!(
-            standing(stage)? == before,
+            generation_and_pod_uids(stage)? == before,
             "it has changed something:\n{}",
-            refused.told()
+            refused.describe_run()
         );
         let open = r#"{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}"#;
         let says = refused.document["next"]
@@ -434,23 +445,30 @@ pub fn paused_partition(stage: &Stage) -> Result<()> {
         ensure!(
             says,
             "it does not name the next command:\n{}",
-            refused.told()
+            refused.describe_run()
         );
         stage
             .cluster
             .kubectl(&["patch", "statefulset", "db", "--type=merge", "-p", open])?;
-        let recovered = run(stage, &RECOVER)?;
-        recovered.ended(0, "done")?;
+        let recovered = run_recovery_command(stage, &RECOVER_ARGS)?;
+        recovered.ensure_outcome(0, "done")?;
         Ok(recovered)
     })?;
-    are(stage, [other; 3])?;
-    done(
+    ensure_member_images(stage, [other; 3])?;
+    run_expecting_exit(
         stage,
-        &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
+        &[
+            "upgrade",
+            "db",
+            "--image",
+            &newest.image,
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ],
         0,
     )?;
     let did = "refused, for all would come back with the newer image (MDB707); whole with it, once the partition was opened";
-    record(
+    record_recovery_result(
         stage,
         "all killed while an upgrade is paused at partition 2",
         did,
@@ -460,7 +478,7 @@ pub fn paused_partition(stage: &Stage) -> Result<()> {
 
 /// Row 21: the bootstrap option was left in the pod template. The next server that starts would
 /// bootstrap a second cluster.
-pub fn switch_left(stage: &Stage) -> Result<()> {
+pub fn switch_left(stage: &TestStage) -> Result<()> {
     let held = json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": 3}}}}).to_string();
     stage
         .cluster
@@ -476,27 +494,28 @@ pub fn switch_left(stage: &Stage) -> Result<()> {
     change(json!({"op": "add", "path": path, "value": ["--wsrep-new-cluster"]}))?;
     let began = Instant::now();
     let mut refused = String::new();
-    let seen = outage_under_load(stage, || {
-        let before = standing(stage)?;
-        let stopped = run(stage, &RECOVER)?;
+    let seen = crash_and_recover_under_load(stage, || {
+        let before = generation_and_pod_uids(stage)?;
+        let stopped = run_recovery_command(stage, &RECOVER_ARGS)?;
         ensure!(
-            stopped.ended.code == Some(5) && stopped.told().contains("--wsrep-new-cluster"),
+            stopped.output.code == Some(5)
+                && stopped.describe_run().contains("--wsrep-new-cluster"),
             "{}",
-            stopped.told()
+            stopped.describe_run()
         );
         ensure!(
-            standing(stage)? == before,
+            generation_and_pod_uids(stage)? == before,
             "it has changed something:\n{}",
-            stopped.told()
+            stopped.describe_run()
         );
         refused = format!(
             "{} after {:.0} s",
-            stopped.said(),
+            stopped.summary_line(),
             began.elapsed().as_secs_f32()
         );
         change(json!({"op": "remove", "path": path}))?;
-        let recovered = run(stage, &RECOVER)?;
-        recovered.ended(0, "done")?;
+        let recovered = run_recovery_command(stage, &RECOVER_ARGS)?;
+        recovered.ensure_outcome(0, "done")?;
         Ok(recovered)
     })?;
     let open = json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": 0}}}}).to_string();
@@ -504,7 +523,7 @@ pub fn switch_left(stage: &Stage) -> Result<()> {
         .cluster
         .kubectl(&["patch", "statefulset", "db", "-p", &open])?;
     let did = format!("{refused}; whole when the switch was gone");
-    record(
+    record_recovery_result(
         stage,
         "all killed, and the pod template has --wsrep-new-cluster",
         &did,
@@ -514,31 +533,31 @@ pub fn switch_left(stage: &Stage) -> Result<()> {
 
 /// Row 36: one member has the weight of the majority, and still runs. No member is forced to be
 /// primary; the others join it.
-pub fn heavy_member(stage: &Stage) -> Result<()> {
-    let history = stage.wsrep(0)?.state_uuid;
+pub fn heavy_member(stage: &TestStage) -> Result<()> {
+    let history = stage.wsrep_status(0)?.state_uuid;
     let uid = stage.cluster.pod(0)?.uid;
     weigh(stage, 3)?;
     let writers = Writers::start(
         &stage.cluster,
         &WriteTarget::Pod(0),
         3,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(3));
-    outage::kill(stage, &[1, 2])?;
-    let recovered = run(stage, &RECOVER)?;
-    recovered.ended_with(0)?;
-    stage.cluster.wait_healthy(SOON * 3)?;
+    outage::kill_without_saved_view(stage, &[1, 2])?;
+    let recovered = run_recovery_command(stage, &RECOVER_ARGS)?;
+    recovered.ensure_exit_code(0)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT * 3)?;
     let written = writers.stop()?;
     ensure!(
         stage.cluster.pod(0)?.uid == uid,
         "the surviving member was restarted"
     );
     weigh(stage, 1)?;
-    is_whole(stage, &history)?;
+    ensure_fully_recovered(stage, &history)?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
-    let did = format!("forced nothing; {}", recovered.said());
-    record(
+    let did = format!("forced nothing; {}", recovered.summary_line());
+    record_recovery_result(
         stage,
         "two of three members die, and the third has pc.weight 3",
         &did,
@@ -547,7 +566,7 @@ pub fn heavy_member(stage: &Stage) -> Result<()> {
 }
 
 /// Sets the weight of db-0; 11.8 has a variable for each option of the provider.
-fn weigh(stage: &Stage, weight: u8) -> Result<()> {
+fn weigh(stage: &TestStage, weight: u8) -> Result<()> {
     let options = stage.cluster.sql(
         0,
         &format!("SET GLOBAL wsrep_provider_options='pc.weight={weight}'"),

@@ -14,16 +14,16 @@ use bed::testing::writers::{AcknowledgedRows, WriteTarget, Writers};
 use mysql::prelude::Queryable;
 
 use crate::grastate::outage;
-use crate::stage::{SOON, Stage};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
-use super::rows::RECOVER;
-use super::{is_whole, run};
+use super::rows::RECOVER_ARGS;
+use super::{ensure_fully_recovered, run_recovery_command};
 
 /// All servers are killed while they change a table. Galera has a zero UUID in every `grastate.dat`
 /// then, as in data that must not be used.
-pub fn killed_in_ddl(stage: &Stage) -> Result<()> {
+pub fn killed_in_ddl(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
-    let history = stage.wsrep(0)?.state_uuid;
+    let history = stage.wsrep_status(0)?.state_uuid;
     let datadir = cluster.shape.layout().datadir;
     cluster.sql(
         0,
@@ -37,7 +37,7 @@ pub fn killed_in_ddl(stage: &Stage) -> Result<()> {
         "ALTER TABLE {WRITER_DATABASE}.wide ADD COLUMN sum CHAR(32) AS (MD5(REPEAT(t, 300))) STORED, ALGORITHM=COPY"
     );
     let changing = thread::spawn(move || client.query_drop(change));
-    wait_until("all members change the table", SOON, || {
+    wait_until("all members change the table", DEFAULT_WAIT_TIMEOUT, || {
         for ordinal in 0..3 {
             let state = cluster
                 .exec(ordinal, &format!("cat {datadir}/grastate.dat"), "")?
@@ -59,9 +59,9 @@ pub fn killed_in_ddl(stage: &Stage) -> Result<()> {
         changing.join().is_ok_and(|changed| changed.is_err()),
         "the table was changed before the servers were killed"
     );
-    let recovered = run(stage, &RECOVER)?;
-    recovered.ended(0, "done")?;
-    is_whole(stage, &history)?;
+    let recovered = run_recovery_command(stage, &RECOVER_ARGS)?;
+    recovered.ensure_outcome(0, "done")?;
+    ensure_fully_recovered(stage, &history)?;
     let table = |ordinal| {
         cluster.sql(
             ordinal,
@@ -75,13 +75,13 @@ pub fn killed_in_ddl(stage: &Stage) -> Result<()> {
             table(ordinal)?
         );
     }
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "all servers killed during ALTER TABLE: no state file has a state UUID".to_owned(),
         plugin_actions: format!(
             "recovered all positions, and elected; {}",
             recovered.document["message"]
         ),
-        duration: Some(recovered.took),
+        duration: Some(recovered.duration),
         acknowledged_rows: Some(rows),
     })
 }
@@ -89,12 +89,12 @@ pub fn killed_in_ddl(stage: &Stage) -> Result<()> {
 /// Safety G2: with `innodb_flush_log_at_trx_commit` 2 a commit is in the memory of the kernel,
 /// which survives the death of the server; with 0 it is in the server for up to a second. Only the
 /// last rows of each writer are lost then, the same on all members.
-pub fn not_flushed(stage: &Stage) -> Result<()> {
+pub fn not_flushed(stage: &TestStage) -> Result<()> {
     let mut did = Vec::new();
     let mut rows = 0;
     let mut took = Vec::new();
     for flush in [2, 0, 2, 0] {
-        let history = stage.wsrep(0)?.state_uuid;
+        let history = stage.wsrep_status(0)?.state_uuid;
         for ordinal in 0..3 {
             stage.cluster.sql(
                 ordinal,
@@ -105,15 +105,15 @@ pub fn not_flushed(stage: &Stage) -> Result<()> {
             &stage.cluster,
             &WriteTarget::Any,
             3,
-            &stage.folder.join("acknowledged"),
+            &stage.artifacts_folder.join("acknowledged"),
         )?;
         thread::sleep(Duration::from_secs(4));
-        outage::kill(stage, &[0, 1, 2])?;
+        outage::kill_without_saved_view(stage, &[0, 1, 2])?;
         let written = writers.stop()?;
-        let recovered = run(stage, &RECOVER)?;
-        recovered.ended(0, "done")?;
+        let recovered = run_recovery_command(stage, &RECOVER_ARGS)?;
+        recovered.ensure_outcome(0, "done")?;
         let told = recovered
-            .ended
+            .output
             .stderr
             .split_whitespace()
             .collect::<Vec<_>>()
@@ -122,14 +122,14 @@ pub fn not_flushed(stage: &Stage) -> Result<()> {
         ensure!(
             told.contains(announced),
             "it does not say what may be lost:\n{}",
-            recovered.told()
+            recovered.describe_run()
         );
-        is_whole(stage, &history)?;
+        ensure_fully_recovered(stage, &history)?;
         let (held, lost) = held_and_lost(stage, &written.acknowledged)?;
         eprintln!(
             "         flush {flush}: {lost} of {} rows lost, {:.1} s",
             written.acknowledged.row_count(),
-            recovered.took.as_secs_f32()
+            recovered.duration.as_secs_f32()
         );
         ensure!(
             flush == 0 || lost == 0,
@@ -147,9 +147,9 @@ pub fn not_flushed(stage: &Stage) -> Result<()> {
             written.acknowledged.row_count()
         ));
         rows += held.row_count();
-        took.push(recovered.took);
+        took.push(recovered.duration);
     }
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "all killed while writers write with innodb_flush_log_at_trx_commit 2 and 0, no saved view left".to_owned(),
         plugin_actions: format!("announced up to a second, and lost no more: {}", did.join(", ")),
         duration: took.into_iter().max(),
@@ -160,7 +160,7 @@ pub fn not_flushed(stage: &Stage) -> Result<()> {
 /// The acknowledged rows that are still there, and the number of lost ones. Only the last rows may
 /// be lost.
 fn held_and_lost(
-    stage: &Stage,
+    stage: &TestStage,
     acknowledged: &AcknowledgedRows,
 ) -> Result<(AcknowledgedRows, usize)> {
     let mut server = stage.cluster.connect(&stage.cluster.pod(0)?)?;
@@ -186,8 +186,8 @@ fn held_and_lost(
 
 /// Row 9: all die, one of them with its node and its volume. The user accepts the loss of that
 /// member, which is rebuilt on a new volume.
-pub fn with_its_node(stage: &Stage) -> Result<()> {
-    let history = stage.wsrep(0)?.state_uuid;
+pub fn with_its_node(stage: &TestStage) -> Result<()> {
+    let history = stage.wsrep_status(0)?.state_uuid;
     let node = stage.cluster.pod(2)?.node()?.to_owned();
     let claim = format!("pvc/{}-db-2", stage.cluster.shape.layout().claim_name);
     let volume = stage.cluster.get_object(&claim)?["spec"]["volumeName"]
@@ -198,25 +198,25 @@ pub fn with_its_node(stage: &Stage) -> Result<()> {
         &stage.cluster,
         &WriteTarget::Any,
         3,
-        &stage.folder.join("acknowledged"),
+        &stage.artifacts_folder.join("acknowledged"),
     )?;
     thread::sleep(Duration::from_secs(3));
     let off = stage.faults.power_off(&node)?;
-    stage.wait_wsrep("the others go on", &[0, 1], |wsrep| {
+    stage.wait_for_wsrep_status("the others go on", &[0, 1], |wsrep| {
         wsrep.cluster_status == "Primary" && wsrep.cluster_size == 2
     })?;
-    outage::kill(stage, &[0, 1])?;
+    outage::kill_without_saved_view(stage, &[0, 1])?;
     let written = writers.stop()?;
     // A member that does not respond may still run, and may have more transactions.
-    let silent = run(stage, &RECOVER)?;
+    let silent = run_recovery_command(stage, &RECOVER_ARGS)?;
     ensure!(
-        [Some(4), Some(5)].contains(&silent.ended.code),
+        [Some(4), Some(5)].contains(&silent.output.code),
         "a member that does not respond may still run:\n{}",
-        silent.told()
+        silent.describe_run()
     );
-    eprintln!("         while it is silent: {}", silent.said());
+    eprintln!("         while it is silent: {}", silent.summary_line());
     stage.cluster.kubectl(&["delete", "node", &node])?;
-    wait_until("its pod is gone with it", SOON * 3, || {
+    wait_until("its pod is gone with it", DEFAULT_WAIT_TIMEOUT * 3, || {
         let there = stage
             .cluster
             .pods()?
@@ -225,20 +225,20 @@ pub fn with_its_node(stage: &Stage) -> Result<()> {
         ensure!(!there, "it is there");
         Ok(())
     })?;
-    let refused = run(stage, &RECOVER)?;
+    let refused = run_recovery_command(stage, &RECOVER_ARGS)?;
     let words = format!("db-2:unread:{volume}");
     ensure!(
-        refused.ended.code == Some(5) && refused.told().contains(&words),
+        refused.output.code == Some(5) && refused.describe_run().contains(&words),
         "{words} was to be named:\n{}",
-        refused.told()
+        refused.describe_run()
     );
     eprintln!(
         "         {} after {:.0} s",
-        refused.said(),
-        refused.took.as_secs_f32()
+        refused.summary_line(),
+        refused.duration.as_secs_f32()
     );
-    run(stage, &["operation", "abort", "-y"])?.ended(0, "aborted")?;
-    let given_up = run(
+    run_recovery_command(stage, &["operation", "abort", "-y"])?.ensure_outcome(0, "aborted")?;
+    let given_up = run_recovery_command(
         stage,
         &[
             "galera",
@@ -250,36 +250,40 @@ pub fn with_its_node(stage: &Stage) -> Result<()> {
     )?;
     eprintln!(
         "         {} after {:.0} s",
-        given_up.said(),
-        given_up.took.as_secs_f32()
+        given_up.summary_line(),
+        given_up.duration.as_secs_f32()
     );
-    if given_up.ended.code != Some(0) {
+    if given_up.output.code != Some(0) {
         // The others run by now. The PVC on the lost node prevents the mark on db-2, and the plugin
         // says what to do.
         let advice = format!(
             "delete the PVC {} and resume",
             claim.trim_start_matches("pvc/")
         );
-        ensure!(given_up.said().contains(&advice), "{}", given_up.told());
+        ensure!(
+            given_up.summary_line().contains(&advice),
+            "{}",
+            given_up.describe_run()
+        );
         stage.cluster.kubectl(&["delete", &claim, "--wait=false"])?;
-        run(stage, &["operation", "resume", "-y"])?.ended(0, "done")?;
+        run_recovery_command(stage, &["operation", "resume", "-y"])?.ensure_outcome(0, "done")?;
     }
-    stage.cluster.wait_healthy(SOON * 3)?;
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT * 3)?;
     ensure!(
         stage.cluster.pod(2)?.node()? != node,
         "it is on the node that is off"
     );
-    is_whole(stage, &history)?;
+    ensure_fully_recovered(stage, &history)?;
     // Two of three members acknowledged each row, and db-0 was one of them.
     oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
     off.heal()?;
-    stage.record(TrialRecord {
+    stage.record_result(TrialRecord {
         fault: "all die, one of them with its node and its volume".to_owned(),
         plugin_actions: format!(
             "refused while it was silent, and until it was given up as {}; then whole, on a new volume",
             words.replace(&volume, "PV")
         ),
-        duration: Some(given_up.took),
+        duration: Some(given_up.duration),
         acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }

@@ -6,14 +6,14 @@ use bed::testing::shape::Habit;
 use mysql::prelude::Queryable as _;
 use serde_json::json;
 
-use super::{LIMIT, run};
-use crate::stage::{SOON, Stage};
+use super::{RECOVER_COMMAND_TIMEOUT, run_recovery_command};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
 const OTHER: &str = Habit::SECOND_SET;
 const RECOVER: [&str; 5] = ["galera", "recover", "-y", "--replicas", "3"];
 
 /// The other StatefulSet accepts rows after this one was scaled to 0, and stops last.
-pub fn other_set_stopped_last(stage: &Stage) -> Result<()> {
+pub fn other_set_stopped_last(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let other_pod = format!("{OTHER}-0");
     scale(stage, OTHER, 1)?;
@@ -22,11 +22,11 @@ pub fn other_set_stopped_last(stage: &Stage) -> Result<()> {
     scale(stage, "db", 0)?;
     let mut other = cluster.connect(&cluster.pod_named(&other_pod)?)?;
     other.query_drop("INSERT INTO trial.kept SELECT seq FROM trial.seq_101_to_150")?;
-    run(stage, &RECOVER)?.refused("MDB767")?;
+    run_recovery_command(stage, &RECOVER)?.ensure_refused("MDB767")?;
 
     scale(stage, OTHER, 0)?;
-    let refused = run(stage, &RECOVER)?;
-    refused.refused("MDB767")?;
+    let refused = run_recovery_command(stage, &RECOVER)?;
+    refused.ensure_refused("MDB767")?;
 
     // Only the other StatefulSet names this one, so the refusal asks for one more address.
     let address = format!("{other_pod}.{OTHER}.{}", cluster.namespace);
@@ -47,9 +47,10 @@ pub fn other_set_stopped_last(stage: &Stage) -> Result<()> {
         match words[..] {
             ["kubectl", "mariadb", verb, ..] => {
                 let confirmation: &[&str] = if verb == "wait" { &[] } else { &["-y"] };
-                let ended = stage
-                    .plugin
-                    .run_within(&[&words[2..], confirmation].concat(), LIMIT)?;
+                let ended = stage.plugin.run_within(
+                    &[&words[2..], confirmation].concat(),
+                    RECOVER_COMMAND_TIMEOUT,
+                )?;
                 ensure!(
                     ended.is_success(),
                     "{command}: {}{}",
@@ -65,23 +66,27 @@ pub fn other_set_stopped_last(stage: &Stage) -> Result<()> {
         let rows = cluster.sql(ordinal, "SELECT COUNT(*) FROM trial.kept")?;
         ensure!(rows.trim() == "150", "db-{ordinal} has {rows} of 150 rows");
     }
-    stage.said(
+    stage.record_message(
         "a member in another StatefulSet stopped last",
-        &refused.said(),
+        &refused.summary_line(),
     )
 }
 
-fn scale(stage: &Stage, set: &str, replicas: u32) -> Result<()> {
+fn scale(stage: &TestStage, set: &str, replicas: u32) -> Result<()> {
     let set = format!("statefulset/{set}");
     stage
         .cluster
         .kubectl(&["scale", &set, &format!("--replicas={replicas}")])?;
 
-    wait_until("the StatefulSet is scaled", 2 * SOON, || {
-        let status = &stage.cluster.get_object(&set)?["status"];
-        let counts = [&status["replicas"], &status["availableReplicas"]];
-        ensure!(counts == [&json!(replicas); 2], "{set}: {status}");
-        Ok(())
-    })
+    wait_until(
+        "the StatefulSet is scaled",
+        2 * DEFAULT_WAIT_TIMEOUT,
+        || {
+            let status = &stage.cluster.get_object(&set)?["status"];
+            let counts = [&status["replicas"], &status["availableReplicas"]];
+            ensure!(counts == [&json!(replicas); 2], "{set}: {status}");
+            Ok(())
+        },
+    )
     .map(drop)
 }

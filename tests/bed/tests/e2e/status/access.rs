@@ -12,27 +12,32 @@ use bed::testing::cluster::PodInfo;
 use bed::testing::user::{READ_PERMISSIONS, create_user};
 use mysql::prelude::Queryable;
 
-use crate::stage::{Expected, Stage, compare};
+use crate::stage::{ExpectedStatus, TestStage, ensure_status_matches};
 
 /// Every permission but exec: `status` shows the data of the API server, and names the missing
 /// permission.
-pub fn no_right_to_exec(stage: &Stage) -> Result<()> {
-    let kubeconfig = create_user(&stage.cluster, "reader", &READ_PERMISSIONS, &stage.folder)?;
+pub fn no_right_to_exec(stage: &TestStage) -> Result<()> {
+    let kubeconfig = create_user(
+        &stage.cluster,
+        "reader",
+        &READ_PERMISSIONS,
+        &stage.artifacts_folder,
+    )?;
     let reader = stage.plugin.with_kubeconfig(&kubeconfig);
     let seen = reader.status(&stage.cluster, &[])?;
-    compare(
+    ensure_status_matches(
         &seen,
-        &Expected {
-            exit: 8,
-            codes: &["MDB902"],
-            without: &["MDB201", "MDB202"],
-            says: &["pods/exec", "db-0", "db-1", "db-2"],
+        &ExpectedStatus {
+            exit_code: 8,
+            required_codes: &["MDB902"],
+            forbidden_codes: &["MDB201", "MDB202"],
+            table_texts: &["pods/exec", "db-0", "db-1", "db-2"],
         },
     )
 }
 
 /// The password was changed by SQL, and the environment of the container has the old one.
-pub fn wrong_root_password(stage: &Stage) -> Result<()> {
+pub fn wrong_root_password(stage: &TestStage) -> Result<()> {
     // This connection stays usable while the probes and the plugin are refused.
     let mut server = stage.cluster.connect(&stage.cluster.pod(0)?)?;
     server.query_drop("ALTER USER root@localhost IDENTIFIED BY 'changed by sql'")?;
@@ -56,23 +61,23 @@ pub fn wrong_root_password(stage: &Stage) -> Result<()> {
         "refused for another reason: {why:#}"
     );
     let seen = seen?;
-    compare(
+    ensure_status_matches(
         &seen,
-        &Expected {
-            exit: 4,
-            codes: &["MDB903"],
-            without: &["MDB201", "MDB202"],
-            says: &["db-0", "db-1", "db-2"],
+        &ExpectedStatus {
+            exit_code: 4,
+            required_codes: &["MDB903"],
+            forbidden_codes: &["MDB201", "MDB202"],
+            table_texts: &["db-0", "db-1", "db-2"],
         },
     )?;
-    stage.saw(
+    stage.record_status_findings(
         "the password of root is another one than the Secret says",
         &seen,
     )
 }
 
 /// Wrong name, wrong namespace, an empty namespace: one sentence each, and no verdict.
-pub fn nothing_there(stage: &Stage) -> Result<()> {
+pub fn nothing_there(stage: &TestStage) -> Result<()> {
     let namespace = stage.cluster.namespace.as_str();
     for (args, exit, says) in [
         (vec!["status", "sts/dbx", "-n", namespace], 1, "dbx"),
@@ -103,12 +108,12 @@ pub fn nothing_there(stage: &Stage) -> Result<()> {
 }
 
 /// No password in any argument list, in the audit log of the API server, or in what is printed.
-pub fn secrets_stay_secret(stage: &Stage) -> Result<()> {
+pub fn secrets_stay_secret(stage: &TestStage) -> Result<()> {
     let audit = AuditLogCursor::from_now(stage.cluster.bed.layout())?;
     let pods = stage.cluster.pods()?;
     let done = AtomicBool::new(false);
     let (printed, lines) = thread::scope(|scope| {
-        let watcher = scope.spawn(|| command_lines(stage, &pods, &done));
+        let watcher = scope.spawn(|| collect_command_lines(stage, &pods, &done));
         let printed = run_often(stage);
         done.store(true, Ordering::Relaxed);
         (printed, watcher.join())
@@ -139,7 +144,7 @@ pub fn secrets_stay_secret(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-fn run_often(stage: &Stage) -> Result<String> {
+fn run_often(stage: &TestStage) -> Result<String> {
     let began = Instant::now();
     let mut printed = String::new();
     while began.elapsed() < Duration::from_secs(4) {
@@ -166,8 +171,12 @@ fn run_often(stage: &Stage) -> Result<String> {
     Ok(printed)
 }
 
-/// Every argument list ever seen in the pods until `done`.
-pub fn command_lines(stage: &Stage, pods: &[PodInfo], done: &AtomicBool) -> BTreeSet<String> {
+/// Collects the command lines of all processes in `pods`, repeatedly, until `done` is set.
+pub fn collect_command_lines(
+    stage: &TestStage,
+    pods: &[PodInfo],
+    done: &AtomicBool,
+) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     while !done.load(Ordering::Relaxed) {
         for pid in pods

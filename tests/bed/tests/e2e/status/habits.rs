@@ -5,10 +5,10 @@ use anyhow::{Context, Result, bail, ensure};
 use bed::testing::shape::{Habit, ManifestSource};
 
 use super::healthy;
-use crate::stage::{Expected, Stage, compare};
+use crate::stage::{ExpectedStatus, TestStage, ensure_status_matches};
 
 /// Verifies the setting, and then that `status` gives the usual verdict.
-pub fn habit(stage: &Stage) -> Result<()> {
+pub fn habit(stage: &TestStage) -> Result<()> {
     let ManifestSource::Habit(habit) = stage.cluster.shape.source else {
         bail!("this shape has no habit")
     };
@@ -20,7 +20,7 @@ pub fn habit(stage: &Stage) -> Result<()> {
     }
 }
 
-fn prove(stage: &Stage, habit: Habit) -> Result<()> {
+fn prove(stage: &TestStage, habit: Habit) -> Result<()> {
     let cluster = &stage.cluster;
     let layout = cluster.shape.layout();
     let sql = |sql: &str| cluster.sql(layout.first_ordinal, sql);
@@ -94,41 +94,41 @@ fn prove(stage: &Stage, habit: Habit) -> Result<()> {
 
 /// Kubernetes shows a healthy pod, but the plugin has no password for the server unless the user
 /// names a Secret.
-fn no_password(stage: &Stage) -> Result<()> {
+fn no_password(stage: &TestStage) -> Result<()> {
     let refused = stage.cluster.exec(0, "mariadb -uroot -e 'SELECT 1'", "")?;
     ensure!(
         refused.stderr.contains("1045"),
         "root needs no password: {refused:?}"
     );
-    stage.status(&Expected {
-        exit: 4,
-        codes: &["MDB904"],
-        without: &["MDB903"],
-        says: &["db-0"],
+    stage.expect_status(&ExpectedStatus {
+        exit_code: 4,
+        required_codes: &["MDB904"],
+        forbidden_codes: &["MDB903"],
+        table_texts: &["db-0"],
     })?;
     let told = stage.plugin.status(
         &stage.cluster,
         &["--password-from=secret/db-passwords:root"],
     )?;
     let series = stage.cluster.shape.version.to_string();
-    compare(
+    ensure_status_matches(
         &told,
-        &Expected {
-            exit: 0,
-            without: &["MDB904"],
-            says: &[&series],
-            ..Expected::default()
+        &ExpectedStatus {
+            exit_code: 0,
+            forbidden_codes: &["MDB904"],
+            table_texts: &[&series],
+            ..ExpectedStatus::default()
         },
     )
 }
 
 /// The server is healthy, and its data is lost with the pod.
-fn vanishes(stage: &Stage) -> Result<()> {
-    stage.status(&Expected {
-        exit: 0,
-        codes: &["MDB421"],
-        without: &["MDB411", "MDB412"],
-        says: &["db-0"],
+fn vanishes(stage: &TestStage) -> Result<()> {
+    stage.expect_status(&ExpectedStatus {
+        exit_code: 0,
+        required_codes: &["MDB421"],
+        forbidden_codes: &["MDB411", "MDB412"],
+        table_texts: &["db-0"],
     })?;
     Ok(())
 }

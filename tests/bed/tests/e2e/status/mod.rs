@@ -12,12 +12,12 @@ pub mod single;
 
 use anyhow::{Result, ensure};
 
-use crate::stage::{Expected, Stage};
+use crate::stage::{ExpectedStatus, TestStage};
 
 /// A healthy cluster: exit code 0, no finding that needs attention, and a table with every pod in
 /// 80 columns.
-pub fn healthy(stage: &Stage) -> Result<()> {
-    let seen = stage.status(&Expected::default())?;
+pub fn healthy(stage: &TestStage) -> Result<()> {
+    let seen = stage.expect_status(&ExpectedStatus::default())?;
     let worrying: Vec<_> = seen
         .findings()
         .filter(|finding| finding["severity"] != "info")

@@ -7,12 +7,12 @@ use anyhow::{Result, ensure};
 use bed::testing::run::wait_until;
 use bed::testing::shape::ManifestSource;
 
-use crate::stage::{Expected, SOON, Stage};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
 
 /// All members die at once, and one of them has no pod any more. The others wait for it, and since
 /// none of them is Ready, Kubernetes never creates that pod in an ordered set: the outage does not
 /// end by itself.
-pub fn limbo(stage: &Stage) -> Result<()> {
+pub fn limbo(stage: &TestStage) -> Result<()> {
     // A finalizer keeps the pod until the controller knows that the other two are not Ready.
     let hold = |finalizers: &str| {
         let patch = format!(r#"{{"metadata":{{"finalizers":{finalizers}}}}}"#);
@@ -33,7 +33,7 @@ pub fn limbo(stage: &Stage) -> Result<()> {
     thread::sleep(Duration::from_secs(1));
     stage.faults.kill_servers(&stage.cluster.pods()?)?;
     frozen.heal()?;
-    let unready = wait_until("the other two are not Ready", SOON, || {
+    let unready = wait_until("the other two are not Ready", DEFAULT_WAIT_TIMEOUT, || {
         ensure!(
             stage
                 .cluster
@@ -46,40 +46,44 @@ pub fn limbo(stage: &Stage) -> Result<()> {
     });
     hold("null")?;
     unready?;
-    wait_until("the third pod is gone", SOON, || {
+    wait_until("the third pod is gone", DEFAULT_WAIT_TIMEOUT, || {
         ensure!(stage.cluster.pods()?.len() == 2, "it is still there");
         Ok(())
     })?;
     // A server that did not wait for db-2 would exit after 34 s.
-    wait_until("two servers listen on the group port only", SOON, || {
-        for ordinal in [0, 1] {
-            let listening = stage
-                .cluster
-                .exec(ordinal, "cat /proc/net/tcp /proc/net/tcp6", "")?
-                .stdout;
-            ensure!(
-                listens(&listening, 4567) && !listens(&listening, 3306),
-                "db-{ordinal}: {listening}"
-            );
-            let view = stage
-                .cluster
-                .exec(ordinal, "grep -c ^member: /var/lib/mysql/gvwstate.dat", "")?
-                .stdout;
-            ensure!(
-                view.trim() == "3",
-                "db-{ordinal} remembers {} members",
-                view.trim()
-            );
-        }
-        Ok(())
+    wait_until(
+        "two servers listen on the group port only",
+        DEFAULT_WAIT_TIMEOUT,
+        || {
+            for ordinal in [0, 1] {
+                let listening = stage
+                    .cluster
+                    .exec(ordinal, "cat /proc/net/tcp /proc/net/tcp6", "")?
+                    .stdout;
+                ensure!(
+                    listens(&listening, 4567) && !listens(&listening, 3306),
+                    "db-{ordinal}: {listening}"
+                );
+                let view = stage
+                    .cluster
+                    .exec(ordinal, "grep -c ^member: /var/lib/mysql/gvwstate.dat", "")?
+                    .stdout;
+                ensure!(
+                    view.trim() == "3",
+                    "db-{ordinal} remembers {} members",
+                    view.trim()
+                );
+            }
+            Ok(())
+        },
+    )?;
+    let seen = stage.expect_status(&ExpectedStatus {
+        exit_code: 3,
+        required_codes: &["MDB103", "MDB214", "MDB202"],
+        forbidden_codes: &["MDB215"],
+        table_texts: &["db-2"],
     })?;
-    let seen = stage.status(&Expected {
-        exit: 3,
-        codes: &["MDB103", "MDB214", "MDB202"],
-        without: &["MDB215"],
-        says: &["db-2"],
-    })?;
-    stage.saw(
+    stage.record_status_findings(
         "all die at once, and db-2 has no pod any more: the others wait for it for ever",
         &seen,
     )
@@ -87,7 +91,7 @@ pub fn limbo(stage: &Stage) -> Result<()> {
 
 /// All members die at once and have lost their saved view: without a primary component, each start
 /// fails.
-pub fn crash_loop(stage: &Stage) -> Result<()> {
+pub fn crash_loop(stage: &TestStage) -> Result<()> {
     let view = format!("rm {}/gvwstate.dat", stage.cluster.shape.layout().datadir);
     for ordinal in 0..3 {
         ensure!(
@@ -96,15 +100,19 @@ pub fn crash_loop(stage: &Stage) -> Result<()> {
         );
     }
     stage.faults.kill_servers(&stage.cluster.pods()?)?;
-    wait_until("a container waits for its next start", SOON * 2, || {
-        let pods = stage.cluster.pods()?;
-        ensure!(
-            pods.iter()
-                .any(|pod| pod.container_state.contains("CrashLoopBackOff")),
-            "{pods:?}"
-        );
-        Ok(())
-    })?;
+    wait_until(
+        "a container waits for its next start",
+        DEFAULT_WAIT_TIMEOUT * 2,
+        || {
+            let pods = stage.cluster.pods()?;
+            ensure!(
+                pods.iter()
+                    .any(|pod| pod.container_state.contains("CrashLoopBackOff")),
+                "{pods:?}"
+            );
+            Ok(())
+        },
+    )?;
     // From now on containers wait and start in turns. The plugin can run nothing in those that
     // wait, so it knows that they are Galera members only if the pod template shows it, as the
     // chart's does.
@@ -113,15 +121,15 @@ pub fn crash_loop(stage: &Stage) -> Result<()> {
     } else {
         "MDB138"
     };
-    for codes in [&["MDB111", all_down][..], &["MDB202"]] {
-        let expected = Expected {
-            exit: 3,
-            codes,
-            without: &["MDB214"],
-            says: &["db-0", "db-1", "db-2"],
+    for required_codes in [&["MDB111", all_down][..], &["MDB202"]] {
+        let expected = ExpectedStatus {
+            exit_code: 3,
+            required_codes,
+            forbidden_codes: &["MDB214"],
+            table_texts: &["db-0", "db-1", "db-2"],
         };
-        wait_until("that is what is said", SOON * 3, || {
-            stage.status(&expected).map(drop)
+        wait_until("that is what is said", DEFAULT_WAIT_TIMEOUT * 3, || {
+            stage.expect_status(&expected).map(drop)
         })?;
     }
     let pods = stage.cluster.pods()?;
@@ -132,7 +140,7 @@ pub fn crash_loop(stage: &Stage) -> Result<()> {
     let seen = stage
         .plugin
         .status(&stage.cluster, &["--pod-timeout=15s"])?;
-    stage.saw(
+    stage.record_status_findings(
         "all die at once and have forgotten their last view: they crash-loop",
         &seen,
     )
@@ -140,10 +148,10 @@ pub fn crash_loop(stage: &Stage) -> Result<()> {
 
 /// All members die at once and restart with the plain start of the official image: they form one
 /// cluster again, without a comparison of their positions.
-pub fn zero_uuid(stage: &Stage) -> Result<()> {
+pub fn zero_uuid(stage: &TestStage) -> Result<()> {
     stage.faults.kill_servers(&stage.cluster.pods()?)?;
     let zero = "00000000-0000-0000-0000-000000000000";
-    stage.wait_wsrep(
+    stage.wait_for_wsrep_status(
         "the members are Primary and Synced again",
         &[0, 1, 2],
         |wsrep| {
@@ -153,20 +161,20 @@ pub fn zero_uuid(stage: &Stage) -> Result<()> {
                 && wsrep.state_uuid == zero
         },
     )?;
-    wait_until("Kubernetes shows green", SOON, || {
+    wait_until("Kubernetes shows green", DEFAULT_WAIT_TIMEOUT, || {
         ensure!(
             stage.cluster.pods()?.iter().all(|pod| pod.is_ready),
             "not yet"
         );
         Ok(())
     })?;
-    let seen = stage.status(&Expected {
-        exit: 3,
-        codes: &["MDB207"],
-        without: &["MDB203", "MDB205"],
-        says: &["db-0"],
+    let seen = stage.expect_status(&ExpectedStatus {
+        exit_code: 3,
+        required_codes: &["MDB207"],
+        forbidden_codes: &["MDB203", "MDB205"],
+        table_texts: &["db-0"],
     })?;
-    stage.saw(
+    stage.record_status_findings(
         "all die at once and form a cluster again by themselves, with a state UUID of zeros",
         &seen,
     )

@@ -3,23 +3,23 @@
 use anyhow::{Result, ensure};
 use bed::testing::run::wait_until;
 
-use crate::stage::{Expected, SOON, Stage};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
 
 /// A replica was made writable, and then a second primary.
-pub fn two_writable_servers(stage: &Stage) -> Result<()> {
+pub fn two_writable_servers(stage: &TestStage) -> Result<()> {
     stage.cluster.sql(2, "SET GLOBAL read_only=0")?;
-    stage.status(&Expected {
-        exit: 0,
-        codes: &["MDB342"],
-        without: &["MDB341", "MDB303"],
-        says: &["db-2"],
+    stage.expect_status(&ExpectedStatus {
+        exit_code: 0,
+        required_codes: &["MDB342"],
+        forbidden_codes: &["MDB341", "MDB303"],
+        table_texts: &["db-2"],
     })?;
     stage.cluster.sql(2, "STOP SLAVE; RESET SLAVE ALL")?;
-    stage.status(&Expected {
-        exit: 3,
-        codes: &["MDB303"],
-        without: &["MDB304", "MDB301"],
-        says: &["db-0", "db-2"],
+    stage.expect_status(&ExpectedStatus {
+        exit_code: 3,
+        required_codes: &["MDB303"],
+        forbidden_codes: &["MDB304", "MDB301"],
+        table_texts: &["db-0", "db-2"],
     })?;
     let password = &stage.cluster.secrets.replication;
     stage.cluster.sql(
@@ -33,12 +33,12 @@ pub fn two_writable_servers(stage: &Stage) -> Result<()> {
 }
 
 /// A row that only the replica has conflicts with one of the primary.
-pub fn replica_stopped_by_an_error(stage: &Stage) -> Result<()> {
+pub fn replica_stopped_by_an_error(stage: &TestStage) -> Result<()> {
     stage.cluster.sql(
         0,
         "CREATE OR REPLACE TABLE trial.collides (id INT PRIMARY KEY)",
     )?;
-    wait_until("the table is there", SOON, || {
+    wait_until("the table is there", DEFAULT_WAIT_TIMEOUT, || {
         stage
             .cluster
             .sql(1, "SELECT COUNT(*) FROM trial.collides")
@@ -51,16 +51,16 @@ pub fn replica_stopped_by_an_error(stage: &Stage) -> Result<()> {
     stage
         .cluster
         .sql(0, "INSERT INTO trial.collides VALUES (1)")?;
-    wait_until("the replica has stopped", SOON, || {
+    wait_until("the replica has stopped", DEFAULT_WAIT_TIMEOUT, || {
         let status = stage.cluster.sql(1, "SHOW ALL SLAVES STATUS")?;
         ensure!(status.contains("1062"), "replication continues");
         Ok(())
     })?;
-    stage.status(&Expected {
-        exit: 3,
-        codes: &["MDB317"],
-        without: &["MDB341", "MDB311"],
-        says: &["db-1"],
+    stage.expect_status(&ExpectedStatus {
+        exit_code: 3,
+        required_codes: &["MDB317"],
+        forbidden_codes: &["MDB341", "MDB311"],
+        table_texts: &["db-1"],
     })?;
     stage.cluster.sql(
         1,
@@ -71,12 +71,12 @@ pub fn replica_stopped_by_an_error(stage: &Stage) -> Result<()> {
 
 /// A write on the replica itself, with a GTID that the primary does not have; replication continues
 /// until the next event.
-pub fn errant_replica(stage: &Stage) -> Result<()> {
+pub fn errant_replica(stage: &TestStage) -> Result<()> {
     stage.cluster.sql(
         0,
         "CREATE OR REPLACE TABLE trial.errant (id INT PRIMARY KEY)",
     )?;
-    wait_until("the table is there", SOON, || {
+    wait_until("the table is there", DEFAULT_WAIT_TIMEOUT, || {
         stage
             .cluster
             .sql(2, "SELECT COUNT(*) FROM trial.errant")
@@ -90,11 +90,11 @@ pub fn errant_replica(stage: &Stage) -> Result<()> {
         state.contains("0-102-"),
         "no transaction of its own: {state}"
     );
-    stage.status(&Expected {
-        exit: 3,
-        codes: &["MDB341"],
-        says: &["db-2", "0-102-"],
-        ..Expected::default()
+    stage.expect_status(&ExpectedStatus {
+        exit_code: 3,
+        required_codes: &["MDB341"],
+        table_texts: &["db-2", "0-102-"],
+        ..ExpectedStatus::default()
     })?;
     let position = stage.cluster.sql(0, "SELECT @@gtid_binlog_pos")?;
     stage.cluster.sql(
@@ -110,13 +110,13 @@ pub fn errant_replica(stage: &Stage) -> Result<()> {
 }
 
 /// The primary is read-only, as after a restart or an unfinished switchover.
-pub fn read_only_primary(stage: &Stage) -> Result<()> {
+pub fn read_only_primary(stage: &TestStage) -> Result<()> {
     stage.cluster.sql(0, "SET GLOBAL read_only=1")?;
-    stage.status(&Expected {
-        exit: 3,
-        codes: &["MDB302"],
-        without: &["MDB303"],
-        says: &["db-0"],
+    stage.expect_status(&ExpectedStatus {
+        exit_code: 3,
+        required_codes: &["MDB302"],
+        forbidden_codes: &["MDB303"],
+        table_texts: &["db-0"],
     })?;
     stage.cluster.make_writable(0)
 }

@@ -2,9 +2,9 @@
 
 use anyhow::{Result, ensure};
 
-use crate::stage::{Expected, Stage};
+use crate::stage::{ExpectedStatus, TestStage};
 
-pub fn volume_full(stage: &Stage) -> Result<()> {
+pub fn volume_full(stage: &TestStage) -> Result<()> {
     let volume = stage.cluster.volume_path(0)?;
     let full = stage
         .faults
@@ -18,17 +18,17 @@ pub fn volume_full(stage: &Stage) -> Result<()> {
         (95..100).contains(&percent),
         "the volume is {percent} % full"
     );
-    stage.status(&Expected {
-        exit: 3,
-        codes: &["MDB402"],
-        without: &["MDB401"],
-        says: &["db-0"],
+    stage.expect_status(&ExpectedStatus {
+        exit_code: 3,
+        required_codes: &["MDB402"],
+        forbidden_codes: &["MDB401"],
+        table_texts: &["db-0"],
     })?;
     full.heal()
 }
 
 /// Thousands of connections, to a server whose image has bash as `sh`.
-pub fn many_connections(stage: &Stage) -> Result<()> {
+pub fn many_connections(stage: &TestStage) -> Result<()> {
     let script = "ln -sf bash /bin/sh
         connect() { for i in $(seq 10 1500); do eval \"exec $i<>/dev/tcp/127.0.0.1/3306\"; done; touch /tmp/open; sleep 30; }
         export -f connect
@@ -43,17 +43,17 @@ pub fn many_connections(stage: &Stage) -> Result<()> {
         .trim()
         .parse()?;
     ensure!(sockets > 1000, "the pod has only {sockets} sockets");
-    stage.status_in_time(&Expected::default())?;
+    stage.expect_status_with_default_timeouts(&ExpectedStatus::default())?;
     Ok(())
 }
 
 /// A user scaled a single server to three.
-pub fn independent_servers(stage: &Stage) -> Result<()> {
-    stage.status(&Expected {
-        exit: 3,
-        codes: &["MDB304"],
-        without: &["MDB303", "MDB301"],
-        says: &["db-0", "db-1", "db-2"],
+pub fn independent_servers(stage: &TestStage) -> Result<()> {
+    stage.expect_status(&ExpectedStatus {
+        exit_code: 3,
+        required_codes: &["MDB304"],
+        forbidden_codes: &["MDB303", "MDB301"],
+        table_texts: &["db-0", "db-1", "db-2"],
     })?;
     Ok(())
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use crate::decide::exit::ServerAvailability;
-use crate::model::disk::{Disk, ServerProcess, StateFile};
+use crate::model::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::folders::is_within_folder;
 use crate::model::kubernetes::PodLayout;
@@ -19,17 +19,19 @@ use crate::model::server::Server;
 #[derive(Clone, Debug, PartialEq)]
 pub struct ElectionCandidate {
     pub position: ReportedPosition,
-    /// Every state UUID in its files, its server or the result of a recovery, except the nil UUID.
+    /// All state UUIDs, except the nil UUID, that were found for this member: in its files, from
+    /// its server, or by position recovery.
     pub state_uuids: BTreeSet<Uuid>,
-    pub trust: DirectoryTrust,
-    /// The flag as Galera reads it: a missing `grastate.dat` counts as 1, a missing line as 0. It
-    /// is a hint, and never decides alone.
+    pub eligibility: BootstrapEligibility,
+    /// The `safe_to_bootstrap` flag as Galera reads it: true if `grastate.dat` is missing, false if
+    /// only the line is missing. The election uses it only as a hint.
     pub safe_to_bootstrap: bool,
     /// Position recovery in a helper pod was tried.
     pub was_recovery_tried: bool,
     /// Whether the files were read, and no server runs on them.
-    pub is_at_rest: bool,
-    /// What would be lost if this candidate were chosen. Also empty if it can never be chosen.
+    pub was_read_while_stopped: bool,
+    /// The data that would be lost by bootstrapping from this member. Empty if nothing would be
+    /// lost, or if the member cannot be elected.
     pub losses: Vec<CandidateLoss>,
 }
 
@@ -43,7 +45,7 @@ pub enum ReportedPosition {
     Unknown(String),
 }
 
-/// A position and its source.
+/// A Galera position (state UUID and seqno), and where it was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SourcedPosition {
     pub uuid: Uuid,
@@ -59,13 +61,13 @@ pub enum PositionSource {
     Grastate,
     /// `--wsrep-recover` in a helper pod.
     Recovery,
-    /// The log of the last start, in which the position was recovered.
+    /// The position was read from the server log of the last start, which recovered it.
     StartLog,
 }
 
 /// Whether a data directory may be bootstrapped from.
 #[derive(Clone, Debug, PartialEq)]
-pub enum DirectoryTrust {
+pub enum BootstrapEligibility {
     /// The directory is complete: nothing in its files rules it out.
     Complete,
     /// The directory is never chosen, whatever its position is (safety A3).
@@ -93,11 +95,11 @@ pub enum Disqualification {
     WithoutGalera,
 }
 
-/// What is lost if one candidate is chosen.
+/// Data that is lost if the cluster is bootstrapped from a particular member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CandidateLoss {
-    /// Write sets `first_seqno..=last_seqno`, which only these members have. This is an upper
-    /// bound, because membership changes also use seqnos.
+    /// The write sets `first_seqno..=last_seqno`, which only `members` have. Fewer transactions may
+    /// be lost than that, because membership changes also use seqnos.
     WriteSets {
         members: BTreeSet<Ordinal>,
         first_seqno: u64,
@@ -108,12 +110,12 @@ pub enum CandidateLoss {
         uuid: Uuid,
         members: BTreeSet<Ordinal>,
     },
-    /// Whatever only these members have; how much is unknown, because their positions are.
+    /// An unknown amount of data that only `members` may have, because their positions are unknown.
     Unknown { members: BTreeSet<Ordinal> },
 }
 
 impl ElectionCandidate {
-    /// The best known position, whether it is trusted or not.
+    /// The Galera position of this member if it is known, even if the member cannot be elected.
     #[must_use]
     pub const fn known_position(&self) -> Option<SourcedPosition> {
         match self.position {
@@ -126,12 +128,12 @@ impl ElectionCandidate {
     #[must_use]
     pub fn electable_position(&self) -> Option<SourcedPosition> {
         self.known_position()
-            .filter(|_| self.trust == DirectoryTrust::Complete)
+            .filter(|_| self.eligibility == BootstrapEligibility::Complete)
     }
 
-    /// Whether the directory may contain acknowledged rows that others lack. An incomplete SST or
-    /// an empty directory does not: when the member requested the transfer, its group had discarded
-    /// what it had before.
+    /// Whether the data directory may contain committed rows that other members lack. This is false
+    /// for an empty directory. It is also false after an incomplete SST, because the cluster had
+    /// already discarded the member's old data when the transfer began.
     #[must_use]
     pub fn may_have_unique_data(&self) -> bool {
         let is_discarded = |reason: &Disqualification| {
@@ -142,15 +144,16 @@ impl ElectionCandidate {
                     | Disqualification::NoDatabase
             )
         };
-        !matches!(&self.trust, DirectoryTrust::Disqualified(reasons) if reasons.iter().any(is_discarded))
+        !matches!(&self.eligibility, BootstrapEligibility::Disqualified(reasons) if reasons.iter().any(is_discarded))
     }
 
-    /// Whether the directory may contain more data than is known.
+    /// Whether the data directory may contain committed rows that other members lack, and its
+    /// position is unknown.
     #[must_use]
     pub fn may_have_unknown_data(&self) -> bool {
         self.may_have_unique_data()
-            && match (&self.trust, &self.position) {
-                (DirectoryTrust::Unread(_), _) | (_, ReportedPosition::Unknown(_)) => true,
+            && match (&self.eligibility, &self.position) {
+                (BootstrapEligibility::Unread(_), _) | (_, ReportedPosition::Unknown(_)) => true,
                 // `grastate.dat` has a state UUID, but the database has none.
                 (_, ReportedPosition::None) => !self.state_uuids.is_empty(),
                 (_, ReportedPosition::Known(_)) => false,
@@ -159,18 +162,18 @@ impl ElectionCandidate {
 }
 
 /// What is known of one data directory and its server.
-pub(super) struct Participant<'a> {
-    /// `None` if only the files were read.
+pub(super) struct ElectionMemberState<'a> {
+    /// The result of querying the server, or `None` if the election uses only files.
     pub server: Option<&'a Fact<Server>>,
-    pub files: Result<&'a Disk, &'a Why>,
+    pub files: Result<&'a DataDirState, &'a Why>,
     pub availability: ServerAvailability<'a>,
 }
 
-pub(super) type Participants<'a> = BTreeMap<Ordinal, Participant<'a>>;
+pub(super) type ElectionMemberStates<'a> = BTreeMap<Ordinal, ElectionMemberState<'a>>;
 
 pub(super) fn build_candidate(
     layout: &PodLayout,
-    participant: &Participant<'_>,
+    participant: &ElectionMemberState<'_>,
     recovered: Option<&RecoveredPosition>,
 ) -> ElectionCandidate {
     let server = participant.server.and_then(|server| server.known().ok());
@@ -186,13 +189,13 @@ pub(super) fn build_candidate(
 
     let reasons = disk.map(disqualifications).unwrap_or_default();
     let runs_without_galera = server.is_some() && galera.is_none();
-    let trust = match disk {
-        Err(why) => DirectoryTrust::Unread(why.clone()),
-        Ok(_) if runs_without_galera => {
-            DirectoryTrust::Disqualified([reasons, vec![Disqualification::WithoutGalera]].concat())
-        }
-        Ok(_) if !reasons.is_empty() => DirectoryTrust::Disqualified(reasons),
-        Ok(_) => DirectoryTrust::Complete,
+    let eligibility = match disk {
+        Err(why) => BootstrapEligibility::Unread(why.clone()),
+        Ok(_) if runs_without_galera => BootstrapEligibility::Disqualified(
+            [reasons, vec![Disqualification::WithoutGalera]].concat(),
+        ),
+        Ok(_) if !reasons.is_empty() => BootstrapEligibility::Disqualified(reasons),
+        Ok(_) => BootstrapEligibility::Complete,
     };
 
     let position = if runs_without_galera {
@@ -218,25 +221,27 @@ pub(super) fn build_candidate(
     let was_recovery_tried =
         recovered.is_some_and(|recovered| recovered.recovered_by == RecoveredBy::Helper);
     let safe_to_bootstrap = disk.is_ok_and(is_safe_to_bootstrap);
-    let is_at_rest = participant
+    let was_read_while_stopped = participant
         .files
         .is_ok_and(|disk| disk.process == ServerProcess::NotRunning);
 
     ElectionCandidate {
-        is_at_rest,
+        was_read_while_stopped,
         position,
         state_uuids,
-        trust,
+        eligibility,
         safe_to_bootstrap,
         was_recovery_tried,
         losses: Vec::new(),
     }
 }
 
-/// Why the files cannot be relied on, if the data directory is on no volume. Without a running
-/// server, the configuration files name the directory. If they are wrong, a directory of the image
-/// would be read instead. It would look empty, and an empty directory never prevents an election.
-fn check_datadir_on_volume(layout: &PodLayout, disk: &Disk) -> Option<Why> {
+/// Returns an error if the server is stopped and its data directory is not on any volume of the
+/// pod.
+///
+/// The path of a stopped server comes from its configuration files, and may be wrong. It would then
+/// point to an empty directory of the image, and the election would ignore the member's real data.
+fn check_datadir_on_volume(layout: &PodLayout, disk: &DataDirState) -> Option<Why> {
     let is_on_mount = layout
         .mounts
         .iter()
@@ -250,10 +255,11 @@ fn check_datadir_on_volume(layout: &PodLayout, disk: &Disk) -> Option<Why> {
     (disk.process == ServerProcess::NotRunning && !is_on_mount).then(|| Why::Failed(text()))
 }
 
-/// The position from the first source that has one: the server, a recovery just made,
-/// `grastate.dat` after a graceful shutdown, the recovery of the last start.
+/// Returns the member's Galera position from the best available source. In order of preference: the
+/// running server, a position recovery by this command, `grastate.dat` after a graceful shutdown,
+/// and the log of the last start.
 fn best_position(
-    disk: Option<&Disk>,
+    disk: Option<&DataDirState>,
     galera: Option<&GaleraState>,
     availability: ServerAvailability<'_>,
     recovered: Option<&RecoveredPosition>,
@@ -317,10 +323,12 @@ fn position_from_recovery(
     }
 }
 
-/// The position that a server saved in a graceful shutdown. A server that was killed while Galera
-/// was paused has also saved a seqno, but still has its `gvwstate.dat`. That seqno is wrong: in a
-/// trial, trusting it lost four acknowledged rows.
-fn graceful_shutdown_position(disk: &Disk) -> Option<(Uuid, u64)> {
+/// Returns the state UUID and seqno from `grastate.dat`, but only after a graceful shutdown, which
+/// removes `gvwstate.dat`.
+///
+/// A server that was killed while Galera was paused also leaves a seqno, but a wrong one. In a
+/// test, trusting that seqno lost four committed rows.
+fn graceful_shutdown_position(disk: &DataDirState) -> Option<(Uuid, u64)> {
     let state = disk.grastate.parsed().filter(|_| {
         disk.gvwstate == StateFile::Absent && disk.process == ServerProcess::NotRunning
     })?;
@@ -330,7 +338,7 @@ fn graceful_shutdown_position(disk: &Disk) -> Option<(Uuid, u64)> {
         .map(|seqno| (state.uuid, seqno))
 }
 
-fn explain_unknown_position(disk: &Disk, availability: ServerAvailability<'_>) -> String {
+fn explain_unknown_position(disk: &DataDirState, availability: ServerAvailability<'_>) -> String {
     let seqno = disk.grastate.parsed().and_then(|state| state.seqno);
     let why = match (&disk.process, seqno) {
         (ServerProcess::Running { .. }, _)
@@ -349,7 +357,7 @@ fn explain_unknown_position(disk: &Disk, availability: ServerAvailability<'_>) -
     why.to_owned()
 }
 
-fn disqualifications(disk: &Disk) -> Vec<Disqualification> {
+fn disqualifications(disk: &DataDirState) -> Vec<Disqualification> {
     let mut reasons = Vec::new();
     // Older journals contain marks that a donor leaves, too.
     let marks: Vec<String> = disk
@@ -378,7 +386,7 @@ fn disqualifications(disk: &Disk) -> Vec<Disqualification> {
     reasons
 }
 
-fn is_safe_to_bootstrap(disk: &Disk) -> bool {
+fn is_safe_to_bootstrap(disk: &DataDirState) -> bool {
     match &disk.grastate {
         StateFile::Absent => true,
         StateFile::Parsed(state) => state.safe_to_bootstrap == Some(true),
@@ -393,7 +401,7 @@ pub(super) fn losses_if_chosen(
 ) -> Vec<CandidateLoss> {
     let Some(own) = candidates
         .get(&chosen)
-        .filter(|own| own.trust == DirectoryTrust::Complete)
+        .filter(|own| own.eligibility == BootstrapEligibility::Complete)
     else {
         return Vec::new();
     };

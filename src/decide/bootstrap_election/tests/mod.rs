@@ -90,7 +90,7 @@ fn a_clean_stop_in_order_elects_the_last_to_leave() {
     assert_eq!(election.outcome, elected(0, &[]));
     assert_eq!(
         election.operator_choice,
-        OperatorChoice::BySafeToBootstrap(Ordinal(0))
+        OperatorBootstrapChoice::BySafeToBootstrap(Ordinal(0))
     );
     let losses = &election.candidates[&Ordinal(2)].losses;
     assert_eq!(
@@ -116,7 +116,7 @@ fn a_clean_stop_at_the_same_moment_is_a_tie() {
     assert!(
         matches!(
             election.operator_choice,
-            OperatorChoice::BySeqno {
+            OperatorBootstrapChoice::BySeqno {
                 ordinal: Ordinal(2),
                 ..
             }
@@ -229,8 +229,8 @@ fn a_killed_donor_is_not_an_incomplete_copy() {
     assert_eq!(
         elect_bootstrap_node(&snapshot, &recovered_positions([Some(&full), None, None])).candidates
             [&Ordinal(0)]
-            .trust,
-        DirectoryTrust::Complete
+            .eligibility,
+        BootstrapEligibility::Complete
     );
 }
 
@@ -296,7 +296,7 @@ fn different_state_uuids_prevent_an_election() {
     ]);
     assert_eq!(
         elect_bootstrap_node(&snapshot, &no_recoveries()).operator_choice,
-        OperatorChoice::BySeqno {
+        OperatorBootstrapChoice::BySeqno {
             ordinal: Ordinal(2),
             seqno: 90_000
         }
@@ -349,7 +349,7 @@ fn an_untrusted_member_that_is_ahead_prevents_an_election() {
         (58, elected(0, &[])),
         (
             61,
-            ElectionOutcome::Refused(vec![NoElectionReason::UntrustedAhead {
+            ElectionOutcome::Refused(vec![NoElectionReason::UnelectableMembersAhead {
                 ordinals: ordinals(&[2]),
                 best: Ordinal(0),
                 first_seqno: 59,
@@ -413,7 +413,7 @@ fn an_untrusted_member_that_is_ahead_prevents_an_election() {
     // Because of that flag, the operator would bootstrap a member without a position.
     assert_eq!(
         elect_bootstrap_node(&all, &no_recoveries()).operator_choice,
-        OperatorChoice::BySafeToBootstrap(Ordinal(0))
+        OperatorBootstrapChoice::BySafeToBootstrap(Ordinal(0))
     );
 }
 

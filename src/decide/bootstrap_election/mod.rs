@@ -16,31 +16,31 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use crate::decide::exit::{ServerAvailability, server_availability};
-use crate::model::disk::{Disk, ServerProcess, StateFile};
+use crate::model::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
 use crate::model::names::Ordinal;
 use crate::model::recovered::RecoveredPosition;
 use crate::model::snapshot::Snapshot;
 
-use candidate::{Participant, Participants};
-use outside::OutsideConflict;
+use candidate::{ElectionMemberState, ElectionMemberStates};
+use outside::ExternalMemberConflict;
 
 pub use candidate::{
-    CandidateLoss, DirectoryTrust, Disqualification, ElectionCandidate, PositionSource,
+    BootstrapEligibility, CandidateLoss, Disqualification, ElectionCandidate, PositionSource,
     ReportedPosition, SourcedPosition,
 };
 pub use exit::election_exit_code;
-pub use operator::OperatorChoice;
+pub use operator::OperatorBootstrapChoice;
 
 /// The election of the bootstrap node: the candidates and the outcome.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Election {
     pub candidates: BTreeMap<Ordinal, ElectionCandidate>,
     pub outcome: ElectionOutcome,
-    /// The member that mariadb-operator would start first, by the rules in its source code, whether
-    /// it manages this cluster or not.
-    pub operator_choice: OperatorChoice,
+    /// The member that mariadb-operator would bootstrap from, predicted by the rules in its source
+    /// code. This is also computed for clusters without the operator.
+    pub operator_choice: OperatorBootstrapChoice,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -68,14 +68,14 @@ pub enum NoElectionReason {
     MayBePrimary(BTreeMap<Ordinal, Why>),
     /// The data directories of these members could not be read.
     FilesUnread(BTreeMap<Ordinal, Why>),
-    /// There is more than one state UUID: seqnos cannot be compared, and the data of the members
-    /// that are not elected is erased.
+    /// The members have different state UUIDs, so their seqnos cannot be compared. A bootstrap
+    /// would erase the data under all other UUIDs.
     SeveralStateUuids(BTreeMap<Uuid, BTreeSet<Ordinal>>),
     /// The files of these members do not contain their positions.
     PositionUnknown(BTreeSet<Ordinal>),
-    /// These members may not be elected, but have write sets `first_seqno..=last_seqno` that
-    /// `best`, the most advanced electable member, lacks.
-    UntrustedAhead {
+    /// The members in `ordinals` are not electable, yet they are ahead of `best`, the most advanced
+    /// electable member. Electing `best` would lose the write sets `first_seqno..=last_seqno`.
+    UnelectableMembersAhead {
         ordinals: BTreeSet<Ordinal>,
         best: Ordinal,
         first_seqno: u64,
@@ -84,11 +84,11 @@ pub enum NoElectionReason {
     /// No data directory is complete.
     NoCompleteDirectory,
     /// Members outside of the StatefulSet may be Primary, or have later data.
-    OutsideMembers(Vec<OutsideConflict>),
+    MembersOutsideStatefulSet(Vec<ExternalMemberConflict>),
 }
 
-/// Holds the election among all members of the snapshot. `recovered` has the results of position
-/// recovery, where it was run.
+/// Elects the member from which to bootstrap the Galera cluster. `recovered` holds the positions
+/// that `--wsrep-recover` found, for the members on which it was run.
 #[must_use]
 pub fn elect_bootstrap_node(
     snapshot: &Snapshot,
@@ -97,7 +97,7 @@ pub fn elect_bootstrap_node(
     let participants = snapshot.members.iter().map(|(ordinal, member)| {
         (
             *ordinal,
-            Participant {
+            ElectionMemberState {
                 server: Some(&member.server),
                 files: member.files.known(),
                 availability: server_availability(snapshot, *ordinal),
@@ -121,12 +121,12 @@ pub fn elect_bootstrap_node(
     }
 }
 
-/// Holds the election among data directories that were read while no server ran, and those that
-/// could not be read. No other ordinal counts.
+/// Elects the bootstrap node from the data directories of stopped servers. Only the members in
+/// `files` and `unread` take part; `unread` says why a directory could not be read.
 #[must_use]
 pub fn elect_from_files(
     snapshot: &Snapshot,
-    files: &BTreeMap<Ordinal, Disk>,
+    files: &BTreeMap<Ordinal, DataDirState>,
     unread: &BTreeMap<Ordinal, Why>,
     recovered: &BTreeMap<Ordinal, RecoveredPosition>,
 ) -> Election {
@@ -135,7 +135,7 @@ pub fn elect_from_files(
         .map(|(ordinal, disk)| {
             (
                 *ordinal,
-                Disk {
+                DataDirState {
                     process: ServerProcess::NotRunning,
                     ..disk.clone()
                 },
@@ -150,7 +150,7 @@ pub fn elect_from_files(
     let participants = directories.map(|(ordinal, files)| {
         (
             ordinal,
-            Participant {
+            ElectionMemberState {
                 server: None,
                 files,
                 availability: ServerAvailability::Down,
@@ -162,7 +162,7 @@ pub fn elect_from_files(
 
 fn elect_among(
     snapshot: &Snapshot,
-    participants: &Participants<'_>,
+    participants: &ElectionMemberStates<'_>,
     recovered: &BTreeMap<Ordinal, RecoveredPosition>,
 ) -> Election {
     let layout = &snapshot.objects.stateful_set.layout;
@@ -179,7 +179,7 @@ fn elect_among(
     if were_killed_during_ddl(snapshot, participants, &candidates) {
         candidates
             .values_mut()
-            .for_each(|candidate| candidate.trust = DirectoryTrust::Complete);
+            .for_each(|candidate| candidate.eligibility = BootstrapEligibility::Complete);
     }
 
     let losses: BTreeMap<Ordinal, Vec<CandidateLoss>> = candidates
@@ -201,21 +201,23 @@ fn elect_among(
     }
 }
 
-/// Whether all members were killed during DDL. Galera keeps a zero UUID in `grastate.dat` while it
-/// executes DDL (seen on 11.8). On one member this looks like data that must not be trusted, but
-/// such data gets there by a transfer from another member. So if all members have a zero UUID, they
-/// were killed during such a statement.
+/// Whether all members were killed while they executed a DDL statement.
+///
+/// Galera keeps a zero UUID in `grastate.dat` during DDL (seen on 11.8). A zero UUID can also mark
+/// data that a state transfer left incomplete, but a transfer needs an intact donor. So if every
+/// member has a zero UUID, the cause is DDL.
 fn were_killed_during_ddl(
     snapshot: &Snapshot,
-    participants: &Participants<'_>,
+    participants: &ElectionMemberStates<'_>,
     candidates: &BTreeMap<Ordinal, ElectionCandidate>,
 ) -> bool {
     let has_zero_uuid = |candidate: &ElectionCandidate| {
-        candidate.trust == DirectoryTrust::Disqualified(vec![Disqualification::ZeroUuid])
+        candidate.eligibility
+            == BootstrapEligibility::Disqualified(vec![Disqualification::ZeroUuid])
     };
     // A program that marks data as not to be trusted deletes this file; a server that is killed
     // leaves it.
-    let was_killed = |participant: &Participant<'_>| {
+    let was_killed = |participant: &ElectionMemberState<'_>| {
         participant
             .files
             .is_ok_and(|disk| disk.gvwstate != StateFile::Absent)
@@ -233,7 +235,7 @@ fn were_killed_during_ddl(
 
 fn decide_outcome(
     snapshot: &Snapshot,
-    participants: &Participants<'_>,
+    participants: &ElectionMemberStates<'_>,
     candidates: &BTreeMap<Ordinal, ElectionCandidate>,
 ) -> ElectionOutcome {
     let reasons = election_obstacles(snapshot, participants, candidates);
@@ -262,7 +264,9 @@ fn decide_outcome(
         return ElectionOutcome::Refused(vec![NoElectionReason::NoCompleteDirectory]);
     };
 
-    if let Some(ahead) = find_untrusted_ahead(candidates, ordinal, electable_seqnos[&ordinal]) {
+    if let Some(ahead) =
+        find_unelectable_members_ahead(candidates, ordinal, electable_seqnos[&ordinal])
+    {
         return ElectionOutcome::Refused(vec![ahead]);
     }
     ElectionOutcome::Elected {
@@ -274,10 +278,11 @@ fn decide_outcome(
     }
 }
 
-/// Everything that prevents an election because it is unknown or cannot be compared.
+/// Returns the reasons why no bootstrap node can be elected: missing information, or positions that
+/// cannot be compared.
 fn election_obstacles(
     snapshot: &Snapshot,
-    participants: &Participants<'_>,
+    participants: &ElectionMemberStates<'_>,
     candidates: &BTreeMap<Ordinal, ElectionCandidate>,
 ) -> Vec<NoElectionReason> {
     let mut reasons = Vec::new();
@@ -320,7 +325,7 @@ fn election_obstacles(
     if all_read
         && candidates
             .values()
-            .all(|candidate| candidate.trust != DirectoryTrust::Complete)
+            .all(|candidate| candidate.eligibility != BootstrapEligibility::Complete)
     {
         reasons.push(NoElectionReason::NoCompleteDirectory);
         return reasons;
@@ -330,7 +335,7 @@ fn election_obstacles(
         .iter()
         .filter(|(_, candidate)| {
             candidate.may_have_unknown_data()
-                && !matches!(candidate.trust, DirectoryTrust::Unread(_))
+                && !matches!(candidate.eligibility, BootstrapEligibility::Unread(_))
         })
         .map(|(ordinal, _)| *ordinal)
         .collect();
@@ -342,8 +347,8 @@ fn election_obstacles(
 }
 
 fn unread_candidates(candidates: &BTreeMap<Ordinal, ElectionCandidate>) -> BTreeMap<Ordinal, Why> {
-    let why = |candidate: &ElectionCandidate| match &candidate.trust {
-        DirectoryTrust::Unread(why) => Some(why.clone()),
+    let why = |candidate: &ElectionCandidate| match &candidate.eligibility {
+        BootstrapEligibility::Unread(why) => Some(why.clone()),
         _ => None,
     };
     candidates
@@ -352,7 +357,7 @@ fn unread_candidates(candidates: &BTreeMap<Ordinal, ElectionCandidate>) -> BTree
         .collect()
 }
 
-fn find_untrusted_ahead(
+fn find_unelectable_members_ahead(
     candidates: &BTreeMap<Ordinal, ElectionCandidate>,
     best: Ordinal,
     seqno: u64,
@@ -365,7 +370,7 @@ fn find_untrusted_ahead(
         .collect();
 
     let last_seqno = ahead.values().copied().max()?;
-    Some(NoElectionReason::UntrustedAhead {
+    Some(NoElectionReason::UnelectableMembersAhead {
         ordinals: ahead.into_keys().collect(),
         best,
         first_seqno: seqno + 1,
@@ -373,8 +378,8 @@ fn find_untrusted_ahead(
     })
 }
 
-/// The sort key among members at the same position: first those that shut down gracefully, then the
-/// one that left last, then the lowest ordinal.
+/// The sort key among members at the same position. It prefers a graceful shutdown, then
+/// `safe_to_bootstrap: 1`, then the lowest ordinal.
 fn tie_break_key(ordinal: Ordinal, candidate: &ElectionCandidate) -> (bool, bool, Ordinal) {
     let is_graceful = candidate
         .known_position()
@@ -389,15 +394,15 @@ impl Election {
         unread_candidates(&self.candidates)
     }
 
-    /// Whether the files of every member were read, or are known not to exist. Until then no
-    /// position may be recovered, because recovery writes to the data directory (safety A4).
+    /// Whether the state files of every member were read, or are known not to exist. Position
+    /// recovery must wait for this, because it writes to the data directory (safety A4).
     #[must_use]
     pub fn are_all_files_read(&self) -> bool {
         !self.candidates.is_empty() && self.unread_members().is_empty()
     }
 
-    /// The members that need position recovery and have not had it. Excludes running servers,
-    /// incomplete SSTs and empty directories (safety A4).
+    /// The members on which `--wsrep-recover` still has to run to find their position. Running
+    /// servers, incomplete SSTs and empty directories are excluded (safety A4).
     #[must_use]
     pub fn members_needing_recovery(&self) -> BTreeSet<Ordinal> {
         let ElectionOutcome::Refused(reasons) = &self.outcome else {
@@ -409,7 +414,8 @@ impl Election {
             _ => None,
         });
         let can_try = |ordinal: &&Ordinal| {
-            self.candidates[*ordinal].is_at_rest && !self.candidates[*ordinal].was_recovery_tried
+            self.candidates[*ordinal].was_read_while_stopped
+                && !self.candidates[*ordinal].was_recovery_tried
         };
         unknown_positions
             .into_iter()

@@ -5,106 +5,114 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use crate::decide::exit::{ServerAvailability, server_availability};
-use crate::model::disk::Disk;
+use crate::model::disk::DataDirState;
 use crate::model::galera::GaleraComponents;
 use crate::model::gvwstate::is_same_server;
 use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
-use crate::model::outside::{OtherStatefulSet, OutsideRecord, OutsideVolume};
+use crate::model::outside::{ExternalMemberVolume, OtherStatefulSet, OutsideRecord};
 use crate::model::snapshot::Snapshot;
 
 use super::{
-    DirectoryTrust, Disqualification, Election, ElectionCandidate, ElectionOutcome, PositionSource,
-    ReportedPosition,
+    BootstrapEligibility, Disqualification, Election, ElectionCandidate, ElectionOutcome,
+    PositionSource, ReportedPosition,
 };
 
 /// The placeholder name for a member whose existence is known only from the state files of the
 /// others.
 pub const UNNAMED_MEMBER: &str = "unknown-member";
 
-/// The data that would be bootstrapped, and what the state files show about later members.
+/// The position of the member to bootstrap from, and what the state files show about the last
+/// primary component. Members outside of the StatefulSet are compared with this.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BootstrapData {
+pub struct BootstrapNodeState {
     pub state_uuid: Uuid,
     pub seqno: u64,
-    /// Whether the member was alone in its primary component when it ended. See
-    /// [`Disk::was_alone`].
-    pub was_alone: bool,
-    pub last_component: LastComponent,
+    /// Whether the member was the only one in its primary component when it stopped. See
+    /// [`DataDirState::was_sole_member`].
+    pub was_sole_member: bool,
+    pub last_component: LastPrimaryComponent,
 }
 
 /// What the state files of a StatefulSet show about the last primary component of its members.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LastComponent {
-    /// Every member of the last primary component was read. Any later component would have needed
-    /// one of them.
+pub enum LastPrimaryComponent {
+    /// The files of every member of the last primary component were read. No later primary
+    /// component can have formed, because it would have needed one of these members.
     AllMembersRead,
-    /// `gvwstate.dat` of `ordinal` lists `surplus` more members than the election has candidates.
-    HasMoreMembers {
+    /// The `gvwstate.dat` of `ordinal` lists more members than were found in the StatefulSet.
+    /// `surplus` is the difference.
+    HasUnknownMembers {
         ordinal: Ordinal,
         surplus: usize,
     },
-    /// All members shut down gracefully one after the other, and the last of them, `ordinal`, was
-    /// not alone at that time.
-    LastWasNotAlone {
+    /// All members of the StatefulSet shut down gracefully. When the last one, `ordinal`, stopped,
+    /// some other member was still in the cluster.
+    OtherMemberStoppedLater {
         ordinal: Ordinal,
     },
     Unknown,
 }
 
-/// An outside member that forbids the bootstrap.
+/// A Galera member outside of the StatefulSet whose state makes a bootstrap unsafe.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OutsideConflict {
+pub struct ExternalMemberConflict {
     pub member: String,
-    /// The index of the member's StatefulSet in
-    /// [`crate::model::outside_members::Outside::other_sets`].
+    /// The index of the member's StatefulSet in the snapshot's list of other StatefulSets
+    /// (`other_stateful_sets`), if its StatefulSet is known.
     pub set_index: Option<usize>,
-    pub kind: OutsideConflictKind,
+    pub kind: ExternalMemberConflictKind,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OutsideConflictKind {
+pub enum ExternalMemberConflictKind {
     /// The member is in a primary component. `can_join` is true if that component has all data of
     /// this StatefulSet.
     Primary { can_join: bool },
     /// The member's server may be running, but cannot be queried.
     MayBePrimary,
-    /// The member is stopped at this higher seqno.
+    /// The member is stopped, and its `seqno` is higher than that of the bootstrap node.
     Ahead { seqno: u64 },
-    /// The member is stopped with data that is not part of this history: it has another state UUID,
-    /// or one of the two was Primary without the other.
+    /// The member is stopped, and its data has diverged from the bootstrap node. Either its state
+    /// UUID differs, or one of the two was in a primary component without the other.
     Diverged { state_uuid: Uuid, seqno: u64 },
-    /// The member's position is unknown. The text says why it counts as a member, or why it was not
-    /// read.
-    Unread(String),
+    /// The member's position is unknown. The text says either why the position could not be read,
+    /// or what shows that this member exists.
+    PositionUnknown(String),
 }
 
-/// The outside members, sorted by what they mean for a bootstrap.
+/// The Galera members outside of the StatefulSet, grouped by whether they make a bootstrap unsafe.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct OutsideAssessment {
-    pub conflicts: Vec<OutsideConflict>,
-    /// Members that were read and are not ahead, with their seqnos.
+pub struct ExternalMemberAssessment {
+    pub conflicts: Vec<ExternalMemberConflict>,
+    /// The seqno of each member, by name, whose data the bootstrap node also has.
     pub members_behind: BTreeMap<String, u64>,
-    /// Members that were not read, and were not in the last primary component.
+    /// Members that had left before the last primary component. Their unknown positions do not
+    /// prevent a bootstrap.
     pub former_members: Vec<String>,
 }
 
-impl BootstrapData {
-    /// The data of the member `ordinal`, if it is electable. `files` are those of the candidates.
-    /// `was_scaled_to_zero` means that the servers were not stopped by a recovery: a graceful
-    /// shutdown without a quorum leaves the same files as one while other members run.
+impl BootstrapNodeState {
+    /// Collects the state of the member `ordinal`, or returns `None` if it is not electable.
+    /// `files` has the files of all candidates.
+    ///
+    /// Set `was_scaled_to_zero` if the servers were already stopped before the recovery began. Only
+    /// then does a graceful shutdown suggest that other members kept running, because a shutdown
+    /// without a quorum leaves the same files.
     #[must_use]
     pub fn from_candidate(
         ordinal: Ordinal,
         election: &Election,
-        files: &BTreeMap<Ordinal, Disk>,
+        files: &BTreeMap<Ordinal, DataDirState>,
         was_scaled_to_zero: bool,
     ) -> Option<Self> {
         let position = election.candidates.get(&ordinal)?.electable_position()?;
         Some(Self {
             state_uuid: position.uuid,
             seqno: position.seqno,
-            was_alone: files.get(&ordinal).is_some_and(Disk::was_sole_member),
+            was_sole_member: files
+                .get(&ordinal)
+                .is_some_and(DataDirState::was_sole_member),
             last_component: infer_last_component(election, files, was_scaled_to_zero),
         })
     }
@@ -112,9 +120,9 @@ impl BootstrapData {
 
 fn infer_last_component(
     election: &Election,
-    files: &BTreeMap<Ordinal, Disk>,
+    files: &BTreeMap<Ordinal, DataDirState>,
     was_scaled_to_zero: bool,
-) -> LastComponent {
+) -> LastPrimaryComponent {
     let seqno_of = |ordinal: &Ordinal| {
         Some(
             election
@@ -125,7 +133,7 @@ fn infer_last_component(
         )
     };
     let highest = files.keys().filter_map(seqno_of).max();
-    let most_advanced: Vec<(Ordinal, &Disk)> = files
+    let most_advanced: Vec<(Ordinal, &DataDirState)> = files
         .iter()
         .filter(|(ordinal, _)| highest.is_some() && seqno_of(ordinal) == highest)
         .map(|(ordinal, disk)| (*ordinal, disk))
@@ -135,7 +143,7 @@ fn infer_last_component(
         let mut views = files.values().filter_map(|disk| disk.gvwstate.parsed());
         views.any(|view| is_same_server(view.my_uuid, *member))
     };
-    let has_only_read_members = |disk: &Disk| {
+    let has_only_read_members = |disk: &DataDirState| {
         let view = disk.gvwstate.parsed();
         disk.was_sole_member() || view.is_some_and(|view| view.members.keys().all(is_read))
     };
@@ -143,13 +151,13 @@ fn infer_last_component(
         .iter()
         .any(|(_, disk)| has_only_read_members(disk))
     {
-        return LastComponent::AllMembersRead;
+        return LastPrimaryComponent::AllMembersRead;
     }
 
     for (ordinal, disk) in &most_advanced {
         let listed = disk.gvwstate.parsed().map_or(0, |view| view.members.len());
         if listed > election.candidates.len() {
-            return LastComponent::HasMoreMembers {
+            return LastPrimaryComponent::HasUnknownMembers {
                 ordinal: *ordinal,
                 surplus: listed - election.candidates.len(),
             };
@@ -165,17 +173,21 @@ fn infer_last_component(
         [(ordinal, _)]
             if was_scaled_to_zero && election.candidates.values().all(has_left_gracefully) =>
         {
-            LastComponent::LastWasNotAlone { ordinal }
+            LastPrimaryComponent::OtherMemberStoppedLater { ordinal }
         }
-        _ => LastComponent::Unknown,
+        _ => LastPrimaryComponent::Unknown,
     }
 }
 
-/// Runs [`assess_outside_members`] for the member that was elected from the files in the snapshot.
+/// Compares the Galera members outside of the StatefulSet with the elected bootstrap node, using
+/// only the files in `snapshot`. The result is empty if no member was elected.
 #[must_use]
-pub fn assess_outside_for_elected(snapshot: &Snapshot, election: &Election) -> OutsideAssessment {
+pub fn compare_external_members_with_elected_node(
+    snapshot: &Snapshot,
+    election: &Election,
+) -> ExternalMemberAssessment {
     let ElectionOutcome::Elected { ordinal, .. } = election.outcome else {
-        return OutsideAssessment::default();
+        return ExternalMemberAssessment::default();
     };
 
     let members = snapshot.members.iter();
@@ -183,34 +195,40 @@ pub fn assess_outside_for_elected(snapshot: &Snapshot, election: &Election) -> O
         .filter_map(|(ordinal, member)| Some((*ordinal, member.files.known().ok()?.clone())))
         .collect();
     let was_scaled_to_zero = snapshot.objects.stateful_set.replicas == 0;
-    BootstrapData::from_candidate(ordinal, election, &files, was_scaled_to_zero)
+    BootstrapNodeState::from_candidate(ordinal, election, &files, was_scaled_to_zero)
         .map(|bootstrap_data| {
-            assess_outside_members(snapshot, &OutsideRecord::default(), &bootstrap_data)
+            assess_external_members(snapshot, &OutsideRecord::default(), &bootstrap_data)
         })
         .unwrap_or_default()
 }
 
-/// Compares every outside member with the data that would be bootstrapped.
+/// Compares each Galera member outside of the StatefulSet with the bootstrap node, to find those
+/// that make a bootstrap unsafe.
 #[must_use]
-pub fn assess_outside_members(
+pub fn assess_external_members(
     snapshot: &Snapshot,
     record: &OutsideRecord,
-    bootstrap_data: &BootstrapData,
-) -> OutsideAssessment {
-    let mut assessment = OutsideAssessment::default();
+    bootstrap_data: &BootstrapNodeState,
+) -> ExternalMemberAssessment {
+    let mut assessment = ExternalMemberAssessment::default();
     let mut known_members = Vec::new();
 
-    for (index, set) in snapshot.outside_members.other_sets.iter().enumerate() {
+    for (index, set) in snapshot
+        .members_outside_stateful_set
+        .other_stateful_sets
+        .iter()
+        .enumerate()
+    {
         for ordinal in set.snapshot.members.keys() {
             let member = set.member_name(*ordinal, &snapshot.target);
             let volume = record.volumes.get(&member).filter(|_| !set.has_pods());
             match compare_member(set, *ordinal, volume, bootstrap_data) {
-                OutsideComparison::Unrelated => continue,
-                OutsideComparison::WithoutData => {}
-                OutsideComparison::Behind(seqno) => {
+                ExternalMemberComparison::Unrelated => continue,
+                ExternalMemberComparison::WithoutData => {}
+                ExternalMemberComparison::Behind(seqno) => {
                     assessment.members_behind.insert(member.clone(), seqno);
                 }
-                OutsideComparison::OutsideConflict(kind) => {
+                ExternalMemberComparison::Conflict(kind) => {
                     assessment.add_conflict(bootstrap_data, &member, Some(index), kind);
                 }
             }
@@ -218,9 +236,9 @@ pub fn assess_outside_members(
         }
     }
 
-    let named_hosts = snapshot.outside_members.unknown_hosts.iter();
+    let named_hosts = snapshot.members_outside_stateful_set.unknown_hosts.iter();
     let named_hosts = named_hosts.map(|host| (host, "wsrep_cluster_address names it"));
-    let in_view = record.last_view.iter();
+    let in_view = record.members_in_last_view.iter();
     let in_view = in_view.map(|name| (name, "it was in the last primary component"));
     for (member, evidence) in named_hosts.chain(in_view) {
         if !known_members.contains(member) {
@@ -228,7 +246,7 @@ pub fn assess_outside_members(
                 bootstrap_data,
                 member,
                 None,
-                OutsideConflictKind::Unread(evidence.to_owned()),
+                ExternalMemberConflictKind::PositionUnknown(evidence.to_owned()),
             );
             known_members.push(member.clone());
         }
@@ -236,22 +254,26 @@ pub fn assess_outside_members(
 
     let explained_count = known_members.len()
         + snapshot
-            .outside_members
+            .members_outside_stateful_set
             .arbitrator_count
             .max(record.arbitrator_count);
     let evidence = match bootstrap_data.last_component {
-        LastComponent::HasMoreMembers { ordinal, surplus } if surplus > explained_count => {
+        LastPrimaryComponent::HasUnknownMembers { ordinal, surplus }
+            if surplus > explained_count =>
+        {
             Some(format!(
                 "gvwstate.dat of {} lists {} more than could be read",
                 snapshot.pod_name(ordinal),
                 surplus - explained_count
             ))
         }
-        LastComponent::LastWasNotAlone { ordinal } if explained_count == 0 => Some(format!(
-            "all members shut down gracefully, {} last, and none has safe_to_bootstrap: 1, so \
+        LastPrimaryComponent::OtherMemberStoppedLater { ordinal } if explained_count == 0 => {
+            Some(format!(
+                "all members shut down gracefully, {} last, and none has safe_to_bootstrap: 1, so \
              another member stopped later or still runs",
-            snapshot.pod_name(ordinal)
-        )),
+                snapshot.pod_name(ordinal)
+            ))
+        }
         _ => None,
     };
     if let Some(evidence) = evidence {
@@ -259,28 +281,28 @@ pub fn assess_outside_members(
             bootstrap_data,
             UNNAMED_MEMBER,
             None,
-            OutsideConflictKind::Unread(evidence),
+            ExternalMemberConflictKind::PositionUnknown(evidence),
         );
     }
 
     assessment
 }
 
-impl OutsideAssessment {
+impl ExternalMemberAssessment {
     fn add_conflict(
         &mut self,
-        bootstrap_data: &BootstrapData,
+        bootstrap_data: &BootstrapNodeState,
         member: &str,
         set_index: Option<usize>,
-        kind: OutsideConflictKind,
+        kind: ExternalMemberConflictKind,
     ) {
         let member = member.to_owned();
-        if matches!(kind, OutsideConflictKind::Unread(_))
-            && bootstrap_data.last_component == LastComponent::AllMembersRead
+        if matches!(kind, ExternalMemberConflictKind::PositionUnknown(_))
+            && bootstrap_data.last_component == LastPrimaryComponent::AllMembersRead
         {
             self.former_members.push(member);
         } else {
-            self.conflicts.push(OutsideConflict {
+            self.conflicts.push(ExternalMemberConflict {
                 member,
                 set_index,
                 kind,
@@ -288,9 +310,10 @@ impl OutsideAssessment {
         }
     }
 
-    /// A warning to show with the result of the election, if some members were not read.
+    /// A warning to show with the election result if former members outside of the StatefulSet
+    /// could not be read.
     #[must_use]
-    pub fn caveat(&self) -> Option<String> {
+    pub fn unread_members_warning(&self) -> Option<String> {
         (!self.former_members.is_empty()).then(|| {
             format!(
                 "Not read: {}. The state files show that the last primary component continued \
@@ -301,67 +324,73 @@ impl OutsideAssessment {
     }
 }
 
-enum OutsideComparison {
+enum ExternalMemberComparison {
     /// The member belongs to another cluster.
     Unrelated,
     WithoutData,
     Behind(u64),
-    OutsideConflict(OutsideConflictKind),
+    Conflict(ExternalMemberConflictKind),
 }
 
 fn compare_member(
     set: &OtherStatefulSet,
     ordinal: Ordinal,
-    volume: Option<&OutsideVolume>,
-    bootstrap_data: &BootstrapData,
-) -> OutsideComparison {
+    volume: Option<&ExternalMemberVolume>,
+    bootstrap_data: &BootstrapNodeState,
+) -> ExternalMemberComparison {
     let status = galera_state_of(&set.snapshot, ordinal).map(|galera| &galera.status);
     let state_uuid = match volume {
-        Some(OutsideVolume::AtPosition { state_uuid, .. }) => Some(*state_uuid),
+        Some(ExternalMemberVolume::AtPosition { state_uuid, .. }) => Some(*state_uuid),
         _ => status.map(|status| status.cluster_state_uuid),
     };
-    if set.is_presumed
+    if set.is_membership_presumed
         && state_uuid.is_some_and(|uuid| uuid != bootstrap_data.state_uuid && !uuid.is_nil())
     {
-        return OutsideComparison::Unrelated;
+        return ExternalMemberComparison::Unrelated;
     }
 
     if is_in_primary_component(set, ordinal) {
         let has_own_data = state_uuid == Some(bootstrap_data.state_uuid)
             && status.and_then(|status| status.last_committed) >= Some(bootstrap_data.seqno);
-        let can_join = has_own_data && !bootstrap_data.was_alone;
-        return OutsideComparison::OutsideConflict(OutsideConflictKind::Primary { can_join });
+        let can_join = has_own_data && !bootstrap_data.was_sole_member;
+        return ExternalMemberComparison::Conflict(ExternalMemberConflictKind::Primary {
+            can_join,
+        });
     }
     if matches!(
         server_availability(&set.snapshot, ordinal),
         ServerAvailability::Unknown(_) | ServerAvailability::Hung
     ) {
-        return OutsideComparison::OutsideConflict(OutsideConflictKind::MayBePrimary);
+        return ExternalMemberComparison::Conflict(ExternalMemberConflictKind::MayBePrimary);
     }
 
     let name = &set.snapshot.target.name;
     let kind = match volume {
-        None => OutsideConflictKind::Unread(format!("it is a member in StatefulSet {name}")),
-        Some(OutsideVolume::PositionUnknown(why)) => OutsideConflictKind::Unread(why.clone()),
-        Some(OutsideVolume::WithoutData) => return OutsideComparison::WithoutData,
-        Some(&OutsideVolume::AtPosition {
+        None => ExternalMemberConflictKind::PositionUnknown(format!(
+            "it is a member in StatefulSet {name}"
+        )),
+        Some(ExternalMemberVolume::PositionUnknown(why)) => {
+            ExternalMemberConflictKind::PositionUnknown(why.clone())
+        }
+        Some(ExternalMemberVolume::WithoutData) => return ExternalMemberComparison::WithoutData,
+        Some(&ExternalMemberVolume::AtPosition {
             state_uuid,
             seqno,
             was_sole_member,
         }) => {
             // A member that ended alone can only be behind if the other continued without it.
-            let ran_apart = (seqno > bootstrap_data.seqno && bootstrap_data.was_alone)
+            let ran_apart = (seqno > bootstrap_data.seqno && bootstrap_data.was_sole_member)
                 || (seqno < bootstrap_data.seqno && was_sole_member);
             if state_uuid != bootstrap_data.state_uuid || ran_apart {
-                OutsideConflictKind::Diverged { state_uuid, seqno }
+                ExternalMemberConflictKind::Diverged { state_uuid, seqno }
             } else if seqno > bootstrap_data.seqno {
-                OutsideConflictKind::Ahead { seqno }
+                ExternalMemberConflictKind::Ahead { seqno }
             } else {
-                return OutsideComparison::Behind(seqno);
+                return ExternalMemberComparison::Behind(seqno);
             }
         }
     };
-    OutsideComparison::OutsideConflict(kind)
+    ExternalMemberComparison::Conflict(kind)
 }
 
 /// Whether a member of another StatefulSet is in a primary component.
@@ -372,14 +401,14 @@ pub fn is_in_primary_component(set: &OtherStatefulSet, ordinal: Ordinal) -> bool
     components.any(|component| component.ordinals.contains(&ordinal))
 }
 
-impl OutsideConflict {
-    /// Whether a bootstrap could create a second primary component. Accepting a data loss never
-    /// allows that.
+impl ExternalMemberConflict {
+    /// Whether this member may be in a primary component, so that a bootstrap could create a second
+    /// one. `--accept-data-loss` cannot override such a conflict.
     #[must_use]
     pub const fn may_be_primary(&self) -> bool {
         matches!(
             self.kind,
-            OutsideConflictKind::Primary { .. } | OutsideConflictKind::MayBePrimary
+            ExternalMemberConflictKind::Primary { .. } | ExternalMemberConflictKind::MayBePrimary
         )
     }
 
@@ -391,17 +420,19 @@ impl OutsideConflict {
             member => member,
         };
         match &self.kind {
-            OutsideConflictKind::Primary { .. } => format!("{member} is in a primary component"),
-            OutsideConflictKind::MayBePrimary => {
+            ExternalMemberConflictKind::Primary { .. } => {
+                format!("{member} is in a primary component")
+            }
+            ExternalMemberConflictKind::MayBePrimary => {
                 format!("{member} could not be queried and may be Primary")
             }
-            OutsideConflictKind::Ahead { seqno } => {
+            ExternalMemberConflictKind::Ahead { seqno } => {
                 format!("{member} is more advanced, at seqno {seqno}")
             }
-            OutsideConflictKind::Diverged { state_uuid, seqno } => {
+            ExternalMemberConflictKind::Diverged { state_uuid, seqno } => {
                 format!("{member} ran separately, up to {state_uuid}:{seqno}")
             }
-            OutsideConflictKind::Unread(why) => {
+            ExternalMemberConflictKind::PositionUnknown(why) => {
                 format!("{member} was not read and may have later data ({why})")
             }
         }
@@ -409,24 +440,28 @@ impl OutsideConflict {
 }
 
 impl ElectionCandidate {
-    /// Converts this candidate to the form in which members outside of the recovered StatefulSet
-    /// are compared.
+    /// Summarizes this candidate's data directory, for use when it belongs to another StatefulSet
+    /// than the one being recovered.
     #[must_use]
-    pub fn as_outside_volume(&self, disk: Option<&Disk>) -> OutsideVolume {
-        let lacks_galera = matches!(&self.trust, DirectoryTrust::Disqualified(bars) if bars.contains(&Disqualification::NoGrastate));
-        match (&self.trust, &self.position) {
-            _ if !self.may_have_unique_data() || lacks_galera => OutsideVolume::WithoutData,
-            (DirectoryTrust::Unread(why), _) => OutsideVolume::PositionUnknown(why.to_string()),
-            (_, ReportedPosition::Known(position)) => OutsideVolume::AtPosition {
+    pub fn to_external_member_volume(&self, disk: Option<&DataDirState>) -> ExternalMemberVolume {
+        let lacks_galera = matches!(&self.eligibility, BootstrapEligibility::Disqualified(bars) if bars.contains(&Disqualification::NoGrastate));
+        match (&self.eligibility, &self.position) {
+            _ if !self.may_have_unique_data() || lacks_galera => ExternalMemberVolume::WithoutData,
+            (BootstrapEligibility::Unread(why), _) => {
+                ExternalMemberVolume::PositionUnknown(why.to_string())
+            }
+            (_, ReportedPosition::Known(position)) => ExternalMemberVolume::AtPosition {
                 state_uuid: position.uuid,
                 seqno: position.seqno,
-                was_sole_member: disk.is_some_and(Disk::was_sole_member),
+                was_sole_member: disk.is_some_and(DataDirState::was_sole_member),
             },
-            (_, ReportedPosition::Unknown(why)) => OutsideVolume::PositionUnknown(why.clone()),
-            (_, ReportedPosition::None) if self.may_have_unknown_data() => {
-                OutsideVolume::PositionUnknown("its database has no position".to_owned())
+            (_, ReportedPosition::Unknown(why)) => {
+                ExternalMemberVolume::PositionUnknown(why.clone())
             }
-            (_, ReportedPosition::None) => OutsideVolume::WithoutData,
+            (_, ReportedPosition::None) if self.may_have_unknown_data() => {
+                ExternalMemberVolume::PositionUnknown("its database has no position".to_owned())
+            }
+            (_, ReportedPosition::None) => ExternalMemberVolume::WithoutData,
         }
     }
 }

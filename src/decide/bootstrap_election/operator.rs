@@ -9,26 +9,27 @@ use crate::model::names::Ordinal;
 use crate::model::recovered::{RecoveredBy, RecoveredPosition};
 use crate::model::snapshot::Snapshot;
 
-use super::candidate::Participants;
+use super::candidate::ElectionMemberStates;
 
 /// The member that mariadb-operator would bootstrap from, and by which of its rules.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OperatorChoice {
+pub enum OperatorBootstrapChoice {
     /// `forceClusterBootstrapInPod` names this member, whatever data it has.
     Forced(Ordinal),
-    /// The `grastate.dat` of this member says `safe_to_bootstrap: 1`. Nothing else counts.
+    /// The `grastate.dat` of this member says `safe_to_bootstrap: 1`, so the operator picks it
+    /// without comparing positions.
     BySafeToBootstrap(Ordinal),
     /// This member has the highest seqno, whatever its state UUID is.
     BySeqno { ordinal: Ordinal, seqno: u64 },
     /// The operator scales the StatefulSet to 0, and first recovers the positions of these members.
-    RecoversFirst(BTreeSet<Ordinal>),
+    AfterPositionRecovery(BTreeSet<Ordinal>),
 }
 
 pub(super) fn predict_operator_choice(
     snapshot: &Snapshot,
-    participants: &Participants<'_>,
+    participants: &ElectionMemberStates<'_>,
     recovered: &BTreeMap<Ordinal, RecoveredPosition>,
-) -> OperatorChoice {
+) -> OperatorBootstrapChoice {
     let forced = snapshot
         .objects
         .manager
@@ -36,7 +37,7 @@ pub(super) fn predict_operator_choice(
         .and_then(|view| view.spec.force_bootstrap_pod.as_deref());
     if let Some(ordinal) = forced.and_then(|pod| Ordinal::from_pod_name(&snapshot.target.name, pod))
     {
-        return OperatorChoice::Forced(ordinal);
+        return OperatorBootstrapChoice::Forced(ordinal);
     }
 
     let states: BTreeMap<Ordinal, &Grastate> = participants
@@ -49,7 +50,7 @@ pub(super) fn predict_operator_choice(
         .iter()
         .find(|(_, state)| state.safe_to_bootstrap == Some(true))
     {
-        return OperatorChoice::BySafeToBootstrap(*ordinal);
+        return OperatorBootstrapChoice::BySafeToBootstrap(*ordinal);
     }
 
     let recovered_position = |ordinal: &Ordinal| {
@@ -81,8 +82,8 @@ pub(super) fn predict_operator_choice(
         .max();
     match best {
         Some((seqno, ordinal)) if without_position.is_empty() => {
-            OperatorChoice::BySeqno { ordinal, seqno }
+            OperatorBootstrapChoice::BySeqno { ordinal, seqno }
         }
-        _ => OperatorChoice::RecoversFirst(without_position),
+        _ => OperatorBootstrapChoice::AfterPositionRecovery(without_position),
     }
 }

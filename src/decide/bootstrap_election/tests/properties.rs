@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 use proptest::prelude::*;
 use uuid::Uuid;
 
-use crate::decide::election::*;
-use crate::model::disk::{Disk, ServerProcess, StateFile};
+use crate::decide::bootstrap_election::*;
+use crate::model::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::fact::Fact;
 use crate::model::position::GaleraPosition;
 use crate::model::recovered::RecoveredBy;
@@ -133,7 +133,7 @@ fn snapshot_of_directories(
     directories: &[GeneratedDirectory],
 ) -> (Snapshot, BTreeMap<Ordinal, RecoveredPosition>) {
     // Parsing the recorded servers again for each case would take most of the time.
-    static BASE: LazyLock<(Snapshot, Disk)> = LazyLock::new(|| {
+    static BASE: LazyLock<(Snapshot, DataDirState)> = LazyLock::new(|| {
         let running = healthy_galera().members[&Ordinal(0)]
             .files
             .known()

@@ -3,12 +3,12 @@
 use crate::failure::Exit;
 use crate::model::fact::Why;
 
-use super::outside::OutsideConflictKind;
+use super::outside::ExternalMemberConflictKind;
 use super::{ElectionOutcome, NoElectionReason};
 
-/// The exit code of an election: 0 if a member is elected or none is needed, and 5 if enough is
-/// known and none may be elected. Otherwise a required fact is unknown: 8 if a permission is
-/// missing, else 4.
+/// Returns the exit code for the election of a bootstrap node. It is 0 if a member is elected or no
+/// bootstrap is needed, and 5 if no member may be elected. If required information could not be
+/// read, it is 8 for a missing permission and 4 for any other cause.
 #[must_use]
 pub fn election_exit_code(outcome: &ElectionOutcome) -> Exit {
     let ElectionOutcome::Refused(reasons) = outcome else {
@@ -16,14 +16,14 @@ pub fn election_exit_code(outcome: &ElectionOutcome) -> Exit {
     };
 
     let is_conclusive = |reason: &NoElectionReason| {
-        if let NoElectionReason::OutsideMembers(conflicts) = reason {
+        if let NoElectionReason::MembersOutsideStatefulSet(conflicts) = reason {
             let mut kinds = conflicts.iter().map(|conflict| &conflict.kind);
-            return kinds.any(|kind| matches!(kind, OutsideConflictKind::Primary { .. }));
+            return kinds.any(|kind| matches!(kind, ExternalMemberConflictKind::Primary { .. }));
         }
         matches!(
             reason,
             NoElectionReason::SeveralStateUuids(_)
-                | NoElectionReason::UntrustedAhead { .. }
+                | NoElectionReason::UnelectableMembersAhead { .. }
                 | NoElectionReason::NoCompleteDirectory
         )
     };

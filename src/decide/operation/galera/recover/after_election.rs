@@ -1,0 +1,307 @@
+//! The steps of a recovery once the bootstrap node is elected, or chosen by the user.
+
+use crate::decide::bootstrap_election::{
+    BootstrapEligibility, Election, ElectionCandidate, ElectionOutcome,
+};
+use crate::decide::operation::galera::bootstrap_sequence::{
+    bootstrap_sequence_steps, cleanup_steps,
+};
+use crate::decide::operation::galera::chosen_bootstrap_node::validate_bootstrap_choice;
+use crate::decide::operation::galera::outside_members::ExternalMembersCheck;
+use crate::decide::operation::galera::progress::{BootstrapChoice, BootstrapProgress};
+use crate::decide::operation::galera::trial_start;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::recover::{plan_grastate_changes, possibly_diverged_members};
+use crate::decide::stop_record::BootstrapNode;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
+use crate::model::snapshot::Snapshot;
+
+use super::compare_with_external_members;
+use super::refusals::no_election_refusal;
+use super::run_election;
+
+/// Plans all steps of a recovery in which the user has chosen the bootstrap node.
+pub(super) fn plan_bootstrap_of_chosen_member(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    progress: &BootstrapProgress,
+    choice: &BootstrapChoice,
+    current_range: OrdinalRange,
+) -> Decision {
+    let election = run_election(snapshot, memo);
+    let outside =
+        compare_with_external_members(snapshot, memo, progress, choice.ordinal, &election);
+    if let Some(refusal) = outside
+        .as_ref()
+        .and_then(ExternalMembersCheck::refuse_second_primary_component)
+    {
+        return Decision::Refuse(refusal);
+    }
+
+    let outside_losses = outside
+        .as_ref()
+        .map(ExternalMembersCheck::losses)
+        .unwrap_or_default();
+    let members = progress.recovery.requested_members;
+    let (bootstrap_node, loss) =
+        match validate_bootstrap_choice(snapshot, choice, members, &election, &outside_losses) {
+            Ok(chosen) => chosen,
+            Err(refusal) => return Decision::Refuse(refusal),
+        };
+
+    let description = format!(
+        "use {} as the bootstrap node: you chose it, and {}",
+        snapshot.pod_name(choice.ordinal),
+        describe_positions(snapshot, choice.ordinal, &election)
+    );
+    let mut steps = vec![record_election_step(snapshot, bootstrap_node, description)];
+    steps.extend(steps_after_election(
+        snapshot,
+        memo,
+        progress,
+        bootstrap_node,
+        current_range,
+        &election,
+    ));
+    Decision::Proceed(Plan {
+        steps,
+        losses: loss.into_iter().collect(),
+        notes: outside
+            .as_ref()
+            .map(ExternalMembersCheck::notes)
+            .unwrap_or_default(),
+        ..Plan::default()
+    })
+}
+
+/// Elects the bootstrap node and plans all remaining steps of the recovery.
+pub(super) fn plan_bootstrap_of_elected_member(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    progress: &BootstrapProgress,
+    current_range: OrdinalRange,
+) -> Result<Decision, Why> {
+    let election = run_election(snapshot, memo);
+    let ordinal = match &election.outcome {
+        ElectionOutcome::Elected { ordinal, .. } => *ordinal,
+        ElectionOutcome::Refused(reasons) => {
+            return Ok(Decision::Refuse(no_election_refusal(
+                snapshot,
+                &progress.recovery,
+                &election,
+                reasons,
+            )));
+        }
+        ElectionOutcome::NotNeeded { .. } => {
+            return Err(Why::Failed(
+                "a stopped cluster has a primary component".to_owned(),
+            ));
+        }
+    };
+
+    let position = election.candidates[&ordinal].electable_position();
+    let Some((position, outside)) = position.zip(compare_with_external_members(
+        snapshot, memo, progress, ordinal, &election,
+    )) else {
+        return Err(Why::Failed("the elected member has no position".to_owned()));
+    };
+    if let Some(refusal) = outside.refuse_any_conflict() {
+        return Ok(Decision::Refuse(refusal));
+    }
+
+    // The evidence is shown before anything is started (safety A10).
+    let mut description = format!(
+        "use {} as the bootstrap node: {}",
+        snapshot.pod_name(ordinal),
+        describe_positions(snapshot, ordinal, &election)
+    );
+    for (member, seqno) in &outside.assessment.members_behind {
+        description += &format!("; {member} is at {seqno}");
+    }
+    if outside.assessment.former_members.is_empty() {
+        description += ". No known data is lost";
+    }
+
+    let bootstrap_node = BootstrapNode {
+        ordinal,
+        state_uuid: position.uuid,
+    };
+    let mut steps = vec![record_election_step(snapshot, bootstrap_node, description)];
+    steps.extend(steps_after_election(
+        snapshot,
+        memo,
+        progress,
+        bootstrap_node,
+        current_range,
+        &election,
+    ));
+
+    let mut notes = outside.notes();
+    notes.push(
+        "If innodb_flush_log_at_trx_commit was not 1, a server that was killed may lack up to one \
+         second of the transactions that it acknowledged. No file shows that."
+            .to_owned(),
+    );
+    Ok(Decision::Proceed(Plan {
+        steps,
+        notes,
+        ..Plan::default()
+    }))
+}
+
+fn record_election_step(
+    snapshot: &Snapshot,
+    bootstrap_node: BootstrapNode,
+    description: String,
+) -> Step {
+    let id = format!("elect {}", snapshot.pod_name(bootstrap_node.ordinal));
+    Step::new(
+        id,
+        description,
+        Action::ElectBootstrapNode { bootstrap_node },
+    )
+}
+
+/// All steps from the election to the running cluster.
+pub(super) fn steps_after_election(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    progress: &BootstrapProgress,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+    election: &Election,
+) -> Vec<Step> {
+    let mut steps = Vec::from_iter(trial_start::elected_member_startup_test_step(
+        snapshot,
+        memo,
+        progress,
+        bootstrap_node.ordinal,
+    ));
+
+    let bootstrap_position = election.candidates[&bootstrap_node.ordinal].known_position();
+    let is_behind = |ordinal: Ordinal| {
+        election.candidates[&ordinal]
+            .known_position()
+            .map(|at| at.seqno)
+            < bootstrap_position.map(|at| at.seqno)
+    };
+    let isolated_members = bootstrap_position
+        .map(|at| possibly_diverged_members(at, election, &memo.volume_reads.data_directories))
+        .unwrap_or_default();
+    let mut grastate_changes: Vec<_> = plan_grastate_changes(
+        bootstrap_node.ordinal,
+        election,
+        &memo.volume_reads.data_directories,
+    )
+    .into_iter()
+    .collect();
+    // Only their own files show that members were isolated. So the members that may have been with
+    // them are written first.
+    grastate_changes.sort_by_key(|(ordinal, _)| isolated_members.contains(ordinal));
+
+    for (ordinal, change) in grastate_changes {
+        let pod = snapshot.pod_name(ordinal);
+        let seqno = change
+            .after
+            .as_ref()
+            .and_then(|state| state.seqno)
+            .map_or_else(String::new, |seqno| seqno.to_string());
+        let description = if ordinal == bootstrap_node.ordinal {
+            format!(
+                "write seqno {seqno} and safe_to_bootstrap 1 into grastate.dat of {pod}: the cluster keeps its state UUID"
+            )
+        } else if seqno.is_empty() && is_behind(ordinal) && !isolated_members.contains(&ordinal) {
+            format!(
+                "remove the position from grastate.dat of {pod}, so that it takes an SST: another member was Primary without the \
+                 bootstrap node, and this one may have been with it"
+            )
+        } else if isolated_members.contains(&ordinal) {
+            format!(
+                "remove the position from grastate.dat of {pod}, so that it takes an SST: it ended alone in a primary component, behind \
+                 the bootstrap node. Rows that only it may have are erased"
+            )
+        } else if seqno.is_empty() {
+            format!(
+                "remove the position from grastate.dat of {pod}, so that it takes an SST: it is ahead of the bootstrap node"
+            )
+        } else {
+            format!(
+                "write seqno {seqno} into grastate.dat of {pod}, so that it can join without an SST"
+            )
+        };
+
+        let datadir = memo.volume_reads.data_directories[&ordinal].datadir.clone();
+        let undo_action = Some(Action::WriteGrastate {
+            ordinal,
+            datadir: datadir.clone(),
+            change: change.reversed(),
+        });
+        let step = Step::new(
+            format!("write grastate.dat of {pod}"),
+            description,
+            Action::WriteGrastate {
+                ordinal,
+                datadir,
+                change,
+            },
+        );
+        steps.push(Step {
+            undo_action,
+            ..step
+        });
+    }
+
+    steps.extend(bootstrap_sequence_steps(
+        snapshot,
+        memo,
+        progress,
+        bootstrap_node,
+        current_range,
+    ));
+    steps.extend(cleanup_steps(snapshot, memo));
+    steps
+}
+
+/// Describes the positions of the bootstrap node and of the other members.
+fn describe_positions(snapshot: &Snapshot, bootstrap_node: Ordinal, election: &Election) -> String {
+    let describe_position = |candidate: &ElectionCandidate| match candidate.known_position() {
+        Some(at) if candidate.electable_position().is_some() => format!("at {}", at.seqno),
+        Some(at) => format!("at {}, but its data must not be used", at.seqno),
+        None if matches!(candidate.eligibility, BootstrapEligibility::Unread(_)) => {
+            "given up, because its files could not be read".to_owned()
+        }
+        None => "without a position, and its data must not be used".to_owned(),
+    };
+
+    let elected = &election.candidates[&bootstrap_node];
+    let state_uuid = elected
+        .electable_position()
+        .map(|at| at.uuid.to_string())
+        .unwrap_or_default();
+    let others: Vec<String> = election
+        .candidates
+        .iter()
+        .filter(|(ordinal, _)| **ordinal != bootstrap_node)
+        .map(|(ordinal, candidate)| {
+            format!(
+                "{} is {}",
+                snapshot.pod_name(*ordinal),
+                describe_position(candidate)
+            )
+        })
+        .collect();
+    let others = if others.is_empty() {
+        String::new()
+    } else {
+        format!("; {}", others.join(", "))
+    };
+
+    format!(
+        "it is {} of {state_uuid}{others}",
+        describe_position(elected)
+    )
+}

@@ -1,0 +1,319 @@
+//! The steps of a recovery up to the election: stopping the pods, and reading their data
+//! directories.
+
+use crate::decide::goal::Goal;
+use crate::decide::manager;
+use crate::decide::operation::checks::gates::should_delete_pod;
+use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
+use crate::decide::operation::galera::chosen_bootstrap_node::accepts_unreadable_losses;
+use crate::decide::operation::galera::progress::{BootstrapProgress, RecoveryProgress};
+use crate::decide::operation::galera::recovery_obstacles::refuse_unsafe_recovery;
+use crate::decide::operation::galera::single_member::is_single_member;
+use crate::decide::operation::galera::{outside_members, trial_start};
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::memo::{Memo, VolumeReads};
+use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::recover::{RecoveryStrategy, choose_recovery_strategy};
+use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
+use crate::model::fact::Why;
+use crate::model::galera::GaleraComponents;
+use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
+use crate::model::snapshot::Snapshot;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::after_election::plan_bootstrap_of_chosen_member;
+use super::after_election::plan_bootstrap_of_elected_member;
+use super::decide_after_primary_component_returned;
+use super::refusals::no_recovery_refusal;
+use super::run_election;
+
+/// Decides what to do before a bootstrap node is elected.
+pub(super) fn decide_before_election(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    progress: &BootstrapProgress,
+    current_range: OrdinalRange,
+) -> Result<Decision, Why> {
+    if GaleraComponents::from_snapshot(snapshot)
+        .primary_components()
+        .next()
+        .is_some()
+    {
+        return Ok(decide_after_primary_component_returned(
+            snapshot,
+            memo,
+            &progress.recovery,
+            current_range,
+        ));
+    }
+    if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)?.or_else(|| {
+        trial_start::refuse_if_startup_test_failed(
+            snapshot,
+            progress.trial_result.as_ref(),
+            Goal::Recover,
+        )
+    }) {
+        return Ok(Decision::Refuse(refusal));
+    }
+
+    let mut notes = Vec::new();
+    if current_range.replicas > 0 {
+        match choose_recovery_strategy(snapshot) {
+            RecoveryStrategy::Bootstrap { running_members } => {
+                notes.extend(non_primary_stop_note(snapshot, &running_members));
+            }
+            RecoveryStrategy::Wait {
+                bootstrap_after_timeout: Some(running_members),
+                timeout,
+                ..
+            } if has_waited_for_quorum(snapshot, &progress.recovery, timeout) => {
+                notes.extend(non_primary_stop_note(snapshot, &running_members));
+            }
+            // Allow twice the time that the members get to find each other, so that the recovery
+            // continues after that time instead of timing out.
+            RecoveryStrategy::Wait {
+                reason,
+                timeout,
+                bootstrap_after_timeout,
+            } => {
+                return Ok(wait_decision(
+                    reason,
+                    if bootstrap_after_timeout.is_some() {
+                        2 * timeout
+                    } else {
+                        timeout
+                    },
+                ));
+            }
+            // A container that has just started does not respond for a moment.
+            RecoveryStrategy::Refused(finding) if finding.rule == &PRIMARY_UNCERTAIN => {
+                return Err(Why::Failed(finding.summary));
+            }
+            other => return Ok(Decision::Refuse(no_recovery_refusal(snapshot, &other))),
+        }
+    }
+
+    if current_range.replicas == 0
+        && !snapshot
+            .members
+            .values()
+            .any(|member| should_delete_pod(snapshot, member))
+        && let Some(pod) = snapshot
+            .members
+            .values()
+            .find_map(|member| member.pod.as_ref())
+    {
+        return Ok(wait_decision(
+            format!("{} is stopping", pod.name),
+            SHUTDOWN_TIMEOUT,
+        ));
+    }
+
+    let mut steps = steps_before_election(snapshot, memo, progress, current_range);
+    steps.extend(outside_members::read_other_stateful_set_volumes_step(
+        snapshot,
+        &progress.recovery,
+    ));
+    if !steps.is_empty() {
+        let name = &snapshot.target.name;
+        notes.push(match &progress.recovery.choice {
+            None => format!(
+                "Then the command shows which member of {name} it would bootstrap, and asks again. Until then \
+                 `kubectl mariadb operation abort {name}` restores the previous state."
+            ),
+            Some(choice) => format!(
+                "Then the command shows what is lost if {} is bootstrapped, and asks again. Until then \
+                 `kubectl mariadb operation abort {name}` restores the previous state.",
+                snapshot.pod_name(choice.ordinal)
+            ),
+        });
+        return Ok(Decision::Proceed(Plan {
+            steps,
+            notes,
+            ..Plan::default()
+        }));
+    }
+
+    if let Some(refusal) = refuse_unsafe_recovery(snapshot, memo, &progress.recovery) {
+        return Ok(Decision::Refuse(refusal.suggest_plugin(&format!(
+            "operation abort {}",
+            snapshot.target.name
+        ))));
+    }
+    if let Some(wait) = outside_members::wait_for_other_stateful_set_to_stop(snapshot) {
+        return Ok(wait);
+    }
+
+    match &progress.recovery.choice {
+        Some(choice) => Ok(plan_bootstrap_of_chosen_member(
+            snapshot,
+            memo,
+            progress,
+            choice,
+            current_range,
+        )),
+        None => plan_bootstrap_of_elected_member(snapshot, memo, progress, current_range),
+    }
+}
+
+/// Whether the recovery has waited long enough for the members to regain quorum by themselves.
+pub(super) fn has_waited_for_quorum(
+    snapshot: &Snapshot,
+    recovery: &RecoveryProgress,
+    limit: Duration,
+) -> bool {
+    let elapsed = recovery
+        .began_at
+        .and_then(|began| Duration::try_from(snapshot.taken_at.duration_since(began)).ok());
+    recovery.has_waited_for_quorum || elapsed.is_some_and(|elapsed| elapsed >= limit)
+}
+
+/// The note about servers that still run without quorum, and will be stopped too.
+fn non_primary_stop_note(
+    snapshot: &Snapshot,
+    running_members: &BTreeSet<Ordinal>,
+) -> Option<String> {
+    let pods: Vec<String> = running_members
+        .iter()
+        .map(|ordinal| snapshot.pod_name(*ordinal))
+        .collect();
+    (!pods.is_empty()).then(|| {
+        format!(
+            "No quorum on {}: clients cannot use it, and it is stopped, too. `pc.bootstrap` there would be faster, but would lose \
+             what other members may have written since: only their files show that.",
+            pods.join(", ")
+        )
+    })
+}
+
+/// The remaining steps that must run before the bootstrap node can be elected. Empty once all the
+/// required data has been read.
+fn steps_before_election(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    progress: &BootstrapProgress,
+    current_range: OrdinalRange,
+) -> Vec<Step> {
+    let set = &snapshot.objects.stateful_set;
+    let mut steps = Vec::new();
+    // mariadb-operator bootstraps its clusters itself.
+    if progress.trial_result.is_none()
+        && !is_single_member(memo)
+        && !manager::operator_handles_bootstrap(snapshot)
+        && memo.volume_reads.data_directories.is_empty()
+    {
+        let first = Ordinal(memo.original_range.start);
+        steps.extend(trial_start::startup_test_step_if_required(
+            snapshot,
+            memo,
+            first,
+            std::iter::empty(),
+        ));
+    }
+
+    if set.deletes_claims_when_scaled {
+        steps.push(Step::retain_pvcs());
+    }
+    if current_range.replicas > 0 {
+        let description = "set replicas to 0: no member serves clients, and no server may start during the next steps";
+        steps.push(Step::change_ordinal_range(
+            "stop every pod",
+            description,
+            current_range,
+            current_range.with_replicas(0),
+        ));
+    }
+
+    let pods_to_delete: Vec<Ordinal> = snapshot
+        .members
+        .iter()
+        .filter(|(_, member)| should_delete_pod(snapshot, member))
+        .map(|(ordinal, _)| *ordinal)
+        .collect();
+    if !pods_to_delete.is_empty() {
+        // Under OrderedReady the controller stops at the first pod that is not Ready (safety B1).
+        let description = "delete the remaining pods: a server that has not opened its databases gets 1 s, any other its own grace period";
+        steps.push(Step::new(
+            "delete the pods",
+            description,
+            Action::DeletePods {
+                ordinals: pods_to_delete,
+            },
+        ));
+    }
+
+    let VolumeReads {
+        data_directories,
+        unreadable_directories: unreadable,
+        ..
+    } = &memo.volume_reads;
+    let was_read_attempted = |ordinal: &Ordinal| {
+        data_directories.contains_key(ordinal) || unreadable.contains_key(ordinal)
+    };
+    let unread_members: Vec<Ordinal> = memo
+        .original_range
+        .ordinals()
+        .filter(|ordinal| !was_read_attempted(ordinal))
+        .collect();
+    if !unread_members.is_empty() {
+        steps.extend(steps_to_read_data_directories(unread_members));
+        return steps;
+    }
+
+    let election = run_election(snapshot, memo);
+    let datadirs: BTreeMap<Ordinal, String> = election
+        .members_needing_recovery()
+        .into_iter()
+        .map(|ordinal| (ordinal, data_directories[&ordinal].datadir.clone()))
+        .collect();
+    // Position recovery writes, so it runs only after every member was read or its loss was
+    // accepted (safety A4).
+    let may_recover_positions = election.are_all_files_read()
+        || progress
+            .recovery
+            .choice
+            .as_ref()
+            .is_some_and(|choice| accepts_unreadable_losses(snapshot, choice, &election));
+    if !datadirs.is_empty() && may_recover_positions {
+        let names: Vec<String> = datadirs
+            .keys()
+            .map(|ordinal| snapshot.pod_name(*ordinal))
+            .collect();
+        let description = format!(
+            "recover the position of {} with `mariadbd --wsrep-recover` in helper pods",
+            names.join(", ")
+        );
+        steps.push(Step::new(
+            "recover positions",
+            description,
+            Action::RecoverPositions { datadirs },
+        ));
+    }
+
+    steps
+}
+
+/// The steps that read these data directories, and recover positions if necessary.
+pub fn steps_to_read_data_directories(ordinals: Vec<Ordinal>) -> [Step; 2] {
+    let read_description =
+        "read the state files of every member with helper pods that mount the volumes read-only";
+    let recover_description = "recover positions that the files do not contain, with `mariadbd --wsrep-recover` in helper pods: InnoDB does its \
+                   crash recovery, as at every start";
+    [
+        Step::new(
+            "read the state files",
+            read_description,
+            Action::ReadDataDirectories { ordinals },
+        ),
+        Step::new(
+            "recover positions",
+            recover_description,
+            Action::RecoverPositions {
+                datadirs: BTreeMap::new(),
+            },
+        ),
+    ]
+}

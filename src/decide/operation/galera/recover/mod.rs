@@ -1,0 +1,417 @@
+//! Recovers a Galera cluster that has no primary component: stops the remaining pods, reads every
+//! data directory, recovers the positions that the files do not contain, elects a member, and
+//! bootstraps it.
+//!
+//! The steps after the election are not known before it, so the user confirms twice: before the
+//! data directories are read, and before the bootstrap.
+
+mod after_election;
+pub mod before_election;
+mod refusals;
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::decide::bootstrap_election::outside::BootstrapNodeState;
+use crate::decide::bootstrap_election::{Election, elect_from_files};
+use crate::decide::operation::plan::waiting::wait_decision;
+use crate::decide::recover::{
+    RecoveryStrategy, are_all_members_synced, choose_recovery_strategy, plan_grastate_changes,
+};
+use crate::model::disk::DataDirState;
+use crate::model::fact::Why;
+use crate::model::grastate::Grastate;
+use crate::model::names::Ordinal;
+use crate::model::ordinal_range::OrdinalRange;
+use crate::model::snapshot::Snapshot;
+
+use self::after_election::steps_after_election;
+use self::before_election::decide_before_election;
+use self::refusals::no_recovery_refusal;
+use super::abort::plan_bootstrap_abort;
+use super::bootstrap_sequence::{
+    check_changes_during_bootstrap, cleanup_steps, decide_after_bootstrap, running_cluster_summary,
+    second_cluster_refusal, steps_to_repeat_election,
+};
+use super::chosen_bootstrap_node::{RecoveryRequest, refuse_unusable_chosen_member};
+use super::outside_members::ExternalMembersCheck;
+use super::progress::{BootstrapProgress, RecoveryProgress};
+use super::recovery_obstacles::refuse_unsafe_recovery;
+use super::{hold_traffic, outside_members, scaled_to_zero};
+use crate::decide::operation::galera::init_containers;
+use crate::decide::operation::operator_settings;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::action_results::ActionResults;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::procedure::{OperationSummary, Procedure};
+use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord};
+
+pub fn begin_recovery(
+    request: &RecoveryRequest,
+    snapshot: &Snapshot,
+    stop_record: Option<&ClusterStopRecord>,
+) -> Result<BeginDecision<RecoverProcedure>, Why> {
+    if request.holds_traffic
+        && let Some(refusal) = hold_traffic::refuse_if_traffic_cannot_be_held(snapshot)?
+    {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    let decision = match operator_settings::begin_operator_recovery(snapshot, stop_record)
+        .filter(|_| request.choice.is_none())
+    {
+        // The operator cannot be told to keep clients away.
+        Some(decision)
+            if !(request.holds_traffic && matches!(decision, BeginDecision::Wait { .. })) =>
+        {
+            decision.map(|()| RecoveryProgress {
+                began_at: Some(snapshot.taken_at),
+                ..RecoveryProgress::default()
+            })
+        }
+        _ => begin_recovery_by_plugin(request, snapshot, stop_record)?,
+    };
+
+    Ok(decision.map(|recovery| {
+        RecoverProcedure::new(RecoveryProgress {
+            holds_traffic: request.holds_traffic,
+            ..recovery
+        })
+    }))
+}
+
+/// Begins a recovery that the plugin carries out itself, as opposed to one left to
+/// mariadb-operator.
+fn begin_recovery_by_plugin(
+    request: &RecoveryRequest,
+    snapshot: &Snapshot,
+    stop_record: Option<&ClusterStopRecord>,
+) -> Result<BeginDecision<RecoveryProgress>, Why> {
+    if let Some(decision) =
+        scaled_to_zero::begin_recovery_from_zero(request, snapshot, stop_record)?
+    {
+        return Ok(decision);
+    }
+
+    let choice = request.choice.clone();
+    Ok(match choose_recovery_strategy(snapshot) {
+        RecoveryStrategy::NotNeeded => BeginDecision::NothingToDo(format!(
+            "{} is healthy: there is nothing to recover",
+            snapshot.target.name
+        )),
+        RecoveryStrategy::Wait {
+            reason,
+            timeout,
+            bootstrap_after_timeout,
+        } => {
+            let recovery = RecoveryProgress {
+                has_waited_for_quorum: true,
+                choice,
+                members_outside_stateful_set: outside_members::external_members_in_last_view(
+                    snapshot,
+                ),
+                ..RecoveryProgress::default()
+            };
+            let memo = Memo::new(snapshot);
+            // With an obstacle, the command only waits: members elsewhere may restore the quorum.
+            let operation_after_timeout = bootstrap_after_timeout
+                .filter(|_| refuse_unsafe_recovery(snapshot, &memo, &recovery).is_none())
+                .map(|_| (Box::new(memo), recovery));
+            BeginDecision::Wait {
+                why: reason,
+                limit: timeout,
+                operation_after_timeout,
+            }
+        }
+        RecoveryStrategy::Bootstrap { .. } => {
+            let refusal = choice
+                .as_ref()
+                .and_then(|choice| refuse_unusable_chosen_member(snapshot, choice));
+            let recovery = RecoveryProgress {
+                choice,
+                began_at: Some(snapshot.taken_at),
+                members_outside_stateful_set: outside_members::external_members_in_last_view(
+                    snapshot,
+                ),
+                ..RecoveryProgress::default()
+            };
+            let memo = Memo::new(snapshot);
+            match refusal.or_else(|| refuse_unsafe_recovery(snapshot, &memo, &recovery)) {
+                Some(refusal) => BeginDecision::Refuse(refusal),
+                None => BeginDecision::Begin(Box::new(memo), recovery),
+            }
+        }
+        other => BeginDecision::Refuse(no_recovery_refusal(snapshot, &other)),
+    })
+}
+
+/// What the journal stores about a recovery.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct RecoverProcedure {
+    pub progress: BootstrapProgress,
+}
+
+impl RecoverProcedure {
+    #[must_use]
+    pub fn new(recovery: RecoveryProgress) -> Self {
+        let progress = BootstrapProgress {
+            recovery,
+            ..BootstrapProgress::default()
+        };
+        Self { progress }
+    }
+}
+
+impl Procedure for RecoverProcedure {
+    fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        decide_recovery(snapshot, memo, &self.progress)
+    }
+
+    fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        _stop_record: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        running_cluster_summary(snapshot)
+    }
+
+    fn plan_abort(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        started_steps: &[StartedStep],
+    ) -> Decision {
+        plan_bootstrap_abort(snapshot, memo, &self.progress, started_steps)
+    }
+
+    fn target_ordinal(&self) -> Option<Ordinal> {
+        self.progress
+            .recovery
+            .choice
+            .as_ref()
+            .map(|choice| choice.ordinal)
+    }
+
+    fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
+        self.progress.record_step_start(step);
+    }
+
+    fn record_result(&mut self, action: &Action, results: &ActionResults, is_aborting: bool) {
+        self.progress.record_result(action, results, is_aborting);
+    }
+
+    fn forget_failures(&mut self) {
+        self.progress.forget_failures();
+    }
+}
+
+/// Decides what a recovery does next.
+///
+/// # Errors
+/// A required fact is not known.
+pub fn decide_recovery(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    progress: &BootstrapProgress,
+) -> Result<Decision, Why> {
+    if let Some(step_id) = &memo.second_cluster_stop_step_id {
+        return Ok(Decision::Refuse(second_cluster_refusal(snapshot, step_id)));
+    }
+    if let Some(decision) = check_changes_during_bootstrap(snapshot, memo, progress) {
+        return Ok(decision);
+    }
+
+    let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let Some(bootstrap_node) = progress.bootstrap_node else {
+        return decide_before_election(snapshot, memo, progress, current_range);
+    };
+    Ok(
+        match decide_after_bootstrap(snapshot, memo, progress, bootstrap_node, current_range) {
+            Some(decision) => decision,
+            None if progress.has_bootstrapped => Decision::Proceed(Plan {
+                steps: steps_to_repeat_election(memo, None),
+                ..Plan::default()
+            }),
+            None => decide_after_election(snapshot, memo, progress, bootstrap_node, current_range),
+        },
+    )
+}
+
+fn run_election(snapshot: &Snapshot, memo: &Memo) -> Election {
+    elect_from_files(
+        snapshot,
+        &memo.volume_reads.data_directories,
+        &memo.volume_reads.unreadable_directories,
+        &memo.volume_reads.recovered_positions,
+    )
+}
+
+/// Compares the data of the member `ordinal` with that of the Galera members outside the
+/// StatefulSet. Returns `None` if the position of `ordinal` is unknown.
+fn compare_with_external_members<'a>(
+    snapshot: &'a Snapshot,
+    memo: &'a Memo,
+    progress: &'a BootstrapProgress,
+    ordinal: Ordinal,
+    election: &Election,
+) -> Option<ExternalMembersCheck<'a>> {
+    let bootstrap_data = BootstrapNodeState::from_candidate(
+        ordinal,
+        election,
+        &memo.volume_reads.data_directories,
+        progress.recovery.requested_members.is_some(),
+    )?;
+    Some(ExternalMembersCheck::new(
+        snapshot,
+        memo,
+        progress,
+        ordinal,
+        bootstrap_data,
+    ))
+}
+
+/// Decides the next step after the bootstrap node is elected and before it is started. Members
+/// outside the StatefulSet are rechecked here, because one may have started since the election.
+fn decide_after_election(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    progress: &BootstrapProgress,
+    bootstrap_node: BootstrapNode,
+    current_range: OrdinalRange,
+) -> Decision {
+    let election = run_election(snapshot, memo);
+    let read_step =
+        outside_members::read_other_stateful_set_volumes_step(snapshot, &progress.recovery);
+
+    let refusal =
+        compare_with_external_members(snapshot, memo, progress, bootstrap_node.ordinal, &election)
+            .and_then(|check| {
+                if progress.recovery.choice.is_some() || read_step.is_some() {
+                    check.refuse_second_primary_component()
+                } else {
+                    check.refuse_any_conflict()
+                }
+            });
+    if let Some(refusal) = refusal {
+        return Decision::Refuse(refusal);
+    }
+
+    if let Some(decision) = init_containers::handle_failed_startup_test(
+        snapshot,
+        memo,
+        &progress.recovery,
+        bootstrap_node.ordinal,
+    ) {
+        return decision;
+    }
+
+    let remaining_steps = steps_after_election(
+        snapshot,
+        memo,
+        progress,
+        bootstrap_node,
+        current_range,
+        &election,
+    );
+    Decision::Proceed(Plan {
+        steps: read_step.into_iter().chain(remaining_steps).collect(),
+        ..Plan::default()
+    })
+}
+
+/// The `grastate.dat` contents with which each member will start, after the planned changes to
+/// those files.
+pub fn grastates_at_start(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+) -> BTreeMap<Ordinal, Grastate> {
+    let files = &memo.volume_reads.data_directories;
+    let mut changes =
+        plan_grastate_changes(bootstrap_node.ordinal, &run_election(snapshot, memo), files);
+    let planned_state = |(ordinal, disk): (&Ordinal, &DataDirState)| {
+        let changed = changes.remove(ordinal).and_then(|change| change.after);
+        Some((
+            *ordinal,
+            changed.or_else(|| disk.grastate.parsed().cloned())?,
+        ))
+    };
+    files.iter().filter_map(planned_state).collect()
+}
+
+/// Decides the next step when a primary component has formed by itself during a recovery. The
+/// recovery restarts any pods that it has stopped and lets them join, because a bootstrap would
+/// create a second cluster (safety A1).
+fn decide_after_primary_component_returned(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    recovery: &RecoveryProgress,
+    current_range: OrdinalRange,
+) -> Decision {
+    if current_range.replicas == 0 && recovery.requested_members.is_some() {
+        // Another client has started the server. This operation began without any server running,
+        // and that one may lack data.
+        return Decision::Refuse(no_recovery_refusal(snapshot, &RecoveryStrategy::NotNeeded));
+    }
+
+    if current_range != memo.original_range {
+        let description = format!(
+            "set replicas back to {}: the members have formed a primary component again",
+            memo.original_range.replicas
+        );
+        let step = Step {
+            skips_confirmation: true,
+            ..Step::change_ordinal_range(
+                "let every pod run",
+                description,
+                current_range,
+                memo.original_range,
+            )
+        };
+        return Decision::Proceed(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        });
+    }
+
+    // While mariadb-operator is being resumed, its agent leaves a bootstrap switch for a moment.
+    let route = if are_all_members_synced(snapshot) {
+        RecoveryStrategy::NotNeeded
+    } else {
+        choose_recovery_strategy(snapshot)
+    };
+    match route {
+        // The chosen member was not bootstrapped, and its rows may be missing, so the operation is
+        // not complete.
+        RecoveryStrategy::NotNeeded | RecoveryStrategy::Wait { .. }
+            if recovery.choice.is_some() =>
+        {
+            Decision::Refuse(no_recovery_refusal(snapshot, &RecoveryStrategy::NotNeeded))
+        }
+        RecoveryStrategy::NotNeeded => match cleanup_steps(snapshot, memo) {
+            steps if steps.is_empty() => Decision::Done,
+            steps => {
+                let steps = steps
+                    .into_iter()
+                    .map(|step| Step {
+                        skips_confirmation: true,
+                        ..step
+                    })
+                    .collect();
+                Decision::Proceed(Plan {
+                    steps,
+                    ..Plan::default()
+                })
+            }
+        },
+        RecoveryStrategy::Wait {
+            reason, timeout, ..
+        } => wait_decision(reason, timeout),
+        other => Decision::Refuse(no_recovery_refusal(snapshot, &other)),
+    }
+}
