@@ -46,6 +46,8 @@ fn max_interval_hours(cron: &str) -> Option<i64> {
         _ => {}
     }
 
+    // Kubernetes reads `?` as `*`.
+    let schedule = schedule.replace('?', "*");
     let fields: Vec<&str> = schedule.split_whitespace().collect();
     let [_, hour, day, month, weekday] = fields[..] else {
         return None;

@@ -60,9 +60,17 @@ impl UpgradePlanner<'_> {
         let restarted_primary = upgrade
             .primary_to_restore(snapshot)
             .filter(|primary| was_restarted(&primary.0));
-        let correction = (upgrade.labels.steps_to_restore_labels(snapshot).into_iter().next())
-            .or_else(|| restarted_primary?.make_writable_step_if_needed(snapshot))
-            .or_else(|| upgrade.topology.settings_correction_step(snapshot, was_restarted));
+        let correction = (upgrade
+            .labels
+            .steps_to_restore_labels(snapshot)
+            .into_iter()
+            .next())
+        .or_else(|| restarted_primary?.make_writable_step_if_needed(snapshot))
+        .or_else(|| {
+            upgrade
+                .topology
+                .settings_correction_step(snapshot, was_restarted)
+        });
         if let Some(step) = correction {
             return Decision::Proceed(Plan {
                 steps: vec![step],
@@ -104,7 +112,7 @@ impl UpgradePlanner<'_> {
 
     /// The refusal because the upgrade needs a switchover, but the replica `broken` cannot start.
     /// The switchover requires every server to replicate from the new primary.
-    fn broken_replica_refusal(&self, broken: Ordinal, from: Ordinal) -> Refusal {
+    pub(super) fn broken_replica_refusal(&self, broken: Ordinal, from: Ordinal) -> Refusal {
         let snapshot = self.snapshot;
         let name = &self.snapshot.target.name;
         let pod = snapshot.pod_name(broken);
@@ -118,7 +126,7 @@ impl UpgradePlanner<'_> {
         if broken < from {
             return refusal.suggest_kubectl(&format!("describe pod {pod}"));
         }
-        let partition = broken.0 - snapshot.objects.stateful_set.start_ordinal;
+        let partition = broken.0;
         refusal.suggest_plugin(&format!(
             "upgrade {name} --image {} --partition {partition}",
             self.target.image

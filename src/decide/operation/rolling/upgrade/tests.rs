@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
+use crate::decide::finding::NextCommand;
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::decide::operation::plan::Decision;
@@ -66,7 +67,8 @@ fn upgrade_between(before: [&str; 3], to: &str) -> Upgrade {
 fn no_series_is_skipped_and_none_is_downgraded() {
     let snapshot = healthy_galera();
     let code = |upgrade: &Upgrade| {
-        versions::unsuitable_image_refusal(&snapshot, upgrade).map_or("", |refusal| refusal.rule.code)
+        versions::unsuitable_image_refusal(&snapshot, upgrade)
+            .map_or("", |refusal| refusal.rule.code)
     };
     for (before, to, expected, expected_irreversible) in [
         (["11.8.5"; 3], "11.8.6", "", false),
@@ -162,8 +164,7 @@ fn other_containers_of_the_pods_are_named() {
         .map(|(name, image)| (name.to_owned(), image.to_owned()))
         .collect();
 
-    let topology =
-        ExpectedTopology::from_snapshot(&snapshot, "upgrade", &BTreeSet::new()).unwrap();
+    let topology = ExpectedTopology::from_snapshot(&snapshot, "upgrade", &BTreeSet::new()).unwrap();
     let now = RolloutSettings::from_snapshot(&snapshot).unwrap();
     let subject = Upgrade {
         topology,
@@ -432,4 +433,28 @@ fn the_plan_notes_what_an_upgrade_means_for_replicas() {
         notes_for(&snapshot, "12.3.3")
             .contains("Replicas outside of this StatefulSet replicate from db-0 (2 connected)")
     );
+}
+
+#[test]
+fn the_partition_of_a_suggested_upgrade_is_an_ordinal() {
+    let mut snapshot = healthy_replication();
+    snapshot.objects.stateful_set.start_ordinal = 1;
+    let upgrade = upgrade_between(["11.8.5"; 3], "11.8.6");
+    let planner = super::planner::UpgradePlanner {
+        snapshot: &snapshot,
+        upgrade: &upgrade,
+        target: &upgrade.to,
+        outdated_pods: Vec::new(),
+        replaced_pods: BTreeSet::new(),
+        is_forward: true,
+        primary_move: None,
+    };
+
+    let refusal = planner.broken_replica_refusal(Ordinal(2), Ordinal(1));
+    let expected = NextCommand::Plugin(
+        ["upgrade", "db", "--image", "db:new", "--partition", "2"]
+            .map(String::from)
+            .into(),
+    );
+    assert_eq!(refusal.suggested_commands, [expected]);
 }
