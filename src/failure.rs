@@ -3,7 +3,8 @@
 use std::fmt;
 
 /// The exit codes of every command. They are a stable interface, documented in
-/// `docs/exit-codes.md`. If several apply, 3 takes precedence over 8, and 8 over 4.
+/// `docs/exit-codes.md`. If several apply, `Unhealthy` takes precedence over `Forbidden`, and
+/// `Forbidden` over `Unobserved`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Exit {
     Ok,
@@ -73,7 +74,7 @@ impl Exit {
 /// The kinds of failure that callers distinguish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureKind {
-    /// Bad arguments or an unusable kubeconfig entry named by them.
+    /// The arguments are invalid, or they name a kubeconfig entry that cannot be used.
     Usage,
     /// The named object does not exist.
     NotFound,
@@ -85,14 +86,14 @@ pub enum FailureKind {
     Unreachable,
     /// Information that the command requires could not be read.
     Unobserved,
-    /// A safety check refused.
+    /// A safety check refused to let the command continue.
     Refused,
     /// A time limit of the command was exceeded.
     TimedOut,
     /// The user answered no.
     Declined,
     Interrupted,
-    /// Anything else.
+    /// A failure that fits none of the other kinds.
     Other,
 }
 
@@ -135,7 +136,7 @@ impl Failure {
     }
 
     #[must_use]
-    pub fn hint(mut self, hint: impl Into<String>) -> Self {
+    pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
         self
     }

@@ -44,7 +44,7 @@ pub fn run(mut process: Process) -> Exit {
         };
 
     let mut printer = Printer::new(&mut process, request.output);
-    request.connection.log = printer.request_log(request.connection.verbosity);
+    request.connection.log = printer.request_logger(request.connection.verbosity);
     // The commands in an explanation are examples, and belong to no cluster.
     if !matches!(request.verb, TopLevelCommand::Explain(_)) {
         let password_from = request.password_from.as_ref();
@@ -67,7 +67,7 @@ fn dispatch_command(request: &CommandLine, process: &mut Process, printer: &mut 
             match commands::completion::install_completion_link(
                 process.env.get("PATH").map_or("", String::as_str),
             ) {
-                Ok(link) => printer.print_raw(&output::completion::installed_message(&link)),
+                Ok(link) => printer.print_raw(&output::completion::link_installed_message(&link)),
                 Err(failure) => printer.print_failure(&failure),
             }
         }
@@ -101,7 +101,7 @@ fn dispatch_command(request: &CommandLine, process: &mut Process, printer: &mut 
             verb: GaleraVerb::Bootstrap(args),
         }) => commands::operation::run_galera_bootstrap(request, args, process, printer),
         TopLevelCommand::Change(verb) => {
-            commands::operation::run_change_command(request, verb, process, printer)
+            commands::operation::run_state_change_command(request, verb, process, printer)
         }
         TopLevelCommand::Pvc(PvcArgs {
             verb: PvcVerb::List(args),

@@ -29,8 +29,8 @@ pub struct Process {
     pub terminal: Terminal,
     /// Whether this program handles Ctrl-C and SIGTERM.
     pub signals: bool,
-    /// The user and machine that run this program, as `user@host`. It is recorded in everything
-    /// that this run leaves in the cluster.
+    /// The user and machine that run this program, as `user@host`. It is recorded in the objects
+    /// and journal entries that the program writes to the cluster.
     pub who: String,
     pub pace: Pace,
 }
@@ -38,10 +38,10 @@ pub struct Process {
 /// The intervals and time limits of the operation loop. Tests shorten them.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
-    /// The interval between two checks while the command waits.
+    /// The interval between two observations of the cluster while a command waits.
     pub check: Duration,
-    /// The interval between the two cluster checks that must agree before an operation takes its
-    /// first step (safety G1).
+    /// The interval between the two observations of the cluster that must agree before an operation
+    /// starts (safety G1).
     pub settle: Duration,
     /// The interval between two heartbeats of a running operation.
     pub beat: Duration,
@@ -75,7 +75,8 @@ impl Default for Pace {
 pub enum Clock {
     System,
     Fixed(Timestamp),
-    /// A clock that showed `start` at the instant `started_at`, and advances in real time.
+    /// A clock that starts at a chosen time and then advances in real time. It showed `start` at
+    /// the instant `started_at`.
     Running {
         start: Timestamp,
         started_at: Instant,
@@ -93,7 +94,7 @@ impl Clock {
     }
 }
 
-/// Which streams are a terminal, and how wide it is.
+/// Which standard streams are connected to a terminal, and the size of that terminal.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Terminal {
     pub stdin_is: bool,
@@ -103,8 +104,8 @@ pub struct Terminal {
     pub width: Option<u16>,
     /// The height in lines; `None` if stdout is not a terminal.
     pub height: Option<u16>,
-    /// Whether this is the real terminal of the process, so that its size can change and keys can
-    /// be read as they are pressed.
+    /// Whether this is the real terminal of the process. Only a real terminal can be resized and
+    /// can report single key presses.
     pub own: bool,
 }
 
@@ -227,10 +228,10 @@ pub fn run_async<T>(
     result
 }
 
-/// Receives Ctrl-C and SIGTERM, for work that handles them itself.
+/// Listens for Ctrl-C and SIGTERM, for code that must react to them instead of being cancelled.
 pub struct SignalListener {
     #[cfg(unix)]
-    streams: Option<[tokio::signal::unix::Signal; 2]>,
+    interrupt_and_terminate_signals: Option<[tokio::signal::unix::Signal; 2]>,
     #[cfg(not(unix))]
     is_enabled: bool,
 }
@@ -249,7 +250,7 @@ impl SignalListener {
             ])
         };
         Self {
-            streams: if is_enabled { streams() } else { None },
+            interrupt_and_terminate_signals: if is_enabled { streams() } else { None },
         }
     }
 
@@ -263,7 +264,7 @@ impl SignalListener {
     /// Waits for the next signal and returns its name.
     #[cfg(unix)]
     pub async fn next_signal(&mut self) -> &'static str {
-        let Some([interrupt, terminate]) = &mut self.streams else {
+        let Some([interrupt, terminate]) = &mut self.interrupt_and_terminate_signals else {
             return std::future::pending().await;
         };
         tokio::select! {
@@ -287,7 +288,7 @@ impl SignalListener {
 /// Runs `work`, and cancels it with `Interrupted` at the first Ctrl-C or SIGTERM if
 /// `handle_signals` is set. Use this for work that needs a clean-up afterwards. The enclosing
 /// [`run_async`] must then ignore signals, or it would cancel the clean-up too.
-pub async fn until_interrupted<T>(
+pub async fn run_until_interrupted<T>(
     handle_signals: bool,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
@@ -314,7 +315,7 @@ pub async fn with_time_limit<T>(
             "time limit of {}s exceeded; {state_after_timeout}",
             limit.as_secs()
         );
-        Err(Failure::new(FailureKind::TimedOut, text).hint("set a longer --timeout"))
+        Err(Failure::new(FailureKind::TimedOut, text).with_hint("set a longer --timeout"))
     })
 }
 
@@ -339,7 +340,7 @@ async fn wait_for_signal() -> &'static str {
     }
 }
 
-/// `user@host` from the environment and the kernel; `?` for what is unknown.
+/// Returns `user@host` for the current process. A part that cannot be determined is `?`.
 fn user_at_host() -> String {
     let first_env_var = |names: [&str; 2]| {
         names

@@ -423,7 +423,7 @@ async fn a_watch_continues_after_a_token_has_expired() {
         reachability: ApiReachability::new(&api, clock),
         api,
         clock,
-        changed: std::sync::Arc::default(),
+        change_notifier: std::sync::Arc::default(),
     };
     let nodes = watcher.watch_nodes(None);
     for token in ["Bearer token-1", "Bearer token-2"] {

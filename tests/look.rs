@@ -45,13 +45,16 @@ async fn look_at(world: &SharedWorld) -> Snapshot {
 }
 
 fn server(snapshot: &Snapshot, ordinal: u32) -> &Server {
-    snapshot.members[&Ordinal(ordinal)].server.known().unwrap()
+    snapshot.members[&Ordinal(ordinal)]
+        .server
+        .as_result()
+        .unwrap()
 }
 
 fn why(snapshot: &Snapshot, ordinal: u32) -> &Why {
     snapshot.members[&Ordinal(ordinal)]
         .server
-        .known()
+        .as_result()
         .unwrap_err()
 }
 
@@ -70,16 +73,24 @@ async fn a_healthy_galera_cluster_is_seen_whole() {
         assert_eq!(cluster_status(&snapshot, ordinal), (PRIMARY, 3));
         let galera = server(&snapshot, ordinal).galera.as_ref().unwrap();
         assert_eq!(
-            (galera.status.local_state.clone(), galera.view.len()),
+            (
+                galera.status.local_state.clone(),
+                galera.last_primary_view_members.len()
+            ),
             (LocalState::Synced, 3)
         );
-        assert!(snapshot.members[&Ordinal(ordinal)].files.known().is_ok());
+        assert!(
+            snapshot.members[&Ordinal(ordinal)]
+                .data_dir
+                .as_result()
+                .is_ok()
+        );
     }
     let objects = &snapshot.objects;
-    assert_eq!(objects.claims.known().unwrap().len(), 3);
-    assert_eq!(objects.services.known().unwrap().len(), 2);
-    assert_eq!(objects.nodes.known().unwrap().len(), 3);
-    assert!(objects.events.known().unwrap().is_empty());
+    assert_eq!(objects.claims.as_result().unwrap().len(), 3);
+    assert_eq!(objects.services.as_result().unwrap().len(), 2);
+    assert_eq!(objects.nodes.as_result().unwrap().len(), 3);
+    assert!(objects.events.as_result().unwrap().is_empty());
 }
 
 #[tokio::test]
@@ -96,7 +107,15 @@ async fn a_network_partition_leaves_a_majority_and_pc_bootstrap_makes_two() {
         [(PRIMARY, 2), (PRIMARY, 2), (NON_PRIMARY, 1)]
     );
     // The table still shows the last Primary view.
-    assert_eq!(server(&snapshot, 2).galera.as_ref().unwrap().view.len(), 3);
+    assert_eq!(
+        server(&snapshot, 2)
+            .galera
+            .as_ref()
+            .unwrap()
+            .last_primary_view_members
+            .len(),
+        3
+    );
 
     world.lock().cluster("db").as_galera().pc_bootstrap(2);
     world.lock().cluster("db").as_galera().write(2, 5);
@@ -139,7 +158,7 @@ async fn quorum_follows_kills_clean_stops_and_returns() {
     assert!(
         matches!(
             why(&snapshot, 1),
-            Why::NoSql {
+            Why::SqlUnavailable {
                 obstacle: SqlObstacle::NoSocket,
                 ..
             } | Why::NotRunning(_)
@@ -153,8 +172,8 @@ async fn quorum_follows_kills_clean_stops_and_returns() {
         .members
         .remove(&Ordinal(0))
         .unwrap()
-        .files;
-    let grastate = format!("{:?}", files.known().unwrap().grastate);
+        .data_dir;
+    let grastate = format!("{:?}", files.as_result().unwrap().grastate);
     // Five views since seqno 10.
     assert!(
         grastate.contains("seqno: Some(15)") && grastate.contains("safe_to_bootstrap: Some(true)"),
@@ -201,10 +220,13 @@ async fn replication_is_seen_with_threads_and_positions() {
         [false, true, true]
     );
     assert_eq!(
-        [0, 1, 2].map(|ordinal| server(&snapshot, ordinal).gtid.binlog_pos.to_string()),
+        [0, 1, 2].map(|ordinal| server(&snapshot, ordinal)
+            .gtid_variables
+            .binlog_pos
+            .to_string()),
         ["0-100-10", "0-100-10", "0-100-7"]
     );
-    assert_eq!(server(&snapshot, 0).replicas_connected, 2);
+    assert_eq!(server(&snapshot, 0).connected_replica_count, 2);
     let channel = &server(&snapshot, 2).channels[0];
     assert_eq!(
         (channel.is_sql_thread_running, channel.lag_seconds),
@@ -220,9 +242,12 @@ async fn replication_is_seen_with_threads_and_positions() {
     world.lock().cluster("db").as_replication().set_source(2, 1);
     world.lock().cluster("db").as_replication().write(0, 1);
     let snapshot = look_at(&world).await;
-    assert_eq!(server(&snapshot, 2).gtid.slave_pos.to_string(), "0-100-11");
     assert_eq!(
-        [0, 1].map(|ordinal| server(&snapshot, ordinal).replicas_connected),
+        server(&snapshot, 2).gtid_variables.slave_pos.to_string(),
+        "0-100-11"
+    );
+    assert_eq!(
+        [0, 1].map(|ordinal| server(&snapshot, ordinal).connected_replica_count),
         [1, 1]
     );
 
@@ -231,12 +256,12 @@ async fn replication_is_seen_with_threads_and_positions() {
     let snapshot = look_at(&world).await;
     assert!(
         !server(&snapshot, 1)
-            .errant_against(server(&snapshot, 0))
+            .errant_ranges_missing_from(server(&snapshot, 0))
             .is_empty()
     );
     assert!(
         server(&snapshot, 2)
-            .errant_against(server(&snapshot, 1))
+            .errant_ranges_missing_from(server(&snapshot, 1))
             .is_empty()
     );
 }
@@ -261,7 +286,7 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
         cluster.member(10).sql = SqlBehavior::NoClient;
     }
     let snapshot = look_at(&world).await;
-    assert!(snapshot.members[&Ordinal(0)].server.known().is_ok());
+    assert!(snapshot.members[&Ordinal(0)].server.as_result().is_ok());
     assert!(
         matches!(why(&snapshot, 1), Why::Failed(text) if text.contains("the connection broke")),
         "{:?}",
@@ -282,7 +307,7 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
     );
     assert!(matches!(
         why(&snapshot, 5),
-        Why::NoSql {
+        Why::SqlUnavailable {
             obstacle: SqlObstacle::WrongPassword,
             ..
         }
@@ -295,11 +320,11 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
         "{:?}",
         why(&snapshot, 7)
     );
-    assert!(snapshot.members[&Ordinal(8)].server.known().is_ok());
+    assert!(snapshot.members[&Ordinal(8)].server.as_result().is_ok());
     assert!(
         matches!(
             why(&snapshot, 9),
-            Why::NoSql {
+            Why::SqlUnavailable {
                 obstacle: SqlObstacle::Unresponsive,
                 ..
             }
@@ -309,12 +334,12 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
     );
     assert!(matches!(
         why(&snapshot, 10),
-        Why::NoSql {
+        Why::SqlUnavailable {
             obstacle: SqlObstacle::NoClient,
             ..
         }
     ));
-    assert!(snapshot.members[&Ordinal(5)].files.known().is_ok());
+    assert!(snapshot.members[&Ordinal(5)].data_dir.as_result().is_ok());
 }
 
 #[tokio::test]
@@ -360,10 +385,10 @@ async fn nodes_are_seen_as_their_kubelets_are() {
     let ready: Vec<&NodeReady> = snapshot
         .objects
         .nodes
-        .known()
+        .as_result()
         .unwrap()
         .iter()
-        .map(|node| &node.ready)
+        .map(|node| &node.readiness)
         .collect();
     assert!(
         matches!(
@@ -417,7 +442,7 @@ async fn a_missing_permission_leaves_the_rest() {
         snapshot.objects.events,
         Fact::Unknown(Why::Forbidden("list events in namespace shop".into()))
     );
-    assert_eq!(snapshot.objects.claims.known().unwrap().len(), 3);
+    assert_eq!(snapshot.objects.claims.as_result().unwrap().len(), 3);
 }
 
 #[tokio::test]
@@ -425,7 +450,10 @@ async fn a_session_takes_every_sample_through_one_exec() {
     let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
     let server = world.serve().await;
     let api = server.connect().await;
-    let layout = get_stateful_set(&api, "shop", "db").await.unwrap().layout;
+    let layout = get_stateful_set(&api, "shop", "db")
+        .await
+        .unwrap()
+        .pod_layout;
     let script = probe_script(&layout, ProbeMode::Session);
     let pod = PodRef {
         namespace: "shop".into(),
@@ -448,7 +476,7 @@ async fn a_session_takes_every_sample_through_one_exec() {
         sample.extend(SAMPLE_END_LINE.as_bytes());
         let seen = parse_sample(&sample, Timestamp::UNIX_EPOCH).server;
         let committed = seen
-            .known()
+            .as_result()
             .unwrap()
             .galera
             .as_ref()
@@ -515,7 +543,7 @@ async fn a_fleet_takes_a_fixed_number_of_lists() {
         snapshot
             .members
             .values()
-            .all(|member| member.server.known().is_ok())
+            .all(|member| member.server.as_result().is_ok())
     }));
     let text = server.log().render();
     let lists = text

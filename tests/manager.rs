@@ -56,10 +56,10 @@ async fn an_operator_is_read_with_what_it_believes() {
     let manager = manager(&World::with_clusters([cluster])).await;
     let operator = operator(&manager);
     assert_eq!(
-        (operator.group, operator.owns_stateful_set),
+        (operator.api_group, operator.owns_stateful_set),
         (OperatorApiGroup::MariaDb, true)
     );
-    let view = operator.view.known().unwrap();
+    let view = operator.mariadb_object.as_result().unwrap();
     assert_eq!(
         (view.spec.mode, view.spec.primary_index),
         (ClusterMode::Galera, Some(Ordinal(0)))
@@ -110,11 +110,11 @@ async fn an_object_that_may_not_be_read_is_an_extra_only_if_something_hints_at_i
     let operator = operator(&manager_of_owned);
     let forbidden = |right: &str| Some(Why::Forbidden(format!("{right} in namespace shop")));
     assert_eq!(
-        operator.view.known().err().cloned(),
+        operator.mariadb_object.as_result().err().cloned(),
         forbidden("get mariadbs.k8s.mariadb.com")
     );
     assert_eq!(
-        operator.backups.known().err().cloned(),
+        operator.backups.as_result().err().cloned(),
         forbidden("list physicalbackups.k8s.mariadb.com")
     );
     let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
@@ -137,8 +137,8 @@ async fn older_groups_are_asked_only_where_the_owner_names_one() {
         cluster.operator().status["replicationStatus"] =
             json!({ "db-0": "Master", "db-1": "Slave" });
         let manager = manager(&World::with_clusters([cluster])).await;
-        let view = manager.operator_view().unwrap();
-        assert_eq!(view.group, expected);
+        let view = manager.mariadb_object().unwrap();
+        assert_eq!(view.api_group, expected);
         assert_eq!(
             (view.spec.primary_index, view.spec.auto_failover),
             (Some(Ordinal(2)), Some(false))
@@ -185,7 +185,7 @@ async fn backups_are_those_of_the_cluster_with_their_own_jobs() {
         SimCluster::replication("shop", "db2", 1).with_passive_operator(),
     ]);
     let manager = manager(&world).await;
-    let backups = manager.operator().unwrap().backups.known().unwrap();
+    let backups = manager.operator().unwrap().backups.as_result().unwrap();
     assert_eq!(
         backups
             .iter()
@@ -201,7 +201,10 @@ async fn backups_are_those_of_the_cluster_with_their_own_jobs() {
         Some("2026-01-02T03:01:00Z".parse().unwrap())
     );
     assert_eq!(
-        backups[1].last_failure().map(|(_, why)| why).as_deref(),
+        backups[1]
+            .last_failure_time_and_reason()
+            .map(|(_, why)| why)
+            .as_deref(),
         Some("R: words")
     );
     assert_eq!(backups[1].last_success(), None);
@@ -237,8 +240,8 @@ async fn a_fleet_asks_for_all_objects_at_once() {
             snapshot
                 .objects
                 .manager
-                .operator_view()
-                .map(|view| view.group)
+                .mariadb_object()
+                .map(|view| view.api_group)
         })
         .collect();
     assert_eq!(managers[..2], [Some(OperatorApiGroup::Enterprise), None]);

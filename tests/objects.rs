@@ -65,7 +65,7 @@ async fn sets_that_run_mariadb_are_recognised() {
     );
     let containers: Vec<&str> = sets
         .values()
-        .map(|set| set.layout.server_container.as_str())
+        .map(|set| set.pod_layout.server_container.as_str())
         .collect();
     assert_eq!(containers, ["mariadb-galera", "db", "server", "app"]);
 }
@@ -97,7 +97,7 @@ async fn a_set_is_read_with_its_defaults() {
     assert_eq!(plain.pod_management, PodManagement::OrderedReady);
     assert!(plain.deletes_claims_when_scaled && !plain.deletes_claims_when_deleted);
     assert!(sets["chart"].deletes_claims_when_deleted);
-    assert_eq!(plain.claim_templates, ["data"]);
+    assert_eq!(plain.claim_template_names, ["data"]);
     assert_eq!(sets["chart"].update_strategy, UpdateStrategy::OnDelete);
     assert_eq!(sets["chart"].pod_management, PodManagement::Parallel);
     let forgotten = &sets["forgotten"];
@@ -119,7 +119,7 @@ async fn a_set_is_read_with_its_defaults() {
 async fn the_data_directory_comes_first_with_its_location() {
     let sets = sets("sets").await;
     let first = |name: &str| {
-        let mount = &sets[name].layout.mounts[0];
+        let mount = &sets[name].pod_layout.mounts[0];
         (mount.path.clone(), mount.source.clone())
     };
     assert_eq!(
@@ -138,8 +138,8 @@ async fn the_data_directory_comes_first_with_its_location() {
         first("unnamed"),
         ("/var/lib/mysql/".into(), VolumeSource::Claim)
     );
-    assert_eq!(sets["plain"].layout.mounts.len(), 3);
-    let named = |name: &str| sets[name].layout.named_claims.clone();
+    assert_eq!(sets["plain"].pod_layout.mounts.len(), 3);
+    let named = |name: &str| sets[name].pod_layout.shared_pvcs_by_volume.clone();
     assert_eq!(
         (named("unnamed"), named("plain")),
         (
@@ -152,7 +152,7 @@ async fn the_data_directory_comes_first_with_its_location() {
 #[tokio::test]
 async fn only_a_switch_that_always_works_is_reported() {
     let sets = sets("sets").await;
-    let switches = |name: &str| sets[name].layout.bootstrap_switches.clone();
+    let switches = |name: &str| sets[name].pod_layout.bootstrap_settings.clone();
     assert_eq!(switches("plain"), [""; 0]);
     assert_eq!(
         switches("chart"),
@@ -167,7 +167,7 @@ async fn only_a_switch_that_always_works_is_reported() {
 #[tokio::test]
 async fn the_operators_sets_and_pods_are_understood() {
     for fixture in ["galera-statefulset", "replication-statefulset"] {
-        let layout = sets(fixture).await.into_values().next().unwrap().layout;
+        let layout = sets(fixture).await.into_values().next().unwrap().pod_layout;
         assert_eq!(
             (
                 layout.server_container.as_str(),
@@ -177,7 +177,7 @@ async fn the_operators_sets_and_pods_are_understood() {
             "{fixture}"
         );
         assert_eq!(layout.mounts[0].source, VolumeSource::Claim);
-        assert_eq!(layout.bootstrap_switches, [""; 0]);
+        assert_eq!(layout.bootstrap_settings, [""; 0]);
     }
     let set = sets("galera-statefulset").await.remove("gal").unwrap();
     let server = with(&["galera-pods", "job-pod"]).await;
@@ -348,7 +348,7 @@ async fn claims_services_and_endpoints_are_read() {
     );
     let of = |name: &str| slices.iter().find(|slice| slice.service == name).unwrap();
     assert_eq!(
-        of("gal").endpoints,
+        of("gal").is_ready_by_pod,
         ["gal-0", "gal-1", "gal-2"]
             .map(|pod| (pod.to_owned(), true))
             .into()
@@ -373,7 +373,7 @@ async fn an_absent_ready_condition_of_an_endpoint_counts_as_ready() {
     );
     assert_eq!(slices.len(), 2);
     assert_eq!(
-        slices[0].endpoints,
+        slices[0].is_ready_by_pod,
         BTreeMap::from([("a".to_owned(), true), ("b".to_owned(), false)])
     );
 }
@@ -396,7 +396,7 @@ async fn nodes_are_ready_not_ready_or_unknown() {
         panic!()
     };
     let since = Some("2026-01-02T03:04:05Z".parse().unwrap());
-    let ready: Vec<NodeReady> = nodes.iter().map(|node| node.ready.clone()).collect();
+    let ready: Vec<NodeReady> = nodes.iter().map(|node| node.readiness.clone()).collect();
     assert_eq!(
         ready,
         [
@@ -462,7 +462,7 @@ async fn events_of_the_set_its_pods_and_claims_are_about_it() {
     let about: Vec<&str> = events
         .iter()
         .filter(|event| is_event_about_set(event, &set))
-        .map(|event| event.object.as_str())
+        .map(|event| event.involved_object.as_str())
         .collect();
     assert_eq!(
         about,

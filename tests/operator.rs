@@ -106,7 +106,7 @@ async fn what_a_new_replica_is_copied_from_is_read() {
         let snapshot = observe_cluster(&server.connect().await, &target, depth)
             .await
             .unwrap();
-        let view = snapshot.objects.manager.operator_view().unwrap();
+        let view = snapshot.objects.manager.mariadb_object().unwrap();
         assert_eq!(
             view.spec.replica_bootstrap_backup.as_deref(),
             from,
@@ -114,7 +114,7 @@ async fn what_a_new_replica_is_copied_from_is_read() {
         );
         assert_eq!(
             (
-                view.status.scale_out_from.is_some(),
+                view.status.scale_out_initial_index.is_some(),
                 view.status.is_condition_false("ScaledOut")
             ),
             (scales, scales),

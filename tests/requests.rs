@@ -132,7 +132,7 @@ async fn execs_use_the_connections_of_the_requests_before_them() {
         list_nodes(&api),
         list_pods(&api, NamespaceScope::Namespace("shop"), &pods)
     );
-    assert!(nodes.known().is_ok() && pods.is_ok());
+    assert!(nodes.as_result().is_ok() && pods.is_ok());
     assert_eq!(server.connection_count(), 2);
     let execs = (0..3).map(|ordinal| {
         let api = api.clone();

@@ -70,7 +70,7 @@ fn only(view: &ClustersView) -> &Snapshot {
 fn committed(snapshot: &Snapshot, ordinal: u32) -> Option<u64> {
     snapshot.members[&Ordinal(ordinal)]
         .server
-        .known()
+        .as_result()
         .ok()?
         .galera
         .as_ref()?
@@ -79,7 +79,7 @@ fn committed(snapshot: &Snapshot, ordinal: u32) -> Option<u64> {
 }
 
 fn why(snapshot: &Snapshot, ordinal: u32) -> Option<&Why> {
-    snapshot.members[&Ordinal(ordinal)].server.known().err()
+    snapshot.members[&Ordinal(ordinal)].server.as_result().err()
 }
 
 fn lists(server: &FakeApiServer) -> usize {
@@ -138,7 +138,7 @@ async fn every_kind_of_change_is_a_new_view() {
         only(view)
             .objects
             .claims
-            .known()
+            .as_result()
             .unwrap()
             .iter()
             .any(|claim| claim.deletion_timestamp.is_some())
@@ -157,7 +157,7 @@ async fn every_kind_of_change_is_a_new_view() {
         .warning_events
         .push(("Pod/db-1".into(), "BackOff", "restarting"));
     until(&mut watching, "an event", |view| {
-        only(view).objects.events.known().unwrap().len() == 1
+        only(view).objects.events.as_result().unwrap().len() == 1
     })
     .await;
     world.lock().cluster("db").scale(2);
@@ -307,14 +307,14 @@ async fn missing_permissions_leave_the_rest() {
     let server = world.serve().await;
     let mut watching = watch(&server, EVERY).await;
     // On a busy machine a check may come before the response of a pod.
-    let answered = |view: &ClustersView| why(only(view), 0) != Some(&Why::NotAsked);
+    let answered = |view: &ClustersView| why(only(view), 0) != Some(&Why::NotRequested);
     let view = until(&mut watching, "an answer of db-0", answered).await;
     let snapshot = only(&view);
     assert_eq!(
         snapshot.objects.events,
         Fact::Unknown(Why::Forbidden("list events in namespace shop".into()))
     );
-    assert_eq!(snapshot.objects.services.known().unwrap().len(), 2);
+    assert_eq!(snapshot.objects.services.as_result().unwrap().len(), 2);
     assert_eq!(
         why(snapshot, 0),
         Some(&Why::Forbidden("get pods/exec in namespace shop".into()))
@@ -390,7 +390,7 @@ async fn a_fleet_grows_and_shrinks() {
                 snapshot
                     .members
                     .values()
-                    .all(|member| member.server.known().is_ok())
+                    .all(|member| member.server.as_result().is_ok())
             })
     };
     until(&mut watching, "one more", grown).await;
@@ -427,7 +427,7 @@ async fn more_pods_than_sessions_are_sampled_in_turns() {
         snapshot
             .members
             .values()
-            .all(|member| member.server.known().is_ok())
+            .all(|member| member.server.as_result().is_ok())
     }));
     // Ten checks a second: on a busy machine the first pods have their next turn before the last
     // one has responded.

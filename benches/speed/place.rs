@@ -82,7 +82,7 @@ impl Place {
         let snapshot = observe_cluster(&api, &target, depth)
             .await
             .map_err(failed)?;
-        let layout = &snapshot.objects.stateful_set.layout;
+        let layout = &snapshot.objects.stateful_set.pod_layout;
         let mut nodes: Vec<String> = snapshot
             .members
             .values()

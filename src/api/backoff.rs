@@ -30,7 +30,7 @@ impl Backoff {
         full_delay / 2 + (full_delay / 2).mul_f64(random_fraction())
     }
 
-    /// Returns to the initial delay, after an attempt has succeeded.
+    /// Resets the delay to its initial value. Call this after an attempt has succeeded.
     pub const fn reset(&mut self) {
         self.current_delay = self.initial_delay;
     }

@@ -30,7 +30,7 @@ const MAX_MESSAGE_BYTES: usize = 32 * 1024;
 
 type ExecSocket = WebSocketStream<hyper_util::rt::TokioIo<hyper::upgrade::Upgraded>>;
 
-/// An exec that was accepted by the API server.
+/// The websocket connection of an exec that the API server has accepted.
 pub(super) struct ExecChannel {
     socket: ExecSocket,
     /// Whether stdin can be closed without closing the connection (protocol v5).
@@ -41,7 +41,7 @@ pub(super) struct ExecChannel {
 pub(super) enum ExecMessage {
     Stdout(Bytes),
     Stderr(Bytes),
-    Ended(ExecFinalStatus),
+    FinalStatus(ExecFinalStatus),
 }
 
 /// How an exec ended, according to its status frame.
@@ -51,15 +51,15 @@ pub(super) enum ExecFinalStatus {
     /// The container runtime or the API server reported an error instead of an exit code.
     Error {
         message: String,
-        has_not_run: bool,
+        is_certain_nothing_ran: bool,
     },
 }
 
-/// How the connection of an exec ended. The command may still run.
+/// How the connection of an exec ended. The command may still be running in the container.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionEnd {
     #[error("the connection ended")]
-    Ended,
+    EndOfStream,
     #[error("the connection broke: {0}")]
     Broken(Box<SocketError>),
     #[error("the connection was closed")]
@@ -75,12 +75,13 @@ pub enum ConnectionEnd {
 /// Why an exec was refused.
 pub(super) struct ExecOpenError {
     pub why: Why,
-    /// The command was certainly not run.
-    pub has_not_run: bool,
+    /// Whether it is certain that the command was not started.
+    pub is_certain_nothing_ran: bool,
 }
 
 impl ExecChannel {
-    /// Requests the exec, and waits for the upgrade. The caller sets a time limit.
+    /// Starts an exec of `argv` in the container, and waits until the connection is upgraded to a
+    /// websocket. There is no timeout; the caller must set one.
     pub(super) async fn open(
         api: &Api,
         pod: &PodRef,
@@ -88,13 +89,13 @@ impl ExecChannel {
     ) -> Result<Self, ExecOpenError> {
         let api_request = ApiRequest {
             verb: "get",
-            group: "/api/v1",
+            api_group_path: "/api/v1",
             resource: "pods/exec",
             namespace: Some(&pod.namespace),
             name: Some(&pod.name),
         };
         let to_open_error = |api_error: ApiError| ExecOpenError {
-            has_not_run: proves_command_did_not_run(&api_error),
+            is_certain_nothing_ran: proves_command_did_not_run(&api_error),
             why: classify_api_error(api_error, pod),
         };
 
@@ -111,17 +112,17 @@ impl ExecChannel {
         let request = request.map_err(|problem| {
             to_open_error(ApiError::from_kube(
                 &api_request,
-                &api.server,
+                &api.server_address,
                 kube::Error::BuildRequest(problem),
             ))
         })?;
 
-        let current = api.clients.active_client().await;
+        let current = api.client_provider.active_client().await;
         let connect = async |client: Client| {
             client
                 .connect(request.clone())
                 .await
-                .map_err(|problem| ApiError::from_kube(&api_request, &api.server, problem))
+                .map_err(|problem| ApiError::from_kube(&api_request, &api.server_address, problem))
         };
         let mut connection = connect(current.client.clone()).await;
         if let Err(api_error) = &connection
@@ -130,7 +131,7 @@ impl ExecChannel {
                 .await
                 .map_err(to_open_error)?
         {
-            connection = connect(api.clients.active_client().await.client).await;
+            connection = connect(api.client_provider.active_client().await.client).await;
         }
         let connection = connection.map_err(to_open_error)?;
 
@@ -209,7 +210,7 @@ fn decode_message(
     message: Option<Result<Message, SocketError>>,
 ) -> Result<Option<ExecMessage>, ConnectionEnd> {
     let frame = match message {
-        None => return Err(ConnectionEnd::Ended),
+        None => return Err(ConnectionEnd::EndOfStream),
         Some(Err(problem)) => return Err(ConnectionEnd::Broken(Box::new(problem))),
         Some(Ok(Message::Close(Some(close)))) if !close.reason.is_empty() => {
             return Err(ConnectionEnd::ClosedWithReason(close.reason.to_string()));
@@ -232,7 +233,7 @@ fn decode_message(
     match frame[0] {
         STDOUT_STREAM => Ok(Some(ExecMessage::Stdout(payload))),
         STDERR_STREAM => Ok(Some(ExecMessage::Stderr(payload))),
-        STATUS_STREAM => Ok(Some(ExecMessage::Ended(parse_status(&payload)))),
+        STATUS_STREAM => Ok(Some(ExecMessage::FinalStatus(parse_status(&payload)))),
         CLOSE_STREAM_MARKER => Ok(None),
         other => Err(ConnectionEnd::UnknownStream(other)),
     }
@@ -268,7 +269,7 @@ fn parse_status(payload: &[u8]) -> ExecFinalStatus {
         );
         return ExecFinalStatus::Error {
             message,
-            has_not_run: false,
+            is_certain_nothing_ran: false,
         };
     };
 
@@ -287,7 +288,7 @@ fn parse_status(payload: &[u8]) -> ExecFinalStatus {
     match code {
         Some(code) => ExecFinalStatus::Exited(code),
         None => ExecFinalStatus::Error {
-            has_not_run: is_container_not_running_error(&frame.message)
+            is_certain_nothing_ran: is_container_not_running_error(&frame.message)
                 || is_command_not_started_error(&frame.message),
             message: frame.message,
         },
@@ -323,13 +324,14 @@ fn is_command_not_started_error(message: &str) -> bool {
     .any(|phrase| message.contains(phrase))
 }
 
-/// Classifies the error message with which an exec ended instead of an exit code.
+/// Converts the error message of a failed exec to a reason: the container is not running, the
+/// kubelet is unreachable, or another failure.
 pub(super) fn classify_exec_error(message: String) -> Why {
     if is_container_not_running_error(&message) {
         return Why::NotRunning(message);
     }
     match kubelet_connection_error(&message) {
-        Some(reason) => Why::Unreachable(reason.to_owned()),
+        Some(reason) => Why::KubeletUnreachable(reason.to_owned()),
         None => Why::Failed(message),
     }
 }
@@ -356,7 +358,7 @@ fn classify_api_error(api_error: ApiError, pod: &PodRef) -> Why {
     }
 
     match kubelet_connection_error(message) {
-        Some(reason) if api_error.code.is_some() => Why::Unreachable(reason.to_owned()),
+        Some(reason) if api_error.code.is_some() => Why::KubeletUnreachable(reason.to_owned()),
         _ => api_error.into(),
     }
 }

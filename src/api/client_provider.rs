@@ -22,18 +22,18 @@ pub(super) struct ClientProvider(Arc<ClientProviderState>);
 
 struct ClientProviderState {
     config: Config,
-    log: LogLayer,
+    log_layer: LogLayer,
     credential: Option<PluginCredential>,
     /// The HTTP client in use. It is replaced when the client certificate changes, because a
     /// certificate is bound to the connection.
-    current: Mutex<ActiveClient>,
+    active_client: Mutex<ActiveClient>,
 }
 
 /// The HTTP client of a request, and the generation of the credential that it uses.
 #[derive(Clone)]
 pub(super) struct ActiveClient {
     pub client: Client,
-    generation: CredentialGeneration,
+    credential_generation: CredentialGeneration,
 }
 
 impl ClientProvider {
@@ -42,20 +42,23 @@ impl ClientProvider {
     pub async fn new(
         config: Config,
         credential: Option<PluginCredential>,
-        log: LogLayer,
+        log_layer: LogLayer,
     ) -> Result<Self, Failure> {
-        let generation = match &credential {
+        let credential_generation = match &credential {
             Some(credential) => credential.generation().await,
             None => CredentialGeneration::default(),
         };
-        let client = build_client(&config, credential.as_ref(), &log).await?;
-        let current = Mutex::new(ActiveClient { client, generation });
+        let client = build_client(&config, credential.as_ref(), &log_layer).await?;
+        let active_client = Mutex::new(ActiveClient {
+            client,
+            credential_generation,
+        });
 
         Ok(Self(Arc::new(ClientProviderState {
             config,
-            log,
+            log_layer,
             credential,
-            current,
+            active_client,
         })))
     }
 
@@ -65,23 +68,23 @@ impl ClientProvider {
     pub async fn active_client(&self) -> ActiveClient {
         let ClientProviderState {
             config,
-            log,
+            log_layer,
             credential,
-            current,
+            active_client,
         } = &*self.0;
         let Some(credential) = credential else {
-            return current.lock().await.clone();
+            return active_client.lock().await.clone();
         };
 
         let generation = credential.renew_if_expiring().await;
-        let mut current = current.lock().await;
-        if current.generation != generation {
+        let mut current = active_client.lock().await;
+        if current.credential_generation != generation {
             if credential.client_certificate().await.is_some()
-                && let Ok(client) = build_client(config, Some(credential), log).await
+                && let Ok(client) = build_client(config, Some(credential), log_layer).await
             {
                 current.client = client;
             }
-            current.generation = generation;
+            current.credential_generation = generation;
         }
         current.clone()
     }
@@ -93,7 +96,7 @@ impl ClientProvider {
             return Ok(false);
         };
         credential
-            .replace_rejected(rejected.generation)
+            .replace_rejected(rejected.credential_generation)
             .await
             .map(|()| true)
     }
@@ -144,6 +147,6 @@ async fn build_client(
             kind,
             format!("the credentials of this context are not usable: {problem}"),
         )
-        .hint("see `kubectl config view --minify`")
+        .with_hint("see `kubectl config view --minify`")
     })
 }

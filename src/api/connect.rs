@@ -15,7 +15,7 @@ use crate::failure::{Failure, FailureKind};
 use super::client_provider::ClientProvider;
 use super::credential::{CredentialPlugin, PluginCredential};
 use super::flags::ConnectionFlags;
-use super::kubeconfig::{self, KubeconfigAccess};
+use super::kubeconfig::{self, ResolvedKubeconfig};
 use super::log::LogLayer;
 use super::{Api, proxy};
 
@@ -40,8 +40,8 @@ pub async fn connect(
     env: &BTreeMap<String, String>,
     home: Option<&Path>,
 ) -> Result<Api, Failure> {
-    let access = kubeconfig::resolve_access(flags, env, home, Path::new(SERVICE_ACCOUNT_DIR))?;
-    let KubeconfigAccess {
+    let access = kubeconfig::resolve_kubeconfig(flags, env, home, Path::new(SERVICE_ACCOUNT_DIR))?;
+    let ResolvedKubeconfig {
         cluster,
         mut user,
         namespace,
@@ -56,7 +56,7 @@ pub async fn connect(
     {
         Some(exec) => {
             let cluster_info = if exec.provide_cluster_info {
-                Some(exec_auth_cluster(&cluster)?)
+                Some(cluster_info_for_credential_plugin(&cluster)?)
             } else {
                 None
             };
@@ -70,7 +70,7 @@ pub async fn connect(
             .map_err(|problem| {
                 let failure = Failure::new(FailureKind::Unauthorized, problem.to_string());
                 if let Some(hint) = problem.hint() {
-                    failure.hint(hint)
+                    failure.with_hint(hint)
                 } else {
                     failure
                 }
@@ -81,18 +81,18 @@ pub async fn connect(
     };
 
     let config = build_client_config(url, &cluster, user, &namespace, env)?;
-    let server: Arc<str> = server.into();
+    let server_address: Arc<str> = server.into();
     let log = LogLayer {
-        log: flags.log.clone(),
-        server: Arc::clone(&server),
+        log: flags.request_log.clone(),
+        server: Arc::clone(&server_address),
     };
-    let clients = ClientProvider::new(config, credential, log).await?;
+    let client_provider = ClientProvider::new(config, credential, log).await?;
     let namespace = namespace.into();
-    let log = flags.log.clone();
+    let log = flags.request_log.clone();
 
     Ok(Api {
-        clients,
-        server,
+        client_provider,
+        server_address,
         namespace,
         request_timeout: flags.request_timeout,
         log,
@@ -125,11 +125,11 @@ fn parse_server_url(server: &str) -> Result<Uri, Failure> {
             FailureKind::Usage,
             format!("the address of the API server {server:?} is no http or https URL"),
         )
-        .hint("see --server, or the cluster in the kubeconfig")),
+        .with_hint("see --server, or the cluster in the kubeconfig")),
     }
 }
 
-fn exec_auth_cluster(cluster: &Cluster) -> Result<ExecAuthCluster, Failure> {
+fn cluster_info_for_credential_plugin(cluster: &Cluster) -> Result<ExecAuthCluster, Failure> {
     ExecAuthCluster::try_from(cluster)
         .map_err(|problem| Failure::new(FailureKind::Usage, problem.to_string()))
 }
@@ -148,7 +148,7 @@ fn build_client_config(
     namespace.clone_into(&mut config.default_namespace);
     config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or(false);
     config.tls_server_name.clone_from(&cluster.tls_server_name);
-    if let Some(pem) = exec_auth_cluster(cluster)?.certificate_authority_data {
+    if let Some(pem) = cluster_info_for_credential_plugin(cluster)?.certificate_authority_data {
         config.root_cert = Some(parse_certificates(&pem)?);
     }
     config.auth_info = user;

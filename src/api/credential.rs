@@ -44,7 +44,7 @@ pub(super) struct CredentialPlugin {
 #[derive(Clone)]
 pub(super) struct PluginCredential {
     plugin: CredentialPlugin,
-    current: Arc<Mutex<IssuedCredential>>,
+    latest_credential: Arc<Mutex<IssuedCredential>>,
 }
 
 /// The last credential from the plugin.
@@ -80,7 +80,7 @@ struct CredentialStatus {
     client_key_data: Option<String>,
 }
 
-/// Why a plugin gave no credential.
+/// The reason why a kubeconfig credential plugin did not return a credential.
 #[derive(Debug)]
 pub(super) struct PluginError {
     message: String,
@@ -120,7 +120,7 @@ impl PluginCredential {
         };
         Ok(Self {
             plugin,
-            current: Arc::new(Mutex::new(current)),
+            latest_credential: Arc::new(Mutex::new(current)),
         })
     }
 
@@ -131,20 +131,20 @@ impl PluginCredential {
             client_certificate_data,
             client_key_data,
             ..
-        } = &self.current.lock().await.status;
+        } = &self.latest_credential.lock().await.status;
         client_certificate_data.clone().zip(client_key_data.clone())
     }
 
     pub(super) async fn generation(&self) -> CredentialGeneration {
-        self.current.lock().await.generation
+        self.latest_credential.lock().await.generation
     }
 
     /// Runs the plugin again if its credential is about to expire. Returns the generation of the
     /// credential that is current afterwards.
     pub(super) async fn renew_if_expiring(&self) -> CredentialGeneration {
-        let mut current = self.current.lock().await;
+        let mut current = self.latest_credential.lock().await;
         // If this fails, the request that follows fails, too, and reports the reason.
-        let _ = self.refresh_under_lock(&mut current).await;
+        let _ = self.renew_locked_if_expiring(&mut current).await;
         current.generation
     }
 
@@ -158,7 +158,7 @@ impl PluginCredential {
         // A login continues after the request that requires it has timed out, so that the next one
         // can use it.
         let login = tokio::spawn(async move {
-            let mut current = credential.current.lock().await;
+            let mut current = credential.latest_credential.lock().await;
             if current.generation == rejected {
                 let status = credential.plugin.run().await?;
                 current.replace(status);
@@ -173,7 +173,10 @@ impl PluginCredential {
         })
     }
 
-    async fn refresh_under_lock(&self, current: &mut IssuedCredential) -> Result<(), PluginError> {
+    async fn renew_locked_if_expiring(
+        &self,
+        current: &mut IssuedCredential,
+    ) -> Result<(), PluginError> {
         if current
             .status
             .expiration_timestamp
@@ -185,10 +188,10 @@ impl PluginCredential {
     }
 
     async fn authorization_header(&self) -> Result<Option<HeaderValue>, PluginError> {
-        let mut current = self.current.lock().await;
+        let mut current = self.latest_credential.lock().await;
         // A certificate belongs to the connection, and cannot be exchanged while it is open.
         if current.status.client_certificate_data.is_none() {
-            self.refresh_under_lock(&mut current).await?;
+            self.renew_locked_if_expiring(&mut current).await?;
         }
 
         let Some(token) = &current.status.token else {
@@ -219,7 +222,8 @@ impl AsyncPredicate<http::Request<Body>> for PluginCredential {
 }
 
 impl CredentialPlugin {
-    /// Creates a plugin. If `is_unattended` is set, it may not ask the user at the terminal.
+    /// Creates a credential plugin from its kubeconfig entry. If `is_unattended` is set, the plugin
+    /// is not allowed to prompt the user.
     pub(super) fn new(
         exec: ExecConfig,
         cluster: Option<ExecAuthCluster>,
@@ -360,7 +364,8 @@ impl CredentialPlugin {
     }
 }
 
-/// The input of the plugin, in `KUBERNETES_EXEC_INFO`.
+/// The JSON that is passed to a credential plugin in the environment variable
+/// `KUBERNETES_EXEC_INFO`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ExecInfo<'a> {

@@ -14,8 +14,7 @@ use super::{Api, raw};
 pub struct MariaDbDeployment {
     pub namespace: String,
     pub name: String,
-    /// The PersistentVolumeClaims that its pods mount.
-    pub claims: Vec<String>,
+    pub mounted_pvc_names: Vec<String>,
 }
 
 impl MariaDbDeployment {
@@ -34,7 +33,7 @@ impl MariaDbDeployment {
         Some(Self {
             namespace: text(&object["metadata"]["namespace"])?,
             name: text(&object["metadata"]["name"])?,
-            claims: volumes
+            mounted_pvc_names: volumes
                 .filter_map(|volume| text(&volume["persistentVolumeClaim"]["claimName"]))
                 .collect(),
         })
@@ -46,9 +45,9 @@ impl MariaDbDeployment {
         let Self {
             namespace,
             name,
-            claims,
+            mounted_pvc_names,
         } = self;
-        let data = match claims.as_slice() {
+        let data = match mounted_pvc_names.as_slice() {
             [] => "no PersistentVolumeClaim: its data is deleted with its pod".to_owned(),
             claims => format!("PersistentVolumeClaim {}", claims.join(", ")),
         };
@@ -99,7 +98,7 @@ pub async fn explain_unsupported_deployment(
 
     let kubectl_target = format!("-n {} deploy/{}", deployment.namespace, deployment.name);
     Failure::new(FailureKind::NotFound, deployment.unsupported_message())
-        .hint(format!("a client: `kubectl exec -it {kubectl_target} -- mariadb -u root -p`; its log: `kubectl logs {kubectl_target}`"))
+        .with_hint(format!("a client: `kubectl exec -it {kubectl_target} -- mariadb -u root -p`; its log: `kubectl logs {kubectl_target}`"))
 }
 
 #[cfg(test)]

@@ -92,7 +92,7 @@ impl LabelSelector {
     }
 }
 
-/// Every PodDisruptionBudget, with the pods of StatefulSets that it covers.
+/// Lists the PodDisruptionBudgets, each with the StatefulSet pods that it covers.
 pub async fn list_disruption_budgets(
     api: &Api,
     scope: NamespaceScope<'_>,
@@ -133,30 +133,30 @@ fn budget_into_model(budget: RawDisruptionBudget, pods: &[LabelledObject]) -> Di
                 .is_some_and(|selector| selector.matches(&pod.metadata.labels))
     };
 
-    let pods: BTreeSet<String> = pods
+    let covered_pods: BTreeSet<String> = pods
         .iter()
         .filter(is_covered)
         .map(|pod| pod.metadata.name.clone())
         .collect();
     DisruptionBudget {
         disruptions_allowed: status.disruptions_allowed,
-        is_current: status.observed_generation >= metadata.generation,
-        pods,
+        is_status_up_to_date: status.observed_generation >= metadata.generation,
+        covered_pods,
         name: metadata.name,
         namespace: metadata.namespace,
     }
 }
 
 #[derive(Deserialize)]
-struct RawPinnedVolume {
+struct RawNodeLocalVolume {
     metadata: BasicMetadata,
     #[serde(default)]
-    spec: PinnedVolumeSpec,
+    spec: NodeLocalVolumeSpec,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct PinnedVolumeSpec {
+struct NodeLocalVolumeSpec {
     local: Option<serde::de::IgnoredAny>,
     host_path: Option<serde::de::IgnoredAny>,
     node_affinity: VolumeNodeAffinity,
@@ -181,7 +181,7 @@ struct VolumeNodeSelectorTerm {
     match_expressions: Vec<SelectorExpression>,
 }
 
-impl RawPinnedVolume {
+impl RawNodeLocalVolume {
     fn into_model(self) -> Option<LocalVolume> {
         let selects_hostname = |expression: &&SelectorExpression| {
             expression.key == "kubernetes.io/hostname" && expression.operator == "In"
@@ -208,7 +208,7 @@ impl RawPinnedVolume {
 
         Some(LocalVolume {
             name: self.metadata.name,
-            kind: kind.to_owned(),
+            source_type: kind.to_owned(),
             nodes,
         })
     }
@@ -223,12 +223,12 @@ pub async fn get_local_volumes(
     let gets = names.into_iter().map(|name| async move {
         let api_request = ApiRequest {
             verb: "get",
-            group: "/api/v1",
+            api_group_path: "/api/v1",
             resource: "persistentvolumes",
             namespace: None,
             name: Some(name),
         };
-        api.get_object::<RawPinnedVolume>(&api_request).await
+        api.get_object::<RawNodeLocalVolume>(&api_request).await
     });
 
     let mut local = Vec::new();
@@ -258,7 +258,7 @@ pub async fn list_nodes_of_zone(api: &Api, zone: &str) -> Result<BTreeSet<String
             FailureKind::NotFound,
             format!("no node has the label {ZONE_LABEL}={zone}"),
         )
-        .hint(format!(
+        .with_hint(format!(
             "see the zones with `kubectl get nodes -L {ZONE_LABEL}`"
         )));
     }
@@ -270,7 +270,7 @@ pub async fn list_nodes_of_zone(api: &Api, zone: &str) -> Result<BTreeSet<String
 pub async fn ensure_node_exists(api: &Api, name: &str) -> Result<(), Failure> {
     let api_request = ApiRequest {
         verb: "get",
-        group: "/api/v1",
+        api_group_path: "/api/v1",
         resource: "nodes",
         namespace: None,
         name: Some(name),
@@ -280,7 +280,7 @@ pub async fn ensure_node_exists(api: &Api, name: &str) -> Result<(), Failure> {
         Err(api_error) if matches!(api_error.kind, FailureKind::NotFound | FailureKind::Usage) => {
             Err(
                 Failure::new(FailureKind::NotFound, format!("there is no node {name}"))
-                    .hint("see them with `kubectl get nodes`"),
+                    .with_hint("see them with `kubectl get nodes`"),
             )
         }
         Ok(_) | Err(_) => Ok(()),

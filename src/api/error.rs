@@ -23,8 +23,8 @@ pub(super) struct ApiError {
     /// One sentence for the user, which includes the server's message if there is one.
     pub message: String,
     pub hint: Option<String>,
-    /// The permission that the request requires.
-    pub permission: String,
+    /// The RBAC permission that the failed request requires.
+    pub required_permission: String,
     pub exceeded_timeout: Option<Duration>,
     /// Whether it is certain that the request did not reach the server.
     pub was_never_sent: bool,
@@ -44,7 +44,7 @@ impl ApiError {
             server_message: None,
             message,
             hint,
-            permission: api_request.required_permission(),
+            required_permission: api_request.required_permission(),
             exceeded_timeout: None,
             was_never_sent: false,
         }
@@ -128,7 +128,7 @@ impl ApiError {
         }
     }
 
-    /// The error for a response that broke off.
+    /// Builds the error for a response whose body could not be read to the end.
     pub(super) fn from_io_error(
         api_request: &ApiRequest<'_>,
         server: &str,
@@ -268,7 +268,7 @@ impl From<ApiError> for Failure {
 impl From<ApiError> for Why {
     fn from(api_error: ApiError) -> Self {
         match (api_error.kind, api_error.exceeded_timeout) {
-            (FailureKind::Forbidden, _) => Self::Forbidden(api_error.permission),
+            (FailureKind::Forbidden, _) => Self::Forbidden(api_error.required_permission),
             (_, Some(limit)) => Self::TimedOut(limit),
             _ => Self::Failed(api_error.message),
         }

@@ -23,7 +23,8 @@ pub enum ExecOutcome {
         stdout: Vec<u8>,
         stderr: Vec<u8>,
     },
-    /// All output was received, and the exit code was not awaited (see [`exec_until_line`]).
+    /// The command has printed its expected last line. [`exec_until_line`] returns this without
+    /// waiting for the exit code.
     OutputComplete { stdout: Vec<u8> },
     /// The command did not run.
     NotRun(Why),
@@ -83,13 +84,14 @@ async fn exec_with_timeout(
     }
 }
 
-/// Why no more output is expected.
+/// Why the collection of a command's output has stopped.
 enum OutputEnd {
     Complete,
     LimitExceeded,
     ConnectionEnded(ConnectionEnd),
-    /// The final status has arrived, and the time for late output has passed.
-    AfterFinalStatus,
+    /// The exec's final status has arrived, and the short wait for output that arrives after it is
+    /// over.
+    LateOutputTimedOut,
 }
 
 async fn exec_and_collect(
@@ -102,7 +104,7 @@ async fn exec_and_collect(
 ) -> ExecOutcome {
     let channel = match ExecChannel::open(api, pod, argv).await {
         Ok(channel) => channel,
-        Err(error) if error.has_not_run => return ExecOutcome::NotRun(error.why),
+        Err(error) if error.is_certain_nothing_ran => return ExecOutcome::NotRun(error.why),
         Err(error) => return ExecOutcome::MayHaveRun(error.why),
     };
 
@@ -114,7 +116,7 @@ async fn exec_and_collect(
         match exec_message {
             Ok(ExecMessage::Stdout(bytes)) => stdout.extend_from_slice(&bytes),
             Ok(ExecMessage::Stderr(bytes)) => stderr.extend_from_slice(&bytes),
-            Ok(ExecMessage::Ended(end)) => {
+            Ok(ExecMessage::FinalStatus(end)) => {
                 final_status = Some(end);
                 status_received.notify_one();
             }
@@ -134,7 +136,7 @@ async fn exec_and_collect(
     };
     let output_end = tokio::select! {
         output_end = collecting => output_end,
-        () = grace => OutputEnd::AfterFinalStatus,
+        () = grace => OutputEnd::LateOutputTimedOut,
     };
 
     match (output_end, final_status) {
@@ -151,7 +153,7 @@ async fn exec_and_collect(
             _,
             Some(ExecFinalStatus::Error {
                 message,
-                has_not_run: true,
+                is_certain_nothing_ran: true,
             }),
         ) => ExecOutcome::NotRun(classify_exec_error(message)),
         (_, Some(ExecFinalStatus::Error { message, .. })) => {
@@ -160,7 +162,7 @@ async fn exec_and_collect(
         (OutputEnd::ConnectionEnded(reason), None) => {
             ExecOutcome::MayHaveRun(Why::Failed(format!("no exit code arrived: {reason}")))
         }
-        (OutputEnd::AfterFinalStatus, None) => unreachable!("the final status was stored first"),
+        (OutputEnd::LateOutputTimedOut, None) => unreachable!("the final status was stored first"),
     }
 }
 

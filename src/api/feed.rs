@@ -4,7 +4,7 @@ use tokio::sync::mpsc;
 
 use super::channel::{ExecFinalStatus, ExecMessage};
 use super::transfer::{
-    REPORT_FAILURE_TRAP, TransferError, find_reported_value, flush_or_receive, start_script,
+    PRINT_EXIT_CODE_TRAP, TransferError, find_reported_value, flush_or_receive, start_script,
     with_idle_timeout,
 };
 use super::{Api, PodRef};
@@ -14,11 +14,11 @@ const OUTPUT_TAIL_BYTES: usize = 16 << 10;
 
 /// Why a script did not process all of its input.
 #[derive(Debug)]
-pub enum FeedError<E> {
+pub enum ScriptInputError<E> {
     /// The input could not be produced.
-    Input(E),
+    InputUnavailable(E),
     /// The script failed, or the connection to it broke.
-    Failed {
+    ScriptFailed {
         stderr: String,
         cause: TransferError,
     },
@@ -32,14 +32,14 @@ pub async fn run_script_with_input<E>(
     script: &str,
     input: &mut mpsc::Receiver<Result<Vec<u8>, E>>,
     done_line: &str,
-) -> Result<(), FeedError<E>> {
+) -> Result<(), ScriptInputError<E>> {
     let mut stdout = OutputTail::default();
     let mut stderr = OutputTail::default();
-    let to_error = |stderr: &OutputTail, cause| FeedError::Failed {
+    let to_error = |stderr: &OutputTail, cause| ScriptInputError::ScriptFailed {
         stderr: stderr.complete_lines(),
         cause,
     };
-    let mut exec = start_script(api, pod, &format!("{REPORT_FAILURE_TRAP}\n{script}"))
+    let mut exec = start_script(api, pod, &format!("{PRINT_EXIT_CODE_TRAP}\n{script}"))
         .await
         .map_err(|cause| to_error(&stderr, cause))?;
 
@@ -52,7 +52,7 @@ pub async fn run_script_with_input<E>(
             tokio::select! {
                 next = with_idle_timeout(exec.next_message()) => received = Some(next.map_err(|cause| to_error(&stderr, cause))?),
                 bytes = input.recv(), if has_input => match bytes {
-                    Some(bytes) => exec.queue_stdin(&bytes.map_err(FeedError::Input)?),
+                    Some(bytes) => exec.queue_stdin(&bytes.map_err(ScriptInputError::InputUnavailable)?),
                     None => has_input = false,
                 },
             }
@@ -60,7 +60,7 @@ pub async fn run_script_with_input<E>(
 
         match received {
             None => {}
-            Some(ExecMessage::Ended(end)) => break end,
+            Some(ExecMessage::FinalStatus(end)) => break end,
             Some(ExecMessage::Stdout(bytes)) => {
                 stdout.push(&bytes);
                 if stdout.complete_lines().lines().last() == Some(done_line) {
@@ -83,8 +83,8 @@ pub async fn run_script_with_input<E>(
     let cause = match end {
         ExecFinalStatus::Error {
             message,
-            has_not_run,
-        } => TransferError::from_exec_message(message, has_not_run),
+            is_certain_nothing_ran,
+        } => TransferError::from_exec_message(message, is_certain_nothing_ran),
         ExecFinalStatus::Exited(code) => stderr.failure_reason(code),
     };
     Err(to_error(&stderr, cause))

@@ -29,9 +29,9 @@ pub struct ConnectionFlags {
     pub client_key: Option<PathBuf>,
     /// The time limit of each request; `None` (0 on the command line) means no limit.
     pub request_timeout: Option<Duration>,
-    /// Forbids a credential plugin to ask the user at the terminal.
+    /// Whether credential plugins must run without prompting the user.
     pub is_unattended: bool,
-    pub log: RequestLog,
+    pub request_log: RequestLog,
 }
 
 impl Default for ConnectionFlags {
@@ -54,7 +54,7 @@ impl Default for ConnectionFlags {
             client_key: None,
             request_timeout: Some(Duration::from_secs(10)),
             is_unattended: false,
-            log: RequestLog::default(),
+            request_log: RequestLog::default(),
         }
     }
 }

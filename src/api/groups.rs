@@ -23,7 +23,7 @@ struct DiscoveredGroup {
 pub async fn discover_operator_groups(api: &Api) -> Fact<BTreeSet<OperatorApiGroup>> {
     let api_request = ApiRequest {
         verb: "get",
-        group: "",
+        api_group_path: "",
         resource: "/apis",
         namespace: None,
         name: None,
@@ -32,7 +32,7 @@ pub async fn discover_operator_groups(api: &Api) -> Fact<BTreeSet<OperatorApiGro
         .body(Vec::new())
         .map_err(kube::core::request::Error::BuildRequest);
     let response = api
-        .send_for_json::<DiscoveredGroups>(&api_request, request)
+        .send_and_parse_json::<DiscoveredGroups>(&api_request, request)
         .await;
 
     let operator_groups = |discovered: DiscoveredGroups| {

@@ -16,7 +16,7 @@ use super::flags::ConnectionFlags;
 
 /// The selected kubeconfig entries, with the connection flags applied.
 #[derive(Debug, Default)]
-pub(super) struct KubeconfigAccess {
+pub(super) struct ResolvedKubeconfig {
     pub cluster: Cluster,
     pub user: AuthInfo,
     pub namespace: String,
@@ -26,21 +26,21 @@ pub(super) struct KubeconfigAccess {
 ///
 /// # Errors
 /// There is no usable entry, a file cannot be read, or flags contradict each other.
-pub(super) fn resolve_access(
+pub(super) fn resolve_kubeconfig(
     flags: &ConnectionFlags,
     env: &BTreeMap<String, String>,
     home: Option<&Path>,
     service_account: &Path,
-) -> Result<KubeconfigAccess, Failure> {
+) -> Result<ResolvedKubeconfig, Failure> {
     let kubeconfig = load_kubeconfig(flags, env, home)?;
     let mut access = match select_entries(&kubeconfig, flags)? {
         Some(access) => access,
-        None if flags.server.is_some() => KubeconfigAccess::default(),
-        None => in_cluster_access(env, service_account).ok_or_else(no_api_server_failure)?,
+        None if flags.server.is_some() => ResolvedKubeconfig::default(),
+        None => in_cluster_config(env, service_account).ok_or_else(no_api_server_failure)?,
     };
 
-    apply_to_cluster(&mut access.cluster, flags)?;
-    apply_to_user(&mut access.user, flags)?;
+    apply_flags_to_cluster(&mut access.cluster, flags)?;
+    apply_flags_to_user(&mut access.user, flags)?;
     if let Some(namespace) = &flags.namespace {
         access.namespace.clone_from(namespace);
     }
@@ -53,7 +53,7 @@ pub(super) fn resolve_access(
 
 fn no_api_server_failure() -> Failure {
     Failure::new(FailureKind::Usage, "no API server is named: there is no kubeconfig, and this is not a pod of a cluster")
-        .hint("give --kubeconfig or set KUBECONFIG; `kubectl config current-context` shows what kubectl uses")
+        .with_hint("give --kubeconfig or set KUBECONFIG; `kubectl config current-context` shows what kubectl uses")
 }
 
 /// Loads the file of `--kubeconfig`, or else merges all existing files of `KUBECONFIG`, or else
@@ -69,7 +69,7 @@ pub(super) fn load_kubeconfig(
                 FailureKind::Usage,
                 format!("the kubeconfig {} does not exist", path.display()),
             )
-            .hint("see --kubeconfig")
+            .with_hint("see --kubeconfig")
         });
     }
 
@@ -148,7 +148,7 @@ fn first_error_line(problem: &KubeconfigError) -> String {
 fn select_entries(
     kubeconfig: &Kubeconfig,
     flags: &ConnectionFlags,
-) -> Result<Option<KubeconfigAccess>, Failure> {
+) -> Result<Option<ResolvedKubeconfig>, Failure> {
     let context = match flags
         .context
         .as_ref()
@@ -198,7 +198,7 @@ fn select_entries(
         None => AuthInfo::default(),
     };
 
-    Ok(Some(KubeconfigAccess {
+    Ok(Some(ResolvedKubeconfig {
         cluster,
         user,
         namespace: context.namespace.unwrap_or_default(),
@@ -208,7 +208,7 @@ fn select_entries(
 fn select_without_context(
     kubeconfig: &Kubeconfig,
     flags: &ConnectionFlags,
-) -> Result<Option<KubeconfigAccess>, Failure> {
+) -> Result<Option<ResolvedKubeconfig>, Failure> {
     if kubeconfig.contexts.is_empty() || flags.server.is_some() {
         return Ok(None);
     }
@@ -216,7 +216,7 @@ fn select_without_context(
     let names = kubeconfig.contexts.iter().map(|entry| entry.name.as_str());
     Err(
         Failure::new(FailureKind::Usage, "the kubeconfig has no current context")
-            .hint(format!("give --context: {}", join_names(names))),
+            .with_hint(format!("give --context: {}", join_names(names))),
     )
 }
 
@@ -231,7 +231,7 @@ fn find_entry<'a, T: Clone + Default + 'a>(
             FailureKind::Usage,
             format!("the kubeconfig has no {kind} {name:?}"),
         )
-        .hint(format!(
+        .with_hint(format!(
             "it has: {}",
             join_names(entries.map(|(entry, _)| entry.as_str()))
         ))),
@@ -247,11 +247,12 @@ fn join_names<'a>(names: impl Iterator<Item = &'a str>) -> String {
     }
 }
 
-/// The access of the pod's service account, if this program runs in a pod.
-fn in_cluster_access(
+/// Builds the connection settings from the pod's service account. Returns `None` if this program
+/// does not run in a pod.
+fn in_cluster_config(
     env: &BTreeMap<String, String>,
     service_account: &Path,
-) -> Option<KubeconfigAccess> {
+) -> Option<ResolvedKubeconfig> {
     let variable = |name: &str| env.get(name).filter(|value| !value.is_empty());
     let host = variable("KUBERNETES_SERVICE_HOST")?;
     let port = variable("KUBERNETES_SERVICE_PORT")?;
@@ -269,7 +270,7 @@ fn in_cluster_access(
     let namespace = variable("POD_NAMESPACE")
         .cloned()
         .or_else(|| std::fs::read_to_string(file("namespace")).ok());
-    Some(KubeconfigAccess {
+    Some(ResolvedKubeconfig {
         cluster: Cluster {
             server: Some(format!("https://{host}:{port}")),
             certificate_authority: Some(file("ca.crt").to_string_lossy().into_owned()),
@@ -283,7 +284,7 @@ fn in_cluster_access(
     })
 }
 
-fn apply_to_cluster(cluster: &mut Cluster, flags: &ConnectionFlags) -> Result<(), Failure> {
+fn apply_flags_to_cluster(cluster: &mut Cluster, flags: &ConnectionFlags) -> Result<(), Failure> {
     let is_insecure = flags.insecure_skip_tls_verify.unwrap_or(false);
     if is_insecure && flags.certificate_authority.is_some() {
         return Err(Failure::new(
@@ -315,7 +316,7 @@ fn apply_to_cluster(cluster: &mut Cluster, flags: &ConnectionFlags) -> Result<()
     }
 }
 
-fn apply_to_user(user: &mut AuthInfo, flags: &ConnectionFlags) -> Result<(), Failure> {
+fn apply_flags_to_user(user: &mut AuthInfo, flags: &ConnectionFlags) -> Result<(), Failure> {
     if flags.token.is_some() || flags.client_certificate.is_some() || flags.client_key.is_some() {
         // Credentials on the command line replace those of the entry: otherwise kube would prefer
         // its password or plugin to the token, and the API server its certificate.
@@ -363,7 +364,7 @@ fn apply_to_user(user: &mut AuthInfo, flags: &ConnectionFlags) -> Result<(), Fai
             FailureKind::Usage,
             "impersonation of a group, UID or extra requires a user",
         )
-        .hint("add --as USER"));
+        .with_hint("add --as USER"));
     }
 
     Ok(())

@@ -28,9 +28,9 @@ struct TemplateMetadata {
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct TemplateSpec {
-    containers: Vec<LayoutContainer>,
-    init_containers: Vec<LayoutContainer>,
-    volumes: Vec<LayoutVolume>,
+    containers: Vec<TemplateContainer>,
+    init_containers: Vec<TemplateContainer>,
+    volumes: Vec<TemplateVolume>,
     node_name: String,
     node_selector: BTreeMap<String, String>,
     affinity: Affinity,
@@ -38,7 +38,7 @@ struct TemplateSpec {
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct LayoutContainer {
+struct TemplateContainer {
     name: String,
     image: String,
     command: Vec<String>,
@@ -131,10 +131,10 @@ struct VolumeMount {
 /// A volume of a pod template. Besides `name`, its JSON has one field whose key is the kind of
 /// volume, such as `emptyDir`.
 #[derive(Deserialize)]
-struct LayoutVolume {
+struct TemplateVolume {
     name: String,
     #[serde(flatten)]
-    kind: BTreeMap<String, Value>,
+    source_by_kind: BTreeMap<String, Value>,
 }
 
 #[derive(Default, Deserialize)]
@@ -147,25 +147,25 @@ struct Affinity {
 #[serde(default)]
 struct NodeAffinity {
     #[serde(rename = "requiredDuringSchedulingIgnoredDuringExecution")]
-    required: NodeTerms,
+    required: RequiredNodeSelector,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct NodeTerms {
-    node_selector_terms: Vec<NodeTerm>,
+struct RequiredNodeSelector {
+    node_selector_terms: Vec<NodeSelectorTerm>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct NodeTerm {
-    match_expressions: Vec<NodeExpression>,
-    match_fields: Vec<NodeExpression>,
+struct NodeSelectorTerm {
+    match_expressions: Vec<NodeSelectorRequirement>,
+    match_fields: Vec<NodeSelectorRequirement>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct NodeExpression {
+struct NodeSelectorRequirement {
     key: String,
     operator: String,
     values: Vec<String>,
@@ -212,7 +212,7 @@ impl TemplateSpec {
                 .match_expressions
                 .iter()
                 .chain(&term.match_fields)
-                .find_map(NodeExpression::pinned_node),
+                .find_map(NodeSelectorRequirement::pinned_node),
             _ => None,
         };
 
@@ -222,7 +222,7 @@ impl TemplateSpec {
 
 const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 
-impl NodeExpression {
+impl NodeSelectorRequirement {
     fn pinned_node(&self) -> Option<String> {
         let selects_node_names =
             [HOSTNAME_LABEL, "metadata.name"].contains(&self.key.as_str()) && self.operator == "In";
@@ -247,12 +247,13 @@ pub(super) fn detect_layout(
         .volume_mounts
         .iter()
         .map(|mount| {
-            let (source, claim) = volume_source(&mount.name, &spec.volumes, claim_templates);
+            let (source, shared_pvc_name) =
+                volume_source_and_pvc_name(&mount.name, &spec.volumes, claim_templates);
             Mount {
                 path: mount.mount_path.clone(),
                 volume: mount.name.clone(),
                 source,
-                claim,
+                shared_pvc_name,
             }
         })
         .collect();
@@ -269,33 +270,33 @@ pub(super) fn detect_layout(
         .iter()
         .chain(&spec.init_containers)
         .filter(|other| other.name != container.name);
-    let named_claims = mounts
+    let shared_pvcs_by_volume = mounts
         .iter()
-        .filter_map(|mount| Some((mount.volume.clone(), mount.claim.clone()?)))
+        .filter_map(|mount| Some((mount.volume.clone(), mount.shared_pvc_name.clone()?)))
         .collect();
 
     Some(PodLayout {
         other_images: other_containers
             .map(|other| (other.name.clone(), other.image.clone()))
             .collect(),
-        promoting_statement: spec.find_promotion_statement(),
+        promotion_sql_at_startup: spec.find_promotion_statement(),
         has_pre_stop_hook: container.lifecycle.pre_stop.is_some(),
         has_subpath_per_pod: container
             .volume_mounts
             .iter()
             .any(|mount| is_datadir(&mount.mount_path) && mount.sub_path_expr.is_some()),
-        named_claims,
+        shared_pvcs_by_volume,
         server_container: container.name.clone(),
         image: container.image.clone(),
         mounts,
-        bootstrap_switches: find_bootstrap_settings(container),
+        bootstrap_settings: find_bootstrap_settings(container),
         chart: detect_chart(container, labels),
         galera_indicators: find_galera_evidence(container),
         startup_probe: container.startup_probe.as_ref().map(ProbeSpec::to_model),
         liveness_probe: container.liveness_probe.as_ref().map(ProbeSpec::to_model),
         // A native sidecar is an init container.
-        has_sql_proxy: program::has_proxy(&spec.containers)
-            || program::has_proxy(&spec.init_containers),
+        has_sql_proxy: program::has_sql_proxy_container(&spec.containers)
+            || program::has_sql_proxy_container(&spec.init_containers),
         pinned_node: spec.pinned_node(),
         pod_labels: template.metadata.labels.clone(),
     })
@@ -303,7 +304,7 @@ pub(super) fn detect_layout(
 
 /// Detects whether a container comes from a Bitnami chart. Its paths and environment variables
 /// decide, because other charts may use the same label.
-fn detect_chart(container: &LayoutContainer, labels: &BTreeMap<String, String>) -> Option<Chart> {
+fn detect_chart(container: &TemplateContainer, labels: &BTreeMap<String, String>) -> Option<Chart> {
     let has_bitnami_path = container.volume_mounts.iter().any(|mount| {
         mount.mount_path.starts_with("/bitnami/mariadb")
             || mount.mount_path.starts_with("/opt/bitnami/")
@@ -344,7 +345,7 @@ fn detect_chart(container: &LayoutContainer, labels: &BTreeMap<String, String>) 
 const GALERA_GROUP_PORT: u16 = 4567;
 
 /// Lists the evidence that a container runs Galera, such as `port: 4567`.
-fn find_galera_evidence(container: &LayoutContainer) -> Vec<String> {
+fn find_galera_evidence(container: &TemplateContainer) -> Vec<String> {
     let port = container
         .ports
         .iter()
@@ -388,9 +389,9 @@ fn is_datadir(path: &str) -> bool {
 }
 
 /// Returns the kind of the volume `name`, and the name of its PVC if the pod template names one.
-fn volume_source(
+fn volume_source_and_pvc_name(
     name: &str,
-    volumes: &[LayoutVolume],
+    volumes: &[TemplateVolume],
     claim_templates: &[String],
 ) -> (VolumeSource, Option<String>) {
     if claim_templates.iter().any(|template| template == name) {
@@ -400,7 +401,7 @@ fn volume_source(
     let kind = volumes
         .iter()
         .find(|volume| volume.name == name)
-        .and_then(|volume| volume.kind.first_key_value());
+        .and_then(|volume| volume.source_by_kind.first_key_value());
     let text = |value: &Value, field: &str| value[field].as_str().map(str::to_owned);
     match kind.map(|(kind, value)| (kind.as_str(), value)) {
         Some(("persistentVolumeClaim", value)) => (VolumeSource::Claim, text(value, "claimName")),
@@ -420,7 +421,7 @@ fn volume_source(
 
 /// Lists the settings that make this container bootstrap a new Galera cluster at every start. Each
 /// entry says where the setting is, such as `args: --wsrep-new-cluster`.
-fn find_bootstrap_settings(container: &LayoutContainer) -> Vec<String> {
+fn find_bootstrap_settings(container: &TemplateContainer) -> Vec<String> {
     let words = container
         .command
         .iter()
@@ -432,7 +433,7 @@ fn find_bootstrap_settings(container: &LayoutContainer) -> Vec<String> {
 
     let in_env = container.env.iter().filter_map(|variable| {
         let value = variable.value.as_deref()?.trim();
-        let bootstraps = BOOTSTRAP_VARIABLES.contains(&variable.name.as_str())
+        let bootstraps = GALERA_BOOTSTRAP_ENV_VARS.contains(&variable.name.as_str())
             && ["yes", "true", "1"].contains(&value.to_ascii_lowercase().as_str());
         let switch = if bootstraps {
             Some(value)
@@ -445,10 +446,12 @@ fn find_bootstrap_settings(container: &LayoutContainer) -> Vec<String> {
     in_arguments.chain(in_env).collect()
 }
 
-const BOOTSTRAP_VARIABLES: [&str; 2] = ["MARIADB_GALERA_CLUSTER_BOOTSTRAP", "WSREP_NEW_CLUSTER"];
+const GALERA_BOOTSTRAP_ENV_VARS: [&str; 2] =
+    ["MARIADB_GALERA_CLUSTER_BOOTSTRAP", "WSREP_NEW_CLUSTER"];
 
 /// Finds an option that bootstraps a Galera cluster, such as `--wsrep-new-cluster`, in an argument
-/// or a script. Scripts that use the option only under a condition are ignored.
+/// or a script. A script that contains any condition is ignored, except for the `forceBootstrap`
+/// script of Bitnami's chart.
 fn find_bootstrap_option(text: &str) -> Option<&'static str> {
     // `forceBootstrap` of Bitnami's chart. Its condition only asks for the ordinal.
     const FORCED_BY_CHART: &str = "export MARIADB_GALERA_CLUSTER_BOOTSTRAP=yes";

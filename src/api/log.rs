@@ -20,7 +20,7 @@ const VERBOSITY_HEADERS: u8 = 7;
 const VERBOSITY_BODIES: u8 = 8;
 const VERBOSITY_FULL_BODIES: u8 = 9;
 /// The length at which logged bodies are truncated with `-v 8`, as in kubectl.
-const MAX_BODY_BYTES: usize = 1024;
+const MAX_LOGGED_BODY_BYTES: usize = 1024;
 const REDACTED: &str = "(not shown)";
 
 /// A callback that receives each log line.
@@ -29,34 +29,38 @@ type LogSink = dyn Fn(&str) + Send + Sync;
 /// The log of API requests: its verbosity, and where its lines go.
 #[derive(Clone, Default)]
 pub struct RequestLog {
-    level: u8,
+    verbosity: u8,
     /// Whether mutating requests are logged with their bodies, at every level (`--show-requests`).
-    should_log_changes: bool,
+    should_log_mutating_requests: bool,
     sink: Option<Arc<LogSink>>,
 }
 
 impl RequestLog {
     /// Creates a log that passes each line up to this verbosity to `sink`.
-    pub fn new(level: u8, sink: impl Fn(&str) + Send + Sync + 'static) -> Self {
+    pub fn new(verbosity: u8, sink: impl Fn(&str) + Send + Sync + 'static) -> Self {
         Self {
-            level,
-            should_log_changes: false,
+            verbosity,
+            should_log_mutating_requests: false,
             sink: Some(Arc::new(sink)),
         }
     }
 
     /// Returns this log with the logging of mutating requests turned on or off.
     #[must_use]
-    pub fn with_change_logging(self, should_log_changes: bool) -> Self {
+    pub fn with_change_logging(self, should_log_mutating_requests: bool) -> Self {
         Self {
-            should_log_changes,
+            should_log_mutating_requests,
             ..self
         }
     }
 
     /// Logs a mutating request that is about to be sent, if `--show-requests` is set.
     pub(super) fn log_change(&self, method: &str, address: &str, body: &Value) {
-        if let Some(sink) = self.sink.as_ref().filter(|_| self.should_log_changes) {
+        if let Some(sink) = self
+            .sink
+            .as_ref()
+            .filter(|_| self.should_log_mutating_requests)
+        {
             sink(&format!("{method} {address}"));
             sink(&format!("  {}", redacted_body(&body.to_string())));
         }
@@ -67,7 +71,7 @@ impl RequestLog {
     }
 
     fn write_line(&self, level: u8, line: impl FnOnce() -> String) {
-        if let Some(sink) = self.sink.as_ref().filter(|_| self.level >= level) {
+        if let Some(sink) = self.sink.as_ref().filter(|_| self.verbosity >= level) {
             sink(&line());
         }
     }
@@ -89,10 +93,10 @@ impl RequestLog {
     pub(super) fn log_body(&self, text: &str) {
         self.write_line(VERBOSITY_BODIES, || {
             let redacted = redacted_body(text);
-            let max_len = if self.level >= VERBOSITY_FULL_BODIES {
+            let max_len = if self.verbosity >= VERBOSITY_FULL_BODIES {
                 redacted.len()
             } else {
-                redacted.len().min(MAX_BODY_BYTES)
+                redacted.len().min(MAX_LOGGED_BODY_BYTES)
             };
             let end = (0..=max_len)
                 .rev()
@@ -111,14 +115,14 @@ impl RequestLog {
 
 impl fmt::Debug for RequestLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Log({})", self.level)
+        write!(f, "Log({})", self.verbosity)
     }
 }
 
 /// Only the level is compared: the sink makes no difference between two connections.
 impl PartialEq for RequestLog {
     fn eq(&self, other: &Self) -> bool {
-        self.level == other.level
+        self.verbosity == other.verbosity
     }
 }
 
@@ -168,7 +172,7 @@ fn redact_secrets(value: &mut Value) {
     }
 }
 
-/// Logs every request of a client to `server`, execs included.
+/// A tower layer that logs every request to the API server, including execs.
 #[derive(Clone)]
 pub(super) struct LogLayer {
     pub log: RequestLog,

@@ -59,8 +59,8 @@ const MAX_RETRIES: u32 = 10;
 /// A connection to one API server as one user. Clones share connections and credentials.
 #[derive(Clone)]
 pub struct Api {
-    clients: ClientProvider,
-    server: Arc<str>,
+    client_provider: ClientProvider,
+    server_address: Arc<str>,
     namespace: Arc<str>,
     request_timeout: Option<Duration>,
     log: RequestLog,
@@ -100,7 +100,7 @@ impl PodRef {
         Self {
             namespace: set.namespace.clone(),
             name: ordinal.pod_name(&set.name),
-            container: set.layout.server_container.clone(),
+            container: set.pod_layout.server_container.clone(),
         }
     }
 }
@@ -110,8 +110,9 @@ impl PodRef {
 struct ApiRequest<'a> {
     verb: &'static str,
     /// The path of the API group, such as `/api/v1` or `/apis/apps/v1`.
-    group: &'static str,
-    /// Plural name, with the sub-resource: `pods/exec`.
+    api_group_path: &'static str,
+    /// The plural name of the resource, followed by the subresource if there is one, such as
+    /// `pods/exec`.
     resource: &'static str,
     /// The namespace, or `None` for a cluster-wide request.
     namespace: Option<&'a str>,
@@ -122,7 +123,7 @@ impl ApiRequest<'_> {
     /// The permission that the request requires, as in `kubectl auth can-i VERB RESOURCE`.
     fn required_permission(&self) -> String {
         let api_group = self
-            .group
+            .api_group_path
             .strip_prefix("/apis/")
             .and_then(|group| group.split('/').next());
         let resource = api_group.map_or_else(
@@ -160,8 +161,8 @@ impl ApiRequest<'_> {
 
         let resource = self.resource.split('/').next().unwrap_or(self.resource);
         Ok(match self.namespace {
-            Some(namespace) => format!("{}/namespaces/{namespace}/{resource}", self.group),
-            None => format!("{}/{resource}", self.group),
+            Some(namespace) => format!("{}/namespaces/{namespace}/{resource}", self.api_group_path),
+            None => format!("{}/{resource}", self.api_group_path),
         })
     }
 }
@@ -201,7 +202,7 @@ impl Api {
     /// The address of the API server, for messages.
     #[must_use]
     pub fn server(&self) -> &str {
-        &self.server
+        &self.server_address
     }
 
     /// Prints a notice about upcoming requests to the request log, whatever the verbosity is.
@@ -222,7 +223,7 @@ impl Api {
     /// login may take longer than a request. If the renewal fails, the next request retries it and
     /// reports the error.
     async fn refresh_credential(&self) {
-        self.clients.active_client().await;
+        self.client_provider.active_client().await;
     }
 
     /// Replaces the credential if the API server has responded with 401, and returns whether to
@@ -237,7 +238,7 @@ impl Api {
             return Ok(false);
         }
 
-        self.clients
+        self.client_provider
             .replace_credential(used)
             .await
             .map_err(|plugin_error| ApiError::from_plugin_error(api_request, &plugin_error))
@@ -250,7 +251,7 @@ impl Api {
     ) -> Result<T, ApiError> {
         let request = Request::new(api_request.collection_path()?)
             .get(api_request.name.unwrap_or_default(), &GetParams::default());
-        self.send_for_json(api_request, request).await
+        self.send_and_parse_json(api_request, request).await
     }
 
     /// Reads one page of a list.
@@ -260,23 +261,24 @@ impl Api {
         params: &ListParams,
     ) -> Result<T, ApiError> {
         let request = Request::new(api_request.collection_path()?).list(params);
-        self.send_for_json(api_request, request).await
+        self.send_and_parse_json(api_request, request).await
     }
 
-    async fn send_for_json<T: DeserializeOwned>(
+    async fn send_and_parse_json<T: DeserializeOwned>(
         &self,
         api_request: &ApiRequest<'_>,
         request: Result<http::Request<Vec<u8>>, kube::core::request::Error>,
     ) -> Result<T, ApiError> {
-        let text = self.send_for_text(api_request, request).await?;
+        let text = self.send_and_read_text(api_request, request).await?;
         self.log.log_body(&text);
-        serde_json::from_str(&text)
-            .map_err(|problem| ApiError::invalid_response(api_request, &self.server, &problem))
+        serde_json::from_str(&text).map_err(|problem| {
+            ApiError::invalid_response(api_request, &self.server_address, &problem)
+        })
     }
 
     /// Sends a request and returns the body of the response. The body is kept out of the request
     /// log, because it may be a container log that contains secrets.
-    async fn send_for_text(
+    async fn send_and_read_text(
         &self,
         api_request: &ApiRequest<'_>,
         request: Result<http::Request<Vec<u8>>, kube::core::request::Error>,
@@ -284,12 +286,12 @@ impl Api {
         let request = request.map_err(|problem| {
             ApiError::from_kube(
                 api_request,
-                &self.server,
+                &self.server_address,
                 kube::Error::BuildRequest(problem),
             )
         })?;
 
-        let current = self.clients.active_client().await;
+        let current = self.client_provider.active_client().await;
         let response = self
             .send_with_retries(api_request, &current.client, &request)
             .await;
@@ -301,7 +303,7 @@ impl Api {
             return self
                 .send_with_retries(
                     api_request,
-                    &self.clients.active_client().await.client,
+                    &self.client_provider.active_client().await.client,
                     &request,
                 )
                 .await;
@@ -331,7 +333,7 @@ impl Api {
                     Ok(response) => response,
                     Err(_) => {
                         return Err(last_error.unwrap_or_else(|| {
-                            ApiError::timed_out(api_request, &self.server, limit)
+                            ApiError::timed_out(api_request, &self.server_address, limit)
                         }));
                     }
                 },
@@ -367,7 +369,7 @@ impl Api {
     ) -> Result<String, (ApiError, Option<Duration>)> {
         let to_error = |problem| {
             (
-                ApiError::from_kube(api_request, &self.server, problem),
+                ApiError::from_kube(api_request, &self.server_address, problem),
                 None,
             )
         };
@@ -390,7 +392,7 @@ impl Api {
         if status.is_client_error() || status.is_server_error() {
             let api_error = ApiError::from_status(
                 api_request,
-                &self.server,
+                &self.server_address,
                 status.as_u16(),
                 &error_message(&body),
             );

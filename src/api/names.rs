@@ -85,13 +85,13 @@ struct NameList {
 
 async fn list_object_names(
     api: &Api,
-    group: &'static str,
+    api_group_path: &'static str,
     resource: &'static str,
     scope: NamespaceScope<'_>,
 ) -> Result<Vec<String>, ApiError> {
     let api_request = ApiRequest {
         verb: "list",
-        group,
+        api_group_path,
         resource,
         namespace: scope.namespace(),
         name: None,
@@ -102,7 +102,7 @@ async fn list_object_names(
         request.headers_mut().insert(ACCEPT, ACCEPT_METADATA_ONLY);
     }
 
-    let list: NameList = api.send_for_json(&api_request, request).await?;
+    let list: NameList = api.send_and_parse_json(&api_request, request).await?;
     Ok(list
         .items
         .unwrap_or_default()

@@ -26,7 +26,7 @@ use super::{Api, raw};
 const CONCURRENT_READS: usize = 16;
 
 /// The `data` of ConfigMaps, by name.
-type ConfigMaps = BTreeMap<String, BTreeMap<String, String>>;
+type ConfigMapDataByName = BTreeMap<String, BTreeMap<String, String>>;
 
 /// Lists the workloads, pods and Services in the namespace of the StatefulSet `target`. Objects
 /// that the user has no permission to read are omitted.
@@ -88,7 +88,7 @@ fn runs_mariadb(set: &Value) -> bool {
 }
 
 /// Reads the ConfigMaps that the pod templates of these StatefulSets refer to.
-async fn read_config_maps(api: &Api, namespace: &str, sets: &[Value]) -> ConfigMaps {
+async fn read_config_maps(api: &Api, namespace: &str, sets: &[Value]) -> ConfigMapDataByName {
     let mut names = BTreeSet::new();
     for pod_spec in sets.iter().map(|set| &set["spec"]["template"]["spec"]) {
         let mounted = array_items(&pod_spec["volumes"]).flat_map(config_map_sources);
@@ -120,7 +120,7 @@ fn parse_workload(
     object: &Value,
     runs_mariadb: bool,
     namespace: &str,
-    config_maps: &ConfigMaps,
+    config_maps: &ConfigMapDataByName,
 ) -> Option<Workload> {
     let pod = object.pointer("/spec/template").unwrap_or(object);
     let pod_spec = &pod["spec"];
@@ -144,7 +144,7 @@ fn parse_workload(
     let role = if !(runs_mariadb && has_claims) && signs.any(|sign| mentions_arbitrator(&sign)) {
         WorkloadRole::Arbitrator
     } else if runs_mariadb {
-        WorkloadRole::Servers
+        WorkloadRole::DatabaseServers
     } else {
         return None;
     };
@@ -165,7 +165,7 @@ fn parse_workload(
 fn mounted_config_map_files(
     container: &Value,
     pod_spec: &Value,
-    config_maps: &ConfigMaps,
+    config_maps: &ConfigMapDataByName,
 ) -> Vec<String> {
     let mut files = Vec::new();
     for mount in array_items(&container["volumeMounts"]) {
@@ -198,7 +198,7 @@ fn mounted_config_map_files(
 fn container_environment(
     container: &Value,
     namespace: &str,
-    config_maps: &ConfigMaps,
+    config_maps: &ConfigMapDataByName,
 ) -> BTreeMap<String, String> {
     let mut environment = BTreeMap::new();
     for source in array_items(&container["envFrom"]) {

@@ -28,7 +28,7 @@ pub(super) const PAGE_SIZE: u32 = 500;
 /// selector of a StatefulSet may also match the pods of Jobs.
 const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 
-/// One namespace, or all.
+/// The namespaces that a request covers: a single one, or all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NamespaceScope<'a> {
     Namespace(&'a str),
@@ -89,7 +89,7 @@ impl OwnedPod {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupOwner {
     /// The uid of the backup object.
-    Uid(String),
+    BackupObjectUid(String),
     /// The name of the CronJob that owns the Job. mariadb-operator names the CronJob after its
     /// `Backup` object.
     CronJob(String),
@@ -100,7 +100,7 @@ impl BackupOwner {
     #[must_use]
     pub fn refers_to(&self, backup: &OperatorBackup) -> bool {
         match self {
-            Self::Uid(uid) => *uid == backup.uid,
+            Self::BackupObjectUid(uid) => *uid == backup.uid,
             Self::CronJob(name) => backup.kind == BackupKind::Logical && *name == backup.name,
         }
     }
@@ -155,13 +155,13 @@ pub async fn get_stateful_set(
                     FailureKind::NotFound,
                     format!("there is no StatefulSet {name} in namespace {namespace}"),
                 )
-                .hint("`kubectl mariadb status -A` shows every cluster you may see"),
+                .with_hint("`kubectl mariadb status -A` shows every cluster you may see"),
                 _ => api_error.into(),
             })?;
 
     found.into_model().ok_or_else(|| {
         Failure::new(FailureKind::NotFound, format!("the StatefulSet {name} in namespace {namespace} does not run MariaDB"))
-            .hint("no container of its pod template has a MariaDB image, starts mariadbd, or serves port 3306 from a data volume")
+            .with_hint("no container of its pod template has a MariaDB image, starts mariadbd, or serves port 3306 from a data volume")
     })
 }
 
@@ -203,7 +203,7 @@ pub async fn list_stateful_sets(
 const fn stateful_set_request<'a>(verb: &'static str, scope: NamespaceScope<'a>) -> ApiRequest<'a> {
     ApiRequest {
         verb,
-        group: "/apis/apps/v1",
+        api_group_path: "/apis/apps/v1",
         resource: "statefulsets",
         namespace: scope.namespace(),
         name: None,
@@ -211,13 +211,13 @@ const fn stateful_set_request<'a>(verb: &'static str, scope: NamespaceScope<'a>)
 }
 
 pub(super) const fn list_request<'a>(
-    group: &'static str,
+    api_group_path: &'static str,
     resource: &'static str,
     scope: NamespaceScope<'a>,
 ) -> ApiRequest<'a> {
     ApiRequest {
         verb: "list",
-        group,
+        api_group_path,
         resource,
         namespace: scope.namespace(),
         name: None,
@@ -268,9 +268,11 @@ pub async fn list_endpoint_slices(
     )
 }
 
-/// The reasons of Kubernetes events that occur in normal operation, and are therefore filtered out.
-/// Filtering by type would lose the kubelet's `Killing` event, which is of type Normal but shows
-/// which probe ended a container. A field selector has no "or" to add that event back.
+/// The reasons of Kubernetes events that occur in normal operation. Events with these reasons are
+/// filtered out.
+///
+/// Filtering by type instead would lose the kubelet's `Killing` event, which is of type Normal but
+/// shows which probe ended a container. A field selector has no "or" to add that event back.
 const ROUTINE_EVENT_REASONS: [&str; 16] = [
     "Completed",
     "Created",
@@ -318,7 +320,7 @@ pub async fn list_events(api: &Api, scope: NamespaceScope<'_>) -> Fact<ByNamespa
 /// Whether an event is about the StatefulSet, one of its pods or one of its PVCs.
 #[must_use]
 pub fn is_event_about_set(event: &Event, set: &StatefulSet) -> bool {
-    let name = event.object.rsplit('/').next().unwrap_or_default();
+    let name = event.involved_object.rsplit('/').next().unwrap_or_default();
     name == set.name
         || Ordinal::from_pod_name(&set.name, name).is_some()
         || set.ordinal_of_claim(name).is_some()
@@ -344,7 +346,7 @@ pub async fn get_nodes(api: &Api, names: impl IntoIterator<Item = &str>) -> Fact
     let gets = names.into_iter().map(|name| async move {
         let api_request = ApiRequest {
             verb: "get",
-            group: "/api/v1",
+            api_group_path: "/api/v1",
             resource: "nodes",
             namespace: None,
             name: Some(name),
@@ -365,7 +367,7 @@ pub async fn get_nodes(api: &Api, names: impl IntoIterator<Item = &str>) -> Fact
 
 /// Reads a `MariaDB` object of mariadb-operator; `None` if it does not exist or its API group is
 /// not served.
-pub async fn get_operator_view(
+pub async fn get_mariadb_object(
     api: &Api,
     group: OperatorApiGroup,
     namespace: &str,
@@ -373,7 +375,7 @@ pub async fn get_operator_view(
 ) -> Fact<Option<MariaDbObject>> {
     let api_request = ApiRequest {
         verb: "get",
-        group: operator_group_path(group),
+        api_group_path: operator_group_path(group),
         resource: "mariadbs",
         namespace: Some(namespace),
         name: Some(name),
@@ -387,7 +389,7 @@ pub async fn get_operator_view(
 }
 
 /// Lists the `MariaDB` objects of one API group, by namespace. Empty if the group is not served.
-pub async fn list_operator_views(
+pub async fn list_mariadb_objects(
     api: &Api,
     group: OperatorApiGroup,
     scope: NamespaceScope<'_>,
@@ -398,7 +400,7 @@ pub async fn list_operator_views(
         ListParams::default(),
     )
     .await;
-    convert_and_group_by_namespace(empty_if_not_served(found), |object: raw::RawMariaDb| {
+    convert_and_group_by_namespace(empty_if_not_found(found), |object: raw::RawMariaDb| {
         let view = object.into_model(group);
         Some((view.namespace.clone(), view))
     })
@@ -420,7 +422,7 @@ pub async fn list_backups(
     )
     .await;
     convert_and_group_by_namespace(
-        empty_if_not_served(found),
+        empty_if_not_found(found),
         |object: raw::RawOperatorBackup| object.into_model(kind),
     )
 }
@@ -436,7 +438,7 @@ pub fn parse_operator_backup(
     object.into_model(kind).map(|(_, (_, backup))| backup)
 }
 
-/// Lists the Jobs of the operator's backups, grouped by namespace.
+/// Lists the Jobs that run backups of mariadb-operator, grouped by namespace.
 pub async fn list_backup_runs(
     api: &Api,
     scope: NamespaceScope<'_>,
@@ -460,7 +462,7 @@ pub(super) const fn operator_group_path(group: OperatorApiGroup) -> &'static str
 }
 
 /// Turns a 404 into an empty list: a kind that the API server does not know has no objects.
-fn empty_if_not_served<T>(found: Result<Vec<T>, ApiError>) -> Result<Vec<T>, ApiError> {
+fn empty_if_not_found<T>(found: Result<Vec<T>, ApiError>) -> Result<Vec<T>, ApiError> {
     match found {
         Err(api_error) if api_error.kind == FailureKind::NotFound => Ok(Vec::new()),
         found => found,
@@ -555,7 +557,7 @@ async fn read_all_pages<T: DeserializeOwned>(
 pub async fn get_pod(api: &Api, namespace: &str, name: &str) -> Result<Option<Pod>, Failure> {
     let api_request = ApiRequest {
         verb: "get",
-        group: "/api/v1",
+        api_group_path: "/api/v1",
         resource: "pods",
         namespace: Some(namespace),
         name: Some(name),

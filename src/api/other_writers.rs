@@ -13,8 +13,9 @@ use crate::model::other_controllers::{Autoscaler, OtherControllers};
 use super::writes::{ResourceKind, read_object};
 use super::{Api, ApiRequest, objects};
 
-const HPA_RESOURCE: (&str, &str) = ("/apis/autoscaling/v2", "horizontalpodautoscalers");
-const VPA_RESOURCE: (&str, &str) = ("/apis/autoscaling.k8s.io/v1", "verticalpodautoscalers");
+const HPA_GROUP_AND_RESOURCE: (&str, &str) = ("/apis/autoscaling/v2", "horizontalpodautoscalers");
+const VPA_GROUP_AND_RESOURCE: (&str, &str) =
+    ("/apis/autoscaling.k8s.io/v1", "verticalpodautoscalers");
 
 #[derive(Deserialize)]
 struct RawAutoscaler {
@@ -60,10 +61,10 @@ pub async fn find_other_controllers(api: &Api, namespace: &str, set: &Value) -> 
     let helm_release = text(&metadata["annotations"]["meta.helm.sh/release-name"]);
     let name = metadata["name"].as_str().unwrap_or_default();
 
-    let horizontal = list_autoscalers(api, namespace, HPA_RESOURCE, |scaler| {
+    let horizontal = list_autoscalers(api, namespace, HPA_GROUP_AND_RESOURCE, |scaler| {
         scaler.into_horizontal_autoscaler(name)
     });
-    let vertical = list_autoscalers(api, namespace, VPA_RESOURCE, |scaler| {
+    let vertical = list_autoscalers(api, namespace, VPA_GROUP_AND_RESOURCE, |scaler| {
         scaler.into_vertical_autoscaler(name)
     });
     let (horizontal_autoscalers, vertical_autoscalers, owner) = futures::future::join3(
@@ -73,9 +74,9 @@ pub async fn find_other_controllers(api: &Api, namespace: &str, set: &Value) -> 
     )
     .await;
 
-    let gitops = detect_gitops(metadata).or_else(|| detect_gitops(&owner?["metadata"]));
+    let gitops_owner = detect_gitops(metadata).or_else(|| detect_gitops(&owner?["metadata"]));
     OtherControllers {
-        gitops,
+        gitops_owner,
         is_gitops_paused: false,
         helm_release,
         horizontal_autoscalers,
@@ -116,7 +117,7 @@ async fn list_autoscalers(
 ) -> Fact<Vec<Autoscaler>> {
     let api_request = ApiRequest {
         verb: "list",
-        group: kind.0,
+        api_group_path: kind.0,
         resource: kind.1,
         namespace: Some(namespace),
         name: None,

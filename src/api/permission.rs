@@ -5,8 +5,8 @@ use std::fmt;
 use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
 
-/// An error that a missing permission may have caused. That cause has its own exit code, and a step
-/// that fails for it is not retried.
+/// An error that can tell whether it was caused by a missing RBAC permission. A missing permission
+/// has its own exit code, and a step that fails for that reason is not retried.
 pub trait MayBeForbidden: fmt::Display {
     /// The permission that the user lacks, as `kubectl auth can-i` names it.
     fn missing_permission(&self) -> Option<&str>;

@@ -21,7 +21,8 @@ const MAX_LOG_BYTES: u64 = 4 << 20;
 /// identifies the error, because the response has status 200.
 const MISSING_LOG_PREFIX: &str = "unable to retrieve container logs for ";
 
-/// Which part of a container's logs.
+/// Selects which log of a container to read: the latest one, the previous one, or the lines since a
+/// given time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogPart {
     /// The log of the container's current run, or of its last run if it is stopped.
@@ -37,7 +38,7 @@ pub enum LogPart {
 pub async fn read_log_tail(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -> Fact<String> {
     let api_request = ApiRequest {
         verb: "get",
-        group: "/api/v1",
+        api_group_path: "/api/v1",
         resource: "pods/log",
         namespace: Some(&pod.namespace),
         name: Some(&pod.name),
@@ -60,7 +61,7 @@ pub async fn read_log_tail(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -
         let request = request.map_err(|problem| {
             ApiError::from_kube(
                 &api_request,
-                &api.server,
+                &api.server_address,
                 kube::Error::BuildRequest(problem),
             )
         })?;
@@ -68,7 +69,7 @@ pub async fn read_log_tail(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -
         let limit = api.request_timeout.unwrap_or(Duration::MAX);
         timeout(limit, read_log_bytes(api, &api_request, request))
             .await
-            .map_err(|_| ApiError::timed_out(&api_request, &api.server, limit))?
+            .map_err(|_| ApiError::timed_out(&api_request, &api.server_address, limit))?
     };
 
     match log.await {
@@ -85,17 +86,18 @@ async fn read_log_bytes(
     request: http::Request<Vec<u8>>,
 ) -> Result<Vec<u8>, ApiError> {
     let body = api
-        .clients
+        .client_provider
         .active_client()
         .await
         .client
         .request_stream(request)
         .await;
-    let body = body.map_err(|problem| ApiError::from_kube(api_request, &api.server, problem))?;
+    let body =
+        body.map_err(|problem| ApiError::from_kube(api_request, &api.server_address, problem))?;
 
     let mut bytes = Vec::new();
     let read = body.take(MAX_LOG_BYTES).read_to_end(&mut bytes).await;
-    read.map_err(|problem| ApiError::from_io_error(api_request, &api.server, &problem))?;
+    read.map_err(|problem| ApiError::from_io_error(api_request, &api.server_address, &problem))?;
     Ok(bytes)
 }
 

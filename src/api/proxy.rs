@@ -11,10 +11,11 @@ use http::Uri;
 
 use crate::failure::{Failure, FailureKind};
 
-/// The proxy for `server`: `proxy-url` of the cluster, else the one in the environment.
+/// Chooses the proxy for connections to `server`. The kubeconfig's `proxy-url` takes precedence
+/// over the environment variables.
 ///
 /// # Errors
-/// The address of the proxy is no URL, or has a scheme that is not supported.
+/// The address of the proxy is not a URL, or has an unsupported scheme.
 pub fn choose_proxy(
     server: &Uri,
     configured: Option<&str>,
@@ -35,7 +36,7 @@ pub fn choose_proxy(
     };
 
     let excluded = first_nonempty_var(env, &["NO_PROXY", "no_proxy"]).map_or("", |(_, list)| list);
-    if is_excluded(server, excluded) {
+    if is_excluded_from_proxy(server, excluded) {
         Ok(None)
     } else {
         parse_proxy_url(name, text).map(Some)
@@ -77,7 +78,7 @@ fn parse_proxy_url(source: &str, text: &str) -> Result<Uri, Failure> {
         FailureKind::Usage,
         format!("the proxy {redacted_url:?} ({source}) is of a kind that is not supported"),
     )
-    .hint("use a proxy whose URL begins with http://, https:// or socks5://"))
+    .with_hint("use a proxy whose URL begins with http://, https:// or socks5://"))
 }
 
 fn redact_userinfo(text: &str) -> String {
@@ -92,7 +93,7 @@ fn redact_userinfo(text: &str) -> String {
 
 /// Whether the `NO_PROXY` list excludes `server` from the proxy. Loopback addresses are always
 /// excluded.
-fn is_excluded(server: &Uri, list: &str) -> bool {
+fn is_excluded_from_proxy(server: &Uri, list: &str) -> bool {
     let host = server
         .host()
         .unwrap_or_default()
@@ -118,12 +119,12 @@ fn is_excluded(server: &Uri, list: &str) -> bool {
         .filter(|item| !item.is_empty())
         .any(|item| match address {
             _ if item == "*" => true,
-            Some(address) => address_matches(address, port, &item),
-            None => name_matches(&host, port, &item),
+            Some(address) => ip_matches_no_proxy_item(address, port, &item),
+            None => host_matches_no_proxy_item(&host, port, &item),
         })
 }
 
-fn address_matches(address: IpAddr, port: u16, item: &str) -> bool {
+fn ip_matches_no_proxy_item(address: IpAddr, port: u16, item: &str) -> bool {
     if let Some((network, bits)) = item.split_once('/') {
         return match (network.parse(), bits.parse()) {
             (Ok(network), Ok(bits)) => is_in_network(address, network, bits),
@@ -151,7 +152,7 @@ fn is_in_network(address: IpAddr, network: IpAddr, bits: u32) -> bool {
 
 /// Whether a `NO_PROXY` item matches a host name. `example.com` matches the name and all
 /// subdomains, `.example.com` and `*.example.com` only subdomains.
-fn name_matches(host: &str, port: u16, item: &str) -> bool {
+fn host_matches_no_proxy_item(host: &str, port: u16, item: &str) -> bool {
     let (item, item_port) = split_port(item);
     if item_port.is_some_and(|item_port| item_port != port) {
         return false;

@@ -23,7 +23,7 @@ pub(super) struct ObjectMetadata {
     deletion_timestamp: Option<Timestamp>,
     deletion_grace_period_seconds: Option<i64>,
     labels: BTreeMap<String, String>,
-    annotations: KnownAnnotations,
+    annotations: RelevantAnnotations,
     owner_references: Vec<OwnerReference>,
     finalizers: Vec<String>,
 }
@@ -31,7 +31,7 @@ pub(super) struct ObjectMetadata {
 /// The annotations that this program reads.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct KnownAnnotations {
+struct RelevantAnnotations {
     #[serde(rename = "kubectl-mariadb/copy-succeeded")]
     backup_copy_succeeded_at: Option<String>,
     #[serde(rename = "volume.kubernetes.io/selected-node")]
@@ -63,7 +63,7 @@ struct OwnerReference {
 }
 
 impl ObjectMetadata {
-    fn take_controller(&mut self) -> Option<model::ControllerRef> {
+    fn take_controller_reference(&mut self) -> Option<model::ControllerRef> {
         let owner = std::mem::take(&mut self.owner_references)
             .into_iter()
             .find(|owner| owner.controller)?;
@@ -160,12 +160,13 @@ impl RawStatefulSet {
             spec,
             status,
         } = self;
-        let claim_templates: Vec<String> = spec
+        let claim_template_names: Vec<String> = spec
             .volume_claim_templates
             .iter()
             .map(|claim| claim.name().to_owned())
             .collect();
-        let layout = layout::detect_layout(&spec.template, &claim_templates, &metadata.labels)?;
+        let pod_layout =
+            layout::detect_layout(&spec.template, &claim_template_names, &metadata.labels)?;
 
         let omitted_fields = model::OmittedSpecFields {
             omits_ordinals: spec.ordinals.is_none(),
@@ -187,7 +188,7 @@ impl RawStatefulSet {
         let is_parallel = spec.pod_management_policy == "Parallel";
 
         Some(model::StatefulSet {
-            owner: metadata.take_controller(),
+            owner: metadata.take_controller_reference(),
             name: metadata.name,
             namespace: metadata.namespace,
             uid: metadata.uid,
@@ -215,8 +216,8 @@ impl RawStatefulSet {
                 == "Delete",
             service_name: spec.service_name,
             selector: spec.selector.match_labels,
-            claim_templates,
-            layout,
+            claim_template_names,
+            pod_layout,
         })
     }
 }
@@ -268,7 +269,7 @@ impl RawMemberClaim {
             access_modes: spec.access_modes,
             volume_name: spec.volume_name.filter(|name| !name.is_empty()),
             selected_node: metadata.annotations.selected_node,
-            is_local: None,
+            is_node_local: None,
             provisioner: metadata.annotations.provisioner,
         };
         Some((metadata.namespace, claim))
@@ -332,7 +333,7 @@ impl RawNode {
             .conditions
             .iter()
             .find(|condition| condition.r#type == "Ready");
-        let ready = match ready.map(|condition| (condition.status.as_str(), condition)) {
+        let readiness = match ready.map(|condition| (condition.status.as_str(), condition)) {
             Some(("True", _)) => model::NodeReady::Yes,
             Some(("False", condition)) => model::NodeReady::No(condition.description()),
             Some((_, condition)) => model::NodeReady::Unresponsive {
@@ -352,7 +353,7 @@ impl RawNode {
         let zone = self.metadata.labels.get(model::ZONE_LABEL).cloned();
 
         model::Node {
-            ready,
+            readiness,
             zone,
             is_cordoned: self.spec.unschedulable,
             taints: taints.collect(),
@@ -470,14 +471,14 @@ impl RawEndpointSlice {
     /// Converts to the model type, with its namespace; `None` if the slice belongs to no Service.
     pub(super) fn into_model(mut self) -> Option<(String, model::EndpointSlice)> {
         let service = self.metadata.labels.remove("kubernetes.io/service-name")?;
-        let mut endpoints = BTreeMap::new();
-        let mut manual_addresses = BTreeMap::new();
+        let mut is_ready_by_pod = BTreeMap::new();
+        let mut is_ready_by_manual_address = BTreeMap::new();
         for endpoint in self.endpoints.unwrap_or_default() {
             // By the API's definition, an absent `ready` means true.
             let ready = endpoint.conditions.ready.unwrap_or(true);
             match endpoint.target_ref.filter(|target| target.kind == "Pod") {
-                Some(target) => drop(endpoints.insert(target.name, ready)),
-                None => manual_addresses.extend(
+                Some(target) => drop(is_ready_by_pod.insert(target.name, ready)),
+                None => is_ready_by_manual_address.extend(
                     endpoint
                         .addresses
                         .into_iter()
@@ -490,8 +491,8 @@ impl RawEndpointSlice {
             self.metadata.namespace,
             model::EndpointSlice {
                 service,
-                endpoints,
-                manual_addresses,
+                is_ready_by_pod,
+                is_ready_by_manual_address,
             },
         ))
     }
@@ -524,7 +525,7 @@ impl RawEvent {
     pub(super) fn into_model(self) -> Option<(String, model::Event)> {
         let series = self.series.as_ref();
         let event = model::Event {
-            object: format!(
+            involved_object: format!(
                 "{}/{}",
                 self.involved_object.kind, self.involved_object.name
             ),

@@ -20,7 +20,7 @@ use super::{Api, ApiRequest};
 /// The time limit for requesting the version of the API server.
 const VERSION_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a response counts as proof that the API server is reachable.
-const RESPONSE_VALIDITY: Duration = Duration::from_millis(500);
+const REACHABILITY_CACHE_TTL: Duration = Duration::from_millis(500);
 
 /// Tracks whether the API server is reachable. Clones share the state.
 #[derive(Clone)]
@@ -60,7 +60,7 @@ impl ApiReachability {
     /// failed request.
     pub async fn wait_until_reachable(&self) -> bool {
         let mut last_response_at = self.last_response_at.lock().await;
-        if last_response_at.is_some_and(|at| at.elapsed() < RESPONSE_VALIDITY) {
+        if last_response_at.is_some_and(|at| at.elapsed() < REACHABILITY_CACHE_TTL) {
             return false;
         }
 
@@ -92,7 +92,7 @@ impl ApiReachability {
     async fn ping(&self) -> Result<(), ApiError> {
         let api_request = ApiRequest {
             verb: "get",
-            group: "/version",
+            api_group_path: "/version",
             resource: "version",
             namespace: None,
             name: None,
@@ -101,12 +101,12 @@ impl ApiReachability {
         let request = request.map_err(|problem| {
             ApiError::from_kube(
                 &api_request,
-                &self.api.server,
+                &self.api.server_address,
                 kube::Error::BuildRequest(problem),
             )
         })?;
 
-        let client = self.api.clients.active_client().await.client;
+        let client = self.api.client_provider.active_client().await.client;
         let limit = self
             .api
             .request_timeout
@@ -114,11 +114,11 @@ impl ApiReachability {
                 limit.min(VERSION_REQUEST_TIMEOUT)
             });
         let response = timeout(limit, client.request_text(request)).await;
-        let response =
-            response.map_err(|_| ApiError::timed_out(&api_request, &self.api.server, limit))?;
+        let response = response
+            .map_err(|_| ApiError::timed_out(&api_request, &self.api.server_address, limit))?;
 
         match response
-            .map_err(|problem| ApiError::from_kube(&api_request, &self.api.server, problem))
+            .map_err(|problem| ApiError::from_kube(&api_request, &self.api.server_address, problem))
         {
             Err(api_error)
                 if api_error.kind == FailureKind::Unreachable || api_error.was_never_sent =>

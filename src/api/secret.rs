@@ -18,11 +18,13 @@ struct RawSecret {
     data: BTreeMap<String, String>,
 }
 
-/// Adds the password from the Secret that `--password-from` names, if any, to the connection.
+/// Reads the database password from the Secret that `--password-from` names, and returns `api` with
+/// that password. Without the flag, `api` is returned unchanged.
 ///
 /// # Errors
-/// `-A` is set, so the namespace of the Secret is unknown; or the Secret does not exist, cannot be
-/// read, or has no password under that key. The message never contains the password.
+/// The Secret does not exist, cannot be read, or has no password under that key. `-A` is an error
+/// too, because it leaves the namespace of the Secret unknown. The message never contains the
+/// password.
 pub async fn with_password_from_secret(
     api: Api,
     key: Option<&SecretKey>,
@@ -63,7 +65,7 @@ async fn read_base64_value(api: &Api, key: &SecretKey, named_by: &str) -> Result
     let namespace = api.namespace().to_owned();
     let api_request = ApiRequest {
         verb: "get",
-        group: "/api/v1",
+        api_group_path: "/api/v1",
         resource: "secrets",
         namespace: Some(&namespace),
         name: Some(&key.name),
@@ -77,7 +79,7 @@ async fn read_base64_value(api: &Api, key: &SecretKey, named_by: &str) -> Result
                     key.name
                 );
                 Failure::new(FailureKind::NotFound, message)
-                    .hint("`kubectl get secrets` lists them; -n names another namespace")
+                    .with_hint("`kubectl get secrets` lists them; -n names another namespace")
             }
             _ => api_error.into(),
         },

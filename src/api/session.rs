@@ -14,25 +14,25 @@ use super::{Api, PodRef};
 /// is treated as a failure.
 const MAX_SAMPLE_BYTES: usize = 8 << 20;
 
-/// An open exec. Dropping it closes the connection, and so the stdin of the command.
+/// A long-running exec that prints a sample of the pod's state on each request. Dropping it closes
+/// the connection, which also closes the command's stdin.
 pub struct ExecSession {
     channel: ExecChannel,
-    /// The line that ends each sample.
-    sentinel: String,
+    end_of_sample_line: String,
     stdout: Vec<u8>,
     stderr: Vec<u8>,
-    /// Whether a sample was abandoned before its end. The next output would then belong to that
-    /// sample instead of a new one.
+    /// Whether a request was abandoned before its output was read completely. The session is then
+    /// unusable, because the remaining output would be mistaken for the next response.
     is_out_of_sync: bool,
 }
 
-/// How far stdout has been searched for the sentinel line.
+/// The progress of a search through buffered stdout for the line that marks the end of a sample.
 #[derive(Default)]
 struct SentinelSearch {
-    /// The beginning of the current line.
+    /// The offset in the stdout buffer at which the current line begins.
     line_start: usize,
     /// The offset up to which the current line is known to contain no newline.
-    searched_to: usize,
+    next_search_offset: usize,
 }
 
 impl ExecSession {
@@ -66,7 +66,7 @@ impl ExecSession {
             .map_err(|_| Why::TimedOut(limit))??;
         Ok(Self {
             channel,
-            sentinel: sentinel.to_owned(),
+            end_of_sample_line: sentinel.to_owned(),
             stdout: Vec::new(),
             stderr: Vec::new(),
             is_out_of_sync: false,
@@ -110,11 +110,11 @@ impl ExecSession {
             match self.channel.next_message().await {
                 Ok(ExecMessage::Stdout(bytes)) => self.stdout.extend_from_slice(&bytes),
                 Ok(ExecMessage::Stderr(bytes)) => self.stderr.extend_from_slice(&bytes),
-                Ok(ExecMessage::Ended(ExecFinalStatus::Exited(code))) => {
+                Ok(ExecMessage::FinalStatus(ExecFinalStatus::Exited(code))) => {
                     return Err(self
                         .failure_with_stderr(&format!("the command ended with exit code {code}")));
                 }
-                Ok(ExecMessage::Ended(ExecFinalStatus::Error { message, .. })) => {
+                Ok(ExecMessage::FinalStatus(ExecFinalStatus::Error { message, .. })) => {
                     return Err(classify_exec_error(message));
                 }
                 Err(reason) => return Err(self.failure_with_stderr(&reason.to_string())),
@@ -127,15 +127,16 @@ impl ExecSession {
         }
     }
 
-    /// Removes the next sample from the buffer and returns it, if it is complete. Otherwise
-    /// `search` is updated to where the search for its last line continues.
+    /// Removes the next sample from the stdout buffer, and returns it. Returns `None` if the sample
+    /// is still incomplete; `search` then records where to continue looking for its end.
     fn take_sample(&mut self, search: &mut SentinelSearch) -> Option<Vec<u8>> {
-        while let Some(length) = self.stdout[search.searched_to..]
+        while let Some(length) = self.stdout[search.next_search_offset..]
             .iter()
             .position(|byte| *byte == b'\n')
         {
-            let line_end = search.searched_to + length;
-            let is_sentinel = &self.stdout[search.line_start..line_end] == self.sentinel.as_bytes();
+            let line_end = search.next_search_offset + length;
+            let is_sentinel =
+                &self.stdout[search.line_start..line_end] == self.end_of_sample_line.as_bytes();
             if is_sentinel {
                 let rest = self.stdout.split_off(line_end + 1);
                 let mut sample = std::mem::replace(&mut self.stdout, rest);
@@ -144,11 +145,11 @@ impl ExecSession {
             }
             *search = SentinelSearch {
                 line_start: line_end + 1,
-                searched_to: line_end + 1,
+                next_search_offset: line_end + 1,
             };
         }
 
-        search.searched_to = self.stdout.len();
+        search.next_search_offset = self.stdout.len();
         None
     }
 

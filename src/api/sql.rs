@@ -77,7 +77,7 @@ fn unescape_field(field: &str) -> String {
 #[must_use]
 pub fn missing_client_reason() -> Why {
     let message = "the container has neither the mariadb nor the mysql client".into();
-    Why::NoSql {
+    Why::SqlUnavailable {
         obstacle: SqlObstacle::NoClient,
         message,
     }
@@ -129,7 +129,7 @@ pub fn client_failure_reason(exit_code: Option<i32>, stderr: &str) -> Why {
         _ => return Why::Failed(format!("the server reports {line}")),
     };
 
-    Why::NoSql {
+    Why::SqlUnavailable {
         obstacle,
         message: format!("{cause} ({line})"),
     }
@@ -166,7 +166,7 @@ fn exit_code_reason(exit_code: Option<i32>, stderr: &str) -> Why {
 
     match exit_code {
         // `timeout` ends the client with 124; a shell reports a killed one as 128 + signal.
-        124 | 137 | 143 => Why::NoSql {
+        124 | 137 | 143 => Why::SqlUnavailable {
             obstacle: SqlObstacle::Unresponsive,
             message: "the server accepts the connection, but does not respond within 2.5s".into(),
         },

@@ -24,7 +24,7 @@ mod error;
 pub use error::{FileTransferError, TransferError};
 
 /// The prefix of the lines in which a script reports values to this program.
-const REPORT_PREFIX: &str = "kubectl-mariadb: ";
+const SCRIPT_REPORT_LINE_PREFIX: &str = "kubectl-mariadb: ";
 /// How long a transfer may go without any output. The scripts print a dot every 15 s to show that
 /// they are alive.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -64,10 +64,10 @@ pub async fn receive_file(
                 on_data(&bytes).await.map_err(FileTransferError::Local)?;
             }
             ExecMessage::Stderr(bytes) => stderr.push(&bytes),
-            ExecMessage::Ended(_) if stderr.reported_value("sent").is_some() => {
-                return Err(TransferError::EndLost.into());
+            ExecMessage::FinalStatus(_) if stderr.reported_value("sent").is_some() => {
+                return Err(TransferError::Truncated.into());
             }
-            ExecMessage::Ended(end) => return Err(stderr.failure_reason(end).into()),
+            ExecMessage::FinalStatus(end) => return Err(stderr.failure_reason(end).into()),
         }
 
         if stderr
@@ -98,7 +98,7 @@ pub async fn send_file(
     file: &mut dyn Read,
     done_line: &str,
 ) -> Result<(), FileTransferError> {
-    let mut exec = start_script(api, pod, &format!("{REPORT_FAILURE_TRAP}\n{script}")).await?;
+    let mut exec = start_script(api, pod, &format!("{PRINT_EXIT_CODE_TRAP}\n{script}")).await?;
     let mut buffer = vec![0; READ_BUFFER_BYTES];
     let mut stderr = ScriptStderr::default();
     let mut stdout = String::new();
@@ -120,7 +120,7 @@ pub async fn send_file(
             },
             Some(ExecMessage::Stdout(bytes)) => stdout.push_str(&String::from_utf8_lossy(&bytes)),
             Some(ExecMessage::Stderr(bytes)) => stderr.push(&bytes),
-            Some(ExecMessage::Ended(end)) => return Err(stderr.failure_reason(end).into()),
+            Some(ExecMessage::FinalStatus(end)) => return Err(stderr.failure_reason(end).into()),
         }
 
         if let Some(code) = stderr
@@ -137,7 +137,7 @@ pub async fn send_file(
 
 /// A shell trap that makes a failing script print its exit code. It is needed because the exec does
 /// not report the end of a script that leaves input unread.
-pub(super) const REPORT_FAILURE_TRAP: &str =
+pub(super) const PRINT_EXIT_CODE_TRAP: &str =
     r#"trap 'code=$?; [ $code = 0 ] || echo "kubectl-mariadb: exit $code" >&2' EXIT"#;
 
 pub(super) async fn start_script(
@@ -148,7 +148,7 @@ pub(super) async fn start_script(
     api.refresh_credential().await;
     let channel = match ExecChannel::open(api, pod, &SCRIPT_LOADER_ARGV).await {
         Ok(channel) => channel,
-        Err(error) if error.has_not_run => return Err(TransferError::NotRun(error.why)),
+        Err(error) if error.is_certain_nothing_ran => return Err(TransferError::NotRun(error.why)),
         Err(error) => return Err(TransferError::MayHaveRun(error.why)),
     };
 
@@ -196,8 +196,8 @@ impl ScriptStderr {
             ExecFinalStatus::Exited(code) => code,
             ExecFinalStatus::Error {
                 message,
-                has_not_run,
-            } => return TransferError::from_exec_message(message, has_not_run),
+                is_certain_nothing_ran,
+            } => return TransferError::from_exec_message(message, is_certain_nothing_ran),
         };
 
         let lines: Vec<&str> = self
@@ -232,7 +232,7 @@ pub fn find_reported_cause(stderr: &str) -> Option<&str> {
 #[must_use]
 pub fn find_reported_value<'a>(stderr: &'a str, name: &str) -> Option<&'a str> {
     stderr.lines().find_map(|line| {
-        line.strip_prefix(REPORT_PREFIX)?
+        line.strip_prefix(SCRIPT_REPORT_LINE_PREFIX)?
             .strip_prefix(name)?
             .strip_prefix(' ')
     })

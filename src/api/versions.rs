@@ -24,7 +24,7 @@ struct ApiServerVersion {
 pub async fn get_kubernetes_version(api: &Api) -> Fact<String> {
     let api_request = ApiRequest {
         verb: "get",
-        group: "",
+        api_group_path: "",
         resource: "version",
         namespace: None,
         name: None,
@@ -34,7 +34,7 @@ pub async fn get_kubernetes_version(api: &Api) -> Fact<String> {
         .map_err(kube::core::request::Error::BuildRequest);
 
     let response = api
-        .send_for_json::<ApiServerVersion>(&api_request, request)
+        .send_and_parse_json::<ApiServerVersion>(&api_request, request)
         .await;
     Fact::from(
         response

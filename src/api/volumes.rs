@@ -114,7 +114,7 @@ impl RawClaim {
 }
 
 /// Lists the PVCs of each namespace, sorted by name.
-pub async fn list_volumes_by_namespace(
+pub async fn list_pvc_details_by_namespace(
     api: &Api,
     scope: NamespaceScope<'_>,
 ) -> Fact<ByNamespace<PvcDetails>> {
@@ -137,15 +137,15 @@ pub async fn list_volumes_by_namespace(
 }
 
 /// Lists the PVCs of one namespace, sorted by name.
-pub async fn list_volumes(api: &Api, namespace: &str) -> Fact<Vec<PvcDetails>> {
-    list_volumes_by_namespace(api, NamespaceScope::Namespace(namespace))
+pub async fn list_pvc_details(api: &Api, namespace: &str) -> Fact<Vec<PvcDetails>> {
+    list_pvc_details_by_namespace(api, NamespaceScope::Namespace(namespace))
         .await
         .map(|mut found| found.remove(namespace).unwrap_or_default())
 }
 
 /// Lists, by namespace and PVC, the names of the pods that mount each PVC. Pods that have ended are
 /// ignored.
-pub async fn list_mounts_by_namespace(
+pub async fn list_pvc_mounts_by_namespace(
     api: &Api,
     scope: NamespaceScope<'_>,
 ) -> Fact<BTreeMap<String, PodsByPvc>> {
@@ -180,8 +180,8 @@ pub async fn list_mounts_by_namespace(
 }
 
 /// The names of the pods that mount each PVC of one namespace.
-pub async fn list_mounts(api: &Api, namespace: &str) -> Fact<PodsByPvc> {
-    list_mounts_by_namespace(api, NamespaceScope::Namespace(namespace))
+pub async fn list_pods_by_mounted_pvc(api: &Api, namespace: &str) -> Fact<PodsByPvc> {
+    list_pvc_mounts_by_namespace(api, NamespaceScope::Namespace(namespace))
         .await
         .map(|mut found| found.remove(namespace).unwrap_or_default())
 }
@@ -221,7 +221,7 @@ struct RawStorageClass {
 pub async fn get_storage_class(api: &Api, name: &str) -> Fact<Option<StorageClass>> {
     let api_request = ApiRequest {
         verb: "get",
-        group: "/apis/storage.k8s.io/v1",
+        api_group_path: "/apis/storage.k8s.io/v1",
         resource: "storageclasses",
         namespace: None,
         name: Some(name),
@@ -257,7 +257,7 @@ pub async fn get_reclaim_policies(
     let gets = names.into_iter().map(|name| async move {
         let api_request = ApiRequest {
             verb: "get",
-            group: "/api/v1",
+            api_group_path: "/api/v1",
             resource: "persistentvolumes",
             namespace: None,
             name: Some(name),

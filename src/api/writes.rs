@@ -15,7 +15,7 @@ use super::objects::{list_objects, operator_group_path};
 use super::permission::MayBeForbidden;
 use super::{Api, ApiRequest, raw};
 
-/// The field manager of all changes.
+/// The `fieldManager` name under which Kubernetes records this program's changes to objects.
 const FIELD_MANAGER: &str = "kubectl-mariadb";
 
 /// The kinds of object that this program creates, changes or deletes.
@@ -44,7 +44,7 @@ impl ResourceKind {
         namespace: &'a str,
         name: Option<&'a str>,
     ) -> ApiRequest<'a> {
-        let (group, resource) = match self {
+        let (api_group_path, resource) = match self {
             Self::Pods => ("/api/v1", "pods"),
             Self::Jobs => ("/apis/batch/v1", "jobs"),
             Self::CronJobs => ("/apis/batch/v1", "cronjobs"),
@@ -61,7 +61,7 @@ impl ResourceKind {
         };
         ApiRequest {
             verb,
-            group,
+            api_group_path,
             resource,
             namespace: Some(namespace),
             name,
@@ -112,7 +112,7 @@ impl From<ApiError> for ChangeFailure {
         match api_error.code {
             // Quotas and policies return 403, too. Only a missing permission names the user.
             Some(403) if message.contains("User \"") && message.contains(" cannot ") => {
-                Self::Forbidden(api_error.permission)
+                Self::Forbidden(api_error.required_permission)
             }
             Some(409) if message.contains("already exists") => Self::AlreadyExists,
             // Two requests changed one quota at the same moment.
@@ -168,7 +168,7 @@ pub async fn create_object(
     let request = Request::new(path).create(&params, object.to_string().into_bytes());
 
     api.log_change("POST", &request, object);
-    api.send_for_json(&api_request, request)
+    api.send_and_parse_json(&api_request, request)
         .await
         .map_err(ChangeFailure::from)
 }
@@ -277,7 +277,7 @@ pub async fn delete_with_grace_period(
     }
 
     api.log_change("DELETE", &request, &json!({"preconditions": {"uid": uid}}));
-    api.send_for_json::<Value>(&api_request, request)
+    api.send_and_parse_json::<Value>(&api_request, request)
         .await
         .map(drop)
         .map_err(ChangeFailure::from)
@@ -298,7 +298,7 @@ pub async fn evict_pod(
 ) -> Result<(), ChangeFailure> {
     let api_request = ApiRequest {
         verb: "create",
-        group: "/api/v1",
+        api_group_path: "/api/v1",
         resource: "pods/eviction",
         namespace: Some(namespace),
         name: Some(name),
@@ -327,7 +327,7 @@ pub async fn evict_pod(
 
     api.log
         .log_change("POST", &request.uri().to_string(), &eviction);
-    api.send_for_json::<Value>(&api_request, Ok(request))
+    api.send_and_parse_json::<Value>(&api_request, Ok(request))
         .await
         .map(drop)
         .map_err(ChangeFailure::from)
@@ -355,7 +355,7 @@ pub async fn apply_merge_patch(
 
 /// Identifies one version of an object's spec, by the object's uid and generation.
 #[derive(Clone, Copy, Debug)]
-pub struct ObservedSpec<'a> {
+pub struct ObservedSpecVersion<'a> {
     pub namespace: &'a str,
     pub name: &'a str,
     pub uid: &'a str,
@@ -370,7 +370,7 @@ pub struct ObservedSpec<'a> {
 pub async fn edit_spec<E: std::error::Error>(
     api: &Api,
     resource_kind: ResourceKind,
-    observed: ObservedSpec<'_>,
+    observed: ObservedSpecVersion<'_>,
     change: impl FnOnce(&mut Value) -> Result<(), E>,
     dry_run: bool,
 ) -> Result<Value, ChangeFailure> {
@@ -392,7 +392,7 @@ pub async fn edit_spec<E: std::error::Error>(
 /// `test` operations for the uid and generation in `observed`.
 fn build_spec_patch<E>(
     object: &Value,
-    observed: ObservedSpec<'_>,
+    observed: ObservedSpecVersion<'_>,
     change: impl FnOnce(&mut Value) -> Result<(), E>,
 ) -> Result<Value, E> {
     let mut changed = object.clone();
@@ -492,7 +492,7 @@ async fn send_patch(
     let request = request.map_err(kube::core::request::Error::BuildRequest);
 
     api.log_change("PATCH", &request, patch);
-    api.send_for_json(&api_request, request).await
+    api.send_and_parse_json(&api_request, request).await
 }
 
 #[cfg(test)]

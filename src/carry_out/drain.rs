@@ -13,8 +13,8 @@ use super::server::SqlConnection;
 /// own threads, replicas, and programs in the server's pod.
 const CLIENT_CONNECTIONS_SQL: &str = "information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND HOST NOT IN ('', 'localhost') AND USER NOT IN \
                        ('system user', 'event_scheduler', 'unauthenticated user') AND COMMAND NOT LIKE 'Binlog Dump%'";
-/// The additional condition for a connection that is between two statements and has no open
-/// transaction.
+/// The additional SQL condition (it begins with `AND`) that selects idle connections: those that
+/// are between two statements and have no open transaction.
 const IDLE_CONDITION_SQL: &str = " AND COMMAND = 'Sleep' AND ID NOT IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)";
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 

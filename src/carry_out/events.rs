@@ -18,7 +18,7 @@ use super::server::SqlConnection;
 const DISABLE_BINLOG_SQL: &str = "SET SESSION sql_log_bin = 0";
 /// The SQL condition for scheduled events that used to run on this server and are disabled now. The
 /// originator distinguishes them from events that were replicated from another server.
-const FORMERLY_ENABLED_CONDITION: &str =
+const FORMERLY_ENABLED_EVENTS_FILTER: &str =
     "STATUS = 'SLAVESIDE_DISABLED' AND ORIGINATOR = @@server_id";
 
 /// Disables the scheduled events on a former primary. Errors are ignored, because stopping here
@@ -50,7 +50,7 @@ impl StepExecutor<'_> {
             snapshot
                 .members
                 .get(ordinal)
-                .is_some_and(|member| member.server.known().is_ok())
+                .is_some_and(|member| member.server.as_result().is_ok())
         };
 
         let mut former_events = Vec::new();
@@ -63,7 +63,7 @@ impl StepExecutor<'_> {
             disable_events(&mut connection).await;
             former_events = connection
                 .execute(&format!(
-                    "SELECT EVENT_SCHEMA, EVENT_NAME FROM information_schema.EVENTS WHERE {FORMERLY_ENABLED_CONDITION}"
+                    "SELECT EVENT_SCHEMA, EVENT_NAME FROM information_schema.EVENTS WHERE {FORMERLY_ENABLED_EVENTS_FILTER}"
                 ))
                 .await?;
             connection.close();

@@ -16,7 +16,7 @@ use crate::decide::helper::{Helper, HelperBuilder};
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
-use crate::decide::operation::plan::memo::OriginalSpecForm;
+use crate::decide::operation::plan::memo::OriginalSpecDetails;
 use crate::model::kubernetes::{Pod, StatefulSet};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -34,17 +34,18 @@ use bootstrap::BootstrapPodRequest;
 pub struct StepExecutor<'a> {
     pub api: &'a Api,
     pub clock: Clock,
-    /// The pause between two checks of a helper pod.
-    pub check_interval: Duration,
+    /// The pause between two polls of a helper pod's status.
+    pub poll_interval: Duration,
     /// The StatefulSet as the API server returned it: pods are created from its template.
-    pub set_json: &'a Value,
+    pub stateful_set_json: &'a Value,
     /// How the StatefulSet's spec was written when the operation began, such as which optional
     /// fields it omitted.
-    pub original_spec: OriginalSpecForm,
-    /// Whether the next step may begin while a finished helper pod is still being removed.
-    pub can_overlap_helpers: bool,
+    pub original_spec: OriginalSpecDetails,
+    /// Whether the operation's next step may begin while a finished helper pod is still being
+    /// removed.
+    pub can_skip_helper_removal_wait: bool,
     /// The details of the running operation; `None` if the operation has not begun yet.
-    pub task: Option<Task>,
+    pub operation_details: Option<Task>,
 }
 
 impl StepExecutor<'_> {
@@ -60,23 +61,24 @@ impl StepExecutor<'_> {
 
         match action {
             Action::SetOrdinalRange { to, .. } => self.set_ordinal_range(set, *to, dry_run).await?,
-            Action::SetWhenScaled { deletes_pvcs } => {
-                self.set_when_scaled(set, *deletes_pvcs, dry_run).await?;
+            Action::SetPvcRetentionWhenScaled { deletes_pvcs } => {
+                self.set_scale_down_pvc_policy(set, *deletes_pvcs, dry_run)
+                    .await?;
             }
             Action::ReadStateFiles { ordinals } => {
-                let stopped_grastates = self
+                let grastates_of_stopped_members = self
                     .read_shutdown_states(snapshot, ordinals, dry_run)
                     .await?;
                 return Ok(ActionResults {
-                    stopped_grastates,
+                    grastates_of_stopped_members,
                     ..ActionResults::default()
                 });
             }
             Action::ReadDataDirectories { ordinals } => {
                 let state_files = self.read_state_files(snapshot, ordinals, dry_run).await?;
                 return Ok(ActionResults {
-                    data_directories: state_files.read,
-                    unreadable_directories: state_files.unread,
+                    data_directories: state_files.states_by_member,
+                    unreadable_datadir_pods_and_reasons: state_files.unread_pods_and_reasons,
                     ..ActionResults::default()
                 });
             }
@@ -115,7 +117,7 @@ impl StepExecutor<'_> {
                 self.write_gvwstate(set, *bootstrap_node, datadir, dry_run)
                     .await?;
             }
-            Action::InvalidatePosition {
+            Action::InvalidateGaleraPosition {
                 ordinal, datadir, ..
             } => {
                 self.reset_grastate(snapshot, *ordinal, datadir, dry_run)
@@ -151,19 +153,13 @@ impl StepExecutor<'_> {
             Action::CreatePvcs {
                 ordinal,
                 size_source_ordinal,
-                operation_marker,
+                operation_id,
             } => {
-                let created_pvcs = self
-                    .create_claims(
-                        set,
-                        *ordinal,
-                        *size_source_ordinal,
-                        operation_marker,
-                        dry_run,
-                    )
+                let created_pvc_uids_by_name = self
+                    .create_claims(set, *ordinal, *size_source_ordinal, operation_id, dry_run)
                     .await?;
                 return Ok(ActionResults {
-                    created_pvcs,
+                    created_pvc_uids_by_name,
                     ..ActionResults::default()
                 });
             }
@@ -178,13 +174,13 @@ impl StepExecutor<'_> {
                 ordinal,
                 donor,
                 datadir,
-                operation_marker,
+                copy_id,
             } => {
                 Box::pin(self.copy_data_to_staging(
                     snapshot,
                     *ordinal,
                     *donor,
-                    (datadir, operation_marker),
+                    (datadir, copy_id),
                     dry_run,
                 ))
                 .await?;
@@ -192,13 +188,13 @@ impl StepExecutor<'_> {
             Action::ReplaceDataWithCopy {
                 ordinal,
                 datadir,
-                operation_marker,
+                copy_id,
             } => {
                 Box::pin(self.install_or_discard_copy(
                     snapshot,
                     *ordinal,
                     datadir,
-                    Some(operation_marker),
+                    Some(copy_id),
                     dry_run,
                 ))
                 .await?;
@@ -211,7 +207,7 @@ impl StepExecutor<'_> {
                 Box::pin(self.run_physical_restore_action(snapshot, volumes, action, dry_run))
                     .await?;
             }
-            Action::StopAndHoldPod { ordinal } => {
+            Action::StopServerAndHoldPod { ordinal } => {
                 Box::pin(self.stop_and_hold_pod(snapshot, *ordinal, dry_run)).await?;
             }
             Action::ReleaseHeldPod { ordinal } => {
@@ -244,20 +240,20 @@ impl StepExecutor<'_> {
             }
             Action::TestImage {
                 image,
-                provider_path,
+                galera_library_path,
             } => {
-                let image_test = self
-                    .probe_image_version(set, image, provider_path.as_deref(), dry_run)
+                let image_test_result = self
+                    .probe_image_version(set, image, galera_library_path.as_deref(), dry_run)
                     .await?;
                 return Ok(ActionResults {
-                    image_test,
+                    image_test_result,
                     ..ActionResults::default()
                 });
             }
-            Action::SetRollout { from, to, .. } => {
+            Action::SetImageAndPartition { from, to, .. } => {
                 self.set_rollout(snapshot, from, to, dry_run).await?;
             }
-            Action::OperatorSwitchover { to } => {
+            Action::RequestOperatorSwitchover { to } => {
                 Box::pin(self.move_primary_by_operator(snapshot, *to, dry_run)).await?;
             }
             Action::SetSemiSyncTimeout {
@@ -290,7 +286,7 @@ impl StepExecutor<'_> {
                 ))
                 .await?;
             }
-            Action::SetOperatorReplicas { to, .. } => {
+            Action::SetOperatorReplicaCount { to, .. } => {
                 self.set_operator_replicas(snapshot, *to, dry_run).await?;
             }
             Action::FencePod { ordinal } => {
@@ -315,8 +311,11 @@ impl StepExecutor<'_> {
             Action::FinishPrimaryMove { ordinal, from } if !dry_run => {
                 Box::pin(self.move_events(snapshot, *from, *ordinal)).await?;
             }
-            Action::PromoteReplica { ordinal, semi_sync } if !dry_run => {
-                Box::pin(self.promote_server(snapshot, *ordinal, *semi_sync)).await?;
+            Action::PromoteReplica {
+                ordinal,
+                semi_sync_to_apply,
+            } if !dry_run => {
+                Box::pin(self.promote_server(snapshot, *ordinal, *semi_sync_to_apply)).await?;
             }
             Action::ApplyRelayLog { ordinal } if !dry_run => {
                 Box::pin(self.apply_member_relay_log(snapshot, *ordinal)).await?;
@@ -332,24 +331,24 @@ impl StepExecutor<'_> {
                 databases,
                 file,
             } if !dry_run => {
-                let saved_databases =
+                let pre_restore_dump =
                     Some(Box::pin(self.save_databases(snapshot, *ordinal, databases, file)).await?);
                 return Ok(ActionResults {
-                    saved_databases,
+                    pre_restore_dump,
                     ..ActionResults::default()
                 });
             }
             Action::LoadDump {
                 ordinal,
                 file,
-                dump,
+                dump_file_info,
                 databases,
                 databases_to_drop,
             } if !dry_run => {
                 let loading = self.load_dump_in_place(
                     snapshot,
                     *ordinal,
-                    (file, dump.as_ref()),
+                    (file, dump_file_info.as_ref()),
                     databases,
                     databases_to_drop,
                 );
@@ -386,17 +385,17 @@ impl StepExecutor<'_> {
             }
             Action::CreateBootstrapPod {
                 ordinal,
-                holds_traffic,
+                blocks_service_traffic,
                 host_name_ordinal,
             } => {
                 let request = BootstrapPodRequest {
                     ordinal: *ordinal,
-                    host: host_name_ordinal.unwrap_or(*ordinal),
-                    holds_traffic: *holds_traffic,
+                    host_name_ordinal: host_name_ordinal.unwrap_or(*ordinal),
+                    should_keep_clients_away: *blocks_service_traffic,
                 };
                 self.create_bootstrap_pod(set, request, dry_run).await?;
             }
-            Action::BorrowHostName { ordinal, .. } if !dry_run => {
+            Action::ChangeBootstrapHostName { ordinal, .. } if !dry_run => {
                 match self.stop_bootstrap_node(snapshot, *ordinal).await {
                     Ok(()) | Err(ChangeFailure::NotFound) => {}
                     Err(denied) => return Err(denied),
@@ -406,16 +405,16 @@ impl StepExecutor<'_> {
                 self.stop_bootstrap_node(snapshot, *ordinal).await?;
             }
             Action::DiscardElection {
-                ended_bootstrap_pod: Some(ordinal),
+                bootstrap_pod_to_delete: Some(ordinal),
             } if !dry_run => self.stop_bootstrap_node(snapshot, *ordinal).await?,
             // Only the journal changes, or a dry run cannot test it.
             Action::DeleteBootstrapPod { .. }
-            | Action::BorrowHostName { .. }
+            | Action::ChangeBootstrapHostName { .. }
             | Action::PauseForDataCheck { .. }
             | Action::ClearSafeToBootstrap { .. }
             | Action::RecordStop { .. }
             | Action::RemoveStopRecord
-            | Action::ElectBootstrapNode { .. }
+            | Action::RecordBootstrapNode { .. }
             | Action::UpgradeSystemTables { .. }
             | Action::MakeWritable { .. }
             | Action::MakeReadOnly { .. }
@@ -446,7 +445,7 @@ impl StepExecutor<'_> {
         let files = snapshot
             .members
             .get(&ordinal)
-            .and_then(|member| member.files.known().ok());
+            .and_then(|member| member.data_dir.as_result().ok());
         let datadir = files.map(|disk| disk.datadir.as_str());
         let datadir = datadir.ok_or_else(|| {
             ChangeFailure::OutcomeUnknown(format!(
@@ -461,7 +460,7 @@ impl StepExecutor<'_> {
     pub(super) fn helper_builder<'a>(&'a self, set: &'a StatefulSet) -> HelperBuilder<'a> {
         HelperBuilder {
             set,
-            pod_template: &self.set_json["spec"]["template"],
+            pod_template: &self.stateful_set_json["spec"]["template"],
         }
     }
 
@@ -473,8 +472,8 @@ impl StepExecutor<'_> {
         helpers: &[Helper],
         dry_run: bool,
     ) -> Result<Option<HelperRunner<'a>>, ChangeFailure> {
-        let runner = HelperRunner::new(self.api, &set.namespace, self.clock, self.check_interval)
-            .with_removal_wait_skipped(self.can_overlap_helpers);
+        let runner = HelperRunner::new(self.api, &set.namespace, self.clock, self.poll_interval)
+            .with_removal_wait_skipped(self.can_skip_helper_removal_wait);
         if dry_run {
             return runner
                 .find_rejected_helpers(helpers)

@@ -14,7 +14,8 @@ use crate::decide::grastate_report::{
     GrastateReport, HelperSkipReason, HelperState, PlannedHelper,
 };
 use crate::decide::helper::{
-    Helper, HelperBuilder, HelperPlan, ordinals_needing_helper, plan_inspections, plan_recoveries,
+    Helper, HelperBuilder, HelperPlan, ordinals_needing_helper, plan_file_reading_helpers,
+    plan_position_recovery_helpers,
 };
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::{Fact, Why};
@@ -34,7 +35,7 @@ pub const CRASH_LOOP_WAIT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug)]
 pub struct GrastateOptions<'a> {
-    /// The name that the user gave, if any.
+    /// The cluster name that the user gave on the command line, if any.
     pub name: Option<&'a TargetName>,
     pub observe_options: ObserveOptions,
     /// Whether to recover positions that the state files do not contain.
@@ -100,8 +101,8 @@ pub(super) async fn elect_within_stateful_set(
         election: elect_bootstrap_node(&snapshot, &BTreeMap::new()),
         snapshot: snapshot.clone(),
         recovered_positions: BTreeMap::new(),
-        read_by_helper: BTreeSet::new(),
-        helpers: Vec::new(),
+        members_read_by_helper: BTreeSet::new(),
+        planned_helpers: Vec::new(),
         helper_skip_reason: None,
         recovery_skip_reason: None,
     };
@@ -121,7 +122,7 @@ pub(super) async fn elect_within_stateful_set(
     report.recovered_positions = Box::pin(observe::recovered_positions_in_logs(
         api,
         &report.snapshot,
-        report.election.members_needing_recovery(),
+        report.election.members_needing_position_recovery(),
     ))
     .await;
     report.update_election();
@@ -143,7 +144,7 @@ pub(super) async fn elect_within_stateful_set(
             limit,
         ))
         .await;
-        let plan = plan_inspections(
+        let plan = plan_file_reading_helpers(
             &report.snapshot,
             HelperBuilder {
                 set: &report.snapshot.objects.stateful_set,
@@ -162,7 +163,7 @@ pub(super) async fn elect_within_stateful_set(
         report.update_election();
     }
 
-    let to_recover = report.election.members_needing_recovery();
+    let to_recover = report.election.members_needing_position_recovery();
     if options.should_recover_positions
         && report.helper_skip_reason.is_none()
         && !to_recover.is_empty()
@@ -179,7 +180,7 @@ pub(super) async fn elect_within_stateful_set(
             return Ok(report);
         }
 
-        let plan = plan_recoveries(
+        let plan = plan_position_recovery_helpers(
             &report.snapshot,
             HelperBuilder {
                 set: &report.snapshot.objects.stateful_set,
@@ -206,12 +207,12 @@ fn ensure_galera(snapshot: &Snapshot) -> Result<(), Failure> {
     let reason = match Topology::from_snapshot(snapshot) {
         Topology::Galera | Topology::Unknown { .. } => return Ok(()),
         Topology::Replication { .. } => "its servers replicate by GTID",
-        Topology::Single => "it is a single server",
-        Topology::Independent => "its servers are independent",
+        Topology::SingleServer => "it is a single server",
+        Topology::IndependentServers => "its servers are independent",
     };
 
     let text = format!("{} is no Galera cluster: {reason}", snapshot.target);
-    Err(Failure::new(FailureKind::Other, text).hint(format!(
+    Err(Failure::new(FailureKind::Other, text).with_hint(format!(
         "see `kubectl mariadb status {}`",
         snapshot.target.name
     )))
@@ -222,7 +223,7 @@ impl GrastateReport {
         let member = self.snapshot.members.get(&ordinal);
         match member.zip(self.election.candidates.get(&ordinal)) {
             Some((member, candidate)) => {
-                candidate.to_external_member_volume(member.files.known().ok())
+                candidate.to_external_member_volume(member.data_dir.as_result().ok())
             }
             None => ExternalMemberVolume::PositionUnknown("its PVC was deleted".to_owned()),
         }
@@ -233,16 +234,16 @@ impl GrastateReport {
     }
 
     fn mark_files_unreadable(&mut self, plan: &HelperPlan) {
-        for (ordinal, why) in &plan.obstacles {
+        for (ordinal, why) in &plan.obstacle_by_member {
             if let Some(member) = self.snapshot.members.get_mut(ordinal) {
-                member.files = Fact::Unknown(Why::NotRunning(why.clone()));
+                member.data_dir = Fact::Unknown(Why::NotRunning(why.clone()));
             }
         }
     }
 
     fn mark_positions_unrecoverable(&mut self, plan: &HelperPlan) {
         let reasons: Vec<String> = plan
-            .obstacles
+            .obstacle_by_member
             .iter()
             .map(|(ordinal, why)| format!("{}: {why}", self.snapshot.pod_name(*ordinal)))
             .collect();
@@ -254,11 +255,11 @@ impl GrastateReport {
         found: BTreeMap<Ordinal, Fact<crate::model::disk::DataDirState>>,
     ) {
         for (ordinal, files) in found {
-            if files.known().is_ok() {
-                self.read_by_helper.insert(ordinal);
+            if files.as_result().is_ok() {
+                self.members_read_by_helper.insert(ordinal);
             }
             if let Some(member) = self.snapshot.members.get_mut(&ordinal) {
-                member.files = files;
+                member.data_dir = files;
             }
         }
     }
@@ -282,29 +283,29 @@ impl GrastateReport {
             Box::pin(helpers.find_rejected_helpers(&planned)).await
         };
         self.helper_skip_reason = match mode {
-            _ if !denied.is_empty() => Some(HelperSkipReason::Denied),
+            _ if !denied.is_empty() => Some(HelperSkipReason::DeniedByApiServer),
             RunMode::ClientDryRun | RunMode::ServerDryRun => Some(HelperSkipReason::DryRun),
             RunMode::Execute => match confirm(&planned).await {
                 Consent::Given => None,
-                Consent::Declined => Some(HelperSkipReason::Declined),
-                Consent::NoTerminal => Some(HelperSkipReason::NoTerminal),
+                Consent::Declined => Some(HelperSkipReason::DeclinedByUser),
+                Consent::NoTerminal => Some(HelperSkipReason::NoTerminalToConfirm),
             },
         };
 
         for helper in planned {
             let state = match (denied.get(&helper.ordinal), self.helper_skip_reason, mode) {
-                (Some(denied), ..) => HelperState::Denied(denied.clone().into()),
-                (None, None, _) => HelperState::Used,
+                (Some(denied), ..) => HelperState::DeniedInDryRun(denied.clone().into()),
+                (None, None, _) => HelperState::Finished,
                 (None, _, RunMode::ClientDryRun) => HelperState::Planned,
-                (None, Some(_), _) => HelperState::Accepted,
+                (None, Some(_), _) => HelperState::AcceptedInDryRun,
             };
-            if let (HelperState::Denied(why), Some(member)) =
+            if let (HelperState::DeniedInDryRun(why), Some(member)) =
                 (&state, self.snapshot.members.get_mut(&helper.ordinal))
-                && matches!(member.files, Fact::Unknown(_))
+                && matches!(member.data_dir, Fact::Unknown(_))
             {
-                member.files = Fact::Unknown(why.clone());
+                member.data_dir = Fact::Unknown(why.clone());
             }
-            self.helpers.push(PlannedHelper { helper, state });
+            self.planned_helpers.push(PlannedHelper { helper, state });
         }
 
         self.helper_skip_reason.is_none()

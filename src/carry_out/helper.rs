@@ -23,7 +23,7 @@ use crate::api::script::SCRIPT_LOADER_ARGV;
 use crate::api::writes::{ChangeFailure, ResourceKind, create_object, delete_object, read_object};
 use crate::api::{Api, PodRef};
 use crate::decide::helper::{
-    GrastateChange, HELPER_CONTAINER, HELPER_LABEL, Helper, HelperKind, STATEFUL_SET_LABEL,
+    GrastateChange, HELPER_CONTAINER_NAME, HELPER_LABEL, Helper, HelperKind, STATEFUL_SET_LABEL,
     check_admitted_pod, confirm_grastate_written, confirm_gvwstate_written, helper_selector,
     missing_galera_library, parse_server_version,
 };
@@ -47,9 +47,10 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit for the start of a helper pod whose volume is on a node that no longer exists. A
 /// long wait is pointless, because that node will not return within a minute.
 const MISSING_NODE_START_TIMEOUT: Duration = Duration::from_secs(15);
-/// The start timeout if a volume has to be provisioned, and an image pulled.
+/// The time limit for the start of a helper pod that needs a volume to be provisioned and an image
+/// to be pulled.
 const PROVISIONING_START_TIMEOUT: Duration = Duration::from_secs(300);
-/// The time limit for reading a few small files.
+/// The time limit for reading a member's state files in a helper pod.
 const READ_FILES_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time limit for the deletion of a Job and its pod.
 const DELETION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -57,23 +58,23 @@ const DELETION_TIMEOUT: Duration = Duration::from_secs(30);
 const LOG_LINES: i64 = 2000;
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
 
-/// Creates, uses and removes the helper pods of one run.
+/// Creates, uses and removes the helper pods of one command.
 pub struct HelperRunner<'a> {
     api: &'a Api,
     namespace: &'a str,
     clock: Clock,
-    /// The pause between two checks of a pod that starts or ends.
-    check_interval: Duration,
+    /// The pause between two polls while waiting for a helper pod to start or end.
+    poll_interval: Duration,
     /// The Jobs that were requested and not deleted yet, as a map from name to uid. The uid is
     /// `None` if the API server did not respond to the request.
-    pending_jobs: RefCell<BTreeMap<String, Option<String>>>,
+    undeleted_job_uids: RefCell<BTreeMap<String, Option<String>>>,
     /// The names of the Jobs whose pod could not start because of an init container.
     jobs_blocked_by_init_container: RefCell<BTreeSet<String>>,
     has_created_job: Cell<bool>,
     /// Whether any helper pod has run, or may have run.
     may_have_run_pod: Cell<bool>,
-    /// Whether the next step may begin while a finished helper pod is still being removed. This is
-    /// allowed if that step needs no exclusive access to the volume.
+    /// Whether the operation's next step may begin while a finished helper pod is still being
+    /// removed. This is allowed if that step needs no exclusive access to the volume.
     can_skip_removal_wait: bool,
 }
 
@@ -85,13 +86,13 @@ struct CreatedJob {
 
 impl<'a> HelperRunner<'a> {
     #[must_use]
-    pub fn new(api: &'a Api, namespace: &'a str, clock: Clock, check_interval: Duration) -> Self {
+    pub fn new(api: &'a Api, namespace: &'a str, clock: Clock, poll_interval: Duration) -> Self {
         Self {
             api,
             namespace,
             clock,
-            check_interval,
-            pending_jobs: RefCell::default(),
+            poll_interval,
+            undeleted_job_uids: RefCell::default(),
             jobs_blocked_by_init_container: RefCell::default(),
             has_created_job: Cell::new(false),
             may_have_run_pod: Cell::new(false),
@@ -170,7 +171,7 @@ impl<'a> HelperRunner<'a> {
     pub async fn wait_for_earlier_jobs(&self, helpers: &[Helper]) -> Result<(), ChangeFailure> {
         let started_at = Instant::now();
         for helper in helpers {
-            let limit = helper.kind.lifetime() + DELETION_TIMEOUT;
+            let limit = helper.kind.max_lifetime() + DELETION_TIMEOUT;
             loop {
                 match read_object(self.api, ResourceKind::Jobs, self.namespace, &helper.name).await
                 {
@@ -188,7 +189,7 @@ impl<'a> HelperRunner<'a> {
                         return Err(denied);
                     }
                     Ok(_) | Err(ChangeFailure::OutcomeUnknown(_)) => {
-                        sleep(self.check_interval).await;
+                        sleep(self.poll_interval).await;
                     }
                     Err(denied) => return Err(denied),
                 }
@@ -204,7 +205,7 @@ impl<'a> HelperRunner<'a> {
     ) -> BTreeMap<Ordinal, Fact<DataDirState>> {
         let checks = helpers.iter().map(|helper| async move {
             let found = self
-                .with_pod(helper, |pod| self.read_state_files(helper, pod))
+                .with_helper_pod(helper, |pod| self.read_state_files(helper, pod))
                 .await;
             (
                 helper.ordinal,
@@ -225,7 +226,7 @@ impl<'a> HelperRunner<'a> {
             let recovered = match log.map_err(Why::from) {
                 Ok(Fact::Known(log)) => parse_helper_output(&log),
                 Ok(Fact::Unknown(why)) | Err(why) => RecoveredPosition {
-                    recovered_by: RecoveredBy::Helper,
+                    recovered_by: RecoveredBy::HelperPod,
                     position: Fact::Unknown(why),
                 },
             };
@@ -241,37 +242,43 @@ impl<'a> HelperRunner<'a> {
         helper: &Helper,
         change: &GrastateChange,
     ) -> Result<(), HelperPodError> {
-        let log = self.with_pod(helper, |pod| self.read_log(pod)).await?;
+        let log = self
+            .with_helper_pod(helper, |pod| self.read_log(pod))
+            .await?;
         match log {
             Fact::Known(log) => {
                 confirm_grastate_written(&log, change).map_err(HelperPodError::WriteNotConfirmed)
             }
-            Fact::Unknown(why) => Err(HelperPodError::LogUnknown(why)),
+            Fact::Unknown(why) => Err(HelperPodError::LogUnreadable(why)),
         }
     }
 
     /// Writes `gvwstate.dat`. After an error, the file may or may not have been written.
     pub async fn write_gvwstate(&self, helper: &Helper) -> Result<(), HelperPodError> {
-        match self.with_pod(helper, |pod| self.read_log(pod)).await? {
+        match self
+            .with_helper_pod(helper, |pod| self.read_log(pod))
+            .await?
+        {
             Fact::Known(log) => {
                 confirm_gvwstate_written(&log).map_err(HelperPodError::WriteNotConfirmed)
             }
-            Fact::Unknown(why) => Err(HelperPodError::LogUnknown(why)),
+            Fact::Unknown(why) => Err(HelperPodError::LogUnreadable(why)),
         }
     }
 
     /// Starts an image in a helper pod, and reads the version of its MariaDB server. An unusable
-    /// image is a normal result; this fails only if the test gave no result.
+    /// image is reported in the result, not as an error. An error means that the test gave no
+    /// result.
     pub async fn probe_image_version(
         &self,
         helper: &Helper,
     ) -> Result<ImageTestResult, ChangeFailure> {
-        match self.with_pod(helper, |pod| self.read_log(pod)).await {
+        match self.with_helper_pod(helper, |pod| self.read_log(pod)).await {
             Ok(Fact::Known(log)) => Ok(match missing_galera_library(&log) {
                 Some(path) => ImageTestResult::MissingGaleraLibrary(path.to_owned()),
                 None => parse_server_version(&log).map_or_else(
                     |error| ImageTestResult::Unusable(error.to_string()),
-                    ImageTestResult::Version,
+                    ImageTestResult::ReportedVersion,
                 ),
             }),
             Ok(Fact::Unknown(why)) => Err(ChangeFailure::OutcomeUnknown(why.to_string())),
@@ -298,7 +305,7 @@ impl<'a> HelperRunner<'a> {
             let ended_pod = self.wait_for_end(helper, &created_job).await?;
             match self.read_log(ended_pod).await {
                 Fact::Known(log) => Ok(log),
-                Fact::Unknown(why) => Err(E::from(HelperPodError::LogUnknown(why))),
+                Fact::Unknown(why) => Err(E::from(HelperPodError::LogUnreadable(why))),
             }
         };
 
@@ -314,7 +321,7 @@ impl<'a> HelperRunner<'a> {
         created_job: &CreatedJob,
     ) -> Result<Pod, HelperPodError> {
         let started_at = Instant::now();
-        while started_at.elapsed() < helper.kind.lifetime() {
+        while started_at.elapsed() < helper.kind.max_lifetime() {
             match self
                 .find_job_pod(created_job)
                 .await
@@ -327,18 +334,18 @@ impl<'a> HelperRunner<'a> {
                 // Evicted, or its node was drained: a Job makes no second one.
                 None => return Err(HelperPodError::Deleted),
             }
-            sleep(self.check_interval).await;
+            sleep(self.poll_interval).await;
         }
 
         Err(HelperPodError::FinishTimedOut {
-            limit: helper.kind.lifetime(),
+            limit: helper.kind.max_lifetime(),
         })
     }
 
     /// Deletes all remaining helper Jobs. Returns the names of the Jobs whose deletion could not be
     /// confirmed; these end by themselves at their deadline.
     pub async fn remove_all_jobs(&self) -> Vec<String> {
-        let pending_jobs = self.pending_jobs.borrow().clone();
+        let pending_jobs = self.undeleted_job_uids.borrow().clone();
         let removed = join_all(pending_jobs.iter().map(|(job, uid)| async move {
             match uid {
                 Some(uid) => {
@@ -374,7 +381,7 @@ impl<'a> HelperRunner<'a> {
             .await
             .is_ok_and(|found| !found.is_empty())
             {
-                sleep(self.check_interval).await;
+                sleep(self.poll_interval).await;
             }
         };
         // A pod whose node does not respond ends at its own deadline.
@@ -384,15 +391,15 @@ impl<'a> HelperRunner<'a> {
     /// Checks that a Job does not exist, after the request to create it was interrupted. If it does
     /// exist, it is left alone, because it may belong to another command.
     async fn confirm_job_not_created(&self, job: &str) -> bool {
-        sleep(self.check_interval).await;
+        sleep(self.poll_interval).await;
         matches!(
             read_object(self.api, ResourceKind::Jobs, self.namespace, job).await,
             Err(ChangeFailure::NotFound)
         )
     }
 
-    /// Starts the pod of `helper`, runs `work` with it, and removes it.
-    pub async fn with_pod<T, F: Future<Output = T>>(
+    /// Starts the pod of `helper`, runs `work` with that pod, and then removes the pod.
+    pub async fn with_helper_pod<T, F: Future<Output = T>>(
         &self,
         helper: &Helper,
         work: impl FnOnce(Pod) -> F,
@@ -416,7 +423,7 @@ impl<'a> HelperRunner<'a> {
     }
 
     /// Deletes a Job whose pod has finished writing, without waiting for the pod to disappear. The
-    /// Job stays in `pending_jobs`, so that its removal is checked when the command ends.
+    /// Job stays in `undeleted_job_uids`, so that its removal is checked when the command ends.
     async fn remove_without_waiting(&self, created_job: &CreatedJob) -> bool {
         let deleted = delete_object(
             self.api,
@@ -443,7 +450,7 @@ impl<'a> HelperRunner<'a> {
         let may_have_been_created = |reason: &str| HelperPodError::MayHaveBeenCreated {
             job: helper.name.clone(),
             reason: reason.to_owned(),
-            lifetime: helper.kind.lifetime(),
+            lifetime: helper.kind.max_lifetime(),
         };
         let job = created.map_err(|denied| match denied {
             ChangeFailure::OutcomeUnknown(message) => {
@@ -457,7 +464,7 @@ impl<'a> HelperRunner<'a> {
         let uid = object_uid(&job)
             .ok_or_else(|| may_have_been_created("the response of the API server contains no uid"))?
             .to_owned();
-        self.pending_jobs
+        self.undeleted_job_uids
             .borrow_mut()
             .insert(helper.name.clone(), Some(uid.clone()));
         Ok(CreatedJob {
@@ -466,10 +473,10 @@ impl<'a> HelperRunner<'a> {
         })
     }
 
-    /// Sends the request that creates a helper's Job. The Job is added to `pending_jobs` first, so
-    /// that it is cleaned up even if the request is interrupted.
+    /// Sends the request that creates a helper's Job. The Job is added to `undeleted_job_uids`
+    /// first, so that it is cleaned up even if the request is interrupted.
     async fn request_job(&self, helper: &Helper) -> Result<Value, ChangeFailure> {
-        self.pending_jobs
+        self.undeleted_job_uids
             .borrow_mut()
             .insert(helper.name.clone(), None);
         self.has_created_job.set(true);
@@ -482,7 +489,7 @@ impl<'a> HelperRunner<'a> {
         )
         .await;
         if !matches!(created, Ok(_) | Err(ChangeFailure::OutcomeUnknown(_))) {
-            self.pending_jobs.borrow_mut().remove(&helper.name);
+            self.undeleted_job_uids.borrow_mut().remove(&helper.name);
         }
         created
     }
@@ -503,7 +510,7 @@ impl<'a> HelperRunner<'a> {
             && job["metadata"]["ownerReferences"][0]["uid"]
                 == helper.job_manifest["metadata"]["ownerReferences"][0]["uid"];
         if !is_ours {
-            return Err(HelperPodError::ForeignJob {
+            return Err(HelperPodError::NameTakenByUnrelatedJob {
                 job: helper.name.clone(),
             });
         }
@@ -514,8 +521,8 @@ impl<'a> HelperRunner<'a> {
                 .unwrap_or("an unknown time");
             return Err(HelperPodError::EarlierJobRunning {
                 job: helper.name.clone(),
-                since: since.to_owned(),
-                lifetime: helper.kind.lifetime(),
+                running_since: since.to_owned(),
+                lifetime: helper.kind.max_lifetime(),
             });
         }
 
@@ -553,13 +560,13 @@ impl<'a> HelperRunner<'a> {
             | HelperKind::WriteStateFile
             | HelperKind::ResetPosition
             | HelperKind::CheckImage
-            | HelperKind::TrialStart
+            | HelperKind::TestBootstrapOption
             | HelperKind::InstallCopy => (false, true),
         };
         let limit = if accepts_running {
             START_TIMEOUT
         } else {
-            helper.kind.lifetime()
+            helper.kind.max_lifetime()
         };
 
         loop {
@@ -612,7 +619,7 @@ impl<'a> HelperRunner<'a> {
                     init_log: self.record_blocked_start(helper, pod.as_ref()).await,
                 });
             }
-            sleep(self.check_interval).await;
+            sleep(self.poll_interval).await;
         }
     }
 
@@ -639,7 +646,7 @@ impl<'a> HelperRunner<'a> {
         let pod = PodRef {
             namespace: self.namespace.to_owned(),
             name: pod.name,
-            container: HELPER_CONTAINER.to_owned(),
+            container: HELPER_CONTAINER_NAME.to_owned(),
         };
 
         match exec_until_line(
@@ -672,7 +679,7 @@ impl<'a> HelperRunner<'a> {
         let pod = PodRef {
             namespace: self.namespace.to_owned(),
             name: pod.name,
-            container: HELPER_CONTAINER.to_owned(),
+            container: HELPER_CONTAINER_NAME.to_owned(),
         };
         read_log_tail(self.api, &pod, LogPart::Latest, LOG_LINES).await
     }
@@ -717,13 +724,15 @@ impl<'a> HelperRunner<'a> {
                         Ok(Some(_)) | Err(_) => {}
                     }
                 }
-                sleep(self.check_interval).await;
+                sleep(self.poll_interval).await;
             }
         };
 
         let is_gone = timeout(DELETION_TIMEOUT, work).await.unwrap_or(false);
         if is_gone {
-            self.pending_jobs.borrow_mut().remove(&created_job.name);
+            self.undeleted_job_uids
+                .borrow_mut()
+                .remove(&created_job.name);
         }
         is_gone
     }

@@ -41,7 +41,8 @@ pub enum PodScriptError {
 }
 
 impl PodScriptError {
-    /// Converts the error of an idempotent script. `action` names the script in the message.
+    /// Converts this error to a [`ChangeFailure`]. Use it only for scripts that are safe to repeat.
+    /// `action` names the script in the message.
     pub(super) fn into_change_failure(self, action: &str) -> ChangeFailure {
         match self {
             Self::Failed {
@@ -60,7 +61,7 @@ impl PodScriptError {
 }
 
 /// The variable assignments that precede a script, including `$done`.
-pub(super) fn script_variables(variables: &[(&str, &str)]) -> String {
+pub(super) fn script_variable_assignments(variables: &[(&str, &str)]) -> String {
     shell_assignments(&[variables, &[("done", DONE_LINE)]].concat())
 }
 
@@ -86,7 +87,7 @@ pub(super) fn build_plain_script(
     functions: &[&str],
     call: &str,
 ) -> String {
-    let mut script = script_variables(variables);
+    let mut script = script_variable_assignments(variables);
     for functions in [&[COMMON_SHELL_FUNCTIONS], functions].concat() {
         append_minified(&mut script, functions);
     }

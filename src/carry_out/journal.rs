@@ -46,7 +46,7 @@ pub struct JournalHandle<'a> {
     /// The current operation as it was just before the most recent write. It stays available here
     /// if that write ended the operation.
     previous_operation: Option<Operation>,
-    last_written_at: (Instant, jiff::Timestamp),
+    last_write_instant_and_timestamp: (Instant, jiff::Timestamp),
 }
 
 /// Why a stored journal cannot be parsed.
@@ -59,7 +59,7 @@ pub enum JournalParseError {
     #[error(
         "`{key}` in the journal cannot be parsed ({source}); a newer version of this plugin may have written it"
     )]
-    InvalidPart {
+    InvalidJsonInKey {
         key: &'static str,
         source: serde_json::Error,
     },
@@ -93,7 +93,7 @@ impl<'a> JournalHandle<'a> {
             resource_version,
             journal,
             previous_operation: None,
-            last_written_at: (Instant::now(), clock.now()),
+            last_write_instant_and_timestamp: (Instant::now(), clock.now()),
         })
     }
 
@@ -120,8 +120,11 @@ impl<'a> JournalHandle<'a> {
     /// sleeps.
     #[must_use]
     pub fn time_since_write(&self) -> Duration {
-        let wall_clock_age = self.clock.now().duration_since(self.last_written_at.1);
-        self.last_written_at
+        let wall_clock_age = self
+            .clock
+            .now()
+            .duration_since(self.last_write_instant_and_timestamp.1);
+        self.last_write_instant_and_timestamp
             .0
             .elapsed()
             .max(Duration::try_from(wall_clock_age).unwrap_or_default())
@@ -133,19 +136,20 @@ impl<'a> JournalHandle<'a> {
     pub async fn write(&mut self, change: impl Fn(&mut Journal)) -> Result<(), JournalWriteError> {
         let started_at = Instant::now();
         let now = self.clock.now();
-        self.previous_operation.clone_from(&self.journal.current);
+        self.previous_operation
+            .clone_from(&self.journal.current_operation);
 
         loop {
             // The same value in every attempt, so that a write whose response was lost is
             // recognized.
             let mut next = self.journal.clone();
             change(&mut next);
-            if let Some(operation) = &mut next.current {
-                operation.heartbeat += 1;
+            if let Some(operation) = &mut next.current_operation {
+                operation.heartbeat_counter += 1;
                 operation.lock_renewed_at = now;
             }
 
-            let cause = match self.store(&next).await {
+            let cause = match self.write_config_map(&next).await {
                 Ok(stored) => {
                     self.update_after_write(&stored, next);
                     return Ok(());
@@ -166,7 +170,7 @@ impl<'a> JournalHandle<'a> {
                 // The response was lost, but the journal was written.
                 Ok((resource_version, found)) if found == next => {
                     (self.resource_version, self.journal) = (resource_version, found);
-                    self.last_written_at = (Instant::now(), self.clock.now());
+                    self.last_write_instant_and_timestamp = (Instant::now(), self.clock.now());
                     return Ok(());
                 }
                 Ok((resource_version, found)) if self.can_overwrite(&found) => {
@@ -174,7 +178,9 @@ impl<'a> JournalHandle<'a> {
                 }
                 Ok((_, found)) => {
                     return Err(JournalWriteError::TakenOver(
-                        found.current.and_then(|operation| operation.holder),
+                        found
+                            .current_operation
+                            .and_then(|operation| operation.lock_holder),
                     ));
                 }
                 Err(cause @ (ChangeFailure::Forbidden(_) | ChangeFailure::Rejected(_))) => {
@@ -216,7 +222,7 @@ impl<'a> JournalHandle<'a> {
     pub async fn abort_if_preemptible(&mut self) {
         if self
             .journal
-            .current
+            .current_operation
             .as_ref()
             .is_some_and(|operation| operation.goal.is_preemptible())
         {
@@ -228,7 +234,7 @@ impl<'a> JournalHandle<'a> {
     #[must_use]
     pub fn current_or_last_operation(&self) -> Option<&Operation> {
         self.journal
-            .current
+            .current_operation
             .as_ref()
             .or(self.previous_operation.as_ref())
     }
@@ -240,12 +246,14 @@ impl<'a> JournalHandle<'a> {
         let started_at = Instant::now();
         loop {
             let mut next = self.journal.clone();
-            match &mut next.current {
-                Some(operation) if operation.holder.is_some() => operation.is_stop_requested = true,
+            match &mut next.current_operation {
+                Some(operation) if operation.lock_holder.is_some() => {
+                    operation.is_stop_requested = true;
+                }
                 _ => return Err(JournalWriteError::TakenOver(None)),
             }
 
-            match self.store(&next).await {
+            match self.write_config_map(&next).await {
                 Ok(_) => return Ok(()),
                 Err(cause) if started_at.elapsed() > self.retry_timeout => {
                     return Err(JournalWriteError::Failed(journal_failure(
@@ -264,14 +272,14 @@ impl<'a> JournalHandle<'a> {
         }
     }
 
-    /// Whether this program may overwrite the stored journal `found`. It may unless another client
-    /// has begun, taken over or continued an operation.
+    /// Whether this program may overwrite the stored journal `found`. That is forbidden if another
+    /// client has begun, taken over or continued an operation.
     fn can_overwrite(&self, found: &Journal) -> bool {
-        match (&self.journal.current, &found.current) {
+        match (&self.journal.current_operation, &found.current_operation) {
             (None, None) => self.journal.history == found.history,
             (Some(own), Some(found)) => {
-                own.holder == found.holder
-                    && own.heartbeat == found.heartbeat
+                own.lock_holder == found.lock_holder
+                    && own.heartbeat_counter == found.heartbeat_counter
                     && own.started_at == found.started_at
             }
             _ => false,
@@ -283,10 +291,10 @@ impl<'a> JournalHandle<'a> {
             .as_str()
             .map(str::to_owned);
         self.journal = journal;
-        self.last_written_at = (Instant::now(), self.clock.now());
+        self.last_write_instant_and_timestamp = (Instant::now(), self.clock.now());
     }
 
-    async fn store(&self, journal: &Journal) -> Result<Value, ChangeFailure> {
+    async fn write_config_map(&self, journal: &Journal) -> Result<Value, ChangeFailure> {
         let namespace = self.target.namespace.as_str();
         let name = journal_name(&self.target.name);
         let text = |value: Result<String, serde_json::Error>| {
@@ -302,15 +310,15 @@ impl<'a> JournalHandle<'a> {
             })
         };
 
-        let current = serde_json::to_value(&journal.current)
+        let current = serde_json::to_value(&journal.current_operation)
             .map(|current| stored_form::to_stored_form(current).to_string());
         let mut data = json!({
             "format": FORMAT_VERSION.to_string(),
-            "setUid": journal.set_uid,
-            "current": part_or_null(journal.current.is_some(), current)?,
+            "setUid": journal.stateful_set_uid,
+            "current": part_or_null(journal.current_operation.is_some(), current)?,
             "stopped": part_or_null(journal.stop_record.is_some(), serde_json::to_string(&journal.stop_record))?,
             "history": part_or_null(!journal.history.is_empty(), serde_json::to_string(&journal.history))?,
-            "primary": journal.last_promoted.map(|ordinal| ordinal.0.to_string()),
+            "primary": journal.last_promotion_target.map(|ordinal| ordinal.0.to_string()),
         });
 
         match &self.resource_version {
@@ -404,12 +412,13 @@ impl StoredJournal {
         }
     }
 
-    /// Whether the journal has an unfinished operation that prevents new operations from starting.
+    /// Whether the journal prevents new operations from starting: it has an unfinished operation,
+    /// or it cannot be parsed.
     #[must_use]
     pub fn is_locked(&self) -> bool {
         self.journal
             .as_ref()
-            .map_or(true, |journal| journal.current.is_some())
+            .map_or(true, |journal| journal.current_operation.is_some())
     }
 
     /// Returns the client that holds the lock, or `None` if there is no holder. `Some(None)` means
@@ -417,7 +426,12 @@ impl StoredJournal {
     #[must_use]
     pub fn holder(&self) -> Option<Option<&LockHolder>> {
         match &self.journal {
-            Ok(journal) => journal.current.as_ref()?.holder.as_ref().map(Some),
+            Ok(journal) => journal
+                .current_operation
+                .as_ref()?
+                .lock_holder
+                .as_ref()
+                .map(Some),
             Err(_) => self.config_map["data"]["current"]
                 .is_string()
                 .then_some(None),
@@ -521,14 +535,14 @@ pub fn parse_journal(config_map: &Value) -> Result<Journal, JournalParseError> {
 
     let [current, stopped, history] = JOURNAL_DATA_KEYS;
     Ok(Journal {
-        set_uid: data["setUid"].as_str().unwrap_or_default().to_owned(),
-        current: parse_journal_key(data, current)?
+        stateful_set_uid: data["setUid"].as_str().unwrap_or_default().to_owned(),
+        current_operation: parse_journal_key(data, current)?
             .map(parse_operation)
             .transpose()?,
         stop_record: parse_journal_key(data, stopped)?,
         history: parse_journal_key(data, history)?.unwrap_or_default(),
         // Only one piece of evidence among others: if it is damaged, no command has to fail.
-        last_promoted: parse_journal_key(data, "primary").unwrap_or_default(),
+        last_promotion_target: parse_journal_key(data, "primary").unwrap_or_default(),
     })
 }
 
@@ -541,12 +555,12 @@ fn parse_journal_key<T: DeserializeOwned>(
     };
     serde_json::from_str(text)
         .map(Some)
-        .map_err(|source| JournalParseError::InvalidPart { key, source })
+        .map_err(|source| JournalParseError::InvalidJsonInKey { key, source })
 }
 
 fn parse_operation(stored: Value) -> Result<Operation, JournalParseError> {
     serde_json::from_value(stored_form::from_stored_form(stored)).map_err(|source| {
-        JournalParseError::InvalidPart {
+        JournalParseError::InvalidJsonInKey {
             key: JOURNAL_DATA_KEYS[0],
             source,
         }
@@ -558,7 +572,7 @@ fn journal_failure(cause: ChangeFailure, target: &Target) -> Failure {
     match cause {
         ChangeFailure::Forbidden(permission) => {
             Failure::new(FailureKind::Forbidden, format!("configmaps \"{name}\", the journal of this cluster, is forbidden"))
-                .hint(format!("you need the permission to {permission}"))
+                .with_hint(format!("you need the permission to {permission}"))
         }
         ChangeFailure::Rejected(_)
         | ChangeFailure::SqlError { .. }
@@ -567,7 +581,7 @@ fn journal_failure(cause: ChangeFailure, target: &Target) -> Failure {
             FailureKind::Other,
             format!("the journal {name} cannot be used: {cause}"),
         )
-        .hint(format!("to remove the lock and keep the record: `kubectl mariadb operation abort {} --give-up`", target.name)),
+        .with_hint(format!("to remove the lock and keep the record: `kubectl mariadb operation abort {} --give-up`", target.name)),
         ChangeFailure::NotFound | ChangeFailure::Conflict | ChangeFailure::AlreadyExists => {
             Failure::new(FailureKind::Other, format!("the journal {name} could not be written, because other clients keep changing it"))
         }
@@ -595,7 +609,9 @@ pub async fn list_operation_journals(
         };
         let journal =
             parse_journal(&config_map).map_err(|error| journal_failure(error.into(), &target))?;
-        if journal.current.is_some() || journal.stop_record.is_some() || !journal.history.is_empty()
+        if journal.current_operation.is_some()
+            || journal.stop_record.is_some()
+            || !journal.history.is_empty()
         {
             journals.push((target, journal));
         }

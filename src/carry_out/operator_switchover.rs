@@ -46,7 +46,7 @@ impl StepExecutor<'_> {
         let view = snapshot
             .objects
             .manager
-            .operator_view()
+            .mariadb_object()
             .ok_or(ChangeFailure::NotFound)?;
         let is_galera = view.spec.mode == ClusterMode::Galera;
         let field = if is_galera {
@@ -115,7 +115,7 @@ impl StepExecutor<'_> {
         while started_at.elapsed() < PRIMARY_MOVE_TIMEOUT {
             let object = read_object(
                 self.api,
-                ResourceKind::MariaDbs(view.group),
+                ResourceKind::MariaDbs(view.api_group),
                 &view.namespace,
                 &view.name,
             )

@@ -13,9 +13,9 @@ use super::grastate::{GrastateOptions, elect_within_stateful_set};
 use super::helper::HelperRunner;
 use super::{Consent, RunMode};
 
-/// The time limit for reading optional Kubernetes objects of other StatefulSets. Only objects are
-/// read, because these StatefulSets have no pods to query.
-const OBJECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time limit for reading optional Kubernetes objects of the other StatefulSets of a Galera
+/// cluster. Those StatefulSets have no pods, so no servers are queried.
+const OBJECT_READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl StepExecutor<'_> {
     /// Reads the Galera state from the volumes of `targets`, which are other StatefulSets of the
@@ -29,7 +29,7 @@ impl StepExecutor<'_> {
             name: None,
             observe_options: ObserveOptions {
                 should_exec: true,
-                pod_timeout: OBJECT_TIMEOUT,
+                pod_timeout: OBJECT_READ_TIMEOUT,
                 clock: self.clock,
             },
             should_recover_positions: true,
@@ -45,7 +45,7 @@ impl StepExecutor<'_> {
 
             // The user has confirmed the helper pods with the plan.
             let helpers =
-                HelperRunner::new(self.api, &target.namespace, self.clock, self.check_interval);
+                HelperRunner::new(self.api, &target.namespace, self.clock, self.poll_interval);
             let reading =
                 elect_within_stateful_set(self.api, target, options, &helpers, async |_| {
                     Consent::Given

@@ -9,7 +9,7 @@ use crate::api::writes::{
     read_object, read_pod,
 };
 use crate::decide::operation::checks::gates::deletion_grace_seconds;
-use crate::model::kubernetes::{PARKED_FINALIZER, Pod};
+use crate::model::kubernetes::{BLOCK_REPLACEMENT_FINALIZER, Pod};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
@@ -17,7 +17,7 @@ use super::executor::StepExecutor;
 
 /// How long a deleted pod may still exist after its grace period.
 const TERMINATION_MARGIN: Duration = Duration::from_secs(60);
-/// How long a node that responds may take to kill a server.
+/// How long fencing waits for a pod's node to confirm that the server has stopped.
 const FENCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// `terminationGracePeriodSeconds` of a pod that does not set it.
 const DEFAULT_GRACE_SECONDS: u32 = 30;
@@ -99,7 +99,7 @@ impl StepExecutor<'_> {
             .and_then(|member| member.pod.as_ref())
             .ok_or(ChangeFailure::NotFound)?;
 
-        if pod.deletion_timestamp.is_some() && !pod.has_parked_finalizer {
+        if pod.deletion_timestamp.is_some() && !pod.has_replacement_blocking_finalizer {
             // The next pod is held instead, which a dry run cannot test yet.
             return if dry_run {
                 Ok(())
@@ -108,11 +108,11 @@ impl StepExecutor<'_> {
             };
         }
 
-        if !pod.has_parked_finalizer {
+        if !pod.has_replacement_blocking_finalizer {
             self.edit_finalizers(
                 snapshot,
                 pod,
-                |names| names.push(json!(PARKED_FINALIZER)),
+                |names| names.push(json!(BLOCK_REPLACEMENT_FINALIZER)),
                 dry_run,
             )
             .await?;
@@ -133,7 +133,7 @@ impl StepExecutor<'_> {
             &snapshot.pod_name(ordinal),
         )
         .await?;
-        if current.is_parked(&snapshot.objects.stateful_set.layout.server_container) {
+        if current.is_parked(&snapshot.objects.stateful_set.pod_layout.server_container) {
             Ok(())
         } else {
             Err(ChangeFailure::Conflict)
@@ -159,7 +159,7 @@ impl StepExecutor<'_> {
             .edit_finalizers(
                 snapshot,
                 pod,
-                |names| names.retain(|name| name != PARKED_FINALIZER),
+                |names| names.retain(|name| name != BLOCK_REPLACEMENT_FINALIZER),
                 dry_run,
             )
             .await
@@ -239,7 +239,7 @@ impl StepExecutor<'_> {
                     .into(),
             );
         let deadline = Instant::now() + limit;
-        let container = &snapshot.objects.stateful_set.layout.server_container;
+        let container = &snapshot.objects.stateful_set.pod_layout.server_container;
         loop {
             match read_pod(self.api, namespace, &pod.name).await {
                 Ok(current) if current.uid != pod.uid || current.has_ended(container) => {
@@ -252,7 +252,7 @@ impl StepExecutor<'_> {
                         limit.as_secs()
                     )));
                 }
-                Ok(_) => tokio::time::sleep(self.check_interval / 3).await,
+                Ok(_) => tokio::time::sleep(self.poll_interval / 3).await,
                 Err(ChangeFailure::NotFound) => return Ok(()),
                 Err(failure) => return Err(failure),
             }

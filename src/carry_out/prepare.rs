@@ -35,7 +35,7 @@ use crate::process::Pace;
 
 use super::executor::StepExecutor;
 use super::journal::JournalHandle;
-use super::operation::check_cluster_for_goal;
+use super::operation::take_snapshot_for_goal;
 use super::replication_source::find_failed_logins;
 use super::sst_account;
 
@@ -61,15 +61,18 @@ pub async fn read_stateful_set_json(api: &Api, target: &Target) -> Result<Value,
 }
 
 impl OperationPreparer<'_> {
-    /// Checks the cluster twice (safety G1), and returns the operation's plan or a refusal. Fails
-    /// if information that the plan needs cannot be read.
+    /// Returns the operation's plan or a refusal, after observing the cluster twice (safety G1).
+    /// Fails if information that the plan needs cannot be read.
     pub async fn prepare(
         &self,
         set: &Value,
         journal: &Journal,
     ) -> Result<OperationPreview, Failure> {
         let uid = set["metadata"]["uid"].as_str().unwrap_or_default();
-        if let Some(operation) = journal.current.as_ref().filter(|_| journal.set_uid == uid)
+        if let Some(operation) = journal
+            .current_operation
+            .as_ref()
+            .filter(|_| journal.stateful_set_uid == uid)
             && !self.intent.can_replace(operation)
         {
             return Ok(OperationPreview::Refused(unfinished_operation_refusal(
@@ -83,7 +86,7 @@ impl OperationPreparer<'_> {
         let stopped = journal
             .stop_record
             .as_ref()
-            .filter(|_| journal.set_uid == uid);
+            .filter(|_| journal.stateful_set_uid == uid);
         let goal = self.intent.goal();
         let begin = |snapshot: &Snapshot| {
             let beginning = self
@@ -91,22 +94,22 @@ impl OperationPreparer<'_> {
                 .decide_begin(snapshot, &custody, stopped)
                 .map_err(missing_information_failure);
             if self.has_wait_timed_out {
-                beginning.map(BeginDecision::after_waiting)
+                beginning.map(BeginDecision::after_wait_timeout)
             } else {
                 beginning
             }
         };
 
         let mut snapshot =
-            check_cluster_for_goal(goal, self.api, self.target, self.observe_options, None).await?;
+            take_snapshot_for_goal(goal, self.api, self.target, self.observe_options, None).await?;
         let mut beginning = begin(&snapshot)?;
         if matches!(beginning, BeginDecision::Begin(..)) {
-            if goal.needs_two_checks_with_delay(&snapshot) {
+            if goal.needs_delayed_second_observation(&snapshot) {
                 tokio::time::sleep(self.pace.settle).await;
             }
             if !goal.is_urgent() {
                 snapshot =
-                    check_cluster_for_goal(goal, self.api, self.target, self.observe_options, None)
+                    take_snapshot_for_goal(goal, self.api, self.target, self.observe_options, None)
                         .await?;
             }
             if goal.effect() == GoalEffect::MovesPrimary {
@@ -122,7 +125,7 @@ impl OperationPreparer<'_> {
 
         let mut prospect = OperationPreview::new(goal, beginning, snapshot, journal, &custody)
             .map_err(missing_information_failure)?;
-        if let OperationPreview::Ready(ready) = &mut prospect {
+        if let OperationPreview::ReadyToConfirm(ready) = &mut prospect {
             for query in ready.task.preflight_queries(&ready.snapshot) {
                 if let Some(refusal) =
                     Box::pin(self.run_preflight_query(query, &ready.snapshot, &mut ready.plan))
@@ -136,7 +139,7 @@ impl OperationPreparer<'_> {
         Ok(prospect)
     }
 
-    /// Runs one preflight query, and returns a refusal if its check fails.
+    /// Runs one preflight query, and returns a refusal if its result rules out the operation.
     async fn run_preflight_query(
         &self,
         query: PreflightQuery,
@@ -157,7 +160,7 @@ impl OperationPreparer<'_> {
                     snapshot,
                     server,
                     nodes
-                        .known()
+                        .as_result()
                         .map_err(|why| missing_information_failure(why.clone()))?,
                 )
             }
@@ -167,7 +170,7 @@ impl OperationPreparer<'_> {
                 .and_then(|activity| scorecard::busy_primary_refusal(snapshot, server, &activity)),
             PreflightQuery::ClientActivity { from, to } => {
                 let activity = self.read_activity_if_needed(snapshot, plan, from).await;
-                plan.scorecards =
+                plan.server_scorecards =
                     scorecard::build_scorecards(snapshot, from, to, activity.as_ref());
                 activity
                     .and_then(|activity| scorecard::busy_primary_refusal(snapshot, from, &activity))
@@ -182,7 +185,7 @@ impl OperationPreparer<'_> {
                 plan.notes
                     .extend(concurrent_eviction_note(&budgets, snapshot));
                 budgets
-                    .known()
+                    .as_result()
                     .ok()
                     .and_then(|budgets| refuse_overlapping_budgets(snapshot, plan, budgets))
             }
@@ -196,7 +199,7 @@ impl OperationPreparer<'_> {
             Action::BeginPrimaryMove { primary_move } => Some(primary_move),
             _ => None,
         })?;
-        primary_move.login_refusal(
+        primary_move.failed_login_refusal(
             snapshot,
             &find_failed_logins(self.api, snapshot, primary_move).await,
         )
@@ -229,17 +232,17 @@ impl OperationPreparer<'_> {
     /// the step has no dry run.
     pub async fn dry_run_steps(
         &self,
-        set_json: &Value,
+        stateful_set_json: &Value,
         ready: &PreparedOperation,
     ) -> Vec<Option<Result<(), ChangeFailure>>> {
         let executor = StepExecutor {
             api: self.api,
             clock: self.observe_options.clock,
-            check_interval: self.pace.check,
-            set_json,
-            original_spec: ready.memo.original_spec_form.clone(),
-            can_overlap_helpers: false,
-            task: None,
+            poll_interval: self.pace.check,
+            stateful_set_json,
+            original_spec: ready.memo.original_spec_details.clone(),
+            can_skip_helper_removal_wait: false,
+            operation_details: None,
         };
 
         let mut results = Vec::new();
@@ -301,9 +304,9 @@ pub async fn wait_for_stale_heartbeat(
 ) -> Result<bool, Failure> {
     let Some(heartbeat) = handle
         .journal
-        .current
+        .current_operation
         .as_ref()
-        .map(|operation| (operation.holder.clone(), operation.heartbeat))
+        .map(|operation| (operation.lock_holder.clone(), operation.heartbeat_counter))
     else {
         return Ok(true);
     };
@@ -315,10 +318,12 @@ pub async fn wait_for_stale_heartbeat(
     while started_at.elapsed() < pace.silence {
         tokio::time::sleep(pace.silence / 20).await;
         handle.refresh().await?;
-        match &handle.journal.current {
+        match &handle.journal.current_operation {
             None => return Ok(true),
-            Some(operation) if operation.holder.is_none() => return Ok(true),
-            Some(operation) if (operation.holder.clone(), operation.heartbeat) != heartbeat => {
+            Some(operation) if operation.lock_holder.is_none() => return Ok(true),
+            Some(operation)
+                if (operation.lock_holder.clone(), operation.heartbeat_counter) != heartbeat =>
+            {
                 return Ok(false);
             }
             Some(_) => {}

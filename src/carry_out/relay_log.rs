@@ -10,12 +10,12 @@ use super::executor::StepExecutor;
 use super::replication_source::select_channel_statements;
 use super::server::{SqlConnection, with_statements_timeout};
 
-/// How long to wait for a replica to apply its relay log before the operation loop makes its next
-/// cluster check.
+/// How long to wait for a replica to apply its relay log before the cluster is observed again.
 const APPLY_WAIT_SECONDS: u32 = 3;
 
 impl StepExecutor<'_> {
-    /// Lets a replica apply its relay log for a few seconds. The next check shows how far it got.
+    /// Lets a replica apply its relay log for a few seconds. The next observation of the cluster
+    /// shows how far it got.
     pub(super) async fn apply_member_relay_log(
         &self,
         snapshot: &Snapshot,

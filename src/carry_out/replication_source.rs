@@ -10,7 +10,9 @@ use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::decide::operation::plan::action::{PrimaryMove, SemiSyncWaitSettings};
 use crate::decide::operation::primary_move::logins::FailedReplicaLogin;
-use crate::decide::operation::primary_move::{inherited_semi_sync, source_host_name};
+use crate::decide::operation::primary_move::{
+    replication_source_host_name, semi_sync_settings_to_copy,
+};
 use crate::decide::primary_services::single_pod_services;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
@@ -25,7 +27,7 @@ use super::executor::StepExecutor;
 use super::in_pod::{self, DONE_LINE, run_script};
 use super::relay_log;
 use super::server::{SqlConnection, execute_idempotent, with_statements_timeout};
-use super::source_host::{PlannedReplicaLogin, SourceHost};
+use super::source_host::{PlannedReplicaLogin, ReplicationSourceHost};
 
 /// Shell functions for a server's `master.info`: `follows` prints the file, and `keep` saves a copy
 /// of it.
@@ -61,7 +63,7 @@ impl MasterInfo {
         std::str::from_utf8(&self.0).ok()?.lines().nth(index)
     }
 
-    /// Host and port of the source.
+    /// Returns the host and port of the replication source.
     pub(super) fn host_and_port(&self) -> Option<(&str, u16)> {
         Some((self.line(3)?, self.line(6)?.parse().ok()?))
     }
@@ -188,13 +190,14 @@ pub(super) struct ChangeSourceStatements {
 
 /// Whether the login of a replica to its new source must succeed before the source is changed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum LoginCheck {
+pub(super) enum ReplicaLoginPolicy {
     /// The login must succeed, or the switchover is cancelled. This is used while the old primary
     /// still accepts writes.
     Required,
-    /// The source is changed even if the login fails, because there is no old primary to return to.
-    /// If no host name works, the usual one is set, and `status` shows the error. Host names only
-    /// make a difference when a certificate is verified.
+    /// The replication source is changed even if the replica's login fails, because there is no old
+    /// primary to return to. If the login works with none of the source's host names, the usual one
+    /// is set, and `status` shows the error. The host name only matters when a certificate is
+    /// verified.
     BestEffort,
 }
 
@@ -292,7 +295,7 @@ impl StepExecutor<'_> {
                 snapshot,
                 (ordinal, source),
                 &services,
-                LoginCheck::BestEffort,
+                ReplicaLoginPolicy::BestEffort,
             )
             .await?;
         let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
@@ -315,14 +318,16 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         (ordinal, source): (Ordinal, Ordinal),
         services: &[String],
-        check: LoginCheck,
+        check: ReplicaLoginPolicy,
     ) -> Result<ChangeSourceStatements, ChangeFailure> {
         let pod = snapshot.pod_name(ordinal);
         let owner = server_with_replication_account(snapshot, ordinal, source);
         let account = read_replication_account(self.api, snapshot, owner).await;
 
         let found = match &account {
-            Ok(account) if check == LoginCheck::Required || account.verifies_certificate() => {
+            Ok(account)
+                if check == ReplicaLoginPolicy::Required || account.verifies_certificate() =>
+            {
                 let login = PlannedReplicaLogin {
                     api: self.api,
                     snapshot,
@@ -331,13 +336,13 @@ impl StepExecutor<'_> {
                     account,
                 };
                 match login.find_host(services).await {
-                    Err(failed) if check == LoginCheck::Required => {
+                    Err(failed) if check == ReplicaLoginPolicy::Required => {
                         return Err(ChangeFailure::NotRun(failed.describe(snapshot)));
                     }
                     found => found.ok(),
                 }
             }
-            Err(failure) if check == LoginCheck::Required => return Err(failure.clone()),
+            Err(failure) if check == ReplicaLoginPolicy::Required => return Err(failure.clone()),
             _ => None,
         };
         let awaited_server_id = responding_server(snapshot, source)
@@ -348,7 +353,7 @@ impl StepExecutor<'_> {
                     .is_some_and(|host| host.needs_repointed_service)
             });
         let host = |current_host: &str| match &found {
-            Some(SourceHost { name, .. }) => Ok(name.clone()),
+            Some(ReplicationSourceHost { name, .. }) => Ok(name.clone()),
             None => host_name_of_source(snapshot, current_host, source),
         };
 
@@ -365,7 +370,7 @@ impl StepExecutor<'_> {
             })?;
             let unreadable = || unreadable_master_info(&snapshot.pod_name(owner));
             let (current_host, port) = account.host_and_port().ok_or_else(unreadable)?;
-            if inherited_semi_sync(snapshot, ordinal, source).is_some() {
+            if semi_sync_settings_to_copy(snapshot, ordinal, source).is_some() {
                 statements.push(SEMI_SYNC_REPLICA_SQL.to_owned());
             }
             statements.push(SET_SLAVE_POS_SQL.to_owned());
@@ -454,7 +459,7 @@ pub(super) async fn find_failed_logins(
         .await;
         let account = &account.map_err(|failure| FailedReplicaLogin {
             replica,
-            host: snapshot.pod_name(source),
+            primary_host_name: snapshot.pod_name(source),
             error: LoginError::Unknown(failure.to_string()),
         })?;
         let login = PlannedReplicaLogin {
@@ -464,7 +469,7 @@ pub(super) async fn find_failed_logins(
             source,
             account,
         };
-        login.find_host(&primary_move.services).await
+        login.find_host(&primary_move.primary_service_names).await
     };
 
     let logins = join_all(
@@ -517,7 +522,7 @@ fn master_info_script(
     let files = snapshot
         .members
         .get(&ordinal)
-        .and_then(|member| member.files.known().ok());
+        .and_then(|member| member.data_dir.as_result().ok());
     let datadir = files.map(|disk| disk.datadir.as_str());
     let datadir = datadir.ok_or_else(|| {
         ChangeFailure::OutcomeUnknown(format!(
@@ -559,8 +564,8 @@ pub(super) fn select_channel_statements(snapshot: &Snapshot, replica: Ordinal) -
 /// Builds the statements that promote a fully caught-up replica: they end its replication and make
 /// it writable. Run [`select_channel_statements`] first.
 pub(super) fn promotion_statements(semi_sync: Option<SemiSyncWaitSettings>) -> Vec<String> {
-    let semi_sync = semi_sync.map(|SemiSyncWaitSettings { timeout_ms, waits_after_sync }| {
-        let point = if waits_after_sync { "AFTER_SYNC" } else { "AFTER_COMMIT" };
+    let semi_sync = semi_sync.map(|SemiSyncWaitSettings { timeout_ms, is_wait_point_after_sync }| {
+        let point = if is_wait_point_after_sync { "AFTER_SYNC" } else { "AFTER_COMMIT" };
         format!(
             "SET GLOBAL rpl_semi_sync_master_wait_point = {point}, GLOBAL rpl_semi_sync_master_timeout = {timeout_ms}, \
              GLOBAL rpl_semi_sync_master_enabled = ON"
@@ -597,14 +602,15 @@ fn host_name_of_source(
     host: &str,
     source: Ordinal,
 ) -> Result<String, ChangeFailure> {
-    source_host_name(snapshot, host, source).ok_or_else(|| {
+    replication_source_host_name(snapshot, host, source).ok_or_else(|| {
         ChangeFailure::Rejected(format!(
             "{host} is not the name of a pod of the StatefulSet"
         ))
     })
 }
 
-/// Adds advice to the failure that no server knows the replication account.
+/// Adds advice to an error from reading the replication account: the user should run `CHANGE MASTER
+/// TO` manually.
 fn explain_unknown_account(pod: &str, source: &str, failure: ChangeFailure) -> ChangeFailure {
     match failure {
         ChangeFailure::Rejected(_) | ChangeFailure::SqlError { .. } => {

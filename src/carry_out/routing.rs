@@ -40,7 +40,7 @@ impl StepExecutor<'_> {
         if services.is_empty() {
             return Ok(());
         }
-        let all_services = snapshot.objects.services.known().map_err(|why| {
+        let all_services = snapshot.objects.services.as_result().map_err(|why| {
             ChangeFailure::OutcomeUnknown(format!("the Services could not be read: {why}"))
         })?;
 
@@ -154,7 +154,7 @@ impl StepExecutor<'_> {
         let server = snapshot
             .members
             .get(&ordinal)
-            .and_then(|member| member.server.known().ok());
+            .and_then(|member| member.server.as_result().ok());
         if server.is_some_and(|server| server.read_only)
             && let Ok(mut connection) = SqlConnection::open(
                 self.api,

@@ -5,12 +5,13 @@ use std::time::Duration;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 
-use super::in_pod::{run_script, script_variables};
+use super::in_pod::{run_script, script_variable_assignments};
 
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Edits `grastate.dat` in place, without truncating it, because the server keeps the file open and
-/// continues to write to it.
-const CLEAR_FLAG_SCRIPT: &str = r#"file=$datadir/grastate.dat
+/// The shell script that sets `safe_to_bootstrap` to 0 in `grastate.dat`. It edits the file in
+/// place, without truncating it, because the server keeps the file open and continues to write to
+/// it.
+const CLEAR_SAFE_TO_BOOTSTRAP_SCRIPT: &str = r#"file=$datadir/grastate.dat
 state=$(sed 's/^\(safe_to_bootstrap:[[:space:]]*\)1/\10/' "$file") && printf '%s' "$state" 1<>"$file" && echo "$done"
 --go
 "#;
@@ -22,8 +23,8 @@ pub(super) async fn clear_safe_to_bootstrap(
     datadir: &str,
 ) -> Result<(), ChangeFailure> {
     let script = format!(
-        "{}{CLEAR_FLAG_SCRIPT}",
-        script_variables(&[("datadir", datadir)])
+        "{}{CLEAR_SAFE_TO_BOOTSTRAP_SCRIPT}",
+        script_variable_assignments(&[("datadir", datadir)])
     );
     let result = run_script(api, pod, script.as_bytes(), WRITE_TIMEOUT).await;
     result.map(drop).map_err(|error| {

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::api::writes::{ChangeFailure, ResourceKind, create_object, read_object};
 use crate::api::{Api, PodRef};
-use crate::decide::helper::{HELPER_CONTAINER, Helper, ReseedTask, confirm_seed_finished};
+use crate::decide::helper::{
+    HELPER_CONTAINER_NAME, Helper, ReseedTask, confirm_copy_task_finished,
+};
 use crate::decide::operation::scale::{CREATED_BY_ANNOTATION, build_claim_manifest};
 use crate::decide::route::MemberTrafficEncryption;
 use crate::model::kubernetes::{Pod, StatefulSet};
@@ -27,17 +29,17 @@ pub(super) const PHYSICAL_COPY_SCRIPT: &str = concat!(
     include_str!("copy.sh")
 );
 
-/// Why the helper pod of a copy returned no log.
+/// Why a helper pod that receives, installs or deletes a copy of a donor's data returned no log.
 #[derive(Debug, thiserror::Error)]
 enum SeedError {
     #[error(transparent)]
-    HelperPod(#[from] HelperPodError),
+    HelperPodFailed(#[from] HelperPodError),
     #[error(transparent)]
     MissingIp(#[from] MissingPodIp),
     #[error(transparent)]
     MasterInfoNotWritten(#[from] PodScriptError),
     #[error(transparent)]
-    Relay(#[from] RelayError),
+    TransferFailed(#[from] RelayError),
 }
 
 impl StepExecutor<'_> {
@@ -62,8 +64,9 @@ impl StepExecutor<'_> {
                 &format!("{template}-{}", like.pod_name(&set.name)),
             )
             .await?;
-            let new_claim = build_claim_manifest(self.set_json, template, &pod, &model_claim, mark)
-                .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
+            let new_claim =
+                build_claim_manifest(self.stateful_set_json, template, &pod, &model_claim, mark)
+                    .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
             let name = format!("{template}-{pod}");
             let stored = match create_object(
                 self.api,
@@ -117,14 +120,14 @@ impl StepExecutor<'_> {
         let set = &snapshot.objects.stateful_set;
         let helper = self
             .helper_builder(set)
-            .seed_helper(ordinal, datadir)
+            .new_member_seeding_helper(ordinal, datadir)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
         let seed_donor = SeedDonor {
             api: self.api,
             pod: PodRef::for_member(set, donor),
             ip: donor_ip(snapshot, donor)?,
-            member_traffic: MemberTrafficEncryption::from_snapshot(snapshot),
+            member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
             datadir,
             is_replica: true,
             master_info_file: master_info_file_name(snapshot, donor),
@@ -148,7 +151,7 @@ impl StepExecutor<'_> {
         let donor_server = snapshot
             .members
             .get(&donor)
-            .and_then(|member| member.server.known().ok());
+            .and_then(|member| member.server.as_result().ok());
         let is_replica = donor_server.map(|server| !server.channels.is_empty());
         let is_replica = is_replica.ok_or_else(|| {
             ChangeFailure::OutcomeUnknown(format!(
@@ -170,7 +173,7 @@ impl StepExecutor<'_> {
             api: self.api,
             pod: PodRef::for_member(set, donor),
             ip: donor_ip(snapshot, donor)?,
-            member_traffic: MemberTrafficEncryption::from_snapshot(snapshot),
+            member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
             datadir,
             is_replica,
             master_info_file: master_info_file_name(snapshot, donor),
@@ -201,7 +204,7 @@ impl StepExecutor<'_> {
         } else {
             seed_donor.read_master_info().await.ok()
         };
-        check_copy_log(
+        ensure_log_confirms_copy(
             runner
                 .run_to_completion(helper, |receiver_pod| {
                     seed_donor.send_data(receiver_pod, &set.namespace, master_info.as_ref())
@@ -243,7 +246,7 @@ impl StepExecutor<'_> {
         let log = runner
             .run_to_completion(&helper, |_| std::future::ready(Ok(())))
             .await;
-        check_copy_log(log, &ordinal.pod_name(&set.name))
+        ensure_log_confirms_copy(log, &ordinal.pod_name(&set.name))
     }
 }
 
@@ -261,19 +264,23 @@ fn donor_ip(snapshot: &Snapshot, donor: Ordinal) -> Result<&str, ChangeFailure> 
     })
 }
 
-/// Checks the log of a helper that receives, installs or deletes a copy.
-fn check_copy_log(log: Result<String, SeedError>, pod: &str) -> Result<(), ChangeFailure> {
+/// Fails unless a helper pod's log confirms that it has received, installed or deleted a copy of a
+/// donor's data.
+fn ensure_log_confirms_copy(
+    log: Result<String, SeedError>,
+    pod: &str,
+) -> Result<(), ChangeFailure> {
     let failed = |why: String| ChangeFailure::Rejected(format!("the copy for {pod} failed: {why}"));
-    confirm_seed_finished(&log.map_err(|why| failed(why.to_string()))?)
+    confirm_copy_task_finished(&log.map_err(|why| failed(why.to_string()))?)
         .map_err(|error| failed(error.to_string()))
 }
 
-/// The server that is copied.
+/// The server whose data is copied to another member's volume.
 struct SeedDonor<'a> {
     api: &'a Api,
     pod: PodRef,
     ip: &'a str,
-    member_traffic: MemberTrafficEncryption,
+    member_traffic_encryption: MemberTrafficEncryption,
     datadir: &'a str,
     /// Whether the donor is a replica. If so, its replication settings are copied along with its
     /// data.
@@ -318,7 +325,7 @@ impl SeedDonor<'_> {
         let to = PodRef {
             namespace: namespace.to_owned(),
             name: receiver_pod.name.clone(),
-            container: HELPER_CONTAINER.to_owned(),
+            container: HELPER_CONTAINER_NAME.to_owned(),
         };
         let ip = receiver_pod.ip.ok_or(MissingPodIp {
             pod: receiver_pod.name,
@@ -341,7 +348,8 @@ impl SeedDonor<'_> {
                 "unpack_copy",
             ),
         };
-        match relay_between_pods(self.api, self.member_traffic, &sender, &receiver).await {
+        match relay_between_pods(self.api, self.member_traffic_encryption, &sender, &receiver).await
+        {
             Ok(_) | Err(RelayError::Disconnected(_)) => Ok(()),
             Err(error) => Err(error.into()),
         }

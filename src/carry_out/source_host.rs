@@ -10,18 +10,18 @@ use crate::api::{Api, PodRef};
 use crate::decide::operation::primary_move::logins::{FailedReplicaLogin, pod_host_names};
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::replica_login::{LOGIN_STATEMENTS, LoginError, ReplicaLogin};
+use crate::model::replica_login::{LOGIN_TEST_STATEMENTS, LoginError, ReplicaLogin};
 use crate::model::replication_source::service_for_host;
 use crate::model::snapshot::Snapshot;
 
 use super::in_pod::{build_plain_script, run_script_for_text};
 use super::replication_source::MasterInfo;
 
-const TRY_SOURCE_SCRIPT: &str = include_str!("try_source.sh");
+const REPLICA_LOGIN_TEST_SCRIPT: &str = include_str!("try_source.sh");
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// The value for `MASTER_HOST`.
-pub(super) struct SourceHost {
+/// The host name by which a replica connects to its replication source (`MASTER_HOST`).
+pub(super) struct ReplicationSourceHost {
     pub(super) name: String,
     /// Whether `name` is the name of a Service that must first be pointed to the new replication
     /// source.
@@ -45,18 +45,18 @@ impl PlannedReplicaLogin<'_> {
     pub(super) async fn find_host(
         &self,
         services: &[String],
-    ) -> Result<SourceHost, FailedReplicaLogin> {
+    ) -> Result<ReplicationSourceHost, FailedReplicaLogin> {
         let current_host = self.account.host_and_port().map_or("", |(host, _)| host);
         let names = pod_host_names(self.snapshot, current_host, self.source);
         let failed = |error| FailedReplicaLogin {
             replica: self.replica,
-            host: names
+            primary_host_name: names
                 .first()
                 .map_or(current_host, String::as_str)
                 .to_owned(),
             error,
         };
-        let source_host = |name: &str, needs_repointed_service| SourceHost {
+        let source_host = |name: &str, needs_repointed_service| ReplicationSourceHost {
             name: name.to_owned(),
             needs_repointed_service,
         };
@@ -101,7 +101,7 @@ impl PlannedReplicaLogin<'_> {
         let login = self.log_in(host, verify).await?;
         match responding_server(self.snapshot, self.source) {
             Some(source) if source.server_id != login.server_id => {
-                Err(LoginError::OtherServer(login.server_id))
+                Err(LoginError::ReachedWrongServer(login.server_id))
             }
             _ => Ok(login),
         }
@@ -116,8 +116,11 @@ impl PlannedReplicaLogin<'_> {
             .ok_or_else(|| LoginError::Unknown("master.info cannot be read".to_owned()))?;
         let arguments: Vec<String> = options.iter().map(|option| shell_quote(option)).collect();
         let script = build_plain_script(
-            &[("password", password), ("statements", LOGIN_STATEMENTS)],
-            &[CLIENT_SHELL_FUNCTIONS, TRY_SOURCE_SCRIPT],
+            &[
+                ("password", password),
+                ("statements", LOGIN_TEST_STATEMENTS),
+            ],
+            &[CLIENT_SHELL_FUNCTIONS, REPLICA_LOGIN_TEST_SCRIPT],
             &format!("try_source {}", arguments.join(" ")),
         );
 

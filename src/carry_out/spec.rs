@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::decide::manager::rollout::RolloutSettings;
-use crate::decide::operation::plan::memo::OriginalSpecForm;
+use crate::decide::operation::plan::memo::OriginalSpecDetails;
 use crate::model::operator::{MariaDbSpec, OperatorControls};
 use crate::model::ordinal_range::OrdinalRange;
 
@@ -45,7 +45,7 @@ fn remove_field(spec: &mut Value, parent: &str, field: &str) {
 /// returns to 0 and the original spec had no `ordinals` field, the field is removed.
 pub fn set_ordinal_range(
     spec: &mut Value,
-    original_spec: &OriginalSpecForm,
+    original_spec: &OriginalSpecDetails,
     from: OrdinalRange,
     to: OrdinalRange,
 ) -> SpecEditResult {
@@ -98,10 +98,16 @@ pub fn set_operator_rollout(
     if from.image != to.image {
         set_field(spec, "image", json!(to.image))?;
     }
-    if from.operator_strategy != to.operator_strategy {
-        set_field(spec, "updateStrategy/type", json!(to.operator_strategy))?;
+    if from.operator_update_strategy != to.operator_update_strategy {
+        set_field(
+            spec,
+            "updateStrategy/type",
+            json!(to.operator_update_strategy),
+        )?;
     }
-    if from.partition != to.partition || from.operator_strategy != to.operator_strategy {
+    if from.partition != to.partition
+        || from.operator_update_strategy != to.operator_update_strategy
+    {
         set_field(
             spec,
             "updateStrategy/rollingUpdate",
@@ -117,7 +123,7 @@ pub fn set_operator_rollout(
 pub fn set_stateful_set_rollout(
     spec: &mut Value,
     server: &str,
-    original_spec: &OriginalSpecForm,
+    original_spec: &OriginalSpecDetails,
     from: &RolloutSettings,
     to: &RolloutSettings,
 ) -> SpecEditResult {

@@ -12,7 +12,7 @@ use crate::decide::refusal::Refusal;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::in_pod::{DONE_LINE, run_script, script_variables};
+use super::in_pod::{DONE_LINE, run_script, script_variable_assignments};
 
 /// Returns a refusal if a server that could be the SST donor for `member` rejects the SST account's
 /// login. Servers that do not respond are skipped.
@@ -22,7 +22,7 @@ pub(super) async fn sst_account_refusal(
     member: Ordinal,
     limit: Duration,
 ) -> Option<Refusal> {
-    let mut script = script_variables(&[("given_user", ""), ("given", "")]);
+    let mut script = script_variable_assignments(&[("given_user", ""), ("given", "")]);
     append_minified(&mut script, CLIENT_SHELL_FUNCTIONS);
     append_minified(&mut script, include_str!("sst_account.sh"));
     script.push_str("sst_account\n--go\n");
@@ -33,7 +33,7 @@ pub(super) async fn sst_account_refusal(
         let container = snapshot
             .objects
             .stateful_set
-            .layout
+            .pod_layout
             .server_container
             .clone();
         let pod_ref = PodRef {

@@ -56,9 +56,9 @@ pub enum ExpectedWord {
 /// What completion knows after parsing a command line up to the cursor.
 #[derive(Clone, Debug)]
 pub struct CursorContext {
-    pub expected: ExpectedWord,
+    pub expected_word: ExpectedWord,
     /// The part of the current word that is already typed. After `--flag=`, only the value.
-    pub prefix: String,
+    pub typed_prefix: String,
     /// The connection flags that were typed before the cursor. `None` if they are invalid;
     /// completion then queries no API server.
     pub connection: Option<ConnectionArgs>,
@@ -180,10 +180,10 @@ pub fn parse_to_cursor(words: &[String]) -> CursorContext {
         parser.parse_word(word);
     }
 
-    let (expected, prefix) = parser.expected_at_cursor(last);
+    let (expected_word, prefix) = parser.expected_at_cursor(last);
     CursorContext {
-        expected,
-        prefix: prefix.to_owned(),
+        expected_word,
+        typed_prefix: prefix.to_owned(),
         connection: parser.connection_args(),
     }
 }

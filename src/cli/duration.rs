@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// An argument is not a duration.
+/// The error for a command-line argument that is not a valid duration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("write a duration as 10s, 500ms, 2m or 1h30m; a bare number is seconds")]
 pub struct InvalidDuration;

@@ -109,7 +109,7 @@ impl From<&ConnectionArgs> for ConnectionFlags {
             client_key: args.client_key,
             request_timeout: Some(args.request_timeout).filter(|limit| !limit.is_zero()),
             is_unattended: false,
-            log: args.log,
+            request_log: args.log,
         }
     }
 }

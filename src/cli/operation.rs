@@ -228,7 +228,7 @@ impl RestoreArgs {
     pub fn selection(&self) -> RestoreSelection {
         RestoreSelection {
             databases: self.database.clone(),
-            tables: self.table.clone(),
+            database_and_table_names: self.table.clone(),
             target_database: self.into.clone(),
             replaces_databases: self.replace,
             creates_accounts: self.accounts,
@@ -236,7 +236,7 @@ impl RestoreArgs {
     }
 }
 
-/// An argument is not of the form `DB.TABLE`.
+/// The error for a command-line argument that is not of the form `DB.TABLE`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("write DB.TABLE, with backquotes around a name that contains a dot")]
 struct InvalidTableName;

@@ -12,12 +12,12 @@ pub struct PodName(pub String);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidPodName {
     #[error("'{0}' is no pod: give POD or pod/NAME")]
-    OtherKind(String),
-    /// Another kind follows `pod/`, as in `pod/sts/db`.
+    WrongResourceKind(String),
+    /// A second resource kind follows `pod/`, as in `pod/sts/db`.
     #[error("give POD or pod/NAME")]
-    SecondKind,
+    TwoResourceKinds,
     #[error(transparent)]
-    Name(#[from] InvalidTargetName),
+    MalformedName(#[from] InvalidTargetName),
 }
 
 impl FromStr for PodName {
@@ -27,13 +27,15 @@ impl FromStr for PodName {
         let name = match text.split_once('/') {
             None => text,
             Some(("pod" | "pods" | "po", name)) => name,
-            Some((kind, _)) => return Err(InvalidPodName::OtherKind(kind.to_owned())),
+            Some((kind, _)) => return Err(InvalidPodName::WrongResourceKind(kind.to_owned())),
         };
 
         // Pod names are validated like the names of all other objects.
         match name.parse()? {
             TargetName::AnyKind(name) => Ok(Self(name)),
-            TargetName::StatefulSet(_) | TargetName::MariaDb(_) => Err(InvalidPodName::SecondKind),
+            TargetName::StatefulSet(_) | TargetName::MariaDb(_) => {
+                Err(InvalidPodName::TwoResourceKinds)
+            }
         }
     }
 }

@@ -48,7 +48,7 @@ pub struct SqlArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StdinDash;
 
-/// The argument after the cluster is not `-`.
+/// The error for an argument after the cluster name that is not `-` (stdin).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("only - may follow the cluster; statements are given with -e")]
 pub struct NotStdinDash;

@@ -254,7 +254,7 @@ fn a_failure_is_a_sentence_for_people_and_a_document_for_machines() {
         FailureKind::NotFound,
         "there is no StatefulSet db in namespace shop",
     )
-    .hint("see them with: kubectl get sts");
+    .with_hint("see them with: kubectl get sts");
 
     assert_eq!(
         Printer::new(&mut process, output).print_failure(&failure),

@@ -35,7 +35,7 @@ enum InvalidWaitCondition {
     #[error("wait for healthy, synced or primary=POD")]
     Unknown,
     #[error(transparent)]
-    Pod(#[from] InvalidPodName),
+    MalformedPodName(#[from] InvalidPodName),
 }
 
 /// Parses the value of `--for`: `healthy`, `synced` or `primary=POD`.

@@ -14,11 +14,11 @@ use crate::api::objects::NamespaceScope;
 use crate::api::secret::with_password_from_secret;
 use crate::cli::{self, CommandLine};
 use crate::decide::can_stop::{
-    LeaveMode, OptionalPodInfo, StopAnswer, StopDecision, StopScope, ToleratedLoad,
-    can_stop_confirmed, decide_stop,
+    CanStopAnswer, MemberShutdownMode, PodBudgetsAndVolumes, PodStopRequest, StopDecision,
+    ToleratedLoad, decide_stop, decide_stop_from_two_snapshots,
 };
 use crate::decide::missing_facts;
-use crate::decide::stability::MIN_CHECK_INTERVAL;
+use crate::decide::stability::MIN_SNAPSHOT_INTERVAL;
 use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::{Fact, Why};
@@ -32,15 +32,16 @@ use crate::output::progress::with_spinner;
 use crate::output::status::ClusterStatusReport;
 use crate::process::{Process, run_async};
 
-/// The subject of `can-stop`, which is a pod, node or zone, and the clusters that stopping it would
+/// What `can-stop` is asked about: a pod, node or zone, and the clusters that stopping it would
 /// affect.
 struct CanStopQuery {
-    subject: String,
+    stop_target: String,
     notes: Vec<String>,
-    clusters: Vec<(Snapshot, StopScope)>,
+    clusters: Vec<(Snapshot, PodStopRequest)>,
 }
 
-/// Runs `can-stop`. If the first check finds that stopping is safe, a second check must confirm it.
+/// Runs `can-stop`. It answers yes only if two observations of the cluster both show that stopping
+/// is safe.
 pub fn run_can_stop(
     request: &CommandLine,
     args: &cli::CanStopArgs,
@@ -80,16 +81,16 @@ pub fn run_can_stop(
         if decisions.is_empty()
             || decisions
                 .iter()
-                .any(|decision| decision.answer() == StopAnswer::No)
+                .any(|decision| decision.answer() == CanStopAnswer::No)
         {
             return Ok((first, None, decisions));
         }
 
         printer.print_progress(&format!(
             "the first check allows it; the second one follows in {} s",
-            MIN_CHECK_INTERVAL.as_secs()
+            MIN_SNAPSHOT_INTERVAL.as_secs()
         ));
-        tokio::time::sleep(MIN_CHECK_INTERVAL + Duration::from_millis(100)).await;
+        tokio::time::sleep(MIN_SNAPSHOT_INTERVAL + Duration::from_millis(100)).await;
         let second_check = join_all(first.clusters.iter().map(|(snapshot, _)| {
             observe::observe_cluster(&api, &snapshot.target, observe_options)
         }))
@@ -116,7 +117,7 @@ pub fn run_can_stop(
         let pairs = first.clusters.iter().zip(&second);
         let decisions = pairs
             .map(|((before, stop_scope), snapshot)| {
-                can_stop_confirmed(before, snapshot, stop_scope, &pod_context)
+                decide_stop_from_two_snapshots(before, snapshot, stop_scope, &pod_context)
             })
             .collect();
         Ok((first, Some(second), decisions))
@@ -147,7 +148,7 @@ pub fn run_can_stop(
 
     let clusters = clusters.collect();
     printer.print_result(&CanStopReport::new(
-        first.subject,
+        first.stop_target,
         clusters,
         first.notes,
         is_forbidden,
@@ -163,7 +164,7 @@ async fn build_query(
     if let Some(pod) = &args.pod {
         return build_pod_query(api, &pod.0, observe_options).await;
     }
-    let (subject, nodes) = match (&args.node, &args.zone) {
+    let (stop_target, nodes) = match (&args.node, &args.zone) {
         (Some(node), _) => {
             ensure_node_exists(api, node).await?;
             (format!("node {node}"), BTreeSet::from([node.clone()]))
@@ -184,9 +185,8 @@ async fn build_query(
     })
     .await;
     let snapshot = snapshot.map_err(|failure| match (failure.kind, only_namespace) {
-        (FailureKind::Forbidden, None) => {
-            failure.hint("a node is shared by all namespaces; -n checks only the clusters of one")
-        }
+        (FailureKind::Forbidden, None) => failure
+            .with_hint("a node is shared by all namespaces; -n checks only the clusters of one"),
         _ => failure,
     })?;
 
@@ -196,17 +196,17 @@ async fn build_query(
         )
     });
     let clusters = snapshot.into_iter().map(|snapshot| {
-        let stop_scope = StopScope {
+        let stop_scope = PodStopRequest {
             ordinals: members_on_nodes(&snapshot, &nodes),
-            includes_nodes: true,
-            tolerated_load: ToleratedLoad::Quiet,
-            leave_mode: LeaveMode::PossiblyAbrupt,
+            stops_nodes_too: true,
+            tolerated_load: ToleratedLoad::NearlyIdle,
+            shutdown_mode: MemberShutdownMode::PossiblyAbrupt,
         };
         (snapshot, stop_scope)
     });
 
     Ok(CanStopQuery {
-        subject,
+        stop_target,
         notes: notes.into_iter().collect(),
         clusters: clusters.collect(),
     })
@@ -238,7 +238,7 @@ async fn build_pod_query(
             FailureKind::NotFound,
             format!("there is no pod {pod} of a MariaDB StatefulSet in namespace {namespace}"),
         )
-        .hint("`kubectl mariadb status` shows the pods of every cluster of the namespace")
+        .with_hint("`kubectl mariadb status` shows the pods of every cluster of the namespace")
     };
 
     let set = pod
@@ -263,27 +263,27 @@ async fn build_pod_query(
     let ordinal = Ordinal::from_pod_name(set, pod)
         .filter(|ordinal| snapshot.members.contains_key(ordinal))
         .ok_or_else(not_found)?;
-    let stop_scope = StopScope {
+    let stop_scope = PodStopRequest {
         ordinals: BTreeSet::from([ordinal]),
-        includes_nodes: false,
-        tolerated_load: ToleratedLoad::Quiet,
-        leave_mode: LeaveMode::PossiblyAbrupt,
+        stops_nodes_too: false,
+        tolerated_load: ToleratedLoad::NearlyIdle,
+        shutdown_mode: MemberShutdownMode::PossiblyAbrupt,
     };
 
     Ok(CanStopQuery {
-        subject: format!("pod {namespace}/{pod}"),
+        stop_target: format!("pod {namespace}/{pod}"),
         notes: Vec::new(),
         clusters: vec![(snapshot, stop_scope)],
     })
 }
 
-/// Reads the PodDisruptionBudgets and local volumes of the affected pods, in parallel. Both are
-/// optional, and become unknown after the pod timeout.
+/// Reads the PodDisruptionBudgets and local volumes of the affected pods, in parallel. Either is
+/// reported as unknown if it cannot be read within the pod timeout.
 async fn read_budgets_and_local_volumes(
     api: &Api,
-    clusters: &[(Snapshot, StopScope)],
+    clusters: &[(Snapshot, PodStopRequest)],
     observe_options: ObserveOptions,
-) -> OptionalPodInfo {
+) -> PodBudgetsAndVolumes {
     let namespaces: BTreeSet<&str> = clusters
         .iter()
         .map(|(snapshot, _)| snapshot.target.namespace.as_str())
@@ -298,7 +298,7 @@ async fn read_budgets_and_local_volumes(
         snapshot
             .objects
             .claims
-            .known()
+            .as_result()
             .into_iter()
             .flatten()
             .filter(move |claim| claim_names.contains(&claim.name))
@@ -312,15 +312,15 @@ async fn read_budgets_and_local_volumes(
             .into_iter()
             .map(|namespace| list_disruption_budgets(api, NamespaceScope::Namespace(namespace))),
     );
-    let (budgets, local_volumes) = join(
+    let (disruption_budgets, local_volumes) = join(
         observe::unknown_on_timeout(observe_options.pod_timeout, async {
             concat_if_all_known(budgets.await)
         }),
         observe::unknown_on_timeout(observe_options.pod_timeout, get_local_volumes(api, volumes)),
     )
     .await;
-    OptionalPodInfo {
-        budgets,
+    PodBudgetsAndVolumes {
+        disruption_budgets,
         local_volumes,
     }
 }

@@ -10,11 +10,11 @@ use crate::output::Printer;
 use crate::output::prompt::{can_prompt_choice, prompt_choice};
 use crate::process::Terminal;
 
-/// Selects the named StatefulSet, or the only one of the namespace. If there are several, the user
+/// Selects the named StatefulSet, or the only one in the namespace. If there are several, the user
 /// chooses one at the terminal.
 ///
 /// # Errors
-/// There is none, or there are several and none was chosen.
+/// If no StatefulSet is found, or if there are several and the user chooses none.
 pub async fn select_target(
     api: &Api,
     named: Option<String>,
@@ -34,8 +34,8 @@ pub async fn select_target(
     let index = match names.len() {
         0 => {
             let text = format!("no StatefulSet in namespace {namespace} runs MariaDB");
-            let failure =
-                Failure::new(FailureKind::NotFound, text).hint("name another namespace with -n");
+            let failure = Failure::new(FailureKind::NotFound, text)
+                .with_hint("name another namespace with -n");
             return Err(explain_unsupported_deployment(api, scope, None, failure).await);
         }
         1 => 0,
@@ -54,7 +54,7 @@ pub async fn select_target(
                 "namespace {namespace} has several clusters: {}",
                 names.join(", ")
             );
-            return Err(Failure::new(FailureKind::Usage, text).hint("name one of them"));
+            return Err(Failure::new(FailureKind::Usage, text).with_hint("name one of them"));
         }
     };
 
@@ -83,7 +83,7 @@ pub async fn select_target_to_change(
             FailureKind::Usage,
             "-y requires the name of the cluster".to_owned(),
         )
-        .hint(format!("the only one is {}", found.name)));
+        .with_hint(format!("the only one is {}", found.name)));
     }
     Ok(found)
 }

@@ -18,24 +18,25 @@ use crate::failure::{Exit, Failure};
 use crate::output::complete::{CompletionFallback, Completions};
 use crate::process::{Process, run_async};
 
-/// The time limit of a completion, from the start of the program to its last line. Users do not
-/// wait longer.
+/// The time limit for shell completion, measured from the start of the program to the end of its
+/// output. It is short because the user is waiting at the prompt.
 const COMPLETION_TIMEOUT: Duration = Duration::from_millis(150);
 /// The environment variable that extends the time limit for shell completion. A distant API server
 /// may need that, because TCP, TLS and the request take three round trips.
-const TIMEOUT_VARIABLE: &str = "KUBECTL_MARIADB_COMPLETION_TIMEOUT";
-/// The part of the time limit that is reserved for the start of the program and its output.
-const STARTUP_MARGIN: Duration = Duration::from_millis(15);
+const TIMEOUT_ENV_VAR: &str = "KUBECTL_MARIADB_COMPLETION_TIMEOUT";
+/// The part of the shell completion time limit that is reserved for starting the program and
+/// writing its output.
+const STARTUP_TIME_ALLOWANCE: Duration = Duration::from_millis(15);
 
 /// Completes the last of `words`, which is at the cursor. Failures are not printed: the message
 /// would appear in the middle of the line that is being typed.
 pub fn complete_words(words: &[String], process: &Process) -> Completions {
     let CursorContext {
-        expected,
-        prefix: typed_prefix,
+        expected_word,
+        typed_prefix,
         connection,
     } = parse_to_cursor(words);
-    let (candidates, otherwise) = match expected {
+    let (candidates, otherwise) = match expected_word {
         ExpectedWord::OneOf(words) => (words, CompletionFallback::Nothing),
         ExpectedWord::Files => (Vec::new(), CompletionFallback::Files),
         ExpectedWord::FreeText => (Vec::new(), CompletionFallback::Nothing),
@@ -44,7 +45,7 @@ pub fn complete_words(words: &[String], process: &Process) -> Completions {
                 suggest_names(
                     names,
                     &typed_prefix,
-                    &unattended_flags(&connection),
+                    &non_interactive_connection_flags(&connection),
                     process,
                 )
             });
@@ -98,7 +99,7 @@ fn suggest_names(
 
 /// Returns the connection flags for shell completion. They forbid a credential plugin to prompt,
 /// because the user is in the middle of typing a command.
-fn unattended_flags(connection: &ConnectionArgs) -> ConnectionFlags {
+fn non_interactive_connection_flags(connection: &ConnectionArgs) -> ConnectionFlags {
     ConnectionFlags {
         is_unattended: true,
         ..connection.into()
@@ -125,7 +126,8 @@ fn query_with_timeout(
     query: impl AsyncFnOnce(Api) -> Result<Vec<Suggestion>, Failure>,
 ) -> Result<Vec<Suggestion>, Failure> {
     run_async(process.signals, async {
-        let deadline = Instant::now() + completion_timeout(process).saturating_sub(STARTUP_MARGIN);
+        let deadline =
+            Instant::now() + completion_timeout(process).saturating_sub(STARTUP_TIME_ALLOWANCE);
         let answer =
             async { query(connect(flags, &process.env, process.home.as_deref()).await?).await };
         tokio::time::timeout_at(deadline, answer)
@@ -137,7 +139,7 @@ fn query_with_timeout(
 fn completion_timeout(process: &Process) -> Duration {
     process
         .env
-        .get(TIMEOUT_VARIABLE)
+        .get(TIMEOUT_ENV_VAR)
         .and_then(|text| duration::parse(text).ok())
         .unwrap_or(COMPLETION_TIMEOUT)
 }
@@ -162,7 +164,7 @@ async fn suggest_clusters(api: &Api, typed_prefix: &str) -> Result<Vec<Suggestio
     let sets = sets.unwrap_or_default();
     let sets = sets
         .into_iter()
-        .map(|set| Suggestion::new(set.name, describe_stateful_set(set.replicas)));
+        .map(|set| Suggestion::new(set.name, stateful_set_suggestion_label(set.replicas)));
 
     let mut found: Vec<Suggestion> = match kind.as_deref() {
         Some(kind) if kind.starts_with("mariadb") => objects.collect(),
@@ -175,7 +177,7 @@ async fn suggest_clusters(api: &Api, typed_prefix: &str) -> Result<Vec<Suggestio
     Ok(with_kind_prefix(kind.as_deref(), found))
 }
 
-fn describe_stateful_set(count: u32) -> String {
+fn stateful_set_suggestion_label(count: u32) -> String {
     format!(
         "StatefulSet, {count} {}",
         if count == 1 { "replica" } else { "replicas" }

@@ -11,10 +11,12 @@ use crate::failure::{Failure, FailureKind};
 const PROGRAM_NAME: &str = "kubectl-mariadb";
 
 /// Creates the link through which kubectl calls the plugin's shell completion, and returns the
-/// link's path. The link goes next to the plugin, which is searched in `path`, the value of `PATH`.
+/// link's path. The link is created next to the plugin's executable. `path` is the value of `PATH`,
+/// in which the executable is searched.
 ///
 /// # Errors
-/// The plugin is not on `path`, another file has the link's name, or the folder cannot be written.
+/// If the plugin is not on `path`, another file has the link's name, or the folder cannot be
+/// written.
 pub fn install_completion_link(path: &str) -> Result<PathBuf, Failure> {
     let program = format!("{PROGRAM_NAME}{EXE_SUFFIX}");
     let folder = split_paths(path)
@@ -24,7 +26,7 @@ pub fn install_completion_link(path: &str) -> Result<PathBuf, Failure> {
                 FailureKind::NotFound,
                 format!("{PROGRAM_NAME} is in no folder of PATH, so kubectl does not find it"),
             )
-            .hint("move it into one of them, and try again")
+            .with_hint("move it into one of them, and try again")
         })?;
 
     let link = folder.join(format!("{COMPLETION_PROGRAM_NAME}{EXE_SUFFIX}"));
@@ -38,7 +40,7 @@ pub fn install_completion_link(path: &str) -> Result<PathBuf, Failure> {
             FailureKind::Other,
             format!("{} cannot be created: {error}", link.display()),
         )
-        .hint(hint)
+        .with_hint(hint)
     };
 
     if link.symlink_metadata().is_ok() {
@@ -51,7 +53,7 @@ pub fn install_completion_link(path: &str) -> Result<PathBuf, Failure> {
                 FailureKind::Other,
                 format!("{} exists, and is another program", link.display()),
             )
-            .hint(hint));
+            .with_hint(hint));
         }
         std::fs::remove_file(&link).map_err(|error| creation_failure(&error))?;
     }
@@ -61,7 +63,8 @@ pub fn install_completion_link(path: &str) -> Result<PathBuf, Failure> {
 }
 
 /// Whether `link` comes from an earlier installation of this plugin. That is assumed for a link to
-/// the program, for a dangling link, and for a copy on Windows.
+/// the program and for a dangling link. On Windows, where a copy is installed, it is assumed for
+/// any file.
 fn is_own_completion_link(program: &Path, link: &Path) -> bool {
     let is_link = link
         .symlink_metadata()

@@ -41,7 +41,7 @@ pub fn explain_code(code: &str) -> Result<Explanation, Failure> {
         FailureKind::Usage,
         format!("'{code}' is neither the code of a finding nor an exit code"),
     )
-    .hint(hint))
+    .with_hint(hint))
 }
 
 /// Returns up to five known codes that are spelled like `code`, the most similar first.

@@ -14,10 +14,10 @@ use crate::output::command_line::InheritedFlags;
 use crate::output::grastate::{GrastateOutput, render_helper_plan};
 use crate::output::progress::WaitIndicator;
 use crate::output::prompt::Prompter;
-use crate::process::{Process, run_async, until_interrupted, with_time_limit};
+use crate::process::{Process, run_async, run_until_interrupted, with_time_limit};
 
 use super::cluster;
-use super::helper_consent::{ask_to_create_helpers, run_mode};
+use super::helper_consent::{ask_to_create_helpers, run_mode_from_dry_run};
 
 /// Runs `galera grastate`: shows the state files, and which member can be bootstrapped.
 pub fn run_grastate(
@@ -56,12 +56,12 @@ pub fn run_grastate(
             name,
             observe_options,
             should_recover_positions: args.recover_positions,
-            mode: run_mode(args.write.dry_run),
+            mode: run_mode_from_dry_run(args.write.dry_run),
         };
 
         let run = with_time_limit(
             args.write.timeout,
-            TIMEOUT_STATE_MESSAGE,
+            STATE_AFTER_TIMEOUT_NOTE,
             Box::pin(grastate::read_grastate_and_elect(
                 &api,
                 &target,
@@ -70,15 +70,15 @@ pub fn run_grastate(
                 confirm_helpers,
             )),
         );
-        let report = until_interrupted(process.signals, run).await;
+        let report = run_until_interrupted(process.signals, run).await;
 
         // In any case, the helper pods are removed. After a second Ctrl-C, they end at their own
         // deadline.
-        let remaining_helpers = until_interrupted(process.signals, async {
+        let remaining_helpers = run_until_interrupted(process.signals, async {
             Ok(Box::pin(helpers.remove_all_jobs()).await)
         })
         .await;
-        with_cleanup_result(report, remaining_helpers, helpers.has_created_any_job())
+        attach_leftover_helper_names(report, remaining_helpers, helpers.has_created_any_job())
     };
 
     let observed = run_async(false, waiting.show_during(Box::pin(work)));
@@ -90,12 +90,12 @@ pub fn run_grastate(
     }
 }
 
-const TIMEOUT_STATE_MESSAGE: &str =
+const STATE_AFTER_TIMEOUT_NOTE: &str =
     "data directories were changed only by the recovery that you confirmed";
 
 /// Returns the report together with the names of the helper pods that could not be removed. If
 /// `report` is an error, these names are appended to its message.
-fn with_cleanup_result(
+fn attach_leftover_helper_names(
     report: Result<GrastateReport, Failure>,
     remaining_helpers: Result<Vec<String>, Failure>,
     has_created_helpers: bool,

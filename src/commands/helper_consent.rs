@@ -5,7 +5,8 @@ use crate::cli::write::DryRun;
 use crate::output::Printer;
 use crate::output::prompt::{Confirmation, Prompter};
 
-/// Asks whether the helper pods that were just shown may be created. `--yes` answers for the user.
+/// Asks the user whether the planned helper pods may be created. With `--yes`, consent is given
+/// without asking.
 pub(super) async fn ask_to_create_helpers(
     prompter: &mut Prompter,
     printer: &mut Printer,
@@ -22,7 +23,7 @@ pub(super) async fn ask_to_create_helpers(
     }
 }
 
-pub(super) const fn run_mode(dry_run: DryRun) -> RunMode {
+pub(super) const fn run_mode_from_dry_run(dry_run: DryRun) -> RunMode {
     match dry_run {
         DryRun::None => RunMode::Execute,
         DryRun::Client => RunMode::ClientDryRun,

@@ -23,9 +23,9 @@ pub fn can_prompt_for_password(request: &CommandLine, process: &Process) -> bool
         && process.terminal.stderr_is
 }
 
-/// Prompts for a password if a server of this cluster requires one that its container does not
-/// provide. Returns `None` if the answer is empty; the server's state then stays unknown. Fails if
-/// the terminal cannot be read.
+/// Prompts for a database password if a server requires one and its container does not provide it.
+/// Returns `None` if no prompt is needed or possible. Also returns `None` if the user enters
+/// nothing; the server's state then stays unknown. Fails if the terminal cannot be read.
 pub fn prompt_if_password_missing(
     snapshot: &Snapshot,
     request: &CommandLine,
@@ -34,7 +34,7 @@ pub fn prompt_if_password_missing(
     let lacks_password = |server: &Fact<_>| {
         matches!(
             server,
-            Fact::Unknown(Why::NoSql {
+            Fact::Unknown(Why::SqlUnavailable {
                 obstacle: SqlObstacle::NoPassword,
                 ..
             })

@@ -15,9 +15,9 @@ use crate::output::Printer;
 use crate::output::progress::WaitIndicator;
 use crate::output::prompt::Prompter;
 use crate::output::volumes::{VolumeList, render_helper_plan};
-use crate::process::{Process, run_async, until_interrupted, with_time_limit};
+use crate::process::{Process, run_async, run_until_interrupted, with_time_limit};
 
-use super::helper_consent::{ask_to_create_helpers, run_mode};
+use super::helper_consent::{ask_to_create_helpers, run_mode_from_dry_run};
 
 pub fn run_pvc_list(
     request: &CommandLine,
@@ -64,9 +64,9 @@ pub fn run_pvc_list(
             api: &api,
             scope,
             cluster_filter: args.target.as_ref(),
-            should_inspect: args.inspect,
+            should_inspect_unused_volumes: args.inspect,
             observe_options,
-            mode: run_mode(args.write.dry_run),
+            mode: run_mode_from_dry_run(args.write.dry_run),
             helpers: &helpers,
         };
 
@@ -75,13 +75,13 @@ pub fn run_pvc_list(
             "nothing was changed",
             Box::pin(lister.list(&mut confirm_helpers)),
         );
-        let found = until_interrupted(process.signals, run).await;
+        let found = run_until_interrupted(process.signals, run).await;
 
-        let remaining_helpers = until_interrupted(process.signals, async {
+        let remaining_helpers = run_until_interrupted(process.signals, async {
             Ok(Box::pin(helpers.remove_all_jobs()).await)
         })
         .await;
-        with_cleanup_result(found, remaining_helpers)
+        attach_leftover_helper_names(found, remaining_helpers)
     };
 
     let found = run_async(false, waiting.show_during(Box::pin(work)));
@@ -95,7 +95,7 @@ pub fn run_pvc_list(
 
 /// Returns the result together with the names of the helper pods that could not be removed. If
 /// `found` is an error, these names are appended to its message.
-fn with_cleanup_result<T>(
+fn attach_leftover_helper_names<T>(
     found: Result<T, Failure>,
     remaining_helpers: Result<Vec<String>, Failure>,
 ) -> Result<(T, Vec<String>), Failure> {

@@ -7,11 +7,11 @@ use crate::api::connect::connect;
 use crate::api::objects::NamespaceScope;
 use crate::api::secret::with_password_from_secret;
 use crate::cli::{self, CommandLine};
-use crate::decide::stability::{MIN_CHECK_INTERVAL, compare_snapshots};
+use crate::decide::stability::{MIN_SNAPSHOT_INTERVAL, compare_snapshots};
 use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure};
 use crate::model::snapshot::Snapshot;
-use crate::model::uncreated_cluster::UncreatedCluster;
+use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::observe::{self, Fleet, ObserveOptions};
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
@@ -21,8 +21,8 @@ use crate::process::{Process, run_async};
 use super::missing_password;
 use super::status::{no_cluster_failure, show_statuses};
 
-/// Runs `status --settled`: checks the cluster twice, and shows the second result and whether it
-/// agrees with the first.
+/// Runs `status --settled`, which observes the cluster twice. It shows the second status, and
+/// whether the two agree.
 pub fn run_settled_status(
     request: &CommandLine,
     args: &cli::StatusArgs,
@@ -82,9 +82,9 @@ pub fn run_settled_status(
         }
         printer.print_progress(&format!(
             "the second check follows in {} s",
-            MIN_CHECK_INTERVAL.as_secs()
+            MIN_SNAPSHOT_INTERVAL.as_secs()
         ));
-        tokio::time::sleep(MIN_CHECK_INTERVAL + Duration::from_millis(100)).await;
+        tokio::time::sleep(MIN_SNAPSHOT_INTERVAL + Duration::from_millis(100)).await;
         Ok((
             first,
             observe_selected_clusters(&api, args, observe_options).await?,
@@ -109,7 +109,7 @@ pub fn run_settled_status(
         }
     };
     // Whether an object has a StatefulSet does not change back and forth: one check is enough.
-    let unmade_status = |unmade: &UncreatedCluster| {
+    let unmade_status = |unmade: &ClusterWithoutStatefulSet| {
         ClusterStatusReport::without_stateful_set(unmade, args.fail_on.min_severity(), &flags)
     };
 

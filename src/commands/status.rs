@@ -10,7 +10,7 @@ use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
-use crate::model::uncreated_cluster::UncreatedCluster;
+use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::observe::{self, Fleet, ObserveOptions};
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
@@ -20,7 +20,8 @@ use crate::process::{Process, run_async};
 
 use super::missing_password;
 
-/// Runs `status`: checks once, and shows one cluster in full, or several with a row each.
+/// Runs `status`. A single cluster is shown in detail, and several clusters as a table with one row
+/// each.
 pub fn run_status(
     request: &CommandLine,
     args: &cli::StatusArgs,
@@ -40,7 +41,7 @@ pub fn run_status(
             &flags,
         )
     };
-    let unmade_status = |unmade: &UncreatedCluster| {
+    let unmade_status = |unmade: &ClusterWithoutStatefulSet| {
         ClusterStatusReport::without_stateful_set(unmade, args.fail_on.min_severity(), &flags)
     };
 
@@ -89,7 +90,7 @@ pub fn run_status(
         // The table of several clusters prints no commands.
         if let [only] = fleet.clusters.as_mut_slice() {
             observe::add_claim_nodes_if_unschedulable(&api, only, observe_options).await;
-            only.objects.scheduled_backup = observe::cron_jobs::read_last_scheduled_backup(
+            only.objects.last_scheduled_backup = observe::cron_jobs::read_last_scheduled_backup(
                 &api,
                 &only.target,
                 observe_options.pod_timeout,
@@ -200,9 +201,9 @@ fn no_stateful_set_failure(scope: NamespaceScope<'_>, selector: Option<&str>) ->
     match scope {
         NamespaceScope::Namespace(namespace) => {
             Failure::new(FailureKind::NotFound, format!("no StatefulSet{labels} in namespace {namespace} runs MariaDB"))
-                .hint("use -n for another namespace, or -A for all")
+                .with_hint("use -n for another namespace, or -A for all")
         }
         NamespaceScope::AllNamespaces => Failure::new(FailureKind::NotFound, format!("no StatefulSet{labels} in any namespace runs MariaDB"))
-            .hint("check that this is the right API server: `kubectl config get-contexts`, then --context"),
+            .with_hint("check that this is the right API server: `kubectl config get-contexts`, then --context"),
     }
 }

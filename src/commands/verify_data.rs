@@ -12,7 +12,7 @@ use crate::model::database_name::is_database_name;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
-use crate::observe::comparison::{ComparisonReader, compare_table};
+use crate::observe::comparison::{ComparedServerConnection, compare_table};
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::verified::VerifyDataReport;
@@ -76,7 +76,7 @@ async fn compare_servers(
     let primary = choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)?.ordinal;
     let open_reader = async |ordinal: Ordinal| {
         let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
-        ComparisonReader::open(api, &pod, is_galera)
+        ComparedServerConnection::open(api, &pod, is_galera)
             .await
             .map_err(|denied| (pod.name, denied.to_string()))
     };
@@ -93,7 +93,7 @@ async fn compare_servers(
         .expected_members()
         .filter(|(ordinal, _)| *ordinal != primary)
     {
-        let opened = match &member.server.known() {
+        let opened = match &member.server.as_result() {
             Ok(_) => open_reader(ordinal).await,
             Err(why) => Err((snapshot.pod_name(ordinal), why.to_string())),
         };

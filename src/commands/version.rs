@@ -117,7 +117,7 @@ fn cluster_versions(snapshot: &Snapshot) -> ClusterVersions {
     let mut unknown = Vec::new();
     for (ordinal, member) in &snapshot.members {
         let pod = snapshot.pod_name(*ordinal);
-        match member.server.known() {
+        match member.server.as_result() {
             Ok(server) => known.entry(server.version.clone()).or_default().push(pod),
             Err(why) => unknown.push((pod, why.into())),
         }

@@ -26,11 +26,11 @@ use crate::process::{Process, run_async};
 use super::status::no_cluster_failure;
 use super::watch::watch_forbidden_failure;
 
-/// The interval between two samples of a server, so that a change is known within half a second.
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
+/// How often each server is queried while waiting. A change is then noticed within half a second.
+const SERVER_POLL_INTERVAL: Duration = Duration::from_millis(400);
 
-/// Runs `wait`: waits until two checks of the cluster meet all conditions, and shows the result of
-/// the second.
+/// Runs `wait`: waits until two observations of the cluster meet all conditions, and shows the
+/// second one.
 pub fn run_wait(
     request: &CommandLine,
     args: &cli::WaitArgs,
@@ -61,7 +61,7 @@ pub fn run_wait(
             &api,
             &WatchSelection::from_stateful_set(&set),
             observe_options,
-            SAMPLE_INTERVAL,
+            SERVER_POLL_INTERVAL,
         );
         let met = wait_until_conditions_met(
             &mut watching,
@@ -144,7 +144,7 @@ async fn wait_until_conditions_met(
                         FailureKind::Forbidden,
                         format!("you may not {permission}"),
                     )
-                    .hint("the condition cannot be checked without this permission"));
+                    .with_hint("the condition cannot be checked without this permission"));
                 }
             },
         };
@@ -154,7 +154,7 @@ async fn wait_until_conditions_met(
         if unmet_conditions.is_empty() {
             return Ok(());
         }
-        reporter.report_missing(unmet_conditions, printer);
+        reporter.report_unmet_conditions(unmet_conditions, printer);
     }
 }
 
@@ -182,7 +182,7 @@ async fn find_stateful_set(api: &Api, args: &cli::WaitArgs) -> Result<StatefulSe
                     names.join(", ")
                 ),
             )
-            .hint("name the one to wait for"))
+            .with_hint("name the one to wait for"))
         }
     }
 }

@@ -22,8 +22,8 @@ use crate::process::{Process, Terminal, run_async};
 use super::missing_password;
 use super::status::no_cluster_failure;
 
-/// The interval between two samples of a server.
-const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// How often each server is queried during `status --watch`.
+const SERVER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs `status --watch`: shows every change until the user quits. After `q`, the exit code
 /// reflects the last status shown. After Ctrl-C, it is the exit code for an interruption.
@@ -61,7 +61,7 @@ pub fn run_status_watch(
 
     // With `| less` the keys are those of less.
     let terminal = Terminal {
-        stdin_is: process.terminal.stdin_is && printer.can_show_live(),
+        stdin_is: process.terminal.stdin_is && printer.can_show_live_screen(),
         ..process.terminal
     };
     let mut keys = KeyReader::new(terminal, &mut process.stdin);
@@ -89,7 +89,8 @@ pub fn run_status_watch(
 
         let watched = select_clusters_to_watch(&api, args).await?;
         let mut signals = ScreenSignalListener::new(terminal);
-        let mut watching = ClusterWatch::start(&api, &watched, observe_options, SAMPLE_INTERVAL);
+        let mut watching =
+            ClusterWatch::start(&api, &watched, observe_options, SERVER_POLL_INTERVAL);
         loop {
             let is_output_open = tokio::select! {
                 view = watching.next_view() => {
@@ -97,7 +98,7 @@ pub fn run_status_watch(
                     if let Some(permission) = missing_permission {
                         return Err(watch_forbidden_failure(&permission));
                     }
-                    history.record_check(clusters.iter().map(cluster_status).map(|status| status.with_connection_loss(outage.as_ref())).collect(), outage.as_ref());
+                    history.record_statuses(clusters.iter().map(cluster_status).map(|status| status.with_connection_loss(outage.as_ref())).collect(), outage.as_ref());
                     history.print_changes(printer)
                 }
                 signal = signals.next_signal() => match signal {
@@ -131,8 +132,8 @@ pub fn run_status_watch(
     }
 }
 
-/// Prompts for a database password before the watch starts, if one is needed. To find out, it
-/// checks the cluster once without printing the result. There is no prompt when several clusters
+/// Prompts for a database password before the watch starts, if one is needed. To find that out, it
+/// observes the cluster once without printing anything. There is no prompt when several clusters
 /// are watched.
 fn prompt_for_password_once(
     request: &CommandLine,
@@ -187,18 +188,19 @@ fn unsupported_format_failure(format: OutputFormat) -> Option<Failure> {
             FailureKind::Usage,
             format!("--watch cannot be used with -o {format_name}, which is a single document"),
         )
-        .hint("use -o jsonl for a document per change, or omit --watch"),
+        .with_hint("use -o jsonl for a document per change, or omit --watch"),
     )
 }
 
 /// The failure if the user may not list or watch the objects of a cluster.
 pub(super) fn watch_forbidden_failure(permission: &str) -> Failure {
-    Failure::new(FailureKind::Forbidden, format!("you may not {permission}")).hint(format!(
+    Failure::new(FailureKind::Forbidden, format!("you may not {permission}")).with_hint(format!(
         "you need the permission to {permission}, and to watch the same"
     ))
 }
 
-/// Selects one cluster if one is named or there is only one, else all of them.
+/// Selects the clusters for `status --watch`. This is the named cluster or the only one, and
+/// otherwise all clusters.
 async fn select_clusters_to_watch(
     api: &crate::api::Api,
     args: &cli::StatusArgs,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 use crate::decide::wait_reason::WaitReason;
-use crate::model::galera::{GaleraComponents, OtherMemberKind};
+use crate::model::galera::{GaleraComponents, UnconfirmedMemberKind};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::{ClusterStatus, LocalState};
@@ -16,12 +16,12 @@ use crate::model::wsrep::{ClusterStatus, LocalState};
 ///
 /// # Errors
 /// The unmet condition, as text for a "waiting: …" progress message.
-pub fn verify_component(
+pub fn verify_single_primary_component(
     snapshot: &Snapshot,
     members: &BTreeSet<Ordinal>,
     state_uuid: Uuid,
 ) -> Result<(), WaitReason> {
-    verify_component_with_allowed_kinds(snapshot, members, state_uuid, |_| false)
+    verify_component_allowing_other_members(snapshot, members, state_uuid, |_| false)
 }
 
 /// Checks that `members` are Synced and form the only primary component, which may also contain an
@@ -34,8 +34,8 @@ pub fn verify_component_allowing_arbitrator(
     members: &BTreeSet<Ordinal>,
     state_uuid: Uuid,
 ) -> Result<(), WaitReason> {
-    verify_component_with_allowed_kinds(snapshot, members, state_uuid, |kind| {
-        kind == OtherMemberKind::Arbitrator
+    verify_component_allowing_other_members(snapshot, members, state_uuid, |kind| {
+        kind == UnconfirmedMemberKind::Arbitrator
     })
 }
 
@@ -49,19 +49,19 @@ pub fn verify_component_allowing_external_members(
     members: &BTreeSet<Ordinal>,
     state_uuid: Uuid,
 ) -> Result<(), WaitReason> {
-    verify_component_with_allowed_kinds(snapshot, members, state_uuid, |kind| {
+    verify_component_allowing_other_members(snapshot, members, state_uuid, |kind| {
         matches!(
             kind,
-            OtherMemberKind::Arbitrator | OtherMemberKind::External
+            UnconfirmedMemberKind::Arbitrator | UnconfirmedMemberKind::External
         )
     })
 }
 
-fn verify_component_with_allowed_kinds(
+fn verify_component_allowing_other_members(
     snapshot: &Snapshot,
     members: &BTreeSet<Ordinal>,
     state_uuid: Uuid,
-    is_allowed: fn(OtherMemberKind) -> bool,
+    is_allowed: fn(UnconfirmedMemberKind) -> bool,
 ) -> Result<(), WaitReason> {
     for ordinal in members {
         verify_member_synced(snapshot, *ordinal, state_uuid)?;
@@ -76,19 +76,20 @@ fn verify_component_with_allowed_kinds(
     };
 
     if let Some(other) = component
-        .other_members
+        .unconfirmed_members
         .iter()
         .find(|other| !is_allowed(other.kind))
     {
         return Err(WaitReason::new(match other.kind {
-            OtherMemberKind::Arbitrator => "an arbitrator (garbd) is in the group".to_owned(),
-            OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::InOtherView(ordinal) => {
+            UnconfirmedMemberKind::Arbitrator => "an arbitrator (garbd) is in the group".to_owned(),
+            UnconfirmedMemberKind::Unresponsive(ordinal)
+            | UnconfirmedMemberKind::InOtherView(ordinal) => {
                 format!(
                     "the others still count {} as a member",
                     snapshot.pod_name(ordinal)
                 )
             }
-            OtherMemberKind::External => {
+            UnconfirmedMemberKind::External => {
                 format!(
                     "{} ({}) is in the group, and is not a pod of the StatefulSet",
                     other.name, other.address
@@ -135,7 +136,7 @@ pub fn verify_member_synced(
     let name = member.pod.as_ref().map_or(name, |pod| pod.name.clone());
     let server = member
         .server
-        .known()
+        .as_result()
         .map_err(|why| WaitReason::new(format!("{name}: {why}")))?;
     let galera = server
         .galera

@@ -14,7 +14,7 @@ pub fn node_holding_data<'a>(snapshot: &Snapshot, claim: &'a Claim) -> Option<&'
     claim
         .selected_node
         .as_ref()
-        .filter(|_| claim.is_local == Some(true) || !snapshot.is_node_down(claim))
+        .filter(|_| claim.is_node_local == Some(true) || !snapshot.is_node_down(claim))
 }
 
 /// The name of the claim template for the data directory. Other templates are for configuration,
@@ -30,8 +30,8 @@ pub fn data_claim_in_pod_template(snapshot: &Snapshot) -> Option<&str> {
     snapshot
         .objects
         .stateful_set
-        .layout
-        .named_claims
+        .pod_layout
+        .shared_pvcs_by_volume
         .get(data_volume_name(snapshot)?)
         .map(String::as_str)
 }
@@ -41,7 +41,7 @@ pub fn data_claim_in_pod_template(snapshot: &Snapshot) -> Option<&str> {
 #[must_use]
 pub fn member_count_from_claims(snapshot: &Snapshot) -> Option<u32> {
     let set = &snapshot.objects.stateful_set;
-    let claims = snapshot.objects.claims.known().ok()?;
+    let claims = snapshot.objects.claims.as_result().ok()?;
     let last = claims
         .iter()
         .filter_map(|claim| set.ordinal_of_claim(&claim.name))
@@ -49,7 +49,7 @@ pub fn member_count_from_claims(snapshot: &Snapshot) -> Option<u32> {
 
     // Two servers cannot have their data in one folder.
     let single_server = || {
-        (data_claim_in_pod_template(snapshot).is_some() && !set.layout.has_subpath_per_pod)
+        (data_claim_in_pod_template(snapshot).is_some() && !set.pod_layout.has_subpath_per_pod)
             .then_some(1)
     };
     last.map(|last| (last.0 + 1).saturating_sub(set.start_ordinal))
@@ -63,11 +63,11 @@ pub fn data_volume_name(snapshot: &Snapshot) -> Option<&str> {
     let datadir = snapshot
         .members
         .values()
-        .find_map(|member| Some(member.files.known().ok()?.datadir.as_str()));
+        .find_map(|member| Some(member.data_dir.as_result().ok()?.datadir.as_str()));
 
     let holds_datadir = |path: &str| datadir.is_none_or(|datadir| is_within_folder(datadir, path));
     let claim_mounts = || {
-        set.layout
+        set.pod_layout
             .mounts
             .iter()
             .filter(|mount| mount.source == VolumeSource::Claim)
@@ -83,7 +83,7 @@ pub fn data_volume_name(snapshot: &Snapshot) -> Option<&str> {
 }
 
 fn find_claim_template<'a>(set: &'a StatefulSet, volume: &str) -> Option<&'a str> {
-    set.claim_templates
+    set.claim_template_names
         .iter()
         .find(|template| *template == volume)
         .map(String::as_str)

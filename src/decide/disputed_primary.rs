@@ -44,15 +44,15 @@ pub fn ambiguous_primary_finding(snapshot: &Snapshot) -> Option<Finding> {
     );
 
     let mut finding = Finding::new(&rules::replication::PRIMARY_DISPUTED, summary).with_pods(pods);
-    for (source, value) in evidence_lines(snapshot, &candidates) {
+    for (source, value) in evidence_sources_and_values(snapshot, &candidates) {
         finding = finding.with_evidence(source, value);
     }
     finding.next_commands = switchover_commands(snapshot, candidates);
     Some(finding)
 }
 
-/// Returns a refusal if several servers could be the primary. For commands that must know which one
-/// it is.
+/// Returns a refusal if several servers could be the primary. Commands that must know the primary
+/// call this first.
 #[must_use]
 pub fn ambiguous_primary_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     Some(Refusal {
@@ -63,7 +63,7 @@ pub fn ambiguous_primary_refusal(snapshot: &Snapshot) -> Option<Refusal> {
 
 /// The command that makes one server read-only.
 #[must_use]
-pub fn read_only_command(snapshot: &Snapshot, ordinal: Ordinal) -> NextCommand {
+pub fn make_read_only_command(snapshot: &Snapshot, ordinal: Ordinal) -> NextCommand {
     let pod = snapshot.pod_name(ordinal);
     NextCommand::sql_write(&snapshot.target.name, &pod, "SET GLOBAL read_only = ON")
 }
@@ -73,12 +73,19 @@ pub fn read_only_command(snapshot: &Snapshot, ordinal: Ordinal) -> NextCommand {
 pub fn servers_ahead_of(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<Ordinal> {
     let is_ahead = |other: &Ordinal| {
         let both = responding_server(snapshot, *other).zip(responding_server(snapshot, ordinal));
-        both.is_some_and(|(other, compared)| !other.errant_against_primary(compared).is_empty())
+        both.is_some_and(|(other, compared)| {
+            !other
+                .errant_ranges_missing_from_primary(compared)
+                .is_empty()
+        })
     };
     snapshot.members.keys().copied().filter(is_ahead).collect()
 }
 
-fn evidence_lines(snapshot: &Snapshot, candidates: &[Ordinal]) -> Vec<(String, String)> {
+fn evidence_sources_and_values(
+    snapshot: &Snapshot,
+    candidates: &[Ordinal],
+) -> Vec<(String, String)> {
     let mut lines = Vec::new();
     for ordinal in snapshot.members.keys() {
         let pod = snapshot.pod_name(*ordinal);
@@ -89,7 +96,7 @@ fn evidence_lines(snapshot: &Snapshot, candidates: &[Ordinal]) -> Vec<(String, S
 
         if candidates.contains(ordinal) {
             let mode = if member_server.read_only { "ON" } else { "OFF" };
-            let value = format!("{mode}, {}", member_server.gtid.binlog_state);
+            let value = format!("{mode}, {}", member_server.gtid_variables.binlog_state);
             lines.push((format!("read_only, gtid_binlog_state on {pod}"), value));
         }
         for channel in &member_server.channels {
@@ -103,7 +110,7 @@ fn evidence_lines(snapshot: &Snapshot, candidates: &[Ordinal]) -> Vec<(String, S
             lines.push((source, snapshot.pod_name(pod)));
         }
     }
-    if let Some(pod) = snapshot.objects.recorded_primary {
+    if let Some(pod) = snapshot.objects.last_promoted_member {
         let source = "promoted last, by the journal".to_owned();
         lines.push((source, snapshot.pod_name(pod)));
     }
@@ -115,7 +122,7 @@ fn evidence_lines(snapshot: &Snapshot, candidates: &[Ordinal]) -> Vec<(String, S
 /// all transactions come first.
 fn switchover_commands(snapshot: &Snapshot, mut candidates: Vec<Ordinal>) -> Vec<NextCommand> {
     // mariadb-operator chooses the primary itself.
-    if manager::operator_manages_roles(snapshot) {
+    if manager::operator_manages_replication_roles(snapshot) {
         return Vec::new();
     }
 
@@ -138,7 +145,7 @@ fn switchover_commands(snapshot: &Snapshot, mut candidates: Vec<Ordinal>) -> Vec
     });
 
     to_fence
-        .map(|pod| read_only_command(snapshot, *pod))
+        .map(|pod| make_read_only_command(snapshot, *pod))
         .chain(switchovers)
         .collect()
 }

@@ -21,10 +21,10 @@ pub fn primary_to_compare_with(snapshot: &Snapshot, ordinal: Ordinal) -> Option<
 pub fn find_replication_primary(snapshot: &Snapshot) -> Option<Ordinal> {
     let primary = match Topology::from_snapshot(snapshot) {
         Topology::Replication { primary } => primary,
-        Topology::Independent | Topology::Unknown { .. } => {
+        Topology::IndependentServers | Topology::Unknown { .. } => {
             PrimaryEvidence::from_snapshot(snapshot).primary()
         }
-        Topology::Galera | Topology::Single => return None,
+        Topology::Galera | Topology::SingleServer => return None,
     };
     match primary {
         ReplicationPrimary::Pod(primary) => Some(primary),
@@ -56,7 +56,7 @@ pub fn transactions_missing_on_primary(
         servers.any(|server| server.server_id == errant.server)
     };
 
-    let mut missing = replica.errant_against_primary(source);
+    let mut missing = replica.errant_ranges_missing_from_primary(source);
     missing.retain(|errant| has_one_source || is_written_here(errant));
     Some(missing)
 }
@@ -83,13 +83,13 @@ pub fn errant_transactions(
         )));
     }
 
-    Ok(replica.errant_against_primary(responding_server(primary)?))
+    Ok(replica.errant_ranges_missing_from_primary(responding_server(primary)?))
 }
 
 /// Whether the binary log of a server still has all of these transactions. `None` if the start of
 /// the log is unknown.
 #[must_use]
-pub fn binlog_contains_all(
+pub fn binlog_contains_all_errant(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     errant: &[ErrantRange],
@@ -98,11 +98,9 @@ pub fn binlog_contains_all(
         .binlog
         .start
         .as_ref()?
-        .known()
+        .as_result()
         .ok()?;
-    Some(
-        errant
-            .iter()
-            .all(|gtids| start.purged_gtids.last_sequence(gtids.domain, gtids.server) < gtids.from),
-    )
+    Some(errant.iter().all(|gtids| {
+        start.purged_gtids.last_sequence(gtids.domain, gtids.server) < gtids.first_sequence
+    }))
 }

@@ -56,19 +56,19 @@ pub fn missing_facts(snapshot: &Snapshot) -> MissingFacts {
             });
         };
         match server_availability(snapshot, *ordinal) {
-            ServerAvailability::Unknown(why) if *why != Why::NotAsked => {
+            ServerAvailability::Unknown(why) if *why != Why::NotRequested => {
                 add_required("server", why);
             }
             _ => {}
         }
-        match &member.files {
-            Fact::Unknown(Why::NotAsked | Why::NotRunning(_)) | Fact::Known(_) => {}
+        match &member.data_dir {
+            Fact::Unknown(Why::NotRequested | Why::NotRunning(_)) | Fact::Known(_) => {}
             Fact::Unknown(why) => add_required("files", why),
         }
     }
 
-    for start in &snapshot.failed_starts {
-        if let Err(why) = start.failure.known() {
+    for start in &snapshot.failing_containers {
+        if let Err(why) = start.failure.as_result() {
             missing.optional.push(MissingFact {
                 subject: "log",
                 pod: Some(start.pod.clone()),
@@ -79,7 +79,7 @@ pub fn missing_facts(snapshot: &Snapshot) -> MissingFacts {
 
     let objects = &snapshot.objects;
     let mut add_optional = |subject, why: Option<&Why>| {
-        if let Some(why) = why.filter(|why| **why != Why::NotAsked) {
+        if let Some(why) = why.filter(|why| **why != Why::NotRequested) {
             missing.optional.push(MissingFact {
                 subject,
                 pod: None,
@@ -87,21 +87,23 @@ pub fn missing_facts(snapshot: &Snapshot) -> MissingFacts {
             });
         }
     };
-    add_optional("persistentvolumeclaims", objects.claims.known().err());
-    add_optional("services", objects.services.known().err());
-    add_optional("endpointslices", objects.endpoint_slices.known().err());
-    add_optional("nodes", objects.nodes.known().err());
-    add_optional("events", objects.events.known().err());
+    add_optional("persistentvolumeclaims", objects.claims.as_result().err());
+    add_optional("services", objects.services.as_result().err());
+    add_optional("endpointslices", objects.endpoint_slices.as_result().err());
+    add_optional("nodes", objects.nodes.as_result().err());
+    add_optional("events", objects.events.as_result().err());
 
     if let Some(operator) = objects.manager.operator() {
-        add_optional("mariadbs", operator.view.known().err());
-        let backups = operator.backups.known();
+        add_optional("mariadbs", operator.mariadb_object.as_result().err());
+        let backups = operator.backups.as_result();
         add_optional("backups", backups.err());
         add_optional(
             "jobs",
-            backups
-                .ok()
-                .and_then(|backups| backups.iter().find_map(|backup| backup.runs.known().err())),
+            backups.ok().and_then(|backups| {
+                backups
+                    .iter()
+                    .find_map(|backup| backup.runs.as_result().err())
+            }),
         );
     }
 
@@ -143,10 +145,10 @@ pub fn verdict_exit_code(
 /// Whether the server of one member can be queried, and if not, why.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum ServerAvailability<'a> {
-    /// The server responded to SQL: see [`Member::server`].
+    /// The server responded to SQL. [`Member::server`] holds what it reported.
     Responding,
-    /// The container responds, but its server accepts no statements (yet). The files show what it
-    /// does instead.
+    /// The container runs and can be reached, but its server does not accept SQL statements, or not
+    /// yet. The server's files show what it is doing.
     NotAcceptingSql,
     /// The server accepts a connection but does not respond, or its process is stopped.
     Hung,
@@ -165,7 +167,7 @@ pub(super) fn server_availability(snapshot: &Snapshot, ordinal: Ordinal) -> Serv
         Fact::Unknown(why) => why,
     };
 
-    let files = member.files.known();
+    let files = member.data_dir.as_result();
     match why {
         _ if !is_container_running(snapshot, member) => ServerAvailability::Down,
         Why::NotRunning(_) => {
@@ -175,17 +177,23 @@ pub(super) fn server_availability(snapshot: &Snapshot, ordinal: Ordinal) -> Serv
                 ServerAvailability::Down
             }
         }
-        Why::NoSql {
+        Why::SqlUnavailable {
             obstacle: SqlObstacle::Unresponsive,
             ..
         } => ServerAvailability::Hung,
-        Why::NoSql {
+        Why::SqlUnavailable {
             obstacle: SqlObstacle::NoSocket | SqlObstacle::Starting,
             ..
         } if files.is_ok() => ServerAvailability::NotAcceptingSql,
         Why::TimedOut(_)
             if files.is_ok_and(|disk| {
-                matches!(disk.process, ServerProcess::Running { state: 'T', .. })
+                matches!(
+                    disk.process,
+                    ServerProcess::Running {
+                        proc_stat_state: 'T',
+                        ..
+                    }
+                )
             }) =>
         {
             ServerAvailability::Hung
@@ -199,7 +207,7 @@ pub(super) fn database_container<'a>(
     snapshot: &Snapshot,
     member: &'a Member,
 ) -> Option<&'a Container> {
-    let name = &snapshot.objects.stateful_set.layout.server_container;
+    let name = &snapshot.objects.stateful_set.pod_layout.server_container;
     member
         .pod
         .as_ref()?

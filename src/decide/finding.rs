@@ -14,7 +14,7 @@ pub enum Severity {
 }
 
 impl Severity {
-    /// The word used in output and flags.
+    /// Returns the name of the severity, as it is printed and as flags accept it.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -34,7 +34,7 @@ pub struct Rule {
     pub code: &'static str,
     pub severity: Severity,
     pub title: &'static str,
-    /// What it means, why it matters and what to do, in paragraphs.
+    /// Several paragraphs that explain what the finding means, why it matters and what to do.
     pub explanation: &'static str,
 }
 
@@ -51,7 +51,7 @@ impl Rule {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     pub rule: &'static Rule,
-    /// One sentence about this cluster, naming pods.
+    /// One sentence that states the problem in this cluster, with the names of the affected pods.
     pub summary: String,
     /// The affected pods; empty if the finding is about the whole cluster.
     pub pods: Vec<String>,
@@ -111,7 +111,7 @@ impl Finding {
 
     /// Adds a `kubectl mariadb` command to run next. The arguments are separated by spaces.
     #[must_use]
-    pub fn suggest_plugin(mut self, arguments: &str) -> Self {
+    pub fn suggest_plugin_command(mut self, arguments: &str) -> Self {
         self.next_commands.push(NextCommand::plugin(arguments));
         self
     }
@@ -128,11 +128,11 @@ pub struct Evidence {
 /// A command that a finding or refusal suggests to the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NextCommand {
-    /// Arguments of `kubectl mariadb`.
+    /// A `kubectl mariadb` command, given as its arguments.
     Plugin(Vec<String>),
-    /// Arguments of `kubectl`.
+    /// A `kubectl` command, given as its arguments.
     Kubectl(Vec<String>),
-    /// Arguments of `kubectl`, whose output the shell writes to a file.
+    /// A `kubectl` command whose output is redirected to a file.
     KubectlToFile { args: Vec<String>, file: String },
 }
 

@@ -5,11 +5,11 @@ use serde::{Deserialize, Serialize};
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
 
-/// The goal of an operation.
+/// The kind of operation that the user has requested on a cluster, such as a restart or a failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Goal {
-    /// Stop every member in order, and record the last one.
+    /// Stop every member in order, and record which one stopped last.
     Stop,
     /// Bootstrap the member that stopped last, then let the others join.
     Start,
@@ -52,7 +52,7 @@ pub enum Goal {
 pub enum GoalEffect {
     /// Every member is stopped.
     StopsCluster,
-    /// The cluster is started while no server runs.
+    /// A stopped cluster is started by bootstrapping one of its members.
     BootstrapsCluster,
     /// Pods are stopped or started while the others run.
     StopsOrStartsPods,
@@ -185,33 +185,38 @@ impl Goal {
         self.elects_bootstrap_node() || matches!(self, Self::PrunePvcs)
     }
 
-    /// Whether the cluster must be checked twice, several seconds apart, before the first step.
-    /// This applies if the step relies on what Galera members or replicas report about each other.
-    /// For 6.3 s after a network partition begins, both sides still report Primary (safety G1).
+    /// Whether the cluster must be observed twice, several seconds apart, before the operation's
+    /// first step. This is needed if that step relies on what Galera members or replicas report
+    /// about each other. For 6.3 s after a network partition begins, both sides still report
+    /// Primary (safety G1).
     #[must_use]
-    pub fn needs_two_checks_with_delay(self, snapshot: &Snapshot) -> bool {
+    pub fn needs_delayed_second_observation(self, snapshot: &Snapshot) -> bool {
         match self.effect() {
             GoalEffect::StopsCluster | GoalEffect::StopsOrStartsPods => true,
             GoalEffect::MovesPrimary | GoalEffect::ReplacesDatabases => {
-                !self.can_skip_delay_between_checks(snapshot)
+                !self.can_skip_delay_between_observations(snapshot)
             }
             GoalEffect::ChangesOperatorSettings => self == Self::Unsuspend,
             GoalEffect::BootstrapsCluster | GoalEffect::ChangesPvcs => false,
         }
     }
 
-    /// Whether clients cannot write until the operation is done, as in a failover. To save time,
-    /// the cluster is then checked only once before each step, because a hung server delays every
-    /// check by the pod timeout. That one check still tests whether the primary responds.
+    /// Whether clients cannot write until the operation is done, as in a failover.
+    ///
+    /// An urgent operation observes the cluster only once before each of its steps, because a hung
+    /// server delays every observation by the pod timeout. That one observation still tests whether
+    /// the primary responds.
     #[must_use]
     pub fn is_urgent(self) -> bool {
         self == Self::Failover
     }
 
-    /// Whether the two checks before each step, and at the end, may follow each other without a
-    /// delay. That is safe if replication positions prove which transactions each server has.
+    /// Whether the operation may observe the cluster twice in a row without waiting in between. It
+    /// observes twice before each of its steps and at its end. Skipping the wait is safe if
+    /// replication positions prove which transactions each server has. An urgent operation always
+    /// skips the wait.
     #[must_use]
-    pub fn can_skip_delay_between_checks(self, snapshot: &Snapshot) -> bool {
+    pub fn can_skip_delay_between_observations(self, snapshot: &Snapshot) -> bool {
         let by_positions = matches!(
             self.effect(),
             GoalEffect::MovesPrimary | GoalEffect::ReplacesDatabases

@@ -15,10 +15,10 @@ pub struct GrastateReport {
     pub snapshot: Snapshot,
     pub election: Election,
     pub recovered_positions: BTreeMap<Ordinal, RecoveredPosition>,
-    /// Ordinals whose files a helper pod read.
-    pub read_by_helper: BTreeSet<Ordinal>,
+    /// The members whose data directories were read by a helper pod.
+    pub members_read_by_helper: BTreeSet<Ordinal>,
     /// Helper pods that were planned, in order.
-    pub helpers: Vec<PlannedHelper>,
+    pub planned_helpers: Vec<PlannedHelper>,
     /// Why some of the planned helper pods were not created.
     pub helper_skip_reason: Option<HelperSkipReason>,
     /// Why positions were not recovered, although that was requested.
@@ -35,18 +35,18 @@ pub struct PlannedHelper {
 pub enum HelperState {
     Planned,
     /// The API server would accept the helper pod.
-    Accepted,
+    AcceptedInDryRun,
     /// The API server would reject the helper pod, for this reason.
-    Denied(Why),
+    DeniedInDryRun(Why),
     /// The helper pod has run, and its Job was removed.
-    Used,
+    Finished,
 }
 
 /// Why planned helper pods were not created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HelperSkipReason {
     DryRun,
-    Denied,
-    Declined,
-    NoTerminal,
+    DeniedByApiServer,
+    DeclinedByUser,
+    NoTerminalToConfirm,
 }

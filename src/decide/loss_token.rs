@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 /// any other loss.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct LossToken(pub String);
+pub struct DataLossToken(pub String);
 
-impl LossToken {
+impl DataLossToken {
     /// Joins several losses into one value for the command line.
     #[must_use]
     pub fn join<'a>(losses: impl IntoIterator<Item = &'a Self>) -> Self {
@@ -22,7 +22,7 @@ impl LossToken {
     }
 
     /// The individual losses in this value.
-    pub fn parts(&self) -> impl Iterator<Item = &str> {
+    pub fn individual_losses(&self) -> impl Iterator<Item = &str> {
         self.0.split('+')
     }
 
@@ -31,8 +31,11 @@ impl LossToken {
     #[must_use]
     pub fn is_same_loss(&self, loss: &Self) -> bool {
         let is_subset = |one: &Self, other: &Self| {
-            one.parts()
-                .all(|part| other.parts().any(|other_part| other_part == part))
+            one.individual_losses().all(|part| {
+                other
+                    .individual_losses()
+                    .any(|other_part| other_part == part)
+            })
         };
         is_subset(self, loss) && is_subset(loss, self)
     }

@@ -16,9 +16,14 @@ use crate::model::snapshot::Snapshot;
 /// If the Services could not be read.
 pub fn single_pod_services(snapshot: &Snapshot) -> Result<BTreeMap<Ordinal, Vec<String>>, Why> {
     let mut selected: Vec<(Ordinal, &str)> = Vec::new();
-    for service in snapshot.objects.services.known().map_err(Clone::clone)? {
+    for service in snapshot
+        .objects
+        .services
+        .as_result()
+        .map_err(Clone::clone)?
+    {
         match (
-            pinned_ordinal(snapshot, service),
+            ordinal_selected_by_service(snapshot, service),
             selected_primary_label(snapshot, service),
         ) {
             (Some(ordinal), _) if !service.is_for_readers() => {
@@ -61,11 +66,11 @@ pub fn single_pod_services(snapshot: &Snapshot) -> Result<BTreeMap<Ordinal, Vec<
 /// role label is on no pod, because a recreated pod loses that label.
 pub fn primary_services(snapshot: &Snapshot, primary: Ordinal) -> Result<Vec<String>, Why> {
     let is_vacant = |service: &&Service| {
-        pinned_ordinal(snapshot, service).is_none()
+        ordinal_selected_by_service(snapshot, service).is_none()
             && selected_primary_label(snapshot, service)
                 .is_some_and(|label| pods_with_label(snapshot, &label).next().is_none())
     };
-    let vacant = known_services(snapshot)
+    let vacant = services_in_snapshot(snapshot)
         .filter(is_vacant)
         .map(|service| service.name.clone());
 
@@ -77,12 +82,12 @@ pub fn primary_services(snapshot: &Snapshot, primary: Ordinal) -> Result<Vec<Str
         .collect())
 }
 
-pub fn known_services(snapshot: &Snapshot) -> impl Iterator<Item = &Service> {
-    snapshot.objects.services.known().into_iter().flatten()
+pub fn services_in_snapshot(snapshot: &Snapshot) -> impl Iterator<Item = &Service> {
+    snapshot.objects.services.as_result().into_iter().flatten()
 }
 
 /// The pod that a Service selects by its name label or its index label.
-pub fn pinned_ordinal(snapshot: &Snapshot, service: &Service) -> Option<Ordinal> {
+pub fn ordinal_selected_by_service(snapshot: &Snapshot, service: &Service) -> Option<Ordinal> {
     match service.selector.get(POD_NAME_LABEL) {
         Some(pod) => Ordinal::from_pod_name(&snapshot.target.name, pod),
         None => service
@@ -102,7 +107,7 @@ fn selected_primary_label(snapshot: &Snapshot, service: &Service) -> Option<Role
         .selector
         .iter()
         .find_map(|(key, value)| RoleLabel::from_label(key, value))?;
-    (is_movable_label(snapshot, &label) && is_service_of_cluster(snapshot, service))
+    (is_movable_primary_label(snapshot, &label) && is_service_of_cluster(snapshot, service))
         .then_some(label)
 }
 
@@ -113,7 +118,7 @@ fn is_service_of_cluster(snapshot: &Snapshot, service: &Service) -> bool {
     let has_endpoint = snapshot
         .objects
         .endpoint_slices
-        .known()
+        .as_result()
         .is_ok_and(|slices| slices.iter().any(|slice| slice.service == service.name));
     let mut other_selectors = service.selector.iter().filter(|(key, value)| {
         *key != POD_INDEX_LABEL && RoleLabel::from_label(key, value).is_none()
@@ -124,7 +129,7 @@ fn is_service_of_cluster(snapshot: &Snapshot, service: &Service) -> bool {
 
 /// Whether `label` marks the primary and the plugin may move it to another pod. It may not if
 /// mariadb-operator manages the labels.
-fn is_movable_label(snapshot: &Snapshot, label: &RoleLabel) -> bool {
+fn is_movable_primary_label(snapshot: &Snapshot, label: &RoleLabel) -> bool {
     label.role == LabelledRole::Primary
         && !snapshot
             .objects
@@ -156,11 +161,11 @@ fn pods_with_label(snapshot: &Snapshot, label: &RoleLabel) -> impl Iterator<Item
 /// the pod of the old primary `from`.
 #[must_use]
 pub fn primary_label(snapshot: &Snapshot, from: Ordinal) -> Option<RoleLabel> {
-    let selected =
-        known_services(snapshot).find_map(|service| selected_primary_label(snapshot, service));
+    let selected = services_in_snapshot(snapshot)
+        .find_map(|service| selected_primary_label(snapshot, service));
     selected.or_else(|| {
         role_label_of(snapshot, from)
-            .filter(|label| is_movable_label(snapshot, label))
+            .filter(|label| is_movable_primary_label(snapshot, label))
             .cloned()
     })
 }

@@ -6,11 +6,12 @@ use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
 use crate::model::fact::Why;
 
-/// Why a command refuses.
+/// The reason why a command refuses to act on a cluster, with its evidence and the commands to run
+/// instead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub rule: &'static Rule,
-    /// One sentence about this cluster.
+    /// One sentence that says what in this cluster causes the refusal.
     pub summary: String,
     /// The evidence, each line in the form `source: value`.
     pub evidence: Vec<String>,
@@ -63,7 +64,7 @@ impl Refusal {
     }
 
     #[must_use]
-    pub const fn into_transient(mut self) -> Self {
+    pub const fn mark_as_transient(mut self) -> Self {
         self.may_be_transient = true;
         self
     }
@@ -90,40 +91,41 @@ impl Refusal {
 
     /// Suggests a `kubectl mariadb` command. `arguments` are separated by spaces.
     #[must_use]
-    pub fn suggest_plugin(mut self, arguments: &str) -> Self {
+    pub fn suggest_plugin_command(mut self, arguments: &str) -> Self {
         self.suggested_commands.push(NextCommand::plugin(arguments));
         self
     }
 }
 
-/// Why a check did not pass: it has found a reason to refuse, or lacks a fact.
+/// Why a precondition of a command is not met: there is a reason to refuse, or required information
+/// could not be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CheckFailure {
+pub enum PreconditionFailure {
     Refused(Refusal),
-    Unknown(Why),
+    MissingInformation(Why),
 }
 
-impl CheckFailure {
-    /// The refusal, for a caller that passes only an unknown fact on as an error.
+impl PreconditionFailure {
+    /// Returns the refusal that this failure holds.
     ///
     /// # Errors
-    /// The check lacks a fact.
+    /// If the failure is not a refusal, but required information that could not be read.
     pub fn into_refusal(self) -> Result<Refusal, Why> {
         match self {
             Self::Refused(refusal) => Ok(refusal),
-            Self::Unknown(why) => Err(why),
+            Self::MissingInformation(why) => Err(why),
         }
     }
 }
 
-impl From<Refusal> for CheckFailure {
+impl From<Refusal> for PreconditionFailure {
     fn from(refusal: Refusal) -> Self {
         Self::Refused(refusal)
     }
 }
 
-impl From<Why> for CheckFailure {
+impl From<Why> for PreconditionFailure {
     fn from(why: Why) -> Self {
-        Self::Unknown(why)
+        Self::MissingInformation(why)
     }
 }

@@ -27,7 +27,7 @@ impl MemberTrafficEncryption {
         let servers: Vec<&Server> = snapshot
             .members
             .values()
-            .filter_map(|member| member.server.known().ok())
+            .filter_map(|member| member.server.as_result().ok())
             .collect();
         let replicates = |server: &&Server| server.galera.is_some() || !server.channels.is_empty();
         let all_respond = !servers.is_empty() && servers.len() == snapshot.members.len();
@@ -46,10 +46,10 @@ fn uses_tls(server: &Server) -> bool {
     let galera_option = server
         .galera
         .as_ref()
-        .and_then(|galera| galera.options.get("socket.ssl"));
+        .and_then(|galera| galera.provider_options.get("socket.ssl"));
     let is_on = |value: &String| ["yes", "on", "true", "1"].contains(&&*value.to_lowercase());
 
-    server.access.require_secure_transport
+    server.client_access.require_secure_transport
         || galera_option.is_some_and(is_on)
         || server.channels.iter().any(|channel| channel.uses_tls)
 }
@@ -117,9 +117,10 @@ pub const fn choose_copy_route(
     })
 }
 
-/// The address at which `socat` accepts one connection, from `sender_ip` only.
+/// Returns the `socat` address that listens for one connection, and accepts it only from
+/// `sender_ip`.
 #[must_use]
-pub fn listen_address(sender_ip: &str) -> String {
+pub fn socat_listen_address(sender_ip: &str) -> String {
     let (version, range) = if sender_ip.contains(':') {
         (6, format!("[{sender_ip}]/128"))
     } else {
@@ -130,7 +131,7 @@ pub fn listen_address(sender_ip: &str) -> String {
 
 /// The address to which `socat` connects.
 #[must_use]
-pub fn connect_address(receiver_ip: &str) -> String {
+pub fn socat_connect_address(receiver_ip: &str) -> String {
     if receiver_ip.contains(':') {
         format!("TCP6:[{receiver_ip}]:{SST_PORT}")
     } else {

@@ -26,7 +26,7 @@ pub enum ServerSelector {
     Pod(String),
 }
 
-/// The server that was chosen.
+/// The server that was chosen to run a statement or a backup, and its role in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServerChoice {
     pub ordinal: Ordinal,
@@ -38,9 +38,9 @@ pub enum ChosenServerRole {
     Primary,
     Replica,
     /// A Synced member of the primary component of a Galera cluster.
-    Synced,
-    /// The only server.
-    Single,
+    SyncedGaleraMember,
+    /// The server is the only one in its cluster.
+    OnlyServer,
     /// The user named the pod.
     NamedByUser,
 }
@@ -50,8 +50,8 @@ impl fmt::Display for ChosenServerRole {
         f.write_str(match self {
             Self::Primary => "the primary",
             Self::Replica => "a replica",
-            Self::Synced => "a Synced member of the primary component",
-            Self::Single => "the only server",
+            Self::SyncedGaleraMember => "a Synced member of the primary component",
+            Self::OnlyServer => "the only server",
             Self::NamedByUser => "the pod you named",
         })
     }
@@ -63,7 +63,7 @@ pub enum SqlEffect {
     ReadsOnly,
     /// The statements change only the settings or replication of this server, so a replica or a
     /// read-only server may run them too.
-    ChangesServer,
+    ChangesServerSettings,
     /// The statements may change data.
     ChangesData,
 }
@@ -75,7 +75,7 @@ pub enum SqlEffect {
 pub fn ensure_write_allowed(on: &ServerSelector) -> Result<(), Failure> {
     let refuse = |message: &str| {
         Err(Failure::new(FailureKind::Refused, message)
-            .hint("name one server with --on POD; `kubectl mariadb status` shows their roles"))
+            .with_hint("name one server with --on POD; `kubectl mariadb status` shows their roles"))
     };
     match on {
         ServerSelector::All => refuse(
@@ -88,7 +88,7 @@ pub fn ensure_write_allowed(on: &ServerSelector) -> Result<(), Failure> {
     }
 }
 
-/// Refuses a statement that may change data. Used for a replica or a read-only primary.
+/// Returns an error if `statement` may change data. This protects a replica or a read-only primary.
 pub fn ensure_no_data_change(statement: &SplitStatement, quoting: Quoting) -> Result<(), Failure> {
     if is_server_local(&statement.text, quoting) {
         return Ok(());
@@ -97,10 +97,10 @@ pub fn ensure_no_data_change(statement: &SplitStatement, quoting: Quoting) -> Re
         FailureKind::Refused,
         "this server accepts no changes of data: it is a replica, or read-only",
     )
-    .hint(LOCAL_STATEMENTS_HINT))
+    .with_hint(SERVER_LOCAL_STATEMENTS_HINT))
 }
 
-const LOCAL_STATEMENTS_HINT: &str = "SET GLOBAL, STOP SLAVE, CHANGE MASTER and other statements that change this server alone can run here";
+const SERVER_LOCAL_STATEMENTS_HINT: &str = "SET GLOBAL, STOP SLAVE, CHANGE MASTER and other statements that change this server alone can run here";
 
 /// Splits the texts into statements and checks all of them, so that either all may run or none does
 /// (safety G4).
@@ -131,7 +131,7 @@ pub fn split_and_check_statements(
             .unwrap_or_default()
             .matches('\n')
             .count();
-        if split.is_unterminated {
+        if split.ends_in_quote_or_comment {
             return usage_error(
                 line,
                 "a quote or a comment that begins here or later does not end",
@@ -143,7 +143,7 @@ pub fn split_and_check_statements(
             statements.push(SplitStatement {
                 text: split.remainder.trim().to_owned(),
                 line,
-                is_vertical: false,
+                requests_vertical_output: false,
             });
         }
     }
@@ -163,7 +163,7 @@ pub fn split_and_check_statements(
 #[must_use]
 pub fn no_statement_failure() -> Failure {
     Failure::new(FailureKind::Usage, "there is no statement to run")
-        .hint("give one with -e, a file with -f, or stdin")
+        .with_hint("give one with -e, a file with -f, or stdin")
 }
 
 /// Refuses a statement that requires `--write`, and quotes it in the refusal (safety G4).
@@ -172,7 +172,7 @@ pub fn ensure_only_reads(statement: &SplitStatement, quoting: Quoting) -> Result
         let one_line: String = statement.text.split_whitespace().collect::<Vec<_>>().join(" ");
         let quoted: String = if one_line.chars().count() > 60 { one_line.chars().take(59).chain(['…']).collect() } else { one_line };
         Failure::new(FailureKind::Refused, format!("not without --write: {quoted} ({reason})"))
-            .hint("allowed are SELECT, SHOW, EXPLAIN, DESCRIBE, CHECKSUM TABLE, WITH … SELECT, USE and SET @x; nothing was run")
+            .with_hint("allowed are SELECT, SHOW, EXPLAIN, DESCRIBE, CHECKSUM TABLE, WITH … SELECT, USE and SET @x; nothing was run")
     })
 }
 
@@ -193,14 +193,14 @@ pub fn choose_server(
         ServerSelector::Pod(name) => choose_named_pod(snapshot, name, changes_data)?,
     };
 
-    let server = snapshot.members[&choice.ordinal].server.known();
+    let server = snapshot.members[&choice.ordinal].server.as_result();
     if changes_data && server.is_ok_and(|server| server.read_only) {
         let pod = snapshot.pod_name(choice.ordinal);
         return Err(Failure::new(
             FailureKind::Refused,
             format!("{pod} is read-only (read_only is ON): it accepts no changes of data now"),
         )
-        .hint("see why with `kubectl mariadb status`"));
+        .with_hint("see why with `kubectl mariadb status`"));
     }
     Ok(choice)
 }
@@ -232,11 +232,11 @@ fn choose_named_pod(
             FailureKind::NotFound,
             format!("StatefulSet {set_name} has no pod {name}"),
         )
-        .hint(format!("its pods: {}", pods.join(", "))));
+        .with_hint(format!("its pods: {}", pods.join(", "))));
     };
 
-    match snapshot.members[&ordinal].server.known() {
-        Ok(_) | Err(Why::NotAsked) => {}
+    match snapshot.members[&ordinal].server.as_result() {
+        Ok(_) | Err(Why::NotRequested) => {}
         Err(why) => {
             return Err(unreachable_server_failure(
                 format!("{name} cannot be queried: {why}"),
@@ -265,12 +265,14 @@ fn ensure_writes_replicate(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), 
 
     let writer = choose_primary(snapshot)?;
     match writer.role {
-        ChosenServerRole::Synced if synced_members(snapshot).contains(&ordinal) => Ok(()),
-        ChosenServerRole::Synced => Err(Failure::new(
+        ChosenServerRole::SyncedGaleraMember if synced_members(snapshot).contains(&ordinal) => {
+            Ok(())
+        }
+        ChosenServerRole::SyncedGaleraMember => Err(Failure::new(
             FailureKind::Refused,
             format!("{pod} is no Synced member of the primary component: it accepts no writes"),
         )
-        .hint(format!(
+        .with_hint(format!(
             "{} is one: name it with --on, or omit --on",
             snapshot.pod_name(writer.ordinal)
         ))),
@@ -280,7 +282,7 @@ fn ensure_writes_replicate(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), 
             let message = format!(
                 "{pod} is not the primary, {primary} is: data written on {pod} reaches no other server"
             );
-            Err(Failure::new(FailureKind::Refused, message).hint(LOCAL_STATEMENTS_HINT))
+            Err(Failure::new(FailureKind::Refused, message).with_hint(SERVER_LOCAL_STATEMENTS_HINT))
         }
     }
 }
@@ -288,20 +290,19 @@ fn ensure_writes_replicate(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), 
 fn choose_primary(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
     let choice = |ordinal: Ordinal, role: ChosenServerRole| ServerChoice { ordinal, role };
     match Topology::from_snapshot(snapshot) {
-        Topology::Galera => {
-            choose_galera_member(snapshot).map(|ordinal| choice(ordinal, ChosenServerRole::Synced))
-        }
-        Topology::Single => match responding_servers(snapshot).next() {
-            Some((ordinal, _)) => Ok(choice(ordinal, ChosenServerRole::Single)),
+        Topology::Galera => choose_galera_member(snapshot)
+            .map(|ordinal| choice(ordinal, ChosenServerRole::SyncedGaleraMember)),
+        Topology::SingleServer => match responding_servers(snapshot).next() {
+            Some((ordinal, _)) => Ok(choice(ordinal, ChosenServerRole::OnlyServer)),
             None => Err(too_few_servers_failure(snapshot)),
         },
         Topology::Replication {
             primary: ReplicationPrimary::Pod(ordinal),
         } => {
-            let other_writers: Vec<Ordinal> = independent_writers(snapshot)
+            let other_writers: Vec<Ordinal> = independent_writable_servers(snapshot)
                 .filter(|writer| *writer != ordinal)
                 .collect();
-            match snapshot.members[&ordinal].server.known() {
+            match snapshot.members[&ordinal].server.as_result() {
                 _ if !other_writers.is_empty() => Err(ambiguous_primary_failure(
                     snapshot,
                     other_writers.into_iter().chain([ordinal]),
@@ -325,11 +326,11 @@ fn choose_primary(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
                 snapshot.target.name
             ),
         )
-        .hint(CHOOSE_SERVER_HINT)),
+        .with_hint(CHOOSE_SERVER_HINT)),
         Topology::Replication {
             primary: ReplicationPrimary::Ambiguous(pods),
         } => Err(ambiguous_primary_failure(snapshot, pods)),
-        Topology::Independent => Err(ambiguous_primary_failure(
+        Topology::IndependentServers => Err(ambiguous_primary_failure(
             snapshot,
             responding_servers(snapshot).map(|(ordinal, _)| ordinal),
         )),
@@ -347,11 +348,11 @@ fn responding_servers(snapshot: &Snapshot) -> impl Iterator<Item = (Ordinal, &Se
     snapshot
         .members
         .iter()
-        .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)))
+        .filter_map(|(ordinal, member)| Some((*ordinal, member.server.as_result().ok()?)))
 }
 
 /// The writable servers that do not replicate from any pod of the StatefulSet.
-fn independent_writers(snapshot: &Snapshot) -> impl Iterator<Item = Ordinal> {
+fn independent_writable_servers(snapshot: &Snapshot) -> impl Iterator<Item = Ordinal> {
     let is_from_member = |ordinal, channel: &ReplicationChannel| {
         matches!(
             resolve_channel_source(snapshot, ordinal, channel),
@@ -373,7 +374,7 @@ fn independent_writers(snapshot: &Snapshot) -> impl Iterator<Item = Ordinal> {
 /// The Synced members of primary components, which are the ones that serve clients.
 pub fn synced_members(snapshot: &Snapshot) -> Vec<Ordinal> {
     let is_synced = |ordinal: &Ordinal| {
-        let server = snapshot.members[ordinal].server.known().ok();
+        let server = snapshot.members[ordinal].server.as_result().ok();
         server
             .and_then(|server| server.galera.as_ref())
             .is_some_and(|galera| galera.status.is_serving())
@@ -398,21 +399,21 @@ fn choose_galera_member(snapshot: &Snapshot) -> Result<Ordinal, Failure> {
             halves.join(" and ")
         );
         return Err(Failure::new(FailureKind::Refused, message)
-            .hint("choose a server with --on POD, or query every server with --on all"));
+            .with_hint("choose a server with --on POD, or query every server with --on all"));
     }
 
     let members = synced_members(snapshot);
     let is_writable = |ordinal: &&Ordinal| {
         snapshot.members[*ordinal]
             .server
-            .known()
+            .as_result()
             .is_ok_and(|server| !server.read_only)
     };
     match members.iter().find(is_writable).or(members.first()) {
         Some(first) => Ok(*first),
         None if responding_servers(snapshot).count() < snapshot.members.len() => Err(too_few_servers_failure(snapshot)),
         None => Err(Failure::new(FailureKind::Other, "no member is Synced in a primary component: the cluster serves no data now")
-            .hint("see why with `kubectl mariadb status`; to query a member that responds, name it with --on POD")),
+            .with_hint("see why with `kubectl mariadb status`; to query a member that responds, name it with --on POD")),
     }
 }
 
@@ -423,9 +424,9 @@ fn choose_replica(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
                 FailureKind::Other,
                 "a Galera cluster has no replicas: every Synced member has the same data",
             )
-            .hint("omit --on, or name a pod"));
+            .with_hint("omit --on, or name a pod"));
         }
-        Topology::Single => {
+        Topology::SingleServer => {
             return Err(Failure::new(
                 FailureKind::Other,
                 format!(
@@ -434,7 +435,7 @@ fn choose_replica(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
                 ),
             ));
         }
-        Topology::Replication { .. } | Topology::Independent | Topology::Unknown { .. } => {}
+        Topology::Replication { .. } | Topology::IndependentServers | Topology::Unknown { .. } => {}
     }
 
     let lag = |server: &Server| {
@@ -459,7 +460,9 @@ fn choose_replica(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
             FailureKind::Other,
             "no server is a replica whose threads run",
         )
-        .hint("see why with `kubectl mariadb status`; to query any server, name it with --on POD")),
+        .with_hint(
+            "see why with `kubectl mariadb status`; to query any server, name it with --on POD",
+        )),
     }
 }
 
@@ -473,15 +476,15 @@ fn ambiguous_primary_failure(
         "there is no single primary: {} each could be, and their data may differ",
         join_pod_names(snapshot, pods)
     );
-    Failure::new(FailureKind::Refused, message).hint(CHOOSE_SERVER_HINT)
+    Failure::new(FailureKind::Refused, message).with_hint(CHOOSE_SERVER_HINT)
 }
 
-/// Builds the error for the case that no server can be chosen, because too few of them respond.
+/// Builds the error that says that no server can be chosen, because too few of them respond.
 fn too_few_servers_failure(snapshot: &Snapshot) -> Failure {
     let unresponsive = snapshot
         .members
         .iter()
-        .find_map(|(ordinal, member)| Some((*ordinal, member.server.known().err()?)));
+        .find_map(|(ordinal, member)| Some((*ordinal, member.server.as_result().err()?)));
     match unresponsive {
         Some((ordinal, why)) => unreachable_server_failure(
             format!(
@@ -501,16 +504,17 @@ fn too_few_servers_failure(snapshot: &Snapshot) -> Failure {
             FailureKind::Unobserved,
             "the servers do not report which of them is the primary",
         )
-        .hint(CHOOSE_SERVER_HINT),
+        .with_hint(CHOOSE_SERVER_HINT),
     }
 }
 
 fn unreachable_server_failure(message: String, why: &Why) -> Failure {
     match why {
         Why::Forbidden(permission) => Failure::new(FailureKind::Forbidden, message)
-            .hint(format!("you need the permission to {permission}")),
-        _ => Failure::new(FailureKind::Unobserved, message)
-            .hint("see `kubectl mariadb status`; to query another server, name it with --on POD"),
+            .with_hint(format!("you need the permission to {permission}")),
+        _ => Failure::new(FailureKind::Unobserved, message).with_hint(
+            "see `kubectl mariadb status`; to query another server, name it with --on POD",
+        ),
     }
 }
 

@@ -17,16 +17,16 @@ use crate::model::wsrep::ClusterStatus;
 
 use super::exit::missing_facts;
 
-/// The minimum time between two queries of the same server, for their agreement to show that the
-/// cluster is stable.
-pub const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(8);
+/// The minimum time between two queries of the same server. Matching responses that are closer
+/// together do not show that the cluster is stable.
+pub const MIN_SNAPSHOT_INTERVAL: Duration = Duration::from_secs(8);
 
 /// The result of comparing two snapshots of one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotComparison {
-    /// What changed between the checks or is still changing, one sentence each.
+    /// What changed between the two snapshots or is still changing, one sentence each.
     pub changes: Vec<String>,
-    /// What could not be read in the second check, one sentence each.
+    /// What could not be read in the second snapshot, one sentence each.
     pub read_failures: Vec<String>,
     /// A message if the two snapshots were taken too close together to show that the cluster is
     /// stable.
@@ -34,8 +34,8 @@ pub struct SnapshotComparison {
 }
 
 impl SnapshotComparison {
-    /// Whether the cluster is stable: the two snapshots agree, were taken far enough apart, and
-    /// lack no required information.
+    /// Whether the cluster is stable: the two snapshots agree and were taken far enough apart, and
+    /// the second one lacks no required information.
     #[must_use]
     pub fn is_stable(&self) -> bool {
         self.changes.is_empty()
@@ -67,13 +67,13 @@ pub fn compare_snapshots(first: &Snapshot, second: &Snapshot) -> SnapshotCompari
         let name = second.pod_name(ordinal);
         let before = first.members.get(&ordinal);
         let after = second.members.get(&ordinal);
-        changes.extend(pod_change(
+        changes.extend(describe_pod_change(
             &name,
             before.and_then(member_pod),
             after.and_then(member_pod),
         ));
         if let (Some(before), Some(after)) = (before, after) {
-            changes.extend(server_changes(&name, before, after));
+            changes.extend(describe_server_changes(&name, before, after));
         }
     }
     if GaleraComponents::from_snapshot(second).is_membership_changing() {
@@ -95,17 +95,17 @@ pub fn compare_snapshots(first: &Snapshot, second: &Snapshot) -> SnapshotCompari
     }
 }
 
-/// Returns a message if the two snapshots queried any server at too short an interval. It names the
-/// first such server.
+/// Returns a message if the two snapshots queried a server less than [`MIN_SNAPSHOT_INTERVAL`]
+/// apart. The message names the first such server.
 fn describe_short_interval(first: &Snapshot, second: &Snapshot) -> Option<String> {
     first.members.iter().find_map(|(ordinal, before)| {
-        let before = before.server.known().ok()?;
-        let after = second.members.get(ordinal)?.server.known().ok()?;
+        let before = before.server.as_result().ok()?;
+        let after = second.members.get(ordinal)?.server.as_result().ok()?;
         let interval = after.queried_at.duration_since(before.queried_at);
         let is_long_enough =
-            Duration::try_from(interval).is_ok_and(|interval| interval >= MIN_CHECK_INTERVAL);
+            Duration::try_from(interval).is_ok_and(|interval| interval >= MIN_SNAPSHOT_INTERVAL);
         let name = second.pod_name(*ordinal);
-        let required_secs = MIN_CHECK_INTERVAL.as_secs();
+        let required_secs = MIN_SNAPSHOT_INTERVAL.as_secs();
         (!is_long_enough).then(|| {
             format!(
                 "the checks of {name} are {:.1} s apart; {required_secs} s are required",
@@ -119,7 +119,7 @@ fn member_pod(member: &Member) -> Option<&Pod> {
     member.pod.as_ref()
 }
 
-fn pod_change(name: &str, before: Option<&Pod>, after: Option<&Pod>) -> Option<String> {
+fn describe_pod_change(name: &str, before: Option<&Pod>, after: Option<&Pod>) -> Option<String> {
     match (before, after) {
         (None, None) => None,
         (Some(_), None) => Some(format!("the pod {name} is gone")),
@@ -146,8 +146,8 @@ fn restart_count(pod: &Pod) -> u32 {
         .sum()
 }
 
-fn server_changes(name: &str, before: &Member, after: &Member) -> Vec<String> {
-    let (before, after) = match (before.server.known(), after.server.known()) {
+fn describe_server_changes(name: &str, before: &Member, after: &Member) -> Vec<String> {
+    let (before, after) = match (before.server.as_result(), after.server.as_result()) {
         (Ok(before), Ok(after)) => (before, after),
         (Ok(_), Err(why)) => return vec![format!("{name} does not respond any more: {why}")],
         (Err(_), Ok(_)) => return vec![format!("{name} responds again")],
@@ -167,15 +167,15 @@ fn server_changes(name: &str, before: &Member, after: &Member) -> Vec<String> {
     }
 
     match (&before.galera, &after.galera) {
-        (Some(before), Some(after)) => changes.extend(galera_changes(name, before, after)),
-        (None, None) => changes.extend(replication_changes(name, before, after)),
+        (Some(before), Some(after)) => changes.extend(describe_galera_changes(name, before, after)),
+        (None, None) => changes.extend(describe_replication_changes(name, before, after)),
         (Some(_), None) => changes.push(format!("{name} runs without Galera now")),
         (None, Some(_)) => changes.push(format!("{name} runs with Galera now")),
     }
     changes
 }
 
-fn galera_changes(name: &str, first: &GaleraState, second: &GaleraState) -> Vec<String> {
+fn describe_galera_changes(name: &str, first: &GaleraState, second: &GaleraState) -> Vec<String> {
     let before = &first.status;
     let after = &second.status;
     let mut changes = Vec::new();
@@ -253,13 +253,13 @@ fn galera_changes(name: &str, first: &GaleraState, second: &GaleraState) -> Vec<
 /// The names in a member's own view of the cluster, in the order of that view.
 fn view_member_names(galera: &GaleraState) -> Vec<&str> {
     galera
-        .view
+        .last_primary_view_members
         .iter()
         .map(|member| member.name.as_str())
         .collect()
 }
 
-fn replication_changes(name: &str, before: &Server, after: &Server) -> Vec<String> {
+fn describe_replication_changes(name: &str, before: &Server, after: &Server) -> Vec<String> {
     let mut changes = Vec::new();
     let sources = |server: &Server| -> Vec<String> {
         server
@@ -292,10 +292,14 @@ fn replication_changes(name: &str, before: &Server, after: &Server) -> Vec<Strin
         changes.push(format!("a replication thread of {name} started or stopped"));
     }
 
-    if !after.gtid.current_pos.covers(&before.gtid.current_pos) {
+    if !after
+        .gtid_variables
+        .current_pos
+        .covers(&before.gtid_variables.current_pos)
+    {
         changes.push(format!(
             "the position of {name} did not advance: {} before, {} after",
-            before.gtid.current_pos, after.gtid.current_pos
+            before.gtid_variables.current_pos, after.gtid_variables.current_pos
         ));
     }
     changes

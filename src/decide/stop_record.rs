@@ -34,7 +34,7 @@ pub struct ClusterStopRecord {
     /// The state file of each member after it stopped.
     #[serde(rename = "positions")]
     pub grastates: BTreeMap<Ordinal, StoppedGrastate>,
-    /// By pod name, the image that the pod really ran.
+    /// The image that each pod actually ran before the stop, by pod name.
     #[serde(default)]
     #[serde(rename = "images")]
     pub pod_images: BTreeMap<String, String>,
@@ -57,11 +57,11 @@ pub struct BootstrapNode {
 }
 
 impl BootstrapNode {
-    /// The bootstrap node of an operation that knows it from the beginning.
+    /// Returns the bootstrap node that the journal stores, for an operation that must have one.
     ///
     /// # Errors
-    /// The journal does not name it.
-    pub fn require(stored: Option<Self>) -> Result<Self, Why> {
+    /// If `stored` is `None`.
+    pub fn require_stored(stored: Option<Self>) -> Result<Self, Why> {
         stored.ok_or_else(|| Why::Failed("the journal does not name the bootstrap node".to_owned()))
     }
 }

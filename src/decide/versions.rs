@@ -13,7 +13,7 @@ pub struct VersionRemark {
     pub message: String,
 }
 
-/// Pods of one cluster that run one version.
+/// The pods of a cluster that run the same server version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VersionGroup {
     pub version: Version,

@@ -2,8 +2,9 @@
 
 use std::fmt;
 
-/// What is still missing, worded to follow "waiting: ". This is no failure: the caller waits and
-/// checks again, or names it in a refusal if nothing has begun yet.
+/// The reason why an operation cannot continue yet, worded to follow "waiting: ". It is not a
+/// failure: the caller waits and observes the cluster again. If the operation has not begun, the
+/// caller reports the reason in a refusal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WaitReason(String);
 

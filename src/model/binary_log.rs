@@ -17,7 +17,7 @@ use super::gtid::{Gtid, GtidList, GtidState};
 pub struct BinlogStart {
     /// For each GTID domain, the last sequence number before the binary log begins.
     #[serde(rename = "before")]
-    sequences_before_start: BTreeMap<u32, u64>,
+    preceding_sequence_by_domain: BTreeMap<u32, u64>,
     /// The last GTIDs of the binary log files that were purged. Empty if the log still has its
     /// first transaction.
     #[serde(rename = "purged")]
@@ -34,7 +34,7 @@ impl BinlogStart {
         }
 
         Self {
-            sequences_before_start: last_missing,
+            preceding_sequence_by_domain: last_missing,
             purged_gtids: GtidState::default(),
         }
     }
@@ -67,34 +67,36 @@ impl BinlogStart {
         }
     }
 
-    /// Whether the log begins after this transaction.
+    /// Whether the log begins after the transaction with number `sequence` in `domain`.
     #[must_use]
     pub fn begins_after(&self, domain: u32, sequence: u64) -> bool {
-        self.sequences_before_start
+        self.preceding_sequence_by_domain
             .get(&domain)
             .is_some_and(|last| *last >= sequence)
     }
 
     /// Whether the log has every transaction after `position`.
     #[must_use]
-    pub fn has_all_after(&self, position: &GtidList) -> bool {
-        self.sequences_before_start.iter().all(|(domain, last)| {
-            position
-                .0
-                .get(domain)
-                .is_some_and(|gtid| gtid.sequence >= *last)
-        })
+    pub fn has_all_transactions_after(&self, position: &GtidList) -> bool {
+        self.preceding_sequence_by_domain
+            .iter()
+            .all(|(domain, last)| {
+                position
+                    .0
+                    .get(domain)
+                    .is_some_and(|gtid| gtid.sequence >= *last)
+            })
     }
 }
 
 impl fmt::Display for BinlogStart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.sequences_before_start.is_empty() {
+        if self.preceding_sequence_by_domain.is_empty() {
             return f.write_str("begins at the first transaction");
         }
 
         let domains: Vec<String> = self
-            .sequences_before_start
+            .preceding_sequence_by_domain
             .iter()
             .map(|(domain, last)| format!("{last} of domain {domain}"))
             .collect();

@@ -11,7 +11,7 @@ use super::gtid::{ErrantRange, Gtid};
 /// The transactions that were copied from a binary log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExtractedTransactions {
-    pub count: u64,
+    pub transaction_count: u64,
     /// The GTID ranges that were copied: one for each domain and server, from its first to its last
     /// copied transaction.
     pub ranges: Vec<ErrantRange>,
@@ -26,18 +26,18 @@ impl ExtractedTransactions {
             sequence,
         }: Gtid,
     ) {
-        self.count += 1;
+        self.transaction_count += 1;
         match self
             .ranges
             .iter_mut()
             .find(|range| (range.domain, range.server) == (domain, server))
         {
-            Some(range) => range.to = sequence,
+            Some(range) => range.last_sequence = sequence,
             None => self.ranges.push(ErrantRange {
                 domain,
                 server,
-                from: sequence,
-                to: sequence,
+                first_sequence: sequence,
+                last_sequence: sequence,
             }),
         }
     }
@@ -46,7 +46,8 @@ impl ExtractedTransactions {
     #[must_use]
     pub fn includes_end_of(&self, wanted: &ErrantRange) -> bool {
         self.ranges.iter().any(|range| {
-            (range.domain, range.server) == (wanted.domain, wanted.server) && range.to >= wanted.to
+            (range.domain, range.server) == (wanted.domain, wanted.server)
+                && range.last_sequence >= wanted.last_sequence
         })
     }
 }
@@ -58,7 +59,8 @@ pub struct LoggedTransaction {
     pub gtid: Gtid,
 }
 
-/// A line of `mariadb-binlog` that lacks the time or the GTID of a transaction.
+/// The error for a line of `mariadb-binlog` output that lacks the time or the GTID of a
+/// transaction.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{line}` is no transaction")]
 pub struct InvalidGtidLine {

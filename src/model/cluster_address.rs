@@ -12,7 +12,7 @@ pub struct ClusterAddress {
     pub hosts: BTreeSet<String>,
     /// Whether `hosts` is the whole list. `false` if no address was found, or if a start script
     /// computes a part of it.
-    pub is_complete: bool,
+    pub has_all_hosts: bool,
 }
 
 impl ClusterAddress {
@@ -44,12 +44,16 @@ impl ClusterAddress {
             }
         }
 
-        let is_complete = !hosts.is_empty() && !has_computed_entry;
-        Self { hosts, is_complete }
+        let has_all_hosts = !hosts.is_empty() && !has_computed_entry;
+        Self {
+            hosts,
+            has_all_hosts,
+        }
     }
 }
 
-/// Replaces `$(NAME)`, `${NAME}` and `$NAME`. Unknown variables stay as they are.
+/// Replaces `$(NAME)`, `${NAME}` and `$NAME` in `line` with their values from `environment`.
+/// Unknown variables stay as they are.
 fn expand_variables(line: &str, environment: &BTreeMap<String, String>) -> String {
     let mut pieces = line.split('$');
     let mut expanded = pieces.next().unwrap_or_default().to_owned();
@@ -71,7 +75,7 @@ fn expand_variables(line: &str, environment: &BTreeMap<String, String>) -> Strin
     expanded
 }
 
-/// The `HOST[:PORT]` entries of every address in a line.
+/// The `HOST[:PORT]` entries of every `gcomm://` address in `line`.
 fn address_entries(line: &str) -> impl Iterator<Item = &str> {
     let ends_list = |c: char| c.is_whitespace() || "\"';?\\".contains(c);
     line.split(GCOMM_SCHEME)

@@ -7,7 +7,7 @@ pub struct ComparedTable {
     pub name: String,
     pub reference_row_count: u64,
     /// The result for each compared pod, by pod name.
-    pub members: Vec<(String, TableMatch)>,
+    pub results_by_pod: Vec<(String, TableMatch)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,15 +23,15 @@ pub enum TableMatch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowDifference {
     /// The primary key of the row, such as `id=17`. `None` if the table has no usable primary key.
-    pub key: Option<String>,
+    pub primary_key: Option<String>,
     pub kind: DifferenceKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DifferenceKind {
-    Missing,
+    MissingOnMember,
     /// The reference server does not have this row.
-    Extra,
+    OnlyOnMember,
     DifferentValues,
 }
 
@@ -39,8 +39,8 @@ impl DifferenceKind {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
-            Self::Missing => "missing",
-            Self::Extra => "extra",
+            Self::MissingOnMember => "missing",
+            Self::OnlyOnMember => "extra",
             Self::DifferentValues => "other values",
         }
     }

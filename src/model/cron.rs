@@ -57,7 +57,7 @@ impl CronField {
     }
 
     /// Whether `part` is valid in this field: `*`, a value or a range, with an optional step.
-    fn accepts(&self, part: &str) -> bool {
+    fn is_valid_part(&self, part: &str) -> bool {
         let (span, step) = part.split_once('/').unwrap_or((part, "1"));
         let (first, last) = span.split_once('-').unwrap_or((span, span));
         let bounds = self.parse_value(first).zip(self.parse_value(last));
@@ -99,7 +99,7 @@ impl FromStr for Cron {
         }
 
         for (text, field) in fields.iter().zip(CRON_FIELDS) {
-            if !text.split(',').all(|part| field.accepts(part)) {
+            if !text.split(',').all(|part| field.is_valid_part(part)) {
                 return Err(InvalidCron::InvalidValue {
                     text: (*text).to_owned(),
                     field: field.name,

@@ -14,9 +14,9 @@ pub fn is_builtin_database(database: &str) -> bool {
         .any(|builtin| builtin.eq_ignore_ascii_case(database))
 }
 
-/// Whether a schema name that a server lists is a real database. The server also lists foreign
-/// folders in its data directory, such as `lost+found`. It marks those with a prefix, and rejects
-/// their names in statements.
+/// Whether a schema name that a server lists can be a real database. The server also lists folders
+/// in its data directory that it cannot have created, such as `lost+found`. It marks those with a
+/// prefix, and rejects their names in statements.
 #[must_use]
 pub fn is_database_name(schema: &str) -> bool {
     !schema.starts_with("#mysql50#")

@@ -18,31 +18,32 @@ pub struct DataDirState {
     #[serde(rename = "asked")]
     pub checked_at: Timestamp,
     pub datadir: String,
-    /// Whether the data directory has a `mysql` schema. Without one, it has never held a complete
-    /// database.
+    /// Whether the data directory has a `mysql` schema. A directory without one has never held a
+    /// complete database.
     #[serde(rename = "initialised")]
-    pub is_initialised: bool,
-    /// Whether the volume contains no file at all; checked only while no server runs. This is
-    /// stricter than `is_initialised` being false, because a directory without a `mysql` schema may
-    /// still hold data.
+    pub has_mysql_schema: bool,
+    /// Whether the volume contains no file at all. This is checked only while no server runs. A
+    /// directory that only lacks the `mysql` schema is not empty: it may still hold data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "empty")]
     pub is_empty: bool,
     pub grastate: StateFile<Grastate>,
     pub gvwstate: StateFile<Gvwstate>,
-    /// The files found that mark a running or interrupted state transfer to this member:
+    /// The marker files of a running or interrupted SST that exist in the data directory:
     /// `sst_in_progress` and `.sst`.
     ///
     /// `wsrep_sst.pid` is ignored, because a donor's script writes it too. A killed joiner is still
     /// recognized: it has one of the two markers, or its `grastate.dat` is empty or has the zero
     /// UUID (10.11 and 11.8, every SST method).
-    pub transfer_markers: Vec<String>,
+    #[serde(rename = "transferMarkers")]
+    pub sst_marker_files: Vec<String>,
     /// The state transfer script that runs beside the server, if any.
     #[serde(rename = "copying")]
     pub sst_process: Option<SstProcess>,
     /// Text of `mariadb_upgrade_info` or `mysql_upgrade_info`: the last version whose system tables
     /// are installed.
-    pub upgrade_info: Option<String>,
+    #[serde(rename = "upgradeInfo")]
+    pub upgrade_info_file_text: Option<String>,
     /// The last position of each binary log (from the `*.state` file beside it), by log name. A
     /// server writes that file at a graceful shutdown and deletes it at its start (observed on
     /// 11.8.6). Only set if no server runs.
@@ -57,12 +58,14 @@ pub struct DataDirState {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "logsInInnodb")]
     pub has_innodb_binlog: bool,
-    /// The data directory names a replication source (`master.info`). Only set if no server runs.
+    /// Whether the data directory names a replication source in `master.info`. This is checked only
+    /// while no server runs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "follows")]
     pub has_replication_source: bool,
     /// The usage of the file system that holds the data directory.
-    pub space: DiskSpace,
+    #[serde(rename = "space")]
+    pub disk_space: DiskSpace,
     /// The size of the data directory in bytes; the file system may contain other data as well.
     /// `None` if it was not measured, or measuring took too long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,7 +76,8 @@ pub struct DataDirState {
     #[serde(rename = "mount")]
     pub mount_path: Option<String>,
     pub process: ServerProcess,
-    /// A server has run in this container and has exited, while the container keeps running.
+    /// Whether a server has run in this container and has exited, while the container keeps
+    /// running.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "died")]
     pub has_server_exited: bool,
@@ -81,7 +85,7 @@ pub struct DataDirState {
     /// initialize the database. It accepts no clients, and is replaced by the real server.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "preparing")]
-    pub is_init_server: bool,
+    pub is_temporary_init_server: bool,
     /// Whether stopping the pod kills the server instead of shutting it down gracefully. This
     /// happens if the container's first process is not the server and ignores SIGTERM.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -91,32 +95,34 @@ pub struct DataDirState {
     /// other members or receives an SST.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "unopened")]
-    pub has_yet_to_open_databases: bool,
+    pub is_waiting_to_open_databases: bool,
     /// The value of `read_only` at the next start, according to the server's configuration files
     /// and command line. `None` if no server runs or its options cannot be read.
     pub starts_read_only: Option<bool>,
     /// The settings (flags, configuration file entries, environment variables) that would make this
     /// container bootstrap a new cluster at its next start.
-    pub bootstrap_switches: Vec<String>,
+    #[serde(rename = "bootstrapSwitches")]
+    pub bootstrap_settings: Vec<String>,
     /// The certificate that the server's configuration names. `None` if no server runs, none is
     /// configured, or it cannot be read.
     pub certificate: Option<Certificate>,
 }
 
 impl DataDirState {
-    /// Whether the server was the only member of a primary component when it stopped. If so, it may
-    /// have transactions that the other members lack, and they may have used the same seqnos for
-    /// other rows.
+    /// Whether the server was the only member of a primary component when it stopped.
     ///
-    /// This is the case if it was the last to shut down (`safe_to_bootstrap: 1`), or was killed
-    /// while alone in its view (Galera 26.4). A later failed start does not clear the flag
-    /// (observed on 10.11 and 11.8).
+    /// Such a server may have transactions that the other members lack. They may have used the same
+    /// seqnos for other rows.
+    ///
+    /// A server counts if it was the last to shut down (`safe_to_bootstrap: 1`), or was killed
+    /// while alone in its view (Galera 26.4). A later failed start does not clear
+    /// `safe_to_bootstrap` (observed on 10.11 and 11.8).
     #[must_use]
     pub fn was_sole_member(&self) -> bool {
         match &self.gvwstate {
             // After a kill the flag proves nothing: another program may have written it
             // (mariadb-operator does).
-            StateFile::Parsed(view) => view.members.len() == 1,
+            StateFile::Parsed(view) => view.segments_by_member.len() == 1,
             _ => self
                 .grastate
                 .parsed()
@@ -149,11 +155,14 @@ pub struct SstProcess {
     #[serde(rename = "seconds")]
     pub elapsed_seconds: u64,
     /// The host to which a donor sends.
-    pub peer: Option<String>,
-    /// On the donor, the size of what is copied: the databases, the InnoDB files and the Aria log.
-    /// On the joiner, the size of the files written since the transfer began. `None` if it could
-    /// not be measured.
-    pub bytes: Option<u64>,
+    #[serde(rename = "peer")]
+    pub joiner_host: Option<String>,
+    /// The size of the transfer's data, or `None` if it could not be measured.
+    ///
+    /// On the donor, this is everything to copy: the databases, the InnoDB files and the Aria log.
+    /// On the joiner, it is the files written since the transfer began.
+    #[serde(rename = "bytes")]
+    pub data_size_bytes: Option<u64>,
 }
 
 /// The role of a member in a state transfer.
@@ -216,20 +225,23 @@ impl<T> StateFile<T> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DiskSpace {
-    pub total: u64,
-    pub used: u64,
-    pub available: u64,
+    #[serde(rename = "total")]
+    pub total_bytes: u64,
+    #[serde(rename = "used")]
+    pub used_bytes: u64,
+    #[serde(rename = "available")]
+    pub available_bytes: u64,
 }
 
 impl DiskSpace {
     /// The used space in percent of the space available to a normal user, as `df` counts it.
     #[must_use]
     pub fn used_percent(&self) -> u64 {
-        let usable = self.used + self.available;
+        let usable = self.used_bytes + self.available_bytes;
         if usable == 0 {
             0
         } else {
-            (self.used * 100).div_ceil(usable)
+            (self.used_bytes * 100).div_ceil(usable)
         }
     }
 }
@@ -242,10 +254,12 @@ pub enum ServerProcess {
     /// count.
     #[serde(rename = "none")]
     NotRunning,
-    /// A server runs. `state` is the letter in `/proc/PID/stat` (T: stopped by a signal).
+    /// A server process exists. `proc_stat_state` is its state letter in `/proc/PID/stat`; `T`
+    /// means stopped by a signal.
     Running {
         pid: u32,
-        state: char,
+        #[serde(rename = "state")]
+        proc_stat_state: char,
         #[serde(rename = "listening")]
         listening_ports: Vec<u16>,
     },

@@ -14,11 +14,13 @@ pub struct DisruptionBudget {
     /// `status.disruptionsAllowed`: how many evictions it allows now.
     #[serde(rename = "allowed")]
     pub disruptions_allowed: u32,
-    /// The controller has observed the newest spec, so `disruptions_allowed` is up to date.
+    /// Whether the budget's controller has observed the newest spec, so that `disruptions_allowed`
+    /// is up to date.
     #[serde(rename = "current")]
-    pub is_current: bool,
+    pub is_status_up_to_date: bool,
     /// The names of the pods that the budget's selector matches.
-    pub pods: BTreeSet<String>,
+    #[serde(rename = "pods")]
+    pub covered_pods: BTreeSet<String>,
 }
 
 /// A `PersistentVolume` that only some nodes can mount, because it is on their disks.
@@ -27,7 +29,8 @@ pub struct DisruptionBudget {
 pub struct LocalVolume {
     pub name: String,
     /// The volume's source type, such as `local` or `hostPath`.
-    pub kind: String,
+    #[serde(rename = "kind")]
+    pub source_type: String,
     /// The names of the nodes that can mount the volume, from its node affinity. Empty if the
     /// affinity does not name them.
     pub nodes: Vec<String>,

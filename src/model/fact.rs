@@ -19,7 +19,8 @@ pub enum Fact<T> {
 #[serde(rename_all = "camelCase")]
 pub enum Why {
     /// The value was not read, because of `--no-exec` or because the command does not require it.
-    NotAsked,
+    #[serde(rename = "notAsked")]
+    NotRequested,
     /// No running container or server could respond; the text is the reason.
     NotRunning(String),
     /// The user lacks a permission; the text names it, as `kubectl auth can-i` does.
@@ -27,10 +28,12 @@ pub enum Why {
     /// No response within the time limit.
     TimedOut(Duration),
     /// The API server cannot reach the kubelet of the pod's node; the text is its connection error.
-    Unreachable(String),
+    #[serde(rename = "unreachable")]
+    KubeletUnreachable(String),
     /// The container responds, but its server cannot be queried; the message is one sentence for
     /// the user.
-    NoSql {
+    #[serde(rename = "noSql")]
+    SqlUnavailable {
         obstacle: SqlObstacle,
         message: String,
     },
@@ -79,7 +82,7 @@ pub struct WatchInterruption {
 
 impl<T> Fact<T> {
     /// The value, or the reason why it is unknown.
-    pub const fn known(&self) -> Result<&T, &Why> {
+    pub const fn as_result(&self) -> Result<&T, &Why> {
         match self {
             Self::Known(value) => Ok(value),
             Self::Unknown(why) => Err(why),
@@ -108,12 +111,12 @@ impl Why {
     #[must_use]
     pub const fn reason_code(&self) -> &'static str {
         match self {
-            Self::NotAsked => "NotAsked",
+            Self::NotRequested => "NotAsked",
             Self::NotRunning(_) => "NotRunning",
             Self::Forbidden(_) => "Forbidden",
             Self::TimedOut(_) => "TimedOut",
-            Self::Unreachable(_) => "Unreachable",
-            Self::NoSql { obstacle, .. } => obstacle.reason_code(),
+            Self::KubeletUnreachable(_) => "Unreachable",
+            Self::SqlUnavailable { obstacle, .. } => obstacle.reason_code(),
             Self::Failed(_) => "Failed",
         }
     }
@@ -140,13 +143,13 @@ impl SqlObstacle {
 impl fmt::Display for Why {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotAsked => f.write_str("not queried"),
-            Self::NotRunning(what) | Self::Failed(what) | Self::NoSql { message: what, .. } => {
-                f.write_str(what)
-            }
+            Self::NotRequested => f.write_str("not queried"),
+            Self::NotRunning(what)
+            | Self::Failed(what)
+            | Self::SqlUnavailable { message: what, .. } => f.write_str(what),
             Self::Forbidden(permission) => write!(f, "you may not {permission}"),
             Self::TimedOut(limit) => write!(f, "no response within {}", DisplaySeconds(*limit)),
-            Self::Unreachable(error) => write!(
+            Self::KubeletUnreachable(error) => write!(
                 f,
                 "the API server cannot reach the kubelet of its node: {error}"
             ),
@@ -154,7 +157,7 @@ impl fmt::Display for Why {
     }
 }
 
-/// Formats a duration for the user: `3s`, `0.5s`.
+/// Displays a duration in seconds, such as `3s` or `0.5s`.
 struct DisplaySeconds(Duration);
 
 impl fmt::Display for DisplaySeconds {

@@ -15,13 +15,13 @@ use super::snapshot::{Member, Snapshot};
 pub enum FolderContents {
     /// The data directory (`datadir`). By default, it also contains all other kinds of files.
     Data,
-    /// `innodb_data_home_dir`.
+    /// The InnoDB system tablespace, stored in `innodb_data_home_dir`.
     SystemTablespace,
-    /// `innodb_log_group_home_dir`.
+    /// The InnoDB redo log, stored in `innodb_log_group_home_dir`.
     RedoLog,
-    /// `innodb_undo_directory`.
+    /// The InnoDB undo logs, stored in `innodb_undo_directory`.
     UndoLogs,
-    /// `aria_log_dir_path`.
+    /// The Aria logs, stored in `aria_log_dir_path`.
     AriaLogs,
     /// The directory of the binary logs (`log_bin_basename`). Losing it loses no rows, but replicas
     /// that are behind can no longer catch up.
@@ -52,15 +52,19 @@ pub struct ServerFolder {
 /// The kind of storage that a server's directory is on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StorageMedium {
-    /// The PersistentVolumeClaim of this name, which outlives the pod.
+    /// A PersistentVolumeClaim, which outlives the pod. Holds the PVC's name.
     Claim(String),
-    /// A directory on the node (`hostPath`). `is_pinned` is true if the pod can only be scheduled
-    /// on that node. On any other node, the pod would start without its data.
-    HostPath { path: String, is_pinned: bool },
-    /// A volume of this name outside of the pod, such as NFS.
+    /// A directory on the node (`hostPath`). Unless the pod is pinned to that node, it may start on
+    /// another node without its data.
+    HostPath {
+        path: String,
+        is_pod_pinned_to_node: bool,
+    },
+    /// Any other volume outside of the pod, such as NFS or a ConfigMap. Holds the volume's name.
     Remote(String),
-    /// A volume of this name that is deleted together with the pod (`emptyDir` and the like).
-    PodVolume(String),
+    /// A volume that is deleted together with the pod, such as an `emptyDir`. Holds the volume's
+    /// name.
+    EphemeralVolume(String),
     /// No volume: the files are deleted together with the container, even if only the container is
     /// restarted.
     ContainerLayer,
@@ -69,7 +73,7 @@ pub enum StorageMedium {
 impl StorageMedium {
     #[must_use]
     pub const fn is_deleted_with_pod(&self) -> bool {
-        matches!(self, Self::PodVolume(_) | Self::ContainerLayer)
+        matches!(self, Self::EphemeralVolume(_) | Self::ContainerLayer)
     }
 }
 
@@ -80,7 +84,7 @@ impl fmt::Display for StorageMedium {
             Self::Claim(claim) => write!(f, "PersistentVolumeClaim {claim}"),
             Self::HostPath { path, .. } => write!(f, "folder {path} of its node (hostPath)"),
             Self::Remote(volume) => write!(f, "volume {volume}, outside of the pod"),
-            Self::PodVolume(volume) => write!(
+            Self::EphemeralVolume(volume) => write!(
                 f,
                 "volume {volume} (emptyDir), which is deleted together with the pod"
             ),
@@ -116,11 +120,12 @@ impl Snapshot {
                 .into_iter()
                 .chain(self.members.values())
         };
-        let server = members_own_first().find_map(|member| member.server.known().ok());
+        let server = members_own_first().find_map(|member| member.server.as_result().ok());
         let reported_folders = server
             .map(|server| &server.folders)
             .filter(|folders| !folders.is_empty());
-        let on_disk = members_own_first().find_map(|member: &Member| member.files.known().ok());
+        let on_disk =
+            members_own_first().find_map(|member: &Member| member.data_dir.as_result().ok());
 
         let datadir = reported_folders
             .and_then(|folders| folders.get(&FolderContents::Data))
@@ -196,7 +201,7 @@ impl Snapshot {
         let mount = self
             .objects
             .stateful_set
-            .layout
+            .pod_layout
             .mounts
             .iter()
             .find(|mount| mount.source != VolumeSource::Other);
@@ -215,7 +220,7 @@ impl Snapshot {
     /// (`observed_path`), that mount is returned. Otherwise it is the mount with the longest
     /// matching path.
     fn mount_containing(&self, path: &str, observed_path: Option<&str>) -> Option<&Mount> {
-        let mut mounts = self.objects.stateful_set.layout.mounts.iter();
+        let mut mounts = self.objects.stateful_set.pod_layout.mounts.iter();
         match observed_path {
             Some("/") => None,
             Some(observed_path) => mounts.find(|mount| mount.path == observed_path),
@@ -235,15 +240,15 @@ impl Snapshot {
         match &mount.source {
             VolumeSource::Claim => StorageMedium::Claim(
                 mount
-                    .claim
+                    .shared_pvc_name
                     .clone()
                     .unwrap_or_else(|| format!("{volume}-{}", ordinal.pod_name(&set.name))),
             ),
             VolumeSource::HostPath(path) => StorageMedium::HostPath {
                 path: path.clone(),
-                is_pinned: set.layout.pinned_node.is_some(),
+                is_pod_pinned_to_node: set.pod_layout.pinned_node.is_some(),
             },
-            VolumeSource::EmptyDir => StorageMedium::PodVolume(volume),
+            VolumeSource::EmptyDir => StorageMedium::EphemeralVolume(volume),
             VolumeSource::Remote | VolumeSource::Other => StorageMedium::Remote(volume),
         }
     }

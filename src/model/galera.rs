@@ -44,25 +44,25 @@ pub struct Component {
     /// The members that this component's view lists, but that did not report the same view
     /// themselves.
     #[serde(rename = "others")]
-    pub other_members: Vec<OtherViewMember>,
+    pub unconfirmed_members: Vec<UnconfirmedViewMember>,
 }
 
 /// A member that is listed in a Galera view, but did not report that view itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct OtherViewMember {
+pub struct UnconfirmedViewMember {
     pub uuid: Uuid,
-    /// `wsrep_node_name`.
+    /// The member's name in Galera (`wsrep_node_name`).
     pub name: String,
     pub address: String,
     #[serde(rename = "who")]
-    pub kind: OtherMemberKind,
+    pub kind: UnconfirmedMemberKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum OtherMemberKind {
-    /// garbd: a vote without data.
+pub enum UnconfirmedMemberKind {
+    /// A Galera arbitrator (garbd), which has a vote but no data.
     Arbitrator,
     /// A pod of the StatefulSet whose server does not respond: a joiner, a server that hangs, or
     /// one that died in the last seconds.
@@ -167,16 +167,16 @@ impl GaleraComponents {
     pub fn joiners(&self, snapshot: &Snapshot) -> BTreeSet<Ordinal> {
         let unresponsive_in_view = self
             .primary_components()
-            .flat_map(|component| &component.other_members)
+            .flat_map(|component| &component.unconfirmed_members)
             .filter_map(|other| match other.kind {
-                OtherMemberKind::Unresponsive(ordinal) => Some(ordinal),
+                UnconfirmedMemberKind::Unresponsive(ordinal) => Some(ordinal),
                 _ => None,
             });
         let starting = unresponsive_in_view
             .filter(|ordinal| snapshot.members.get(ordinal).is_some_and(is_starting));
 
         starting
-            .chain(ordinals_in_state(snapshot, |galera| {
+            .chain(ordinals_with_matching_galera_state(snapshot, |galera| {
                 matches!(
                     galera.status.local_state,
                     LocalState::Joining | LocalState::Joined
@@ -200,7 +200,7 @@ impl Component {
             .find_map(|(_, galera)| galera.status.cluster_weight)
             .filter(|_| self.is_primary)?;
 
-        let weight = |galera: &GaleraState| galera.options.get("pc.weight")?.parse().ok();
+        let weight = |galera: &GaleraState| galera.provider_options.get("pc.weight")?.parse().ok();
         Some(Quorum::new(
             total,
             servers
@@ -216,7 +216,7 @@ impl Component {
 /// state.
 #[must_use]
 pub fn donor_ordinals(snapshot: &Snapshot) -> BTreeSet<Ordinal> {
-    ordinals_in_state(snapshot, |galera| {
+    ordinals_with_matching_galera_state(snapshot, |galera| {
         galera.status.local_state == LocalState::DonorDesynced && !galera.desync
     })
     .collect()
@@ -250,7 +250,7 @@ enum ReportedView {
     /// A view identified by its client addresses (`wsrep_incoming_addresses`). This is the fallback
     /// if the members table could not be read or is outdated. On a non-Primary server, that table
     /// is always outdated.
-    Addresses {
+    ByClientAddresses {
         is_primary: bool,
         state_uuid: Uuid,
         addresses: Vec<String>,
@@ -262,7 +262,11 @@ impl ReportedView {
         let status = &galera.status;
         let is_primary = status.cluster_status == ClusterStatus::Primary;
         let state_uuid = status.cluster_state_uuid;
-        let members: BTreeSet<Uuid> = galera.view.iter().map(|member| member.uuid).collect();
+        let members: BTreeSet<Uuid> = galera
+            .last_primary_view_members
+            .iter()
+            .map(|member| member.uuid)
+            .collect();
 
         if is_primary
             && status
@@ -276,7 +280,7 @@ impl ReportedView {
         } else {
             let mut addresses = status.incoming_addresses.clone();
             addresses.sort();
-            Self::Addresses {
+            Self::ByClientAddresses {
                 is_primary,
                 state_uuid,
                 addresses,
@@ -294,18 +298,19 @@ impl ReportedView {
                 state_uuid,
                 members: member_uuids,
             } => {
-                let other_members =
-                    other_view_members(snapshot, servers, |row| member_uuids.contains(&row.uuid));
+                let unconfirmed_members = unconfirmed_view_members(snapshot, servers, |row| {
+                    member_uuids.contains(&row.uuid)
+                });
                 let ordinals = servers.keys().copied().collect();
                 vec![Component {
                     is_primary: true,
                     state_uuid,
                     member_uuids,
                     ordinals,
-                    other_members,
+                    unconfirmed_members,
                 }]
             }
-            Self::Addresses {
+            Self::ByClientAddresses {
                 is_primary,
                 state_uuid,
                 addresses,
@@ -323,11 +328,11 @@ impl ReportedView {
                     };
 
                 let component = |servers: BTreeMap<Ordinal, &GaleraState>| {
-                    let other_members = other_view_members(snapshot, &servers, |row| {
+                    let unconfirmed_members = unconfirmed_view_members(snapshot, &servers, |row| {
                         !row.address.is_empty() && addresses.contains(&row.address)
                     });
                     let mut member_uuids: BTreeSet<Uuid> =
-                        other_members.iter().map(|other| other.uuid).collect();
+                        unconfirmed_members.iter().map(|other| other.uuid).collect();
                     member_uuids.extend(
                         servers
                             .values()
@@ -338,7 +343,7 @@ impl ReportedView {
                         state_uuid,
                         member_uuids,
                         ordinals: servers.into_keys().collect(),
-                        other_members,
+                        unconfirmed_members,
                     }
                 };
 
@@ -350,11 +355,11 @@ impl ReportedView {
 
 /// The members of a view other than `servers`. They are taken from the members table of the first
 /// server, filtered by `is_in_view`.
-fn other_view_members(
+fn unconfirmed_view_members(
     snapshot: &Snapshot,
     servers: &BTreeMap<Ordinal, &GaleraState>,
     is_in_view: impl Fn(&ViewMember) -> bool,
-) -> Vec<OtherViewMember> {
+) -> Vec<UnconfirmedViewMember> {
     let server_uuids: BTreeSet<Uuid> = servers
         .values()
         .filter_map(|galera| galera.status.gcomm_uuid)
@@ -363,11 +368,11 @@ fn other_view_members(
         .values()
         .next()
         .into_iter()
-        .flat_map(|galera| &galera.view);
+        .flat_map(|galera| &galera.last_primary_view_members);
 
-    let mut others: Vec<OtherViewMember> = rows
+    let mut others: Vec<UnconfirmedViewMember> = rows
         .filter(|row| is_in_view(row) && !server_uuids.contains(&row.uuid))
-        .map(|row| OtherViewMember {
+        .map(|row| UnconfirmedViewMember {
             uuid: row.uuid,
             name: row.name.clone(),
             address: row.address.clone(),
@@ -382,7 +387,7 @@ fn classify_view_member(
     snapshot: &Snapshot,
     servers: &BTreeMap<Ordinal, &GaleraState>,
     row: &ViewMember,
-) -> OtherMemberKind {
+) -> UnconfirmedMemberKind {
     let host = row
         .address
         .rsplit_once(':')
@@ -396,13 +401,13 @@ fn classify_view_member(
         // A restarted server is in the new view under a new id, and for some seconds in the old one
         // under the old id.
         Some((ordinal, member))
-            if servers.contains_key(&ordinal) || member.server.known().is_ok() =>
+            if servers.contains_key(&ordinal) || member.server.as_result().is_ok() =>
         {
-            OtherMemberKind::InOtherView(ordinal)
+            UnconfirmedMemberKind::InOtherView(ordinal)
         }
-        Some((ordinal, _)) => OtherMemberKind::Unresponsive(ordinal),
-        None if row.address.is_empty() => OtherMemberKind::Arbitrator,
-        None => OtherMemberKind::External,
+        Some((ordinal, _)) => UnconfirmedMemberKind::Unresponsive(ordinal),
+        None if row.address.is_empty() => UnconfirmedMemberKind::Arbitrator,
+        None => UnconfirmedMemberKind::External,
     }
 }
 
@@ -430,7 +435,7 @@ fn connected_galera_state(member: &Member) -> Result<&GaleraState, NoComponentRe
 fn is_starting(member: &Member) -> bool {
     let refuses_sql = matches!(
         &member.server,
-        Fact::Unknown(Why::NoSql {
+        Fact::Unknown(Why::SqlUnavailable {
             obstacle: SqlObstacle::NoSocket | SqlObstacle::Starting,
             ..
         })
@@ -438,8 +443,8 @@ fn is_starting(member: &Member) -> bool {
 
     refuses_sql
         && member
-            .files
-            .known()
+            .data_dir
+            .as_result()
             .is_ok_and(|disk| disk.process != ServerProcess::NotRunning)
 }
 
@@ -448,13 +453,13 @@ fn galera_state(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&GaleraState> {
         .members
         .get(&ordinal)?
         .server
-        .known()
+        .as_result()
         .ok()?
         .galera
         .as_ref()
 }
 
-fn ordinals_in_state(
+fn ordinals_with_matching_galera_state(
     snapshot: &Snapshot,
     predicate: impl Fn(&GaleraState) -> bool,
 ) -> impl Iterator<Item = Ordinal> {

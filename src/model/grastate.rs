@@ -14,9 +14,10 @@ pub struct Grastate {
     pub version: Option<String>,
     /// The state UUID. A nil UUID means that the data must not be trusted.
     pub uuid: Uuid,
-    /// `None` if the seqno is unknown (-1 in the file).
+    /// The saved seqno, or `None` if it is unknown (-1 in the file).
     pub seqno: Option<u64>,
-    /// `None` in files written by Galera before 3.19, which lack this flag.
+    /// Whether Galera considers it safe to bootstrap a cluster from this member. `None` in files
+    /// written by Galera before 3.19, which lack this flag.
     pub safe_to_bootstrap: Option<bool>,
 }
 
@@ -24,7 +25,7 @@ impl Grastate {
     /// The `grastate.dat` contents with which Galera marks data as untrustworthy. A server with
     /// this state requests an SST at its start, and must not be bootstrapped.
     #[must_use]
-    pub fn distrusted() -> Self {
+    pub fn forcing_sst() -> Self {
         Self {
             version: Some("2.1".to_owned()),
             uuid: Uuid::nil(),

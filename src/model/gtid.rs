@@ -14,26 +14,29 @@ pub struct Gtid {
     pub sequence: u64,
 }
 
-/// A position: the last GTID of each domain.
+/// A replication position: the last GTID of each domain.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct GtidList(pub BTreeMap<u32, Gtid>);
 
-/// `gtid_binlog_state`: the last sequence of each (domain, server), in the server's order.
+/// The value of `gtid_binlog_state`: the last sequence number for each pair of domain and server
+/// id, in the order that the server reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct GtidState(pub Vec<Gtid>);
 
-/// A range of errant transactions: those of one server in one domain that the replication source
-/// lacks. Their sequence numbers lie within `from..=to`. The range may have gaps, because all
-/// servers of a domain share one sequence.
+/// A range of errant transactions: transactions of one server in one domain that the replication
+/// source lacks. The range includes both ends. It may have gaps, because all servers of a domain
+/// share one sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ErrantRange {
     pub domain: u32,
     pub server: u32,
-    pub from: u64,
-    pub to: u64,
+    #[serde(rename = "from")]
+    pub first_sequence: u64,
+    #[serde(rename = "to")]
+    pub last_sequence: u64,
 }
 
 impl GtidList {
@@ -95,18 +98,18 @@ impl GtidState {
     /// each domain and server. This works with and without `gtid_strict_mode`.
     ///
     /// `source` must be complete: its server logs what it replicates, and has had no `RESET
-    /// MASTER`. Otherwise use [`Self::errant_after`].
+    /// MASTER`. Otherwise use [`Self::errant_ranges_after_position`].
     #[must_use]
-    pub fn errant_against(&self, source: &Self) -> Vec<ErrantRange> {
-        self.errant_beyond(|gtid| source.last_sequence(gtid.domain, gtid.server))
+    pub fn errant_ranges_missing_from(&self, source: &Self) -> Vec<ErrantRange> {
+        self.ranges_after_source_sequence(|gtid| source.last_sequence(gtid.domain, gtid.server))
     }
 
     /// The transactions in this state that lie beyond a source's `position`. This is the fallback
     /// for a source whose binary log is empty or does not go back far enough. It misses errant
     /// transactions before that position.
     #[must_use]
-    pub fn errant_after(&self, position: &GtidList) -> Vec<ErrantRange> {
-        self.errant_beyond(|gtid| match position.0.get(&gtid.domain) {
+    pub fn errant_ranges_after_position(&self, position: &GtidList) -> Vec<ErrantRange> {
+        self.ranges_after_source_sequence(|gtid| match position.0.get(&gtid.domain) {
             Some(reached) if reached.sequence == gtid.sequence && reached.server != gtid.server => {
                 gtid.sequence.saturating_sub(1)
             }
@@ -115,17 +118,20 @@ impl GtidState {
         })
     }
 
-    fn errant_beyond(&self, source_sequence: impl Fn(&Gtid) -> u64) -> Vec<ErrantRange> {
+    fn ranges_after_source_sequence(
+        &self,
+        source_sequence: impl Fn(&Gtid) -> u64,
+    ) -> Vec<ErrantRange> {
         let errant_range = |gtid: &Gtid| {
             let last_known = source_sequence(gtid);
             let domain = gtid.domain;
             let server = gtid.server;
-            let to = gtid.sequence;
-            (to > last_known).then_some(ErrantRange {
+            let last_sequence = gtid.sequence;
+            (last_sequence > last_known).then_some(ErrantRange {
                 domain,
                 server,
-                from: last_known + 1,
-                to,
+                first_sequence: last_known + 1,
+                last_sequence,
             })
         };
         self.0.iter().filter_map(errant_range).collect()
@@ -146,13 +152,15 @@ impl fmt::Display for ErrantRange {
         let Self {
             domain,
             server,
-            from,
-            to,
+            first_sequence,
+            last_sequence,
         } = self;
-        match from {
-            1 if *to > 1 => write!(f, "≤{domain}-{server}-{to}"),
-            _ if to > from => write!(f, "{domain}-{server}-{from}..{to}"),
-            _ => write!(f, "{domain}-{server}-{from}"),
+        match first_sequence {
+            1 if *last_sequence > 1 => write!(f, "≤{domain}-{server}-{last_sequence}"),
+            _ if last_sequence > first_sequence => {
+                write!(f, "{domain}-{server}-{first_sequence}..{last_sequence}")
+            }
+            _ => write!(f, "{domain}-{server}-{first_sequence}"),
         }
     }
 }

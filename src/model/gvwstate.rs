@@ -18,21 +18,22 @@ pub struct Gvwstate {
     pub my_uuid: Uuid,
     pub view_uuid: Uuid,
     pub view_number: u64,
-    /// Set in a view that was created by `pc.bootstrap`, by a new cluster or by automatic recovery.
+    /// Whether the view was created by `pc.bootstrap`, by a new cluster or by automatic recovery.
     #[serde(rename = "bootstrap")]
     pub is_bootstrap_view: bool,
-    /// Every member, joiners and arbitrators included, with its network segment.
-    pub members: BTreeMap<Uuid, u8>,
+    /// The network segment of every member of the view, including joiners and arbitrators.
+    #[serde(rename = "members")]
+    pub segments_by_member: BTreeMap<Uuid, u8>,
 }
 
 impl Gvwstate {
-    /// Parses `gvwstate.dat`. A restarting server waits for all `members` before it does anything
-    /// else.
+    /// Parses `gvwstate.dat`. A restarting server waits for all members that this file lists before
+    /// it does anything else.
     pub fn parse(text: &str) -> Result<Self, StateFileError> {
         let mut my_uuid = None;
         let mut view = None;
         let mut bootstrap = None;
-        let mut members = BTreeMap::new();
+        let mut segments_by_member = BTreeMap::new();
         for line in text.lines() {
             let Some((key, value)) = line.split_once(':') else {
                 continue;
@@ -64,7 +65,7 @@ impl Gvwstate {
                 "member" => {
                     let uuid = parse_uuid(next_word()?)?;
                     let segment = next_word()?;
-                    members.insert(
+                    segments_by_member.insert(
                         uuid,
                         segment
                             .parse()
@@ -82,7 +83,7 @@ impl Gvwstate {
             view_uuid,
             view_number,
             is_bootstrap_view: bootstrap.ok_or(StateFileError::MissingLine { key: "bootstrap" })?,
-            members,
+            segments_by_member,
         })
     }
 }
@@ -110,7 +111,7 @@ impl fmt::Display for Gvwstate {
             self.view_uuid, self.view_number
         )?;
         writeln!(f, "bootstrap: {}", u8::from(self.is_bootstrap_view))?;
-        for (uuid, segment) in &self.members {
+        for (uuid, segment) in &self.segments_by_member {
             writeln!(f, "member: {uuid} {segment}")?;
         }
         writeln!(f, "#vwend")

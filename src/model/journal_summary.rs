@@ -14,8 +14,9 @@ pub const JOURNAL_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "kubect
 pub struct JournalSummary {
     #[serde(rename = "unfinished")]
     pub unfinished_operation: Option<UnfinishedOperation>,
-    /// Set if the cluster was stopped with `stop`.
-    pub stopped: Option<StopRecord>,
+    /// When and by whom the cluster was stopped with the `stop` command. `None` if it was not.
+    #[serde(rename = "stopped")]
+    pub stop_record: Option<StopRecord>,
     /// The last backup that this program made of the cluster. It may be from an earlier StatefulSet
     /// of the same name.
     #[serde(rename = "backup")]
@@ -26,14 +27,16 @@ pub struct JournalSummary {
 #[serde(rename_all = "camelCase")]
 pub struct UnfinishedOperation {
     /// The operation's name in the journal, such as `stop` or `recover`.
-    pub goal: String,
+    #[serde(rename = "goal")]
+    pub name: String,
     #[serde(rename = "started")]
     pub started_at: Timestamp,
     /// The last heartbeat of the client that runs the operation, by that client's clock.
     #[serde(rename = "renewed")]
-    pub renewed_at: Timestamp,
+    pub last_heartbeat_at: Timestamp,
     /// The client that runs the operation, if any.
-    pub holder: Option<ClientIdentity>,
+    #[serde(rename = "holder")]
+    pub executing_client: Option<ClientIdentity>,
 }
 
 /// Identifies a client of this program, as `user@host`.

@@ -16,15 +16,15 @@ pub const BINLOG_MAGIC: [u8; 4] = *b"\xfebin";
 pub const EVENT_HEADER_LENGTH: usize = 19;
 
 const CHECKSUM_LENGTH: usize = 4;
-const TYPE_OFFSET: usize = 4;
-const LENGTH_OFFSET: usize = 9;
-const FLAGS_OFFSET: usize = 17;
+const EVENT_TYPE_OFFSET: usize = 4;
+const EVENT_LENGTH_OFFSET: usize = 9;
+const EVENT_FLAGS_OFFSET: usize = 17;
 /// Flag of a format description event: the server has not closed the file.
 const FILE_IN_USE_FLAG: u8 = 0x01;
 /// Flag of any event: a reader may skip the event.
 const IGNORABLE_EVENT_FLAG: u8 = 0x80;
 /// Flag of a GTID event: one statement follows, without a COMMIT.
-const STANDALONE_FLAG: u8 = 0x01;
+const GTID_STANDALONE_FLAG: u8 = 0x01;
 /// Flag of a rows event, stored after the table id: the event is the last one of its statement.
 const STATEMENT_END_FLAG: u8 = 0x01;
 const TABLE_ID_LENGTH: usize = 6;
@@ -36,13 +36,13 @@ const COMPRESSED_QUERY_EVENT_TYPE: u8 = 165;
 /// (2), status length (2).
 const QUERY_HEADER_LENGTH: usize = 13;
 const EXECUTE_LOAD_HEADER_LENGTH: usize = 26;
-const DATABASE_LENGTH_OFFSET: usize = 8;
-const STATUS_LENGTH_OFFSET: usize = 11;
+const DATABASE_NAME_LENGTH_OFFSET: usize = 8;
+const STATUS_VARIABLES_LENGTH_OFFSET: usize = 11;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventKind {
     FormatDescription,
-    /// The rest of the file is encrypted.
+    /// An event that announces that the rest of the file is encrypted.
     StartEncryption,
     GtidList,
     Gtid,
@@ -53,9 +53,9 @@ pub enum EventKind {
     Rows,
     /// An XID or XA PREPARE event, which ends a transaction.
     Commit,
-    /// The server has continued in another file, or was shut down.
+    /// The last event of a file. The server has continued in another file, or was shut down.
     EndOfFile,
-    /// The server could not log a change.
+    /// An event that reports a change which the server could not log.
     Incident,
     /// An event that changes no data: a checkpoint, or the text of a statement that is logged as
     /// rows.
@@ -63,7 +63,7 @@ pub enum EventKind {
     Other,
 }
 
-/// An event is shorter than its type requires.
+/// The error for a binary log event that is shorter than its type requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it contains a damaged event")]
 pub struct DamagedEvent;
@@ -71,11 +71,11 @@ pub struct DamagedEvent;
 /// The length of the event that begins with this header.
 #[must_use]
 pub fn event_length(header: &[u8; EVENT_HEADER_LENGTH]) -> usize {
-    let [a, b, c, d] = [0, 1, 2, 3].map(|offset| header[LENGTH_OFFSET + offset]);
+    let [a, b, c, d] = [0, 1, 2, 3].map(|offset| header[EVENT_LENGTH_OFFSET + offset]);
     u32::from_le_bytes([a, b, c, d]) as usize
 }
 
-/// When a log was created, from its first eight bytes.
+/// Reads the creation time of a binary log file from its first eight bytes.
 #[must_use]
 pub fn creation_time(start: &[u8]) -> Option<Timestamp> {
     let seconds = u32::from_le_bytes(bytes_at(start.strip_prefix(&BINLOG_MAGIC)?, 0).ok()?);
@@ -121,7 +121,7 @@ impl<'a> LogEvent<'a> {
 
     #[must_use]
     pub const fn kind(&self) -> EventKind {
-        match self.header[TYPE_OFFSET] {
+        match self.header[EVENT_TYPE_OFFSET] {
             QUERY_EVENT_TYPE | EXECUTE_LOAD_EVENT_TYPE | COMPRESSED_QUERY_EVENT_TYPE => {
                 EventKind::Statement
             }
@@ -135,7 +135,7 @@ impl<'a> LogEvent<'a> {
             162 => EventKind::Gtid,
             163 => EventKind::GtidList,
             // A server that sends a decrypted log marks this event as ignorable.
-            164 if self.header[FLAGS_OFFSET] & IGNORABLE_EVENT_FLAG == 0 => {
+            164 if self.header[EVENT_FLAGS_OFFSET] & IGNORABLE_EVENT_FLAG == 0 => {
                 EventKind::StartEncryption
             }
             27 | 160 | 161 | 164 => EventKind::Informational,
@@ -149,12 +149,12 @@ impl<'a> LogEvent<'a> {
     }
 
     pub fn server_id(&self) -> Result<u32, DamagedEvent> {
-        bytes_at(self.header, TYPE_OFFSET + 1).map(u32::from_le_bytes)
+        bytes_at(self.header, EVENT_TYPE_OFFSET + 1).map(u32::from_le_bytes)
     }
 
     /// For a format description event: whether the other events of the file end with a checksum.
     #[must_use]
-    pub fn announces_checksums(&self) -> bool {
+    pub fn file_has_checksums(&self) -> bool {
         self.bytes[self.bytes.len() - CHECKSUM_LENGTH - 1] == 1
     }
 
@@ -164,7 +164,7 @@ impl<'a> LogEvent<'a> {
     #[must_use]
     pub fn with_file_marked_closed(&self) -> Vec<u8> {
         let mut bytes = self.bytes.to_vec();
-        bytes[FLAGS_OFFSET] &= !FILE_IN_USE_FLAG;
+        bytes[EVENT_FLAGS_OFFSET] &= !FILE_IN_USE_FLAG;
         bytes
     }
 
@@ -183,10 +183,10 @@ impl<'a> LogEvent<'a> {
 
     /// For a GTID event: whether its transaction is a single statement without a COMMIT.
     #[must_use]
-    pub fn is_standalone(&self) -> bool {
+    pub fn is_standalone_statement(&self) -> bool {
         self.body
             .get(12)
-            .is_some_and(|flags| flags & STANDALONE_FLAG != 0)
+            .is_some_and(|flags| flags & GTID_STANDALONE_FLAG != 0)
     }
 
     /// For a GTID list event: the GTID position at which the log file begins. If a domain has
@@ -237,16 +237,17 @@ impl<'a> LogEvent<'a> {
         if let Some(flags) = body.get_mut(TABLE_ID_LENGTH) {
             *flags |= STATEMENT_END_FLAG;
         }
-        self.with_body(self.header[TYPE_OFFSET], &body)
+        self.with_body(self.header[EVENT_TYPE_OFFSET], &body)
     }
 
     pub fn statement(&self) -> Result<LoggedStatement<'a>, DamagedEvent> {
-        let fixed_length = match self.header[TYPE_OFFSET] {
+        let fixed_length = match self.header[EVENT_TYPE_OFFSET] {
             EXECUTE_LOAD_EVENT_TYPE => EXECUTE_LOAD_HEADER_LENGTH,
             _ => QUERY_HEADER_LENGTH,
         };
-        let [database_length] = bytes_at(self.body, DATABASE_LENGTH_OFFSET)?;
-        let status_length = u16::from_le_bytes(bytes_at(self.body, STATUS_LENGTH_OFFSET)?);
+        let [database_length] = bytes_at(self.body, DATABASE_NAME_LENGTH_OFFSET)?;
+        let status_length =
+            u16::from_le_bytes(bytes_at(self.body, STATUS_VARIABLES_LENGTH_OFFSET)?);
 
         let (session_settings, rest) = self
             .body
@@ -258,7 +259,7 @@ impl<'a> LogEvent<'a> {
 
         // A NUL follows the database.
         let text = rest.get(1..).ok_or(DamagedEvent)?;
-        let text = match self.header[TYPE_OFFSET] {
+        let text = match self.header[EVENT_TYPE_OFFSET] {
             COMPRESSED_QUERY_EVENT_TYPE => {
                 Cow::Owned(decompress_statement(text).ok_or(DamagedEvent)?)
             }
@@ -276,7 +277,7 @@ impl<'a> LogEvent<'a> {
     /// text.
     #[must_use]
     pub fn with_statement(&self, statement: &LoggedStatement) -> Vec<u8> {
-        if self.header[TYPE_OFFSET] == EXECUTE_LOAD_EVENT_TYPE {
+        if self.header[EVENT_TYPE_OFFSET] == EXECUTE_LOAD_EVENT_TYPE {
             return self.bytes.to_vec();
         }
 
@@ -287,14 +288,14 @@ impl<'a> LogEvent<'a> {
             &statement.text,
         ]
         .concat();
-        body[DATABASE_LENGTH_OFFSET] = statement.database.len() as u8;
+        body[DATABASE_NAME_LENGTH_OFFSET] = statement.database.len() as u8;
         self.with_body(QUERY_EVENT_TYPE, &body)
     }
 
     fn with_body(&self, type_code: u8, body: &[u8]) -> Vec<u8> {
         let has_checksum = self.bytes.len() > EVENT_HEADER_LENGTH + self.body.len();
         let mut header = *self.header;
-        header[TYPE_OFFSET] = type_code;
+        header[EVENT_TYPE_OFFSET] = type_code;
         encode_event(header, body, has_checksum)
     }
 }
@@ -307,7 +308,8 @@ pub fn encode_event(
     has_checksum: bool,
 ) -> Vec<u8> {
     let length = EVENT_HEADER_LENGTH + body.len() + if has_checksum { CHECKSUM_LENGTH } else { 0 };
-    header[LENGTH_OFFSET..LENGTH_OFFSET + 4].copy_from_slice(&(length as u32).to_le_bytes());
+    header[EVENT_LENGTH_OFFSET..EVENT_LENGTH_OFFSET + 4]
+        .copy_from_slice(&(length as u32).to_le_bytes());
 
     let mut bytes = [&header, body].concat();
     if has_checksum {

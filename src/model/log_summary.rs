@@ -15,10 +15,10 @@ pub struct LogSummary {
     pub created_at: Timestamp,
     /// The GTID position before the file's first transaction. It is empty in a server's first log
     /// file, even if the server already has data.
-    pub start: GtidList,
+    pub start_position: GtidList,
     /// The first sequence number of each domain.
-    pub first_sequences: BTreeMap<u32, u64>,
-    pub end: GtidList,
+    pub first_sequence_by_domain: BTreeMap<u32, u64>,
+    pub end_position: GtidList,
     pub transaction_count: u64,
     /// The time of the newest transaction in the file.
     pub last_transaction_at: Option<Timestamp>,
@@ -34,9 +34,9 @@ impl LogSummary {
     pub fn new(created_at: Timestamp) -> Self {
         Self {
             created_at,
-            start: GtidList::default(),
-            first_sequences: BTreeMap::new(),
-            end: GtidList::default(),
+            start_position: GtidList::default(),
+            first_sequence_by_domain: BTreeMap::new(),
+            end_position: GtidList::default(),
             transaction_count: 0,
             last_transaction_at: None,
             closed_at: None,
@@ -48,12 +48,13 @@ impl LogSummary {
     pub fn add_event(&mut self, event: &LogEvent) -> Result<(), DamagedEvent> {
         match event.kind() {
             EventKind::GtidList if self.transaction_count == 0 => {
-                self.start = event.start_position()?;
-                self.end = self.start.clone();
+                self.start_position = event.start_position()?;
+                self.end_position = self.start_position.clone();
             }
             EventKind::Gtid => {
                 self.complete_transaction();
-                self.open_transaction = Some((event.transaction()?, event.is_standalone()));
+                self.open_transaction =
+                    Some((event.transaction()?, event.is_standalone_statement()));
             }
             EventKind::Statement => {
                 let is_standalone = matches!(self.open_transaction, Some((_, true)));
@@ -74,10 +75,10 @@ impl LogSummary {
     fn complete_transaction(&mut self) {
         if let Some((LoggedTransaction { time, gtid }, _)) = self.open_transaction.take() {
             self.transaction_count += 1;
-            self.first_sequences
+            self.first_sequence_by_domain
                 .entry(gtid.domain)
                 .or_insert(gtid.sequence);
-            self.end.0.insert(gtid.domain, gtid);
+            self.end_position.0.insert(gtid.domain, gtid);
             self.last_transaction_at = self.last_transaction_at.max(Some(time));
         }
     }
@@ -85,7 +86,7 @@ impl LogSummary {
     /// The time of the file's newest transaction, or else of its creation. The server is known to
     /// have existed until then.
     #[must_use]
-    pub fn last_activity(&self) -> Timestamp {
+    pub fn last_activity_at(&self) -> Timestamp {
         self.last_transaction_at
             .map_or(self.created_at, |newest| newest.max(self.created_at))
     }
@@ -100,40 +101,41 @@ pub struct ServerLogs {
     pub listed_at: Timestamp,
     pub is_encrypted: bool,
     /// The log files, oldest first.
-    pub files: Vec<ServerLog>,
+    pub files: Vec<ServerBinlogFile>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ServerLog {
+pub struct ServerBinlogFile {
     pub name: String,
-    pub size: u64,
+    pub size_bytes: u64,
     pub created_at: Timestamp,
-    pub start: GtidList,
+    pub start_position: GtidList,
 }
 
 /// The extension that is appended to a backup's name to name the folder with its copied binary
 /// logs.
 pub const BINLOG_FOLDER_EXTENSION: &str = ".binlogs";
-/// The name of a file in a backup's binary log folder. The file records up to which time the copied
-/// logs are complete: the server's time when the last successful copy began.
-pub const COPIED_UNTIL_FILE: &str = "until";
+/// The name of the file that records up to which time a backup's copied binary logs are complete.
+/// That is the server's time when the last successful copy began. The file is in the backup's
+/// binary log folder.
+pub const LAST_COPY_TIME_FILE_NAME: &str = "until";
 
 /// The name of a stored log: `<server_id>.<name of the log>.gz`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StoredLogName {
     pub server_id: u32,
     /// The number at the end of the log's name.
-    pub number: u64,
+    pub file_number: u64,
     pub log_name: String,
 }
 
 impl StoredLogName {
     #[must_use]
     pub fn new(server_id: u32, log_name: &str) -> Option<Self> {
-        let number = log_name.rsplit_once('.')?.1.parse().ok()?;
+        let file_number = log_name.rsplit_once('.')?.1.parse().ok()?;
         Some(Self {
             server_id,
-            number,
+            file_number,
             log_name: log_name.to_owned(),
         })
     }

@@ -23,7 +23,8 @@ pub enum ClusterManager {
 #[serde(rename_all = "camelCase")]
 pub struct OperatorObjects {
     /// The API group of the `MariaDB` object.
-    pub group: OperatorApiGroup,
+    #[serde(rename = "group")]
+    pub api_group: OperatorApiGroup,
     /// The name of the `MariaDB` object, which is also that of the StatefulSet.
     pub name: String,
     /// Whether the `MariaDB` object owns the StatefulSet (`ownerReferences`). If not, the two only
@@ -32,7 +33,8 @@ pub struct OperatorObjects {
     pub owns_stateful_set: bool,
     /// The spec and status of the `MariaDB` object. Unknown if the user may not read it; commands
     /// still work then.
-    pub view: Fact<MariaDbObject>,
+    #[serde(rename = "view")]
+    pub mariadb_object: Fact<MariaDbObject>,
     /// The cluster's `Backup` and `PhysicalBackup` objects, each with the Jobs that were observed
     /// for it.
     pub backups: Fact<Vec<OperatorBackup>>,
@@ -44,15 +46,17 @@ pub struct OperatorObjects {
 impl OperatorObjects {
     /// The version of the operator that is running now.
     #[must_use]
-    pub fn version(&self) -> Fact<OperatorVersion> {
+    pub fn operator_version(&self) -> Fact<OperatorVersion> {
         operator_version::shared_operator_version(&self.deployments)
     }
 }
 
 impl ClusterManager {
-    /// Determines what manages `set`, from its owner reference and from `found`. `found` is the
-    /// result of looking up a `MariaDB` object of the same name in the API group
-    /// [`Self::lookup_api_group`]; it is `Known(None)` if there is no such object.
+    /// Determines whether mariadb-operator or only Kubernetes manages `set`, from its owner
+    /// reference and from `found`.
+    ///
+    /// `found` is the `MariaDB` object of the same name, or `Known(None)` if there is none. Look it
+    /// up in the API group [`Self::api_group_to_search`].
     #[must_use]
     pub fn detect(set: &StatefulSet, found: Fact<Option<MariaDbObject>>) -> Self {
         let owner = set.owner.as_ref().and_then(|owner| {
@@ -61,7 +65,7 @@ impl ClusterManager {
                 .map(|group| (group, &owner.name, &owner.uid))
         });
 
-        let (group, name, owns_stateful_set, view) = match (owner, found) {
+        let (api_group, name, owns_stateful_set, mariadb_object) = match (owner, found) {
             (Some((group, name, uid)), Fact::Known(Some(view))) => {
                 (group, name.clone(), *uid == view.uid, Fact::Known(view))
             }
@@ -76,19 +80,19 @@ impl ClusterManager {
                 (group, name.clone(), true, Fact::Unknown(why))
             }
             (None, Fact::Known(Some(view))) => {
-                (view.group, view.name.clone(), false, Fact::Known(view))
+                (view.api_group, view.name.clone(), false, Fact::Known(view))
             }
             // There is no sign of an operator, so nothing is missing.
             (None, Fact::Known(None) | Fact::Unknown(_)) => return Self::StatefulSet,
         };
 
-        let backups = Fact::Unknown(Why::NotAsked);
-        let deployments = Fact::Unknown(Why::NotAsked);
+        let backups = Fact::Unknown(Why::NotRequested);
+        let deployments = Fact::Unknown(Why::NotRequested);
         Self::Operator(Box::new(OperatorObjects {
-            group,
+            api_group,
             name,
             owns_stateful_set,
-            view,
+            mariadb_object,
             backups,
             deployments,
         }))
@@ -97,7 +101,7 @@ impl ClusterManager {
     /// The API group in which to look for the `MariaDB` object of `set`. This is the group of the
     /// StatefulSet's owner, or `k8s.mariadb.com` if no operator owns it.
     #[must_use]
-    pub fn lookup_api_group(set: &StatefulSet) -> OperatorApiGroup {
+    pub fn api_group_to_search(set: &StatefulSet) -> OperatorApiGroup {
         set.owner
             .as_ref()
             .and_then(super::kubernetes::ControllerRef::operator_api_group)
@@ -114,8 +118,8 @@ impl ClusterManager {
 
     /// Spec and status of the `MariaDB` object, if it could be read.
     #[must_use]
-    pub fn operator_view(&self) -> Option<&MariaDbObject> {
-        self.operator()?.view.known().ok()
+    pub fn mariadb_object(&self) -> Option<&MariaDbObject> {
+        self.operator()?.mariadb_object.as_result().ok()
     }
 }
 

@@ -8,7 +8,7 @@ use crate::model::snapshot::Snapshot;
 
 /// The server of a member, if it responded.
 pub fn responding_server(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Server> {
-    snapshot.members.get(&ordinal)?.server.known().ok()
+    snapshot.members.get(&ordinal)?.server.as_result().ok()
 }
 
 /// What the server of one ordinal reports about Galera.

@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 pub struct Ordinal(pub u32);
 
 impl Ordinal {
-    /// The ordinal of `pod` if it is named as the pods of `set` are (`SET-N`, no leading zeros).
+    /// Parses the ordinal from a pod name of the form `SET-N`. Returns `None` if `SET` differs from
+    /// `set`, or if `N` is not a number without leading zeros.
     #[must_use]
     pub fn from_pod_name(set: &str, pod: &str) -> Option<Self> {
         let digits = pod.strip_prefix(set)?.strip_prefix('-')?;

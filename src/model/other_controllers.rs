@@ -8,8 +8,8 @@ use crate::model::gitops::GitOpsOwner;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OtherControllers {
     /// The controller that applies the StatefulSet from a repository.
-    pub gitops: Option<GitOpsOwner>,
-    /// The user has paused the GitOps controller.
+    pub gitops_owner: Option<GitOpsOwner>,
+    /// Whether the user has paused the GitOps controller.
     pub is_gitops_paused: bool,
     /// The name of the Helm release. Helm changes the StatefulSet only when a user upgrades the
     /// release.
@@ -24,7 +24,7 @@ pub struct OtherControllers {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Autoscaler {
     Horizontal(String),
-    /// Name of the `ScaledObject`, for which KEDA creates a `HorizontalPodAutoscaler`.
+    /// A KEDA `ScaledObject`, by name. KEDA creates a `HorizontalPodAutoscaler` for it.
     Keda(String),
     /// A `VerticalPodAutoscaler` that evicts pods.
     Vertical(String),

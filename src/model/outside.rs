@@ -57,11 +57,11 @@ impl OtherStatefulSet {
     }
 }
 
-/// What an operation saves about the Galera members that are not in the target StatefulSet. It is
-/// saved because it cannot be observed again once the servers have stopped.
+/// What an operation saves about the Galera members that are not in the target StatefulSet, because
+/// later checks no longer show it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct OutsideRecord {
+pub struct ExternalMembersRecord {
     /// The members of the last primary view that hold data and are not in the target StatefulSet.
     /// The servers reported this view while they were still running.
     #[serde(rename = "lastView")]
@@ -71,10 +71,11 @@ pub struct OutsideRecord {
     pub arbitrator_count: usize,
     /// What was found on the volumes of other StatefulSets, keyed by
     /// [`OtherStatefulSet::member_name`].
-    pub volumes: BTreeMap<String, ExternalMemberVolume>,
+    #[serde(rename = "volumes")]
+    pub volumes_by_member: BTreeMap<String, ExternalMemberVolume>,
 }
 
-impl OutsideRecord {
+impl ExternalMembersRecord {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
@@ -86,7 +87,7 @@ impl OutsideRecord {
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum ExternalMemberVolume {
     #[serde(rename = "at")]
-    AtPosition {
+    HasGaleraPosition {
         state_uuid: Uuid,
         seqno: u64,
         /// Whether the server was the only member of its primary component when it stopped. See
@@ -127,7 +128,7 @@ pub struct Workload {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WorkloadRole {
     /// A StatefulSet of MariaDB servers.
-    Servers,
+    DatabaseServers,
     Arbitrator,
 }
 
@@ -141,11 +142,11 @@ pub struct NamespacePod {
 /// The other StatefulSets, hosts and arbitrators that were found to be in the same Galera cluster
 /// as the target StatefulSet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ClusterLinks {
-    /// The other StatefulSets of the cluster, each with the hosts in the target's cluster address
-    /// that refer to it. The hosts are empty if only the other StatefulSet's address refers to the
-    /// target.
-    pub stateful_sets: BTreeMap<Target, BTreeSet<String>>,
+pub struct DiscoveredClusterPeers {
+    /// The other StatefulSets of the Galera cluster. Each maps to its hosts in the target
+    /// StatefulSet's `wsrep_cluster_address`. There are no hosts if the other StatefulSet names the
+    /// target, but the target does not name it.
+    pub hosts_by_stateful_set: BTreeMap<Target, BTreeSet<String>>,
     /// The StatefulSets that are presumed to be in the cluster, only because they share the
     /// target's governing Service. See [`OtherStatefulSet::is_membership_presumed`].
     pub presumed_stateful_sets: BTreeSet<Target>,
@@ -175,8 +176,8 @@ impl NamespaceObjects {
     /// are the hosts in the cluster address of `home`, and the workloads whose own cluster address
     /// refers to `home`.
     #[must_use]
-    pub fn find_cluster_links(&self, home: &Target) -> ClusterLinks {
-        let mut links = ClusterLinks::default();
+    pub fn find_cluster_peers(&self, home: &Target) -> DiscoveredClusterPeers {
+        let mut links = DiscoveredClusterPeers::default();
         let Some(home_workload) = self
             .server_stateful_sets()
             .find(|set| set.name == home.name)
@@ -190,7 +191,7 @@ impl NamespaceObjects {
                 HostOwner::StatefulSets(sets) => {
                     for set in sets.into_iter().filter(|set| set != home) {
                         links
-                            .stateful_sets
+                            .hosts_by_stateful_set
                             .entry(set)
                             .or_default()
                             .insert(host.clone());
@@ -208,21 +209,21 @@ impl NamespaceObjects {
             });
             let target = target_in_namespace_of(home, &other.name);
             match other.role {
-                WorkloadRole::Arbitrator if names_home || !other.cluster_address.is_complete => {
+                WorkloadRole::Arbitrator if names_home || !other.cluster_address.has_all_hosts => {
                     found_arbitrators += 1;
                 }
                 WorkloadRole::Arbitrator => {}
-                WorkloadRole::Servers
-                    if target == *home || links.stateful_sets.contains_key(&target) => {}
-                WorkloadRole::Servers if names_home => {
-                    links.stateful_sets.insert(target, BTreeSet::new());
+                WorkloadRole::DatabaseServers
+                    if target == *home || links.hosts_by_stateful_set.contains_key(&target) => {}
+                WorkloadRole::DatabaseServers if names_home => {
+                    links.hosts_by_stateful_set.insert(target, BTreeSet::new());
                 }
-                WorkloadRole::Servers => {
+                WorkloadRole::DatabaseServers => {
                     let shares_service = !home_workload.service_name.is_empty()
                         && other.service_name == home_workload.service_name;
                     if shares_service
-                        && !(home_workload.cluster_address.is_complete
-                            && other.cluster_address.is_complete)
+                        && !(home_workload.cluster_address.has_all_hosts
+                            && other.cluster_address.has_all_hosts)
                     {
                         links.presumed_stateful_sets.insert(target);
                     }
@@ -236,7 +237,7 @@ impl NamespaceObjects {
 
     fn server_stateful_sets(&self) -> impl Iterator<Item = &Workload> {
         let workloads = self.workloads.iter();
-        workloads.filter(|workload| workload.role == WorkloadRole::Servers)
+        workloads.filter(|workload| workload.role == WorkloadRole::DatabaseServers)
     }
 
     fn owner_of_host(&self, host: &str, home: &Target, home_workload: &Workload) -> HostOwner {
@@ -263,7 +264,7 @@ impl NamespaceObjects {
 
         let pod = self.pods.iter().find(|pod| pod.ip.as_deref() == Some(ip));
         pod.map_or(HostOwner::Unknown, |pod| {
-            self.owner_matching(home, |workload| {
+            self.owner_of_matching_workloads(home, |workload| {
                 !workload.pod_labels.is_empty() && has_labels(&pod.labels, &workload.pod_labels)
             })
         })
@@ -304,7 +305,7 @@ impl NamespaceObjects {
             }
         }
 
-        let owner = self.owner_matching(home, |workload| {
+        let owner = self.owner_of_matching_workloads(home, |workload| {
             let is_its_pod =
                 workload.name == first || stateful_set_of_pod(first) == Some(&workload.name);
             is_its_pod && subdomain.is_none_or(|service| service == workload.service_name)
@@ -327,13 +328,17 @@ impl NamespaceObjects {
         }
 
         let selected_pod = service.selector.get(POD_NAME_LABEL);
-        self.owner_matching(home, |workload| match selected_pod {
+        self.owner_of_matching_workloads(home, |workload| match selected_pod {
             Some(pod) => Ordinal::from_pod_name(&workload.name, pod).is_some(),
             None => has_labels(&workload.pod_labels, &service.selector),
         })
     }
 
-    fn owner_matching(&self, home: &Target, is_match: impl Fn(&Workload) -> bool) -> HostOwner {
+    fn owner_of_matching_workloads(
+        &self,
+        home: &Target,
+        is_match: impl Fn(&Workload) -> bool,
+    ) -> HostOwner {
         let sets: Vec<Target> = self
             .server_stateful_sets()
             .filter(|set| is_match(set))
@@ -353,7 +358,7 @@ impl NamespaceObjects {
     fn is_pod_and_pvc_deleted(&self, pod: &str) -> bool {
         let suffix = format!("-{pod}");
         let has_no_claim = |names: &Vec<String>| !names.iter().any(|name| name.ends_with(&suffix));
-        self.claim_names.known().is_ok_and(has_no_claim)
+        self.claim_names.as_result().is_ok_and(has_no_claim)
             && !self.pods.iter().any(|existing| existing.name == pod)
     }
 }

@@ -24,11 +24,11 @@ pub enum InvalidPosition {
     #[error("`{0}` is no position (UUID:SEQNO)")]
     Malformed(String),
     #[error("`{0}` is no UUID")]
-    Uuid(String),
+    MalformedUuid(String),
     #[error("`{0}` is no seqno")]
-    Seqno(String),
+    MalformedSeqno(String),
     #[error(transparent)]
-    Gtid(#[from] InvalidGtid),
+    MalformedGtid(#[from] InvalidGtid),
     #[error("the server's log contains no recovered position")]
     NotInLog,
 }
@@ -126,7 +126,7 @@ pub(super) fn parse_uuid(text: &str) -> Result<Uuid, InvalidPosition> {
     } else {
         None
     };
-    uuid.ok_or_else(|| InvalidPosition::Uuid(text.to_owned()))
+    uuid.ok_or_else(|| InvalidPosition::MalformedUuid(text.to_owned()))
 }
 
 /// Parses a Galera seqno. The unknown seqno -1 becomes `None`, and so does 2^64-1, which is how
@@ -137,7 +137,7 @@ pub(super) fn parse_seqno(text: &str) -> Result<Option<u64>, InvalidPosition> {
         _ => text
             .parse()
             .map(Some)
-            .map_err(|_| InvalidPosition::Seqno(text.to_owned())),
+            .map_err(|_| InvalidPosition::MalformedSeqno(text.to_owned())),
     }
 }
 

@@ -10,19 +10,20 @@ use super::names::Ordinal;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quorum {
     total_weight: u32,
-    votes: BTreeMap<Ordinal, u32>,
+    weights_by_member: BTreeMap<Ordinal, u32>,
 }
 
 impl Quorum {
-    /// Creates the quorum of a view. `total_weight` is `wsrep_cluster_weight`, which counts every
-    /// member. `votes` has the `pc.weight` of each member that responds. The difference belongs to
-    /// arbitrators, joiners and members that do not respond.
+    /// Creates the quorum of a Galera view from its weights. `total_weight` is
+    /// `wsrep_cluster_weight`, which counts every member. `votes` has the `pc.weight` of each
+    /// member that responds. The difference belongs to arbitrators, joiners and members that do not
+    /// respond.
     #[must_use]
-    pub fn new(total_weight: u32, votes: BTreeMap<Ordinal, u32>) -> Self {
-        let known_weight: u32 = votes.values().sum();
+    pub fn new(total_weight: u32, weights_by_member: BTreeMap<Ordinal, u32>) -> Self {
+        let known_weight: u32 = weights_by_member.values().sum();
         Self {
             total_weight: total_weight.max(known_weight),
-            votes,
+            weights_by_member,
         }
     }
 
@@ -33,8 +34,8 @@ impl Quorum {
 
     /// The weight of the members that do not respond, including arbitrators and joiners.
     #[must_use]
-    pub fn unknown_weight(&self) -> u32 {
-        self.total_weight - self.votes.values().sum::<u32>()
+    pub fn unresponsive_members_weight(&self) -> u32 {
+        self.total_weight - self.weights_by_member.values().sum::<u32>()
     }
 
     /// Whether the cluster keeps its quorum if all `lost` members disappear at once, without a
@@ -42,7 +43,7 @@ impl Quorum {
     ///
     /// Use this for members that are killed or partitioned. Use it also for members that are
     /// stopped together, because simultaneous graceful shutdowns may fail. A member whose weight is
-    /// unknown is assumed to have all of [`Self::unknown_weight`].
+    /// unknown is assumed to have all of [`Self::unresponsive_members_weight`].
     #[must_use]
     pub fn survives_loss(&self, lost: impl IntoIterator<Item = Ordinal>) -> bool {
         self.has_majority(self.combined_weight(lost), 0)
@@ -59,22 +60,22 @@ impl Quorum {
     /// The votes after the graceful shutdown of one member.
     #[must_use]
     pub fn without_member(&self, leaving: Ordinal) -> Self {
-        let mut votes = self.votes.clone();
-        votes.remove(&leaving);
+        let mut weights_by_member = self.weights_by_member.clone();
+        weights_by_member.remove(&leaving);
         Self {
             total_weight: self.total_weight - self.combined_weight([leaving]),
-            votes,
+            weights_by_member,
         }
     }
 
     /// The votes after one more member has joined, with the default weight.
     #[must_use]
     pub fn with_member(&self, joined: Ordinal) -> Self {
-        let mut votes = self.votes.clone();
-        votes.insert(joined, 1);
+        let mut weights_by_member = self.weights_by_member.clone();
+        weights_by_member.insert(joined, 1);
         Self {
             total_weight: self.total_weight + 1,
-            votes,
+            weights_by_member,
         }
     }
 
@@ -83,14 +84,14 @@ impl Quorum {
     #[must_use]
     pub fn tolerated_failures(&self) -> usize {
         let mut weights: Vec<u32> = self
-            .votes
+            .weights_by_member
             .values()
             .copied()
-            .chain([self.unknown_weight()])
+            .chain([self.unresponsive_members_weight()])
             .collect();
         weights.sort_unstable_by_key(|weight| Reverse(*weight));
 
-        (1..=self.votes.len())
+        (1..=self.weights_by_member.len())
             .take_while(|count| self.has_majority(weights[..*count].iter().sum(), 0))
             .count()
     }
@@ -99,9 +100,9 @@ impl Quorum {
         let mut known_weight = 0;
         let mut unknown = 0;
         for member in members {
-            match self.votes.get(&member) {
+            match self.weights_by_member.get(&member) {
                 Some(weight) => known_weight += weight,
-                None => unknown = self.unknown_weight(),
+                None => unknown = self.unresponsive_members_weight(),
             }
         }
         known_weight + unknown

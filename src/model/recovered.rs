@@ -21,20 +21,22 @@ pub struct RecoveredPosition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RecoveredBy {
-    /// A helper pod, after the user confirmed it.
-    Helper,
+    /// A helper pod ran the recovery, after the user confirmed it.
+    #[serde(rename = "helper")]
+    HelperPod,
     /// The pod's own start script recovered the position and logged it. The server applied no write
     /// set after that.
-    StartLog,
+    #[serde(rename = "startLog")]
+    PodStartScript,
 }
 
 /// How the latest run of a crash-looping member ended, according to its log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum LastStartOutcome {
-    /// The server started from this position and applied nothing.
+    /// The server started from the given Galera position, and applied no write set.
     #[serde(rename = "rested")]
-    NothingApplied(GaleraPosition),
+    NoWriteSetsApplied(GaleraPosition),
     /// The server exited with "Reversing history", because it was ahead of the group that it tried
     /// to join (same state UUID, lower seqno). The exit erases its saved state, so its next start
     /// requests an SST (observed on 10.11).
@@ -51,15 +53,15 @@ pub enum LastStartOutcome {
 #[must_use]
 pub fn parse_last_start(log: &str) -> Option<LastStartOutcome> {
     parse_reversing_history(log)
-        .or_else(|| unchanged_start_position(log).map(LastStartOutcome::NothingApplied))
+        .or_else(|| start_position_if_still_valid(log).map(LastStartOutcome::NoWriteSetsApplied))
 }
 
 /// The Galera position from which a server started, according to its log. This is the recovered
 /// position or, if no recovery was logged, the position that the start script passed in. `None` if
 /// the server may have applied write sets after starting.
-fn unchanged_start_position(log: &str) -> Option<GaleraPosition> {
-    unchanged_recovered_position(log).or_else(|| {
-        unchanged_position_after(log, "initial position: ")
+fn start_position_if_still_valid(log: &str) -> Option<GaleraPosition> {
+    recovered_position_if_still_valid(log).or_else(|| {
+        logged_position_if_still_valid(log, "initial position: ")
             .filter(|position| !position.uuid.is_nil())
     })
 }
@@ -83,7 +85,7 @@ fn parse_reversing_history(log: &str) -> Option<LastStartOutcome> {
 #[must_use]
 pub fn parse_helper_output(log: &str) -> RecoveredPosition {
     RecoveredPosition {
-        recovered_by: RecoveredBy::Helper,
+        recovered_by: RecoveredBy::HelperPod,
         position: Fact::from(
             parse_recovery_log(log).map_err(|error| Why::Failed(error.to_string())),
         ),
@@ -93,14 +95,14 @@ pub fn parse_helper_output(log: &str) -> RecoveredPosition {
 /// Why a recovery helper pod found no position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum PositionRecoveryError {
-    /// Holds the reason that the script printed.
+    /// The helper's script refused to run the recovery. Holds the reason that it printed.
     #[error("recovery was refused: {0}")]
     Refused(String),
     #[error("the server's own options switch Galera off (wsrep_on), so it looked for no position")]
     GaleraDisabled,
     #[error("another server uses the data directory")]
     DatadirLocked,
-    /// Holds the last error that the server logged.
+    /// The server failed during the recovery. Holds the last error that it logged.
     #[error("recovery failed: {0}")]
     ServerFailed(String),
     #[error(transparent)]
@@ -139,11 +141,11 @@ fn parse_recovery_log(log: &str) -> Result<GaleraPosition, PositionRecoveryError
 /// position may be outdated, because the server went on to join a primary component or to accept
 /// clients.
 #[must_use]
-pub fn unchanged_recovered_position(log: &str) -> Option<GaleraPosition> {
-    unchanged_position_after(log, "WSREP: Recovered position: ")
+pub fn recovered_position_if_still_valid(log: &str) -> Option<GaleraPosition> {
+    logged_position_if_still_valid(log, "WSREP: Recovered position: ")
 }
 
-fn unchanged_position_after(log: &str, marker: &str) -> Option<GaleraPosition> {
+fn logged_position_if_still_valid(log: &str, marker: &str) -> Option<GaleraPosition> {
     // After one of these, a server may apply write sets.
     const MAY_APPLY_MARKERS: [&str; 6] = [
         "-> PRIMARY (",

@@ -35,16 +35,17 @@ pub struct ReplicationChannel {
     /// The replication lag (`Seconds_Behind_Master`). `None` if replication is broken. A lag of 0
     /// does not prove that everything is applied.
     pub lag_seconds: Option<u64>,
-    /// `Using_Gtid` is `Slave_Pos` or `Current_Pos`.
+    /// Whether the channel replicates by GTID (`Using_Gtid` is `Slave_Pos` or `Current_Pos`).
     pub uses_gtid: bool,
     pub gtid_io_pos: GtidList,
-    /// The log file and position show that the replica has applied everything that it has received.
+    /// Whether the replica has applied everything that it has received, judging by the log file and
+    /// position.
     #[serde(default)]
     #[serde(rename = "relayLogApplied")]
     pub is_relay_log_applied: bool,
     /// Intended delay in seconds (`SQL_Delay`).
     pub delay_seconds: u64,
-    /// `Master_SSL_Allowed` is not `No`.
+    /// Whether the channel connects with TLS (`Master_SSL_Allowed` is not `No`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub uses_tls: bool,
     /// The channel's replication filters and database renames, such as `Replicate_Do_DB: shop`.
@@ -121,14 +122,16 @@ impl ReplicationChannel {
                 "Connecting" => IoThreadState::Connecting,
                 "Preparing" => IoThreadState::Preparing,
                 other => {
-                    return Err(InvalidReplicaStatus::IoThreadState(other.to_owned()));
+                    return Err(InvalidReplicaStatus::UnknownIoThreadState(other.to_owned()));
                 }
             },
             is_sql_thread_running: match columns.text("Slave_SQL_Running")? {
                 "Yes" => true,
                 "No" => false,
                 other => {
-                    return Err(InvalidReplicaStatus::SqlThreadState(other.to_owned()));
+                    return Err(InvalidReplicaStatus::UnknownSqlThreadState(
+                        other.to_owned(),
+                    ));
                 }
             },
             io_error: columns.error("Last_IO_Errno", "Last_IO_Error")?,
@@ -141,7 +144,7 @@ impl ReplicationChannel {
             gtid_io_pos: columns
                 .text("Gtid_IO_Pos")?
                 .parse()
-                .map_err(InvalidReplicaStatus::GtidPosition)?,
+                .map_err(InvalidReplicaStatus::MalformedGtidPosition)?,
             is_relay_log_applied: [
                 ("Master_Log_File", "Relay_Master_Log_File"),
                 ("Read_Master_Log_Pos", "Exec_Master_Log_Pos"),
@@ -175,11 +178,11 @@ pub enum InvalidReplicaStatus {
     #[error("{column} is `{text}`, not a number")]
     NotANumber { column: String, text: String },
     #[error("Slave_IO_Running is `{0}`, which is no state of that thread")]
-    IoThreadState(String),
+    UnknownIoThreadState(String),
     #[error("Slave_SQL_Running is `{0}`, neither Yes nor No")]
-    SqlThreadState(String),
+    UnknownSqlThreadState(String),
     #[error("Gtid_IO_Pos: {0}")]
-    GtidPosition(InvalidGtid),
+    MalformedGtidPosition(InvalidGtid),
 }
 
 struct ReplicaStatusRow<'a>(&'a BTreeMap<String, Option<String>>);

@@ -4,7 +4,7 @@ use std::fmt;
 
 /// The statements that are run to test the login of a replication account. [`ReplicaLogin::parse`]
 /// reads their output.
-pub const LOGIN_STATEMENTS: &str = "SELECT 'server_id', @@server_id; \
+pub const LOGIN_TEST_STATEMENTS: &str = "SELECT 'server_id', @@server_id; \
     SHOW STATUS WHERE Variable_name IN ('Ssl_server_not_before', 'Ssl_server_not_after'); \
     SHOW GRANTS;";
 
@@ -28,16 +28,19 @@ pub enum LoginError {
     /// The account lacks the privilege `REPLICATION SLAVE`.
     NoReplicationPrivilege,
     /// The host name leads to another server, which has this server id.
-    OtherServer(u32),
+    ReachedWrongServer(u32),
     /// The login was not tried, or its result is unknown.
     Unknown(String),
 }
 
 impl ReplicaLogin {
-    /// Parses the output of the client, with tabs between columns and without column names.
+    /// Parses what the mariadb client printed for a test login. The output has tabs between
+    /// columns, and no column names.
     ///
     /// # Errors
-    /// The error never contains a line of `SHOW GRANTS`, because that includes the password hash.
+    /// Fails if the login was rejected, the output has no server id, or the account may not
+    /// replicate. The error never contains a line of `SHOW GRANTS`, because that includes the
+    /// password hash.
     pub fn parse(output: &str) -> Result<Self, LoginError> {
         if let Some(line) = output.lines().find(|line| line.starts_with("ERROR ")) {
             let code = line
@@ -88,7 +91,7 @@ impl LoginError {
     pub fn depends_on_host_name(&self) -> bool {
         match self {
             Self::Rejected { code, .. } => HOST_NAME_ERROR_CODES.contains(code),
-            Self::OtherServer(_) => true,
+            Self::ReachedWrongServer(_) => true,
             Self::NoReplicationPrivilege | Self::Unknown(_) => false,
         }
     }
@@ -101,7 +104,7 @@ impl fmt::Display for LoginError {
             Self::NoReplicationPrivilege => {
                 out.write_str("the account lacks REPLICATION SLAVE there")
             }
-            Self::OtherServer(id) => write!(out, "that name leads to server_id {id}"),
+            Self::ReachedWrongServer(id) => write!(out, "that name leads to server_id {id}"),
         }
     }
 }

@@ -36,7 +36,7 @@ pub fn resolve_channel_source(
 ) -> ReplicationSource {
     let host = HostResolution::resolve(snapshot, &channel.source_host, MAX_SERVICE_ALIAS_DEPTH);
     let source_id = channel.source_server_id;
-    let same_id: Vec<Ordinal> = other_servers(snapshot, replica)
+    let same_id: Vec<Ordinal> = other_responding_servers(snapshot, replica)
         .filter(|(_, server)| source_id != 0 && server.server_id == source_id)
         .map(|(ordinal, _)| ordinal)
         .collect();
@@ -61,7 +61,7 @@ pub fn resolve_channel_source(
     let all_respond = snapshot
         .members
         .values()
-        .all(|member| member.server.known().is_ok());
+        .all(|member| member.server.as_result().is_ok());
     let source_pod = proven.or_else(|| match &host {
         HostResolution::Pod(ordinal) => Some(*ordinal),
         HostResolution::Pods { .. } | HostResolution::Unknown => best_match(&same_id),
@@ -108,9 +108,10 @@ pub fn upstream_channel(snapshot: &Snapshot, replica: Ordinal) -> Option<&Replic
         .filter(|_| own_channels.next().is_none())
 }
 
-/// The minimum number of this server's replicas that are not pods of the StatefulSet. The real
-/// number may be higher, because an unidentified replica is assumed to be a member that does not
-/// respond, if there is one.
+/// Counts the replicas of the member `ordinal` that are not pods of the StatefulSet.
+///
+/// The count is a lower bound. A replica that cannot be identified is assumed to be a member that
+/// does not respond, if there is one.
 #[must_use]
 pub fn external_replica_count(snapshot: &Snapshot, ordinal: Ordinal) -> usize {
     let Some(source) = responding_server(snapshot, ordinal) else {
@@ -118,11 +119,13 @@ pub fn external_replica_count(snapshot: &Snapshot, ordinal: Ordinal) -> usize {
     };
     if source.replica_hosts.is_empty() {
         // The account has no permission to list them.
-        return (source.replicas_connected as usize).saturating_sub(snapshot.members.len() - 1);
+        return (source.connected_replica_count as usize)
+            .saturating_sub(snapshot.members.len() - 1);
     }
 
-    let is_member_id =
-        |id: u32| other_servers(snapshot, ordinal).any(|(_, server)| server.server_id == id);
+    let is_member_id = |id: u32| {
+        other_responding_servers(snapshot, ordinal).any(|(_, server)| server.server_id == id)
+    };
     let listed_members: Vec<Ordinal> = source
         .replica_hosts
         .iter()
@@ -144,7 +147,7 @@ pub fn external_replica_count(snapshot: &Snapshot, ordinal: Ordinal) -> usize {
 }
 
 /// The possible sources of `replica`: every other server that responds.
-fn other_servers(
+fn other_responding_servers(
     snapshot: &Snapshot,
     replica: Ordinal,
 ) -> impl Iterator<Item = (Ordinal, &Server)> {
@@ -188,7 +191,7 @@ enum HostResolution {
 impl HostResolution {
     fn resolve(snapshot: &Snapshot, host: &str, aliases_left: u8) -> Self {
         let host = host.trim_end_matches('.').to_ascii_lowercase();
-        let services = snapshot.objects.services.known();
+        let services = snapshot.objects.services.as_result();
 
         if let Some(service) = service_for_host(snapshot, &host) {
             return Self::resolve_service(snapshot, service, aliases_left);
@@ -225,7 +228,7 @@ impl HostResolution {
             });
         }
 
-        let Ok(slices) = snapshot.objects.endpoint_slices.known() else {
+        let Ok(slices) = snapshot.objects.endpoint_slices.as_result() else {
             return Self::Unknown;
         };
         let slices: Vec<_> = slices
@@ -234,14 +237,14 @@ impl HostResolution {
             .collect();
         let endpoints: Vec<Option<Ordinal>> = slices
             .iter()
-            .flat_map(|slice| slice.endpoints.keys())
+            .flat_map(|slice| slice.is_ready_by_pod.keys())
             .map(member_ordinal)
             .collect();
 
         let has_other_endpoints = endpoints.contains(&None)
             || slices
                 .iter()
-                .any(|slice| !slice.manual_addresses.is_empty());
+                .any(|slice| !slice.is_ready_by_manual_address.is_empty());
         let pods: BTreeSet<Ordinal> = endpoints.into_iter().flatten().collect();
         if pods.is_empty() && has_other_endpoints {
             Self::OutsideStatefulSet
@@ -266,7 +269,7 @@ impl HostResolution {
 #[must_use]
 pub fn service_for_host<'a>(snapshot: &'a Snapshot, host: &str) -> Option<&'a Service> {
     let host = host.trim_end_matches('.').to_ascii_lowercase();
-    let services = snapshot.objects.services.known().ok()?;
+    let services = snapshot.objects.services.as_result().ok()?;
     services
         .iter()
         .find(|service| service_matches_host(snapshot, service, &host))

@@ -10,7 +10,7 @@ pub const CLUSTER_LABEL: &str = "kubectl-mariadb/backup-of";
 /// `backup list` accepts.
 pub const STORAGE_ANNOTATION: &str = "kubectl-mariadb/storage";
 /// The annotation that marks the CronJob that copies binary logs.
-pub const COPIES_LOGS_ANNOTATION: &str = "kubectl-mariadb/copies-logs";
+pub const BINLOG_COPY_JOB_ANNOTATION: &str = "kubectl-mariadb/copies-logs";
 
 /// A CronJob that runs a backup program and refers to the cluster by name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,12 +20,12 @@ pub struct BackupCronJob {
     pub is_suspended: bool,
     pub is_running: bool,
     pub created_at: Option<Timestamp>,
-    pub last_scheduled: Option<Timestamp>,
-    pub last_success: Option<Timestamp>,
+    pub last_scheduled_at: Option<Timestamp>,
+    pub last_success_at: Option<Timestamp>,
     /// The first PVC that the CronJob mounts, as `pvc/NAME`.
-    pub storage: Option<String>,
-    /// The CronJob copies binary logs and makes no backups.
-    pub copies_logs: bool,
+    pub storage_location: Option<String>,
+    /// Whether the CronJob copies binary logs instead of making backups.
+    pub copies_binlogs: bool,
 }
 
 /// Whether more than two intervals of the `cron` schedule lie between `since` and `now`.

@@ -16,7 +16,8 @@ impl fmt::Display for SecretKey {
     }
 }
 
-/// A text is not of the form `secret/NAME:KEY`. The text is left out, because it may be a password.
+/// The error for a text that is not of the form `secret/NAME:KEY`. It does not include the text,
+/// which may be a password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("give the Secret and the key in it that holds the password, as secret/NAME:KEY")]
 pub struct InvalidSecretKey;

@@ -15,7 +15,7 @@ use super::replica::{IoThreadState, ReplicationChannel};
 use super::version::Version;
 use super::wsrep;
 
-/// What one MariaDB server reported over SQL in one check.
+/// The status and settings that one MariaDB server reported over SQL at one point in time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Server {
@@ -29,13 +29,17 @@ pub struct Server {
     /// READ_ONLY ADMIN can write even then.
     pub read_only: bool,
     pub binlog: Binlog,
-    pub gtid: GtidVariables,
-    /// `None` if no Galera provider is loaded, or `wsrep_on` is OFF.
+    #[serde(rename = "gtid")]
+    pub gtid_variables: GtidVariables,
+    /// The server's Galera status and settings. `None` if no Galera provider is loaded, or
+    /// `wsrep_on` is OFF.
     pub galera: Option<GaleraState>,
-    /// One per `SHOW ALL REPLICAS STATUS` row; empty on a server that is not a replica.
+    /// The server's replication channels, one per row of `SHOW ALL REPLICAS STATUS`. Empty if it is
+    /// not a replica.
     pub channels: Vec<ReplicationChannel>,
     /// Replicas with a binlog dump running from this server (`Slaves_connected`).
-    pub replicas_connected: u32,
+    #[serde(rename = "replicasConnected")]
+    pub connected_replica_count: u32,
     /// The replicas that are registered with this server (`SHOW REPLICA HOSTS`). Also empty if the
     /// account lacks the permission.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -60,8 +64,9 @@ pub struct Server {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub folders: BTreeMap<FolderContents, String>,
     #[serde(default)]
-    pub access: ClientAccessSettings,
-    /// `@@lower_case_table_names` is not 0: `Shop` and `shop` are one name.
+    #[serde(rename = "access")]
+    pub client_access: ClientAccessSettings,
+    /// Whether database and table names are case-insensitive (`@@lower_case_table_names` is not 0).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "foldsNames")]
     pub has_case_insensitive_names: bool,
@@ -81,13 +86,13 @@ pub struct ReplicaHost {
 pub struct Binlog {
     #[serde(rename = "enabled")]
     pub is_enabled: bool,
-    /// `@@log_slave_updates`.
+    /// Whether replicated transactions are written to the binary log too (`@@log_slave_updates`).
     #[serde(rename = "logsReplicated")]
     pub logs_replica_updates: bool,
     /// `@@log_bin_basename`: the path of the binary log, without the file number.
     #[serde(default)]
     pub basename: Option<String>,
-    /// `@@binlog_storage_engine` is InnoDB (12.3 and later).
+    /// Whether the binary log is stored in InnoDB (`@@binlog_storage_engine`, 12.3 and later).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "inInnodb")]
     pub is_in_innodb: bool,
@@ -102,15 +107,18 @@ pub struct Binlog {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SemiSync {
-    /// `@@rpl_semi_sync_master_enabled`.
+    /// Whether the server, as a primary, waits for a replica's acknowledgement
+    /// (`@@rpl_semi_sync_master_enabled`).
     #[serde(rename = "asPrimary")]
     pub is_enabled_as_primary: bool,
-    /// `@@rpl_semi_sync_slave_enabled`.
+    /// Whether the server, as a replica, acknowledges transactions
+    /// (`@@rpl_semi_sync_slave_enabled`).
     #[serde(rename = "asReplica")]
     pub is_enabled_as_replica: bool,
-    /// `@@rpl_semi_sync_master_wait_point` is `AFTER_SYNC`.
+    /// Whether the primary waits for the acknowledgement before it commits
+    /// (`@@rpl_semi_sync_master_wait_point` is `AFTER_SYNC`).
     #[serde(rename = "afterSync")]
-    pub waits_after_sync: bool,
+    pub is_wait_point_after_sync: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -157,59 +165,66 @@ impl Server {
 
     /// The transactions of this server that `source` lacked when it was queried.
     #[must_use]
-    pub fn errant_against(&self, source: &Self) -> Vec<ErrantRange> {
+    pub fn errant_ranges_missing_from(&self, source: &Self) -> Vec<ErrantRange> {
         let predates_log = |errant: &ErrantRange| match &source.binlog.start {
-            Some(Fact::Known(start)) if !start.begins_after(errant.domain, errant.to) => false,
+            Some(Fact::Known(start))
+                if !start.begins_after(errant.domain, errant.last_sequence) =>
+            {
+                false
+            }
             // A log that was purged does not show where it once began.
             Some(Fact::Known(start)) if start.purged_gtids.is_empty() => true,
             // Replication does not continue after another server's errant transaction, nor in
             // strict mode after one of its own.
-            Some(_) | None => self.gtid.is_strict_mode || errant.server != self.server_id,
+            Some(_) | None => self.gtid_variables.is_strict_mode || errant.server != self.server_id,
         };
 
-        let mut errant = self.gtid.errant_against(&source.gtid);
+        let mut errant = self
+            .gtid_variables
+            .errant_ranges_missing_from(&source.gtid_variables);
         errant.retain(|errant| {
             !(self.may_predate_source_binlog(errant, source) && predates_log(errant))
         });
         errant
     }
 
-    /// Whether the start of the binary log of `source` must be read for [`Self::errant_against`] to
-    /// give an exact result.
+    /// Whether [`Self::errant_ranges_missing_from`] must know where the binary log of `source`
+    /// begins to give an exact result.
     #[must_use]
     pub fn needs_source_binlog_start(&self, source: &Self) -> bool {
-        self.gtid
-            .errant_against(&source.gtid)
+        self.gtid_variables
+            .errant_ranges_missing_from(&source.gtid_variables)
             .iter()
             .any(|errant| self.may_predate_source_binlog(errant, source))
     }
 
-    /// Whether the `errant` transactions may be a false alarm, because they are older than the
-    /// binary log of `source`.
+    /// Whether the `errant` transactions may be older than the binary log of `source`, and so only
+    /// seem to be missing there.
     ///
     /// A server that was created from a copy has the transactions of earlier primaries, but its
-    /// binary log does not list them. That may be the case here if the log has nothing from the
-    /// server that wrote `errant`, and both servers are past the end of `errant`.
+    /// binary log does not list them. Returns `true` if that log has nothing from the server that
+    /// wrote `errant`, and both servers are past the end of `errant`.
     fn may_predate_source_binlog(&self, errant: &ErrantRange, source: &Self) -> bool {
         let sequence_in_domain =
             |position: &GtidList| position.0.get(&errant.domain).map(|gtid| gtid.sequence);
 
         source
-            .gtid
+            .gtid_variables
             .binlog_state
             .last_sequence(errant.domain, errant.server)
             == 0
-            && sequence_in_domain(&source.gtid.slave_pos) > Some(errant.to)
-            && sequence_in_domain(&self.gtid.applied_position()) > Some(errant.to)
+            && sequence_in_domain(&source.gtid_variables.slave_pos) > Some(errant.last_sequence)
+            && sequence_in_domain(&self.gtid_variables.applied_position())
+                > Some(errant.last_sequence)
     }
 
     /// The transactions that this server has and `primary` lacks. Transactions that the primary may
     /// have written between the queries of the two servers are left out.
     #[must_use]
-    pub fn errant_against_primary(&self, primary: &Self) -> Vec<ErrantRange> {
-        self.errant_against(primary)
+    pub fn errant_ranges_missing_from_primary(&self, primary: &Self) -> Vec<ErrantRange> {
+        self.errant_ranges_missing_from(primary)
             .into_iter()
-            .filter(|errant| !self.may_have_just_replicated(errant, primary))
+            .filter(|errant| !self.may_be_newly_replicated(errant, primary))
             .collect()
     }
 
@@ -217,7 +232,7 @@ impl Server {
     /// no skipped errors. The settings are checked because a GTID position does not show missing
     /// rows.
     #[must_use]
-    pub fn is_full_replica(&self) -> bool {
+    pub fn replicates_all_rows(&self) -> bool {
         let is_full =
             |channel: &ReplicationChannel| channel.filters.is_empty() && channel.delay_seconds == 0;
         !self.channels.is_empty()
@@ -225,18 +240,20 @@ impl Server {
             && self.channels.iter().all(is_full)
     }
 
-    /// Whether the `errant` transactions may be a false alarm, because the primary wrote and
-    /// replicated them after the primary was queried. That is possible if they carry the primary's
-    /// server id, this replica's IO thread runs, and the primary has written in that domain before.
+    /// Whether the primary may have written the `errant` transactions just after it was queried, so
+    /// that they only seem to be errant.
+    ///
+    /// This requires three things: they carry the primary's server id, this replica's IO thread
+    /// runs, and the primary has written in that domain before.
     #[must_use]
-    pub fn may_have_just_replicated(&self, errant: &ErrantRange, primary: &Self) -> bool {
+    pub fn may_be_newly_replicated(&self, errant: &ErrantRange, primary: &Self) -> bool {
         errant.server == primary.server_id
             && self
                 .channels
                 .iter()
                 .any(|channel| channel.io_thread == IoThreadState::Yes)
             && primary
-                .gtid
+                .gtid_variables
                 .binlog_state
                 .last_sequence(errant.domain, errant.server)
                 > 0
@@ -253,14 +270,16 @@ impl GtidVariables {
     /// The transactions of this server that `source` lacks. The result is exact if the source's
     /// binary log goes back far enough. If the source was rebuilt or reset, or does not log what it
     /// replicates, only transactions beyond its position are found.
-    fn errant_against(&self, source: &Self) -> Vec<ErrantRange> {
+    fn errant_ranges_missing_from(&self, source: &Self) -> Vec<ErrantRange> {
         let is_logged = |gtid: &Gtid| {
             source.binlog_state.last_sequence(gtid.domain, gtid.server) >= gtid.sequence
         };
         if !source.binlog_state.is_empty() && source.slave_pos.0.values().all(is_logged) {
-            self.binlog_state.errant_against(&source.binlog_state)
+            self.binlog_state
+                .errant_ranges_missing_from(&source.binlog_state)
         } else {
-            self.binlog_state.errant_after(&source.applied_position())
+            self.binlog_state
+                .errant_ranges_after_position(&source.applied_position())
         }
     }
 }
@@ -271,18 +290,21 @@ impl GtidVariables {
 pub struct GaleraState {
     pub status: wsrep::WsrepStatus,
     /// `mysql.wsrep_cluster_members`: the last *Primary* view that this server was in.
-    pub view: Vec<wsrep::ViewMember>,
+    #[serde(rename = "view")]
+    pub last_primary_view_members: Vec<wsrep::ViewMember>,
     pub cluster_name: String,
     pub node_name: String,
     /// `wsrep_provider_options`, parsed.
-    pub options: BTreeMap<String, String>,
-    /// `@@wsrep_desync`.
+    #[serde(rename = "options")]
+    pub provider_options: BTreeMap<String, String>,
+    /// Whether `@@wsrep_desync` is on, which exempts the member from flow control.
     pub desync: bool,
-    /// `@@wsrep_sst_method`.
+    /// The configured SST method (`@@wsrep_sst_method`).
     pub sst_method: String,
     /// `@@wsrep_provider`: the path of the Galera library.
     #[serde(default)]
-    pub provider: Option<String>,
+    #[serde(rename = "provider")]
+    pub provider_path: Option<String>,
 }
 
 impl GaleraState {
@@ -292,7 +314,7 @@ impl GaleraState {
     pub fn flow_control_limit(&self) -> u64 {
         const DEFAULT_LIMIT: u64 = 16;
 
-        self.options
+        self.provider_options
             .get("gcs.fc_limit")
             .and_then(|limit| limit.parse().ok())
             .unwrap_or(DEFAULT_LIMIT)
@@ -303,7 +325,7 @@ impl GaleraState {
 #[serde(rename_all = "camelCase")]
 pub struct ConnectionCounts {
     #[serde(rename = "now")]
-    pub current: u32,
+    pub connected: u32,
     pub limit: u32,
 }
 
@@ -318,11 +340,11 @@ pub struct ClientAccessSettings {
     pub bind_address: Option<String>,
     /// `@@innodb_force_recovery`: from 4 on, InnoDB accepts no writes.
     pub innodb_force_recovery: u32,
-    /// `@@innodb_read_only`.
+    /// Whether InnoDB is read-only (`@@innodb_read_only`).
     pub innodb_read_only: bool,
     /// `@@tx_read_only`: transactions are read-only by default.
     pub tx_read_only: bool,
-    /// `@@require_secure_transport`.
+    /// Whether the server rejects unencrypted network connections (`@@require_secure_transport`).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub require_secure_transport: bool,
 }
@@ -369,7 +391,7 @@ impl ConnectionCounts {
     /// is closed after the query.
     #[must_use]
     pub const fn available(&self) -> u32 {
-        self.limit.saturating_sub(self.current.saturating_sub(1))
+        self.limit.saturating_sub(self.connected.saturating_sub(1))
     }
 }
 

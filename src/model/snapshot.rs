@@ -35,11 +35,13 @@ pub struct Snapshot {
     /// How the latest run of each crash-looping Galera member ended, according to its log. This is
     /// read only while a primary component exists, and may be missing.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub last_starts: BTreeMap<Ordinal, Fact<Option<LastStartOutcome>>>,
+    #[serde(rename = "lastStarts")]
+    pub last_start_outcomes: BTreeMap<Ordinal, Fact<Option<LastStartOutcome>>>,
     /// The containers that keep exiting, with the reasons from their logs. Empty if the logs were
     /// not read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failed_starts: Vec<FailingContainer>,
+    #[serde(rename = "failedStarts")]
+    pub failing_containers: Vec<FailingContainer>,
     /// Details of the PVCs. Only operations on PVCs read them.
     #[serde(skip)]
     pub storage: Box<StorageDetails>,
@@ -68,15 +70,17 @@ pub struct ClusterObjects {
     /// The server that this program promoted last, according to the operation journal. `None` if
     /// the journal has no promotion, or was not read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub recorded_primary: Option<Ordinal>,
+    #[serde(rename = "recordedPrimary")]
+    pub last_promoted_member: Option<Ordinal>,
     /// The newest successful backup made by a CronJob of `backup schedule`. It is looked up only
     /// when `status` checks a single cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub scheduled_backup: Option<Box<LastBackup>>,
+    #[serde(rename = "scheduledBackup")]
+    pub last_scheduled_backup: Option<Box<LastBackup>>,
 }
 
 const fn not_asked() -> Fact<JournalSummary> {
-    Fact::Unknown(Why::NotAsked)
+    Fact::Unknown(Why::NotRequested)
 }
 
 fn is_not_asked(summary: &Fact<JournalSummary>) -> bool {
@@ -87,10 +91,11 @@ fn is_not_asked(summary: &Fact<JournalSummary>) -> bool {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Member {
-    /// `None` if there is no pod with this ordinal.
+    /// The member's pod, or `None` if no pod has its ordinal.
     pub pod: Option<Pod>,
     pub server: Fact<Server>,
-    pub files: Fact<DataDirState>,
+    #[serde(rename = "files")]
+    pub data_dir: Fact<DataDirState>,
 }
 
 impl Snapshot {
@@ -100,14 +105,14 @@ impl Snapshot {
         let recorded = self
             .objects
             .journal_summary
-            .known()
+            .as_result()
             .ok()
             .and_then(|summary| summary.last_backup.clone());
         let operator_backups = self
             .objects
             .manager
             .operator()
-            .and_then(|operator| operator.backups.known().ok());
+            .and_then(|operator| operator.backups.as_result().ok());
 
         let operator_successes = operator_backups.into_iter().flatten().filter_map(|backup| {
             let (kind, method) = match backup.kind {
@@ -125,7 +130,7 @@ impl Snapshot {
             })
         });
 
-        let scheduled = self.objects.scheduled_backup.as_deref().cloned();
+        let scheduled = self.objects.last_scheduled_backup.as_deref().cloned();
         operator_successes
             .chain(scheduled)
             .chain(recorded)
@@ -181,7 +186,7 @@ impl Snapshot {
     pub fn is_node_down(&self, claim: &Claim) -> bool {
         let is_healthy_claim_node = |node: &Node| {
             Some(&node.name) == claim.selected_node.as_ref()
-                && node.ready == NodeReady::Yes
+                && node.readiness == NodeReady::Yes
                 && !node.is_out_of_service()
         };
 
@@ -189,7 +194,7 @@ impl Snapshot {
             && self
                 .objects
                 .nodes
-                .known()
+                .as_result()
                 .is_ok_and(|nodes| !nodes.iter().any(is_healthy_claim_node))
     }
 

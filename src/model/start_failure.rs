@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fact::Fact;
 
-/// A container that should run and does not, or whose last start failed.
+/// A container that should be running but is not, or whose last start failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FailingContainer {
@@ -22,11 +22,12 @@ pub struct FailingContainer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StartFailure {
-    /// `None` if the log matches none of the known causes.
+    /// The recognized cause of the failure. `None` if the log matches none of the known causes.
     pub cause: Option<LoggedFailureCause>,
     /// The line of the log that shows the cause, without secrets.
-    pub line: String,
-    /// The pod whose log contains `line`. `None` if that is the failing pod itself.
+    #[serde(rename = "line")]
+    pub log_line: String,
+    /// The pod whose log contains `log_line`. `None` if that is the failing pod itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "seenBy")]
     pub logged_by_pod: Option<String>,
@@ -43,7 +44,8 @@ pub enum LoggedFailureCause {
     UnknownSetting,
     ConfigUnreadable,
     NoRootPassword,
-    DataInUse,
+    #[serde(rename = "dataInUse")]
+    DataDirInUse,
     PortInUse,
     NoMemory,
     LibraryMissing,
@@ -53,12 +55,15 @@ pub enum LoggedFailureCause {
     BootstrapRefused,
     /// The host in `wsrep_node_address` cannot be resolved, so the member cannot listen for the
     /// state transfer.
-    OwnNameNotResolved,
+    #[serde(rename = "ownNameNotResolved")]
+    NodeAddressNotResolved,
     /// No name in `wsrep_cluster_address` could be resolved.
     PeersNotResolved,
     /// The donor's log shows that its server rejects the SST account.
-    TransferRefused,
-    TransferFailed,
+    #[serde(rename = "transferRefused")]
+    SstLoginRejected,
+    #[serde(rename = "transferFailed")]
+    SstFailed,
     NoPrimaryComponent,
 }
 
@@ -111,7 +116,7 @@ const CAUSE_PATTERNS: &[(LoggedFailureCause, &[&str])] = &[
         &["password option is not specified"],
     ),
     (
-        LoggedFailureCause::DataInUse,
+        LoggedFailureCause::DataDirInUse,
         &[
             "Unable to lock ./ibdata1 error: 11",
             "Can't lock aria control file",
@@ -178,7 +183,7 @@ const CAUSE_PATTERNS: &[(LoggedFailureCause, &[&str])] = &[
         &["It may not be safe to bootstrap the cluster from this node"],
     ),
     (
-        LoggedFailureCause::OwnNameNotResolved,
+        LoggedFailureCause::NodeAddressNotResolved,
         &["[Warning]*Failed to open IST listener*Host not found"],
     ),
     (
@@ -186,7 +191,7 @@ const CAUSE_PATTERNS: &[(LoggedFailureCause, &[&str])] = &[
         &["No address to connect"],
     ),
     (
-        LoggedFailureCause::TransferFailed,
+        LoggedFailureCause::SstFailed,
         &[
             "Will never receive state",
             "failed mariadb-backup/SST on donor",
@@ -232,7 +237,7 @@ pub fn parse_start_failure(log: &str) -> Option<StartFailure> {
     if let Some((cause, line)) = find_known_cause(lines) {
         return Some(StartFailure {
             cause: Some(cause),
-            line: redact_log_line(line),
+            log_line: redact_log_line(line),
             logged_by_pod: None,
         });
     }
@@ -246,7 +251,7 @@ pub fn parse_start_failure(log: &str) -> Option<StartFailure> {
     let line = last_error(lines)?;
     Some(StartFailure {
         cause: None,
-        line: redact_log_line(line),
+        log_line: redact_log_line(line),
         logged_by_pod: None,
     })
 }
@@ -255,7 +260,7 @@ pub fn parse_start_failure(log: &str) -> Option<StartFailure> {
 #[must_use]
 pub fn log_message_suffix(failure: &Fact<Option<StartFailure>>) -> String {
     match failure {
-        Fact::Known(Some(failure)) => format!("; its log: {}", failure.line),
+        Fact::Known(Some(failure)) => format!("; its log: {}", failure.log_line),
         Fact::Known(None) => "; its log has no message".to_owned(),
         Fact::Unknown(why) => format!("; its log could not be read: {why}"),
     }
@@ -322,8 +327,9 @@ fn init_script_error<'a>(lines: &[&'a str]) -> Option<&'a str> {
     (!is_finished).then(|| last_error(after).unwrap_or(lines[script_start]))
 }
 
-/// The log line that best explains a failure: the last error that is not a follow-up error. If
-/// there is none, the last line that is not of level Note.
+/// The log line that best explains a failure: the last error that is not a follow-up error, or else
+/// the last error. If the log has no error, it is the last line that is not a note, a warning or a
+/// `set -x` trace.
 fn last_error<'a>(lines: &[&'a str]) -> Option<&'a str> {
     let is_error = |line: &&&str| line.contains("[ERROR]") || line.contains("ERROR ");
     let is_follow_up = |line: &&&str| FOLLOW_UP_ERRORS.iter().any(|words| line.contains(words));

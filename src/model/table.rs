@@ -35,7 +35,7 @@ pub fn is_large_data_type(data_type: &str) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyColumn {
     pub name: String,
-    pub form: LiteralForm,
+    pub literal_form: LiteralForm,
 }
 
 /// How a value of a column is written in a query.
@@ -82,7 +82,7 @@ impl KeyColumn {
     /// An SQL expression that yields the column's value as an SQL literal.
     fn literal_expression(&self) -> String {
         let name = quote_name(&self.name);
-        match &self.form {
+        match &self.literal_form {
             LiteralForm::Number => format!("CAST({name} AS CHAR)"),
             LiteralForm::Quoted => format!("QUOTE(CAST({name} AS CHAR))"),
             LiteralForm::Text(set) => format!("CONCAT('_{set} X''', HEX({name}), '''')"),
@@ -122,8 +122,9 @@ impl ComparableTable {
         )
     }
 
-    /// The SQL conditions for the rows whose key sorts before (`operator` is `<`) or after (`>`)
-    /// the key `values`. The caller joins them with OR.
+    /// Builds the SQL conditions that compare a row's primary key with the key `values`. `operator`
+    /// is `<` for the rows before that key, and `>` for those after it. The caller joins the
+    /// conditions with OR.
     fn key_order_conditions(&self, operator: char, values: &[String]) -> Vec<String> {
         let mut equality = String::new();
         let mut alternatives = Vec::new();
@@ -172,7 +173,7 @@ impl ComparableTable {
     /// The query for the key at which the next chunk ends. The chunk starts after the key `after`,
     /// and has `rows` rows. The query returns nothing if fewer rows remain.
     #[must_use]
-    pub fn boundary_key_query(&self, after: Option<&Vec<String>>, rows: u64) -> String {
+    pub fn chunk_end_key_query(&self, after: Option<&Vec<String>>, rows: u64) -> String {
         let literals: Vec<String> = self
             .primary_key
             .iter()
@@ -236,7 +237,11 @@ impl ComparableTable {
     #[must_use]
     pub fn describe_key(&self, key: &[String]) -> String {
         let pairs = self.primary_key.iter().zip(key).map(|(column, value)| {
-            format!("{}={}", column.name, readable_literal(&column.form, value))
+            format!(
+                "{}={}",
+                column.name,
+                readable_literal(&column.literal_form, value)
+            )
         });
         pairs.collect::<Vec<_>>().join(", ")
     }

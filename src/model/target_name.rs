@@ -37,7 +37,7 @@ impl fmt::Display for TargetName {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidTargetName {
     #[error("a pod is not a cluster: give the StatefulSet, as NAME or sts/NAME")]
-    Pod,
+    NamesAPod,
     #[error("'{0}' is not a kind of cluster: give NAME, sts/NAME or mariadb/NAME")]
     UnknownKind(String),
     #[error(
@@ -62,11 +62,11 @@ impl FromStr for TargetName {
             Some(
                 "mariadb" | "mariadbs" | "mariadb.k8s.mariadb.com" | "mariadbs.k8s.mariadb.com",
             ) => Self::MariaDb,
-            Some("pod" | "pods" | "po") => return Err(InvalidTargetName::Pod),
+            Some("pod" | "pods" | "po") => return Err(InvalidTargetName::NamesAPod),
             Some(kind) => return Err(InvalidTargetName::UnknownKind(kind.to_owned())),
         };
 
-        if is_object_name(name) {
+        if is_valid_object_name(name) {
             Ok(variant(name.to_owned()))
         } else {
             Err(InvalidTargetName::MalformedName)
@@ -75,7 +75,7 @@ impl FromStr for TargetName {
 }
 
 /// Whether `name` is valid for a Kubernetes object (an RFC 1123 subdomain).
-pub(super) fn is_object_name(name: &str) -> bool {
+pub(super) fn is_valid_object_name(name: &str) -> bool {
     let is_label = |part: &str| {
         let is_alphanumeric = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
         part.bytes()

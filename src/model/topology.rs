@@ -15,7 +15,7 @@ use super::replication_source::{ReplicationSource, resolve_channel_source};
 use super::server::Server;
 use super::snapshot::{Member, Snapshot};
 
-pub use evidence::{PrimaryEvidence, needs_recorded_primary};
+pub use evidence::{PrimaryEvidence, needs_journal_to_find_primary};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -25,10 +25,12 @@ pub enum Topology {
         primary: ReplicationPrimary,
     },
     /// One server, and no other server replicates from it.
-    Single,
+    #[serde(rename = "single")]
+    SingleServer,
     /// Several servers, none of which replicates from another one: clients see different data on
     /// each.
-    Independent,
+    #[serde(rename = "independent")]
+    IndependentServers,
     /// The topology cannot be determined, because too few servers respond. `unresponsive` lists the
     /// members whose response is missing; it is empty if the cluster has no servers.
     Unknown {
@@ -58,7 +60,7 @@ pub enum ReplicationPrimary {
 
 impl Topology {
     /// Determines the topology from what the servers report. If some do not respond, the result may
-    /// be [`Self::Unknown`] instead of [`Self::Single`] or [`Self::Independent`].
+    /// be [`Self::Unknown`] instead of [`Self::SingleServer`] or [`Self::IndependentServers`].
     #[must_use]
     pub fn from_snapshot(snapshot: &Snapshot) -> Self {
         let servers = responding_servers(snapshot);
@@ -68,10 +70,10 @@ impl Topology {
             .filter(|ordinal| !servers.contains_key(ordinal))
             .copied()
             .collect();
-        let has_replicas = |server: &&Server| server.replicas_connected > 0;
+        let has_replicas = |server: &&Server| server.connected_replica_count > 0;
         // After a failover, it is possible that no responding server has a source.
-        let was_promoted =
-            snapshot.objects.recorded_primary.is_some() && needs_recorded_primary(snapshot);
+        let was_promoted = snapshot.objects.last_promoted_member.is_some()
+            && needs_journal_to_find_primary(snapshot);
 
         if servers.values().any(|server| server.galera.is_some()) {
             Self::Galera
@@ -103,9 +105,9 @@ impl Topology {
         } else if !unresponsive.is_empty() || servers.is_empty() {
             Self::Unknown { unresponsive }
         } else if servers.len() == 1 {
-            Self::Single
+            Self::SingleServer
         } else {
-            Self::Independent
+            Self::IndependentServers
         }
     }
 }
@@ -142,7 +144,7 @@ fn responding_servers(snapshot: &Snapshot) -> BTreeMap<Ordinal, &Server> {
     snapshot
         .members
         .iter()
-        .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)))
+        .filter_map(|(ordinal, member)| Some((*ordinal, member.server.as_result().ok()?)))
         .collect()
 }
 
@@ -151,25 +153,27 @@ fn responding_servers(snapshot: &Snapshot) -> BTreeMap<Ordinal, &Server> {
 /// read.
 fn is_configured_for_galera(snapshot: &Snapshot) -> bool {
     let is_down = |member: &Member| {
-        matches!(member.server, Fact::Unknown(Why::NotRunning(_))) && member.files.known().is_err()
+        matches!(member.server, Fact::Unknown(Why::NotRunning(_)))
+            && member.data_dir.as_result().is_err()
     };
     let nothing_known = snapshot.members.values().all(is_down);
 
     let objects = &snapshot.objects;
     let operator_says_galera = objects
         .manager
-        .operator_view()
+        .mariadb_object()
         .map(|view| view.spec.mode == ClusterMode::Galera);
     nothing_known
-        && operator_says_galera.unwrap_or(!objects.stateful_set.layout.galera_indicators.is_empty())
+        && operator_says_galera
+            .unwrap_or(!objects.stateful_set.pod_layout.galera_indicators.is_empty())
 }
 
 /// Whether the member's data directory has a `grastate.dat`. This shows that its server ran with
 /// Galera, even if it does not respond now.
 fn has_galera_state_file(member: &Member) -> bool {
     member
-        .files
-        .known()
+        .data_dir
+        .as_result()
         .is_ok_and(|disk| disk.grastate != StateFile::Absent)
 }
 
@@ -177,7 +181,7 @@ fn has_galera_state_file(member: &Member) -> bool {
 #[must_use]
 pub fn all_replicas_follow(snapshot: &Snapshot, primary: Ordinal) -> bool {
     let ends = topmost_sources(snapshot, |_| true);
-    ends.is_empty() || primary_by_channels(&ends) == ReplicationPrimary::Pod(primary)
+    ends.is_empty() || primary_from_topmost_sources(&ends) == ReplicationPrimary::Pod(primary)
 }
 
 /// Follows each replica's sources upstream, and returns the topmost ones. Only channels for which
@@ -202,7 +206,7 @@ fn topmost_sources(
         .collect()
 }
 
-fn primary_by_channels(ends: &BTreeSet<ReplicationSource>) -> ReplicationPrimary {
+fn primary_from_topmost_sources(ends: &BTreeSet<ReplicationSource>) -> ReplicationPrimary {
     if ends.contains(&ReplicationSource::Unidentified) {
         return ReplicationPrimary::Unidentified;
     }
@@ -228,11 +232,11 @@ fn primary_by_channels(ends: &BTreeSet<ReplicationSource>) -> ReplicationPrimary
                 port: *port,
             }
         }
-        _ => primary_from_pods(pods),
+        _ => primary_from_candidates(pods),
     }
 }
 
-fn primary_from_pods(pods: BTreeSet<Ordinal>) -> ReplicationPrimary {
+fn primary_from_candidates(pods: BTreeSet<Ordinal>) -> ReplicationPrimary {
     match pods.first() {
         Some(only) if pods.len() == 1 => ReplicationPrimary::Pod(*only),
         _ => ReplicationPrimary::Ambiguous(pods),

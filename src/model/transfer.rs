@@ -60,7 +60,7 @@ impl StateTransfer {
         let recipient_of = |donor: Ordinal| {
             snapshot.ordinal_for_host(
                 sst_process_on(snapshot, donor, TransferSide::Donor)?
-                    .peer
+                    .joiner_host
                     .as_deref()?,
             )
         };
@@ -77,7 +77,7 @@ impl StateTransfer {
 
         let with_joiner = joiners
             .iter()
-            .map(|joiner| Self::between(snapshot, Some(*joiner), donor_of(*joiner)));
+            .map(|joiner| Self::from_joiner_and_donor(snapshot, Some(*joiner), donor_of(*joiner)));
         let mut transfers: Vec<Self> = with_joiner.collect();
         let matched_donors: BTreeSet<Ordinal> = transfers
             .iter()
@@ -86,12 +86,16 @@ impl StateTransfer {
         transfers.extend(
             donors
                 .difference(&matched_donors)
-                .map(|donor| Self::between(snapshot, None, Some(*donor))),
+                .map(|donor| Self::from_joiner_and_donor(snapshot, None, Some(*donor))),
         );
         transfers
     }
 
-    fn between(snapshot: &Snapshot, joiner: Option<Ordinal>, donor: Option<Ordinal>) -> Self {
+    fn from_joiner_and_donor(
+        snapshot: &Snapshot,
+        joiner: Option<Ordinal>,
+        donor: Option<Ordinal>,
+    ) -> Self {
         let donor_process =
             donor.and_then(|donor| sst_process_on(snapshot, donor, TransferSide::Donor));
         let joiner_process =
@@ -122,16 +126,16 @@ impl StateTransfer {
         let elapsed_seconds = self
             .elapsed_seconds
             .filter(|elapsed_seconds| *elapsed_seconds >= MIN_SECONDS_FOR_RATE)?;
-        Some(self.received_bytes.known().ok()? / elapsed_seconds)
+        Some(self.received_bytes.as_result().ok()? / elapsed_seconds)
     }
 
     #[must_use]
     pub fn remaining_bytes(&self) -> Option<u64> {
         Some(
             self.total_bytes
-                .known()
+                .as_result()
                 .ok()?
-                .saturating_sub(*self.received_bytes.known().ok()?),
+                .saturating_sub(*self.received_bytes.as_result().ok()?),
         )
     }
 
@@ -152,8 +156,8 @@ fn sst_process_on(
     snapshot
         .members
         .get(&ordinal)?
-        .files
-        .known()
+        .data_dir
+        .as_result()
         .ok()?
         .sst_process
         .as_ref()
@@ -171,12 +175,12 @@ fn measured_bytes(
         return Fact::Unknown(failure(missing_member_reason));
     };
 
-    match (&member.files, process) {
+    match (&member.data_dir, process) {
         (Fact::Unknown(why), _) => Fact::Unknown(why.clone()),
         (_, None) => Fact::Unknown(failure(
             "no script of a state transfer runs in the container",
         )),
-        (_, Some(process)) => Fact::from(process.bytes.ok_or_else(|| {
+        (_, Some(process)) => Fact::from(process.data_size_bytes.ok_or_else(|| {
             failure("the files of the data directory could not be counted in time")
         })),
     }

@@ -10,22 +10,24 @@ use super::start_failure::FailingContainer;
 /// A `MariaDB` object for which no StatefulSet exists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct UncreatedCluster {
+pub struct ClusterWithoutStatefulSet {
     #[serde(rename = "taken")]
-    pub taken_at: Timestamp,
-    pub view: MariaDbObject,
+    pub observed_at: Timestamp,
+    #[serde(rename = "view")]
+    pub mariadb_object: MariaDbObject,
     /// The failing containers of the operator's Jobs. Empty if they were not read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failed_jobs: Vec<FailingContainer>,
+    #[serde(rename = "failedJobs")]
+    pub failing_job_containers: Vec<FailingContainer>,
 }
 
-impl UncreatedCluster {
+impl ClusterWithoutStatefulSet {
     /// The namespace and name that the cluster will have.
     #[must_use]
     pub fn target(&self) -> Target {
         Target {
-            namespace: self.view.namespace.clone(),
-            name: self.view.name.clone(),
+            namespace: self.mariadb_object.namespace.clone(),
+            name: self.mariadb_object.name.clone(),
         }
     }
 }

@@ -36,7 +36,7 @@ impl Version {
 
     /// The long-term support series strictly between two versions.
     #[must_use]
-    pub fn lts_between(from: &Self, to: &Self) -> Vec<String> {
+    pub fn lts_series_between(from: &Self, to: &Self) -> Vec<String> {
         let from = (from.major, from.minor);
         let to = (to.major, to.minor);
         LTS_SERIES
@@ -49,18 +49,18 @@ impl Version {
     /// Whether a replica that is upgraded to this version forgets its `MASTER_USE_GTID`
     /// (MDEV-39788, fixed in 12.3.3).
     #[must_use]
-    pub const fn resets_use_gtid(&self) -> bool {
-        matches!(self.numbers(), (12, 3, 2))
+    pub const fn upgrade_resets_master_use_gtid(&self) -> bool {
+        matches!(self.major_minor_patch(), (12, 3, 2))
     }
 
-    const fn numbers(&self) -> (u32, u32, u32) {
+    const fn major_minor_patch(&self) -> (u32, u32, u32) {
         (self.major, self.minor, self.patch)
     }
 }
 
 impl PartialEq for Version {
     fn eq(&self, other: &Self) -> bool {
-        self.numbers() == other.numbers()
+        self.major_minor_patch() == other.major_minor_patch()
     }
 }
 
@@ -68,7 +68,7 @@ impl Eq for Version {}
 
 impl Ord for Version {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.numbers().cmp(&other.numbers())
+        self.major_minor_patch().cmp(&other.major_minor_patch())
     }
 }
 

@@ -25,10 +25,10 @@ pub struct PvcDetails {
     #[serde(rename = "deletedWith")]
     pub owner_pod: Option<String>,
     pub phase: String,
-    /// `spec.resources.requests.storage`.
+    /// The size that the PVC requests (`spec.resources.requests.storage`).
     #[serde(rename = "requested")]
     pub requested_size: Option<String>,
-    /// `status.capacity.storage`.
+    /// The actual size of the PVC's volume (`status.capacity.storage`).
     pub capacity: Option<String>,
     #[serde(rename = "class")]
     pub storage_class: Option<String>,
@@ -48,7 +48,7 @@ impl PvcDetails {
     /// policies.
     #[must_use]
     pub fn reclaim_policy(&self, policies: &Fact<BTreeMap<String, String>>) -> Fact<String> {
-        match (&self.volume_name, policies.known()) {
+        match (&self.volume_name, policies.as_result()) {
             (None, _) => Fact::Unknown(Why::Failed("it has no volume".to_owned())),
             (Some(name), Ok(policies)) => policies.get(name).cloned().map_or_else(
                 || Fact::Unknown(Why::Failed(format!("there is no PersistentVolume {name}"))),
@@ -83,34 +83,34 @@ pub type PodsByPvc = BTreeMap<String, BTreeSet<String>>;
 /// policies and StorageClasses.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StorageDetails {
-    pub volumes: Fact<Vec<PvcDetails>>,
-    pub mounts: Fact<PodsByPvc>,
+    pub pvcs: Fact<Vec<PvcDetails>>,
+    pub pods_by_pvc: Fact<PodsByPvc>,
     /// The reclaim policy of each `PersistentVolume`, by name.
     pub reclaim_policies: Fact<BTreeMap<String, String>>,
     /// The StorageClasses by name. `Known(None)` if there is no such class.
     pub storage_classes: BTreeMap<String, Fact<Option<StorageClass>>>,
     /// The size in each claim template.
-    pub template_sizes: BTreeMap<String, String>,
+    pub claim_template_sizes: BTreeMap<String, String>,
 }
 
 impl Default for StorageDetails {
     fn default() -> Self {
         Self {
-            volumes: Fact::Unknown(Why::NotAsked),
-            mounts: Fact::Unknown(Why::NotAsked),
-            reclaim_policies: Fact::Unknown(Why::NotAsked),
+            pvcs: Fact::Unknown(Why::NotRequested),
+            pods_by_pvc: Fact::Unknown(Why::NotRequested),
+            reclaim_policies: Fact::Unknown(Why::NotRequested),
             storage_classes: BTreeMap::new(),
-            template_sizes: BTreeMap::new(),
+            claim_template_sizes: BTreeMap::new(),
         }
     }
 }
 
-/// A `StorageClass`.
+/// A Kubernetes `StorageClass`, reduced to what matters for expanding a PVC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StorageClass {
     pub name: String,
-    /// `allowVolumeExpansion`.
+    /// Whether PVCs of this class can be expanded (`allowVolumeExpansion`).
     #[serde(rename = "expands")]
     pub allows_expansion: bool,
 }
@@ -122,14 +122,14 @@ pub enum StoredData {
     Empty,
     /// A Galera member shut down gracefully at this position. `was_sole_member` is the result of
     /// [`DataDirState::was_sole_member`].
-    GaleraShutdown {
+    StoppedAtGaleraPosition {
         uuid: Uuid,
         seqno: u64,
         was_sole_member: bool,
     },
     /// A server without Galera shut down gracefully. The map has the last position of each binary
     /// log, by log name.
-    BinlogShutdown(BTreeMap<String, GtidState>),
+    StoppedAtBinlogPosition(BTreeMap<String, GtidState>),
     /// The position is unknown; the text is the reason.
     Unknown(String),
 }
@@ -156,7 +156,7 @@ impl StoredData {
                 unknown("its server did not stop cleanly: gvwstate.dat is still there")
             }
             StateFile::Parsed(state) => match state.seqno {
-                Some(seqno) => Self::GaleraShutdown {
+                Some(seqno) => Self::StoppedAtGaleraPosition {
                     uuid: state.uuid,
                     seqno,
                     was_sole_member: files.was_sole_member(),
@@ -173,7 +173,7 @@ impl StoredData {
             StateFile::Absent if files.binlog_states.is_empty() => unknown(
                 "it has no grastate.dat, and no binary log that was closed: its server did not stop cleanly, or logs elsewhere",
             ),
-            StateFile::Absent => Self::BinlogShutdown(files.binlog_states.clone()),
+            StateFile::Absent => Self::StoppedAtBinlogPosition(files.binlog_states.clone()),
         }
     }
 }
@@ -182,8 +182,8 @@ impl fmt::Display for StoredData {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Empty => f.write_str("empty"),
-            Self::GaleraShutdown { uuid, seqno, .. } => write!(f, "{uuid}:{seqno}"),
-            Self::BinlogShutdown(logs) => {
+            Self::StoppedAtGaleraPosition { uuid, seqno, .. } => write!(f, "{uuid}:{seqno}"),
+            Self::StoppedAtBinlogPosition(logs) => {
                 let logs: Vec<String> = logs.values().map(ToString::to_string).collect();
                 f.write_str(&logs.join("; "))
             }

@@ -19,7 +19,7 @@ const WRITER_WORDS: [&str; 7] = [
 #[must_use]
 pub fn writer_services(snapshot: &Snapshot) -> Vec<&Service> {
     let services = || {
-        let all = snapshot.objects.services.known().into_iter().flatten();
+        let all = snapshot.objects.services.as_result().into_iter().flatten();
         all.filter(|service| !service.is_headless)
     };
     let is_write_route = |service: &Service| selects_one_pod(service) && !service.is_for_readers();
@@ -47,11 +47,11 @@ pub fn selected_pod(snapshot: &Snapshot, service: &Service) -> Option<Ordinal> {
         return index.parse().ok().map(Ordinal);
     }
 
-    let slices = snapshot.objects.endpoint_slices.known().ok()?;
+    let slices = snapshot.objects.endpoint_slices.as_result().ok()?;
     let pods: BTreeSet<&String> = slices
         .iter()
         .filter(|slice| slice.service == service.name)
-        .flat_map(|slice| slice.endpoints.keys())
+        .flat_map(|slice| slice.is_ready_by_pod.keys())
         .collect();
     let only = pods.first().filter(|_| pods.len() == 1)?;
     Ordinal::from_pod_name(&snapshot.target.name, only)

@@ -17,13 +17,13 @@ pub enum ClusterStatus {
     Other(String),
 }
 
-/// `wsrep_local_state`.
+/// The state of a Galera member (`wsrep_local_state`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum LocalState {
     Initialized,
     Joining,
-    /// Donor, or desynced by hand or by `FLUSH TABLES WITH READ LOCK`.
+    /// The member is an SST donor, or was desynced by hand or by `FLUSH TABLES WITH READ LOCK`.
     DonorDesynced,
     Joined,
     Synced,
@@ -182,7 +182,7 @@ impl WsrepStatus {
     }
 }
 
-/// Reads `wsrep_provider_options`: `a = b; c = d; `.
+/// Parses the value of `wsrep_provider_options`, which has the form `a = b; c = d; `.
 #[must_use]
 pub fn parse_provider_options(text: &str) -> BTreeMap<String, String> {
     let pair = |option: &str| {
@@ -215,7 +215,7 @@ pub enum InvalidWsrepStatus {
     #[error("{name} is `{text}`, neither on nor off")]
     NotABoolean { name: String, text: String },
     #[error("{name}: {problem}")]
-    Position {
+    MalformedUuidOrSeqno {
         name: String,
         problem: InvalidPosition,
     },
@@ -262,7 +262,7 @@ impl StatusVariables<'_> {
     }
 
     fn seqno(&self, name: &str) -> Result<Option<u64>, InvalidWsrepStatus> {
-        parse_seqno(self.text(name)?).map_err(|problem| InvalidWsrepStatus::Position {
+        parse_seqno(self.text(name)?).map_err(|problem| InvalidWsrepStatus::MalformedUuidOrSeqno {
             name: name.to_owned(),
             problem,
         })
@@ -271,7 +271,7 @@ impl StatusVariables<'_> {
     fn uuid(&self, name: &str) -> Result<Uuid, InvalidWsrepStatus> {
         match self.text(name)? {
             "" => Ok(Uuid::nil()),
-            text => parse_uuid(text).map_err(|problem| InvalidWsrepStatus::Position {
+            text => parse_uuid(text).map_err(|problem| InvalidWsrepStatus::MalformedUuidOrSeqno {
                 name: name.to_owned(),
                 problem,
             }),

@@ -23,7 +23,7 @@ const RUNNING_DUMPS_QUERY: &str = "SELECT CONCAT('mariadb-dump in connection ', 
 const ENABLED_EVENTS_QUERY: &str = "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'";
 /// The error code that `BACKUP STAGE` reports after a lock wait timeout.
 const ER_BACKUP_STAGE_FAILED: u32 = 4148;
-/// How many of the tables that are in use are tested for a lock.
+/// The maximum number of tables in use that are tested for a client's lock.
 const MAX_LOCK_TESTS: usize = 20;
 /// Lists long-running statements that write, because these would block `SET GLOBAL read_only`. Only
 /// the first two words of each statement are selected, because the rest may contain user data.
@@ -108,11 +108,11 @@ async fn query_activity(api: &Api, pod: &PodRef) -> Result<PrimaryClientActivity
     let mut backup_check_error = None;
     if !is_galera {
         match probe_lock(&mut connection, "BACKUP STAGE START").await? {
-            LockProbe::Blocked => {
+            LockProbeResult::Blocked => {
                 running_backups.push("mariadb-backup or a snapshot (BACKUP STAGE)".to_owned());
             }
-            LockProbe::Free => {}
-            LockProbe::Rejected(error) => backup_check_error = Some(error),
+            LockProbeResult::Free => {}
+            LockProbeResult::Rejected(error) => backup_check_error = Some(error),
         }
     }
 
@@ -144,7 +144,7 @@ async fn find_locked_table(
             .map(|part| format!("`{}`", part.replace('`', "``")))
             .join(".");
         if probe_lock(connection, &format!("SELECT 1 FROM {name} LIMIT 0")).await?
-            == LockProbe::Blocked
+            == LockProbeResult::Blocked
         {
             return Ok(Some(name));
         }
@@ -154,7 +154,7 @@ async fn find_locked_table(
 
 /// The result of a statement that tests whether another client holds a lock.
 #[derive(Debug, PartialEq, Eq)]
-enum LockProbe {
+enum LockProbeResult {
     Free,
     /// The statement timed out waiting for the lock.
     Blocked,
@@ -166,14 +166,16 @@ enum LockProbe {
 async fn probe_lock(
     connection: &mut SqlConnection,
     statement: &str,
-) -> Result<LockProbe, ChangeFailure> {
+) -> Result<LockProbeResult, ChangeFailure> {
     match connection.execute(statement).await {
-        Ok(_) => Ok(LockProbe::Free),
+        Ok(_) => Ok(LockProbeResult::Free),
         Err(ChangeFailure::SqlError {
             code: ER_LOCK_WAIT_TIMEOUT | ER_BACKUP_STAGE_FAILED,
             ..
-        }) => Ok(LockProbe::Blocked),
-        Err(error @ ChangeFailure::SqlError { .. }) => Ok(LockProbe::Rejected(error.to_string())),
+        }) => Ok(LockProbeResult::Blocked),
+        Err(error @ ChangeFailure::SqlError { .. }) => {
+            Ok(LockProbeResult::Rejected(error.to_string()))
+        }
         Err(failure) => Err(failure),
     }
 }

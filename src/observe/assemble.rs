@@ -11,7 +11,7 @@ use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::{ClusterObjects, Member, Snapshot};
 
 /// Builds a cluster's snapshot from its StatefulSet and pods, without querying any server. Each
-/// member's server state and files start as unknown. The reason is `NotAsked` if the database
+/// member's server state and files start as unknown. The reason is `NotRequested` if the database
 /// container is running, and otherwise says why it is not.
 #[must_use]
 pub fn initial_snapshot(set: StatefulSet, pods: Vec<Pod>, taken_at: Timestamp) -> Snapshot {
@@ -46,20 +46,20 @@ pub fn initial_snapshot(set: StatefulSet, pods: Vec<Pod>, taken_at: Timestamp) -
         taken_at,
         target,
         objects: ClusterObjects {
-            claims: Fact::Unknown(Why::NotAsked),
-            services: Fact::Unknown(Why::NotAsked),
-            endpoint_slices: Fact::Unknown(Why::NotAsked),
-            nodes: Fact::Unknown(Why::NotAsked),
-            events: Fact::Unknown(Why::NotAsked),
-            manager: ClusterManager::detect(&set, Fact::Unknown(Why::NotAsked)),
-            journal_summary: Fact::Unknown(Why::NotAsked),
-            recorded_primary: None,
-            scheduled_backup: None,
+            claims: Fact::Unknown(Why::NotRequested),
+            services: Fact::Unknown(Why::NotRequested),
+            endpoint_slices: Fact::Unknown(Why::NotRequested),
+            nodes: Fact::Unknown(Why::NotRequested),
+            events: Fact::Unknown(Why::NotRequested),
+            manager: ClusterManager::detect(&set, Fact::Unknown(Why::NotRequested)),
+            journal_summary: Fact::Unknown(Why::NotRequested),
+            last_promoted_member: None,
+            last_scheduled_backup: None,
             stateful_set: set,
         },
         members,
-        last_starts: BTreeMap::new(),
-        failed_starts: Vec::new(),
+        last_start_outcomes: BTreeMap::new(),
+        failing_containers: Vec::new(),
         storage: Box::default(),
         members_outside_stateful_set: Box::default(),
     }
@@ -68,16 +68,16 @@ pub fn initial_snapshot(set: StatefulSet, pods: Vec<Pod>, taken_at: Timestamp) -
 pub(super) fn initial_member(set: &StatefulSet, ordinal: Ordinal, pod: Option<Pod>) -> Member {
     let why = match &pod {
         None => Why::NotRunning(format!("there is no pod {}", ordinal.pod_name(&set.name))),
-        Some(pod) => reason_not_running(set, pod).map_or(Why::NotAsked, Why::NotRunning),
+        Some(pod) => reason_not_running(set, pod).map_or(Why::NotRequested, Why::NotRunning),
     };
     Member {
         pod,
         server: Fact::Unknown(why.clone()),
-        files: Fact::Unknown(why),
+        data_dir: Fact::Unknown(why),
     }
 }
 
-/// Why the database container of a pod cannot be checked; `None` if it runs.
+/// Returns why a pod's database container is not running, or `None` if it is running.
 fn reason_not_running(set: &StatefulSet, pod: &Pod) -> Option<String> {
     if pod.node.is_none() {
         let why = pod
@@ -87,7 +87,7 @@ fn reason_not_running(set: &StatefulSet, pod: &Pod) -> Option<String> {
         return Some(format!("the pod is not on any node: {why}"));
     }
 
-    let name = &set.layout.server_container;
+    let name = &set.pod_layout.server_container;
     if let Some(init) = pod.blocking_init_container(name) {
         return Some(init.describe_init_state());
     }

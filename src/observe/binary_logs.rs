@@ -32,8 +32,9 @@ pub async fn add_binlog_starts(
     .await;
 }
 
-/// Like [`add_binlog_starts`], but also for Galera members.
-pub async fn add_all_binlog_starts(
+/// Reads where each server's binary log begins, and adds that to the snapshot. Unlike
+/// [`add_binlog_starts`], it includes Galera members.
+pub async fn add_binlog_starts_including_galera(
     api: &Api,
     snapshot: &mut Snapshot,
     observe_options: ObserveOptions,
@@ -57,7 +58,7 @@ async fn add_binlog_starts_where(
         }
 
         let pod = PodRef::for_member(set, *ordinal);
-        let applied = server.gtid.applied_position();
+        let applied = server.gtid_variables.applied_position();
         let read = async {
             read_binlog_start(api, &pod, applied)
                 .await
@@ -103,8 +104,8 @@ async fn read_binlog_start(
     Ok(start.unwrap_or_else(|| BinlogStart::after_gtids(applied.0.into_values())))
 }
 
-/// Calls [`add_binlog_starts`] only if its result is needed to tell whether a server has errant
-/// transactions.
+/// Adds the start positions of binary logs to the snapshot with [`add_binlog_starts`], but only if
+/// they are needed to tell whether a server has errant transactions.
 pub(super) async fn add_binlog_starts_if_needed(
     api: &Api,
     snapshot: &mut Snapshot,
@@ -114,7 +115,7 @@ pub(super) async fn add_binlog_starts_if_needed(
         snapshot
             .members
             .values()
-            .filter_map(|member| member.server.known().ok())
+            .filter_map(|member| member.server.as_result().ok())
     };
     if servers().any(|primary| {
         primary.channels.is_empty()

@@ -51,8 +51,8 @@ pub async fn add_bootstrap_node(
     ))
     .await;
     snapshot
-        .failed_starts
-        .append(&mut single_member.failed_starts);
+        .failing_containers
+        .append(&mut single_member.failing_containers);
 
     snapshot.members.append(&mut single_member.members);
     for (_, member) in snapshot
@@ -60,7 +60,7 @@ pub async fn add_bootstrap_node(
         .iter_mut()
         .filter(|(known, _)| **known == ordinal)
     {
-        if member.server == Fact::Unknown(Why::NotAsked) {
+        if member.server == Fact::Unknown(Why::NotRequested) {
             member.server = Fact::Unknown(Why::Failed("it was not queried".to_owned()));
         }
     }

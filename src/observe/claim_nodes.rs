@@ -15,12 +15,12 @@ use super::options::ObserveOptions;
 /// Adds to the snapshot the nodes that the cluster's PVCs are bound to, and whether each volume is
 /// on a local disk. Only information that the snapshot lacks is requested.
 pub async fn add_claim_nodes(api: &Api, snapshot: &mut Snapshot, observe_options: ObserveOptions) {
-    add_missing_nodes(api, snapshot, observe_options).await;
+    add_nodes_without_member_pods(api, snapshot, observe_options).await;
     mark_local_claims(api, snapshot).await;
 }
 
-/// Like [`add_claim_nodes`], but only if a pod cannot be scheduled: its volume may be on a node
-/// that is gone.
+/// Adds the nodes of the cluster's PVCs to the snapshot, but only if a pod cannot be scheduled.
+/// That pod's volume may be on a node that is gone.
 pub async fn add_claim_nodes_if_unschedulable(
     api: &Api,
     snapshot: &mut Snapshot,
@@ -40,7 +40,7 @@ async fn mark_local_claims(api: &Api, snapshot: &mut Snapshot) {
     let affected = snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .into_iter()
         .flatten()
         .filter(|claim| snapshot.is_node_down(claim));
@@ -58,13 +58,17 @@ async fn mark_local_claims(api: &Api, snapshot: &mut Snapshot) {
             .volume_name
             .as_ref()
             .filter(|volume| volumes.contains(*volume));
-        claim.is_local = volume.map(|volume| local.iter().any(|known| known.name == *volume));
+        claim.is_node_local = volume.map(|volume| local.iter().any(|known| known.name == *volume));
     }
 }
 
-async fn add_missing_nodes(api: &Api, snapshot: &mut Snapshot, observe_options: ObserveOptions) {
+async fn add_nodes_without_member_pods(
+    api: &Api,
+    snapshot: &mut Snapshot,
+    observe_options: ObserveOptions,
+) {
     let pod_nodes: BTreeSet<String> = member_node_names(snapshot).into_iter().collect();
-    let claims = snapshot.objects.claims.known().into_iter().flatten();
+    let claims = snapshot.objects.claims.as_result().into_iter().flatten();
     let names: BTreeSet<String> = claims
         .filter_map(|claim| claim.selected_node.clone())
         .filter(|node| !pod_nodes.contains(node))

@@ -27,13 +27,14 @@ const MAX_ATTEMPTS: u32 = 10;
 /// be temporary: with semi-sync replication, a transaction can be visible on the replica before the
 /// primary.
 const RECHECK_DELAY: Duration = Duration::from_millis(300);
-/// How long a server may take to apply what the reference server has.
+/// How long a server may take to catch up with the server that it is compared to.
 const CATCH_UP_SECONDS: u32 = 30;
 /// The initial and the maximum number of rows per query. The number adapts so that a query takes
 /// about [`TARGET_QUERY_TIME`].
 const INITIAL_AND_MAX_CHUNK_ROWS: (u64, u64) = (1000, 20_000);
 const TARGET_QUERY_TIME: Duration = Duration::from_millis(300);
-/// The time limit for one query. A table without a primary key is read by a single one.
+/// The time limit for one query that compares rows. It is long, because a table without a primary
+/// key is read by a single query.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
 
 const TABLES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND \
@@ -66,7 +67,7 @@ pub enum ComparisonError {
 }
 
 /// A connection to a server whose rows are compared.
-pub struct ComparisonReader {
+pub struct ComparedServerConnection {
     pub pod: String,
     connection: SqlConnection,
     is_galera: bool,
@@ -75,7 +76,7 @@ pub struct ComparisonReader {
     lag_error: Option<ComparisonError>,
 }
 
-impl ComparisonReader {
+impl ComparedServerConnection {
     /// Opens a read-only connection to the server of `pod`.
     pub async fn open(api: &Api, pod: &PodRef, is_galera: bool) -> Result<Self, ChangeFailure> {
         let mut connection = SqlConnection::open_read_only(api, pod).await?;
@@ -213,7 +214,7 @@ impl ComparisonReader {
                 .map(|name| {
                     Some(KeyColumn {
                         name: name.clone(),
-                        form: form(name)?,
+                        literal_form: form(name)?,
                     })
                 })
                 .collect::<Option<Vec<_>>>();
@@ -241,14 +242,15 @@ fn row_fields<const N: usize>(
 /// Whether two servers return the same result for one query.
 enum QueryComparison {
     Same,
-    /// The rows of the reference server, and those of the other server.
+    /// The results differ. The values are the rows of the reference server and the rows of the
+    /// other server.
     Different(QueryRows, QueryRows),
 }
 
 /// Repeats `query` on both servers until it is certain whether their results are the same.
 async fn compare_until_stable(
-    reference: &mut ComparisonReader,
-    other: &mut ComparisonReader,
+    reference: &mut ComparedServerConnection,
+    other: &mut ComparedServerConnection,
     query: &str,
 ) -> Result<QueryComparison, ComparisonError> {
     let mut previous_difference = None;
@@ -281,8 +283,8 @@ async fn compare_until_stable(
 
 /// Compares one table on all servers. `report_progress` receives the number of rows of each chunk.
 pub async fn compare_table(
-    reference: &mut ComparisonReader,
-    others: &mut [ComparisonReader],
+    reference: &mut ComparedServerConnection,
+    others: &mut [ComparedServerConnection],
     table: &ComparableTable,
     mut report_progress: impl FnMut(u64),
 ) -> ComparedTable {
@@ -323,7 +325,7 @@ pub async fn compare_table(
         sleep(elapsed).await;
     }
 
-    let members = others
+    let results_by_pod = others
         .iter()
         .map(|other| other.pod.clone())
         .zip(members)
@@ -332,15 +334,15 @@ pub async fn compare_table(
         database: table.database.clone(),
         name: table.name.clone(),
         reference_row_count,
-        members,
+        results_by_pod,
     }
 }
 
 /// Compares the next `size` rows of a table, starting after the primary key `after`. Returns the
 /// number of rows and the last primary key. The key is `None` at the end of the table.
 async fn compare_chunk(
-    reference: &mut ComparisonReader,
-    others: &mut [ComparisonReader],
+    reference: &mut ComparedServerConnection,
+    others: &mut [ComparedServerConnection],
     members: &mut [TableMatch],
     table: &ComparableTable,
     after: Option<Vec<String>>,
@@ -350,7 +352,7 @@ async fn compare_chunk(
         None
     } else {
         reference
-            .query_rows(&table.boundary_key_query(after.as_ref(), size))
+            .query_rows(&table.chunk_end_key_query(after.as_ref(), size))
             .await?
             .pop()
     };
@@ -403,8 +405,8 @@ async fn compare_chunk(
 /// Finds the rows in a primary key range that differ between two servers. Each suspect row is then
 /// rechecked on its own, because a client may have been changing it.
 async fn find_differences(
-    reference: &mut ComparisonReader,
-    other: &mut ComparisonReader,
+    reference: &mut ComparedServerConnection,
+    other: &mut ComparedServerConnection,
     table: &ComparableTable,
     range: &KeyRange,
 ) -> Result<Vec<RowDifference>, ComparisonError> {
@@ -414,7 +416,7 @@ async fn find_differences(
             {
                 QueryComparison::Same => Vec::new(),
                 QueryComparison::Different(..) => vec![RowDifference {
-                    key: None,
+                    primary_key: None,
                     kind: DifferenceKind::DifferentValues,
                 }],
             },
@@ -444,12 +446,12 @@ async fn find_differences(
             compare_until_stable(reference, other, &table.single_row_checksum_query(&key)).await?
         {
             let kind = match (ours.is_empty(), theirs.is_empty()) {
-                (_, true) => DifferenceKind::Missing,
-                (true, _) => DifferenceKind::Extra,
+                (_, true) => DifferenceKind::MissingOnMember,
+                (true, _) => DifferenceKind::OnlyOnMember,
                 _ => DifferenceKind::DifferentValues,
             };
             found.push(RowDifference {
-                key: Some(table.describe_key(&key)),
+                primary_key: Some(table.describe_key(&key)),
                 kind,
             });
         }

@@ -12,7 +12,7 @@ use crate::model::backup::{BackupCreationMethod, LastBackup};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Target;
 use crate::model::schedule::{
-    BackupCronJob, CLUSTER_LABEL, COPIES_LOGS_ANNOTATION, STORAGE_ANNOTATION,
+    BINLOG_COPY_JOB_ANNOTATION, BackupCronJob, CLUSTER_LABEL, STORAGE_ANNOTATION,
 };
 use crate::model::snapshot::Snapshot;
 
@@ -22,7 +22,7 @@ pub async fn list_backup_cron_jobs(api: &Api, snapshot: &Snapshot) -> Fact<Vec<B
     let services = snapshot
         .objects
         .services
-        .known()
+        .as_result()
         .into_iter()
         .flatten()
         .map(|service| service.name.clone());
@@ -68,13 +68,13 @@ pub async fn read_last_scheduled_backup(
     let cron_jobs = found.ok()?.into_iter().filter_map(|it| parse_cron_job(&it));
 
     let backups = cron_jobs
-        .filter(|it| !it.copies_logs)
+        .filter(|it| !it.copies_binlogs)
         .filter_map(|cron_job| {
             Some(LastBackup {
                 location: format!("cronjob/{}", cron_job.name),
                 local_host: None,
                 method: BackupCreationMethod::Logical,
-                as_of: cron_job.last_success?,
+                as_of: cron_job.last_success_at?,
                 size_bytes: None,
                 description: None,
             })
@@ -128,9 +128,9 @@ fn parse_cron_job(object: &Value) -> Option<BackupCronJob> {
         is_suspended: object["spec"]["suspend"] == true,
         is_running: !object["status"]["active"][0].is_null(),
         created_at: time("/metadata/creationTimestamp"),
-        last_scheduled: time("/status/lastScheduleTime"),
-        last_success: time("/status/lastSuccessfulTime"),
-        storage: storage.or_else(|| claim.map(|claim| format!("pvc/{claim}"))),
-        copies_logs: annotations[COPIES_LOGS_ANNOTATION] == "true",
+        last_scheduled_at: time("/status/lastScheduleTime"),
+        last_success_at: time("/status/lastSuccessfulTime"),
+        storage_location: storage.or_else(|| claim.map(|claim| format!("pvc/{claim}"))),
+        copies_binlogs: annotations[BINLOG_COPY_JOB_ANNOTATION] == "true",
     })
 }

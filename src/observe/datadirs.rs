@@ -15,7 +15,7 @@ use crate::failure::Failure;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{ContainerState, Node, Pod};
 use crate::model::names::{Ordinal, Target};
-use crate::model::recovered::{RecoveredBy, RecoveredPosition, unchanged_recovered_position};
+use crate::model::recovered::{RecoveredBy, RecoveredPosition, recovered_position_if_still_valid};
 use crate::model::snapshot::{Member, Snapshot};
 
 use super::assemble;
@@ -23,11 +23,12 @@ use super::members::{owned_pods, sample_pod};
 use super::options::ObserveOptions;
 use super::probe::{ProbeMode, probe_script_with_password};
 
-/// The pause between two checks of crash-looping containers.
+/// The pause between two polls of crash-looping containers.
 const CRASH_LOOP_POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The maximum number of members that are assumed from gaps between ordinals. A PVC's name may
-/// contain an arbitrarily high ordinal, but no real Galera cluster is larger than this.
-const MAX_MEMBERS: usize = 64;
+/// The limit on the number of members when gaps between PVC ordinals are counted as members. A
+/// PVC's name may contain an arbitrarily high ordinal, but no real Galera cluster is larger than
+/// this.
+const MAX_INFERRED_MEMBERS: usize = 64;
 /// How many lines at the end of a log are searched for the recovered position.
 const LOG_LINES: i64 = 2000;
 
@@ -51,7 +52,7 @@ pub async fn observe_datadirs(
     });
 
     let claimed = claims
-        .known()
+        .as_result()
         .into_iter()
         .flatten()
         .filter_map(|claim| set.ordinal_of_claim(&claim.name));
@@ -62,7 +63,7 @@ pub async fn observe_datadirs(
         let without_pod = Member {
             pod: None,
             server: Fact::Unknown(why.clone()),
-            files: Fact::Unknown(why),
+            data_dir: Fact::Unknown(why),
         };
         snapshot.members.entry(ordinal).or_insert(without_pod);
     }
@@ -77,7 +78,7 @@ fn fill_ordinal_gaps(ordinals: &BTreeSet<Ordinal>, start: u32) -> BTreeSet<Ordin
     let Some(last) = ordinals.last() else {
         return BTreeSet::new();
     };
-    let gaps = (start..last.0).take(MAX_MEMBERS).map(Ordinal);
+    let gaps = (start..last.0).take(MAX_INFERRED_MEMBERS).map(Ordinal);
     gaps.chain(ordinals.iter().copied()).collect()
 }
 
@@ -96,7 +97,7 @@ pub async fn find_volume_nodes(
     let claims = snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .into_iter()
         .flatten()
         .filter(|claim| wanted.contains(&claim.name));
@@ -107,7 +108,7 @@ pub async fn find_volume_nodes(
     let found = async {
         let local = get_local_volumes(api, volumes.keys().copied())
             .await
-            .known()
+            .as_result()
             .ok()
             .cloned()
             .unwrap_or_default();
@@ -122,7 +123,7 @@ pub async fn find_volume_nodes(
 
         let nodes = get_nodes(api, names)
             .await
-            .known()
+            .as_result()
             .ok()
             .cloned()
             .unwrap_or_default();
@@ -135,8 +136,8 @@ pub async fn find_volume_nodes(
     timeout(limit, found).await.unwrap_or_default()
 }
 
-/// Checks crash-looping containers again and again for up to `window`, to catch the few seconds in
-/// which each one runs.
+/// Polls crash-looping containers for up to `window`, to sample each one during the few seconds in
+/// which it runs.
 pub async fn sample_crash_looping_members(
     api: &Api,
     snapshot: &mut Snapshot,
@@ -144,7 +145,7 @@ pub async fn sample_crash_looping_members(
     window: Duration,
 ) {
     let deadline = Instant::now() + window;
-    let layout = &snapshot.objects.stateful_set.layout;
+    let layout = &snapshot.objects.stateful_set.pod_layout;
     let script = probe_script_with_password(
         layout,
         ProbeMode::Once,
@@ -194,7 +195,7 @@ pub async fn sample_crash_looping_members(
             fresh_snapshot
                 .members
                 .get(ordinal)
-                .is_some_and(|member| member.files == Fact::Unknown(Why::NotAsked))
+                .is_some_and(|member| member.data_dir == Fact::Unknown(Why::NotRequested))
         });
         let checks = running.map(|ordinal| {
             let pod = database_container(snapshot, *ordinal);
@@ -215,7 +216,7 @@ pub async fn sample_crash_looping_members(
                     .members
                     .get(&ordinal)
                     .and_then(|member| member.pod.clone());
-                (member.server, member.files) = (sample.server, sample.files);
+                (member.server, member.data_dir) = (sample.server, sample.files);
             }
         }
     }
@@ -224,7 +225,7 @@ pub async fn sample_crash_looping_members(
 /// Whether the member's database container has run before, but is stopped now.
 fn is_crash_looping(snapshot: &Snapshot, member: &Member) -> bool {
     let has_run = |pod: &Pod| {
-        let name = &snapshot.objects.stateful_set.layout.server_container;
+        let name = &snapshot.objects.stateful_set.pod_layout.server_container;
         let database = pod
             .containers
             .iter()
@@ -237,7 +238,7 @@ fn is_crash_looping(snapshot: &Snapshot, member: &Member) -> bool {
             is_stopped && (database.restart_count > 0 || database.last_termination.is_some())
         })
     };
-    matches!(member.files, Fact::Unknown(Why::NotRunning(_)))
+    matches!(member.data_dir, Fact::Unknown(Why::NotRunning(_)))
         && member.pod.as_ref().is_some_and(has_run)
 }
 
@@ -248,7 +249,7 @@ fn database_container(snapshot: &Snapshot, ordinal: Ordinal) -> PodRef {
         container: snapshot
             .objects
             .stateful_set
-            .layout
+            .pod_layout
             .server_container
             .clone(),
     }
@@ -279,11 +280,11 @@ pub async fn recovered_positions_in_logs(
                 LOG_LINES,
             )
             .await;
-            let position = unchanged_recovered_position(log.known().ok()?)?;
+            let position = recovered_position_if_still_valid(log.as_result().ok()?)?;
             Some((
                 ordinal,
                 RecoveredPosition {
-                    recovered_by: RecoveredBy::StartLog,
+                    recovered_by: RecoveredBy::PodStartScript,
                     position: Fact::Known(position),
                 },
             ))

@@ -36,7 +36,7 @@ pub struct OptionalObjects {
 }
 
 impl OptionalObjectRequests {
-    /// Sends all requests.
+    /// Starts listing the PVCs, Services, EndpointSlices and events in the background.
     pub fn spawn(api: &Api, scope: NamespaceScope<'_>) -> Self {
         let scope = OwnedNamespaceScope::from(scope);
         macro_rules! start {
@@ -53,7 +53,7 @@ impl OptionalObjectRequests {
         }
     }
 
-    /// Waits for all lists, up to `limit`.
+    /// Waits up to `limit` for the lists of PVCs, Services, EndpointSlices and events.
     pub async fn wait(self, limit: Duration) -> OptionalObjects {
         let (claims, services, slices, events) = tokio::join!(
             unknown_on_timeout(limit, join_read_task(self.claims)),
@@ -105,9 +105,9 @@ impl OptionalObjects {
             .filter_map(ip_and_pod_name)
             .collect();
         let mut slices = filter_in_namespace(&self.slices, &namespace, |slice| {
-            slice.endpoints.keys().any(|pod| pods.contains(pod))
+            slice.is_ready_by_pod.keys().any(|pod| pods.contains(pod))
                 || slice
-                    .manual_addresses
+                    .is_ready_by_manual_address
                     .keys()
                     .any(|ip| addresses.contains_key(ip))
         });
@@ -119,7 +119,7 @@ impl OptionalObjects {
 
         let has_member_endpoints = |service: &Service| {
             slices
-                .known()
+                .as_result()
                 .is_ok_and(|slices| slices.iter().any(|slice| slice.service == service.name))
         };
         let services = filter_in_namespace(&self.services, &namespace, |service| {
@@ -141,8 +141,8 @@ impl OptionalObjects {
 /// EndpointSlice.
 fn resolve_endpoint_pods(slice: &mut EndpointSlice, pods: &BTreeMap<&String, &String>) {
     for (address, pod) in pods {
-        if let Some(ready) = slice.manual_addresses.remove(*address) {
-            slice.endpoints.insert((*pod).clone(), ready);
+        if let Some(ready) = slice.is_ready_by_manual_address.remove(*address) {
+            slice.is_ready_by_pod.insert((*pod).clone(), ready);
         }
     }
 }
@@ -154,8 +154,8 @@ fn ip_and_pod_name(member: &Member) -> Option<(&String, &String)> {
 }
 
 /// Whether a Service may lead to the pods of the StatefulSet. That is true for its governing
-/// Service, and for a Service that selects one of its pods by name or shares a selector label with
-/// it. An ExternalName Service may qualify, too.
+/// Service, for a Service that selects one of its pods by name, and for every ExternalName Service.
+/// It is also true if the two selectors have label keys in common and agree on all of them.
 fn is_service_for_set(service: &Service, set: &StatefulSet) -> bool {
     let agrees = |(key, value): (&String, &String)| {
         set.selector.get(key).map(|own_value| own_value == value)
@@ -208,14 +208,19 @@ pub async fn add_node(api: &Api, snapshot: &mut Snapshot, name: &str, limit: Dur
     }
 }
 
-/// Lists all nodes with a time limit, for a check of many clusters.
+/// Lists all Kubernetes nodes, with a time limit.
 pub async fn read_all_nodes(api: &Api, limit: Duration) -> Fact<Vec<Node>> {
     unknown_on_timeout(limit, list_nodes(api)).await
 }
 
 /// The name of the only node; `None` if there are several, or they cannot be listed.
 pub async fn only_node_name(api: &Api, limit: Duration) -> Option<String> {
-    match read_all_nodes(api, limit).await.known().ok()?.as_slice() {
+    match read_all_nodes(api, limit)
+        .await
+        .as_result()
+        .ok()?
+        .as_slice()
+    {
         [node] => Some(node.name.clone()),
         _ => None,
     }

@@ -18,7 +18,7 @@ use crate::failure::Failure;
 use crate::model::fact::Why;
 use crate::model::names::Target;
 use crate::model::snapshot::Snapshot;
-use crate::model::uncreated_cluster::UncreatedCluster;
+use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 
 /// The maximum number of parallel execs.
 const MAX_PARALLEL_EXECS: usize = 32;
@@ -28,7 +28,7 @@ const MAX_PARALLEL_EXECS: usize = 32;
 pub struct Fleet {
     /// The clusters, sorted by namespace and name.
     pub clusters: Vec<Snapshot>,
-    pub clusters_without_stateful_set: Vec<UncreatedCluster>,
+    pub clusters_without_stateful_set: Vec<ClusterWithoutStatefulSet>,
     /// Why the list may be incomplete.
     pub incomplete_reason: Option<Why>,
 }
@@ -55,7 +55,7 @@ impl From<ObservedTarget> for Fleet {
     }
 }
 
-/// The clusters to check.
+/// Selects which clusters are observed, and what is included.
 struct ClusterFilter<'a> {
     scope: NamespaceScope<'a>,
     selector: Option<&'a str>,
@@ -93,8 +93,8 @@ pub async fn observe_fleet(
     .await
 }
 
-/// Observes the clusters whose objects satisfy `is_selected`; the pods of the others are not
-/// checked.
+/// Observes the clusters whose Kubernetes objects satisfy `is_selected`. The pods of other clusters
+/// are not queried.
 ///
 /// # Errors
 /// The StatefulSets or their pods cannot be listed.
@@ -250,19 +250,24 @@ async fn observe_matching_clusters(
     }
 
     let (_, _, managers, _) = &*shared_facts.clone().await;
-    let taken_at = observe_options.clock.now();
-    let mut clusters_without_stateful_set: Vec<UncreatedCluster> = managers
+    let observed_at = observe_options.clock.now();
+    let mut clusters_without_stateful_set: Vec<ClusterWithoutStatefulSet> = managers
         .objects_without_stateful_set(&all_targets)
         .into_iter()
-        .map(|view| UncreatedCluster {
-            taken_at,
-            view,
-            failed_jobs: Vec::new(),
+        .map(|mariadb_object| ClusterWithoutStatefulSet {
+            observed_at,
+            mariadb_object,
+            failing_job_containers: Vec::new(),
         })
         .collect();
     if let ([only], true) = (&mut clusters_without_stateful_set[..], clusters.is_empty()) {
-        only.failed_jobs =
-            jobs::find_failing_jobs(api, &only.view, taken_at, observe_options.pod_timeout).await;
+        only.failing_job_containers = jobs::find_failing_jobs(
+            api,
+            &only.mariadb_object,
+            observed_at,
+            observe_options.pod_timeout,
+        )
+        .await;
     }
     Ok(Fleet {
         clusters,

@@ -75,7 +75,7 @@ pub async fn find_failing_jobs(
                     name: pod.name.clone(),
                     container: container.clone(),
                 };
-                let log = read_log_with_timeout(api, &pod_ref, run.part, limit, None).await;
+                let log = read_log_with_timeout(api, &pod_ref, run.log_part, limit, None).await;
                 FailingContainer {
                     pod: pod.name.clone(),
                     container,
@@ -94,12 +94,12 @@ pub async fn add_failing_jobs(api: &Api, snapshot: &mut Snapshot, limit: Duratio
         .manager
         .operator()
         .filter(|operator| operator.owns_stateful_set);
-    let Some(view) = operator.and_then(|operator| operator.view.known().ok()) else {
+    let Some(view) = operator.and_then(|operator| operator.mariadb_object.as_result().ok()) else {
         return;
     };
 
     let failed = find_failing_jobs(api, view, snapshot.taken_at, limit).await;
-    snapshot.failed_starts.extend(failed);
+    snapshot.failing_containers.extend(failed);
 }
 
 /// The newest pod of a Job, unless one of its pods has succeeded.

@@ -25,7 +25,7 @@ impl ListedJournals {
     /// Adds the cluster's journal to a snapshot. If the journal belongs to a deleted StatefulSet of
     /// the same name, only its last backup is used.
     pub fn add_to_snapshot(&self, snapshot: &mut Snapshot) {
-        snapshot.objects.recorded_primary = self.recorded_primary(snapshot);
+        snapshot.objects.last_promoted_member = self.recorded_primary(snapshot);
         let set_uid = snapshot.objects.stateful_set.uid.as_str();
         snapshot.objects.journal_summary = match &self.0 {
             Fact::Known(_) => self
@@ -50,7 +50,7 @@ impl ListedJournals {
 
     fn find_config_map(&self, snapshot: &Snapshot) -> Option<&Value> {
         let set = &snapshot.objects.stateful_set;
-        self.0.known().ok()?.iter().find(|config_map| {
+        self.0.as_result().ok()?.iter().find(|config_map| {
             config_map["metadata"]["namespace"] == set.namespace.as_str()
                 && config_map["metadata"]["labels"]["kubectl-mariadb/set"] == set.name.as_str()
         })
@@ -67,7 +67,7 @@ fn parse_summary(config_map: &Value, is_of_this_set: bool) -> Result<JournalSumm
     }
     Ok(JournalSummary {
         unfinished_operation: parse_journal_key(config_map, "current")?,
-        stopped: parse_journal_key(config_map, "stopped")?,
+        stop_record: parse_journal_key(config_map, "stopped")?,
         last_backup,
     })
 }

@@ -37,8 +37,8 @@ pub struct FailedRunLog {
 /// A failed container, and where the log of that run is.
 pub struct FailedContainer<'a> {
     pub container: &'a Container,
-    end: &'a ContainerTermination,
-    pub part: LogPart,
+    termination: &'a ContainerTermination,
+    pub log_part: LogPart,
 }
 
 /// Identifies one failed run of a container.
@@ -56,7 +56,7 @@ pub fn last_failed_runs(snapshot: &Snapshot) -> Vec<FailedRun> {
         pod: pod.name.clone(),
         uid: pod.uid.clone(),
         container: failed.container.name.clone(),
-        ended_at: failed.end.finished_at,
+        ended_at: failed.termination.finished_at,
     };
     failed_containers(snapshot).map(run).collect()
 }
@@ -64,7 +64,7 @@ pub fn last_failed_runs(snapshot: &Snapshot) -> Vec<FailedRun> {
 fn failed_containers(
     snapshot: &Snapshot,
 ) -> impl Iterator<Item = (Ordinal, &Pod, FailedContainer<'_>)> {
-    let database = &snapshot.objects.stateful_set.layout.server_container;
+    let database = &snapshot.objects.stateful_set.pod_layout.server_container;
     snapshot.members.iter().filter_map(|(ordinal, member)| {
         let pod = member.pod.as_ref()?;
         Some((
@@ -88,16 +88,16 @@ pub async fn read_failed_run_logs(
             pod,
             FailedContainer {
                 container,
-                end,
-                part,
+                termination,
+                log_part,
             },
         )| async move {
             let pod_ref = container_ref(snapshot, &pod.name, &container.name);
-            let log = read_log_with_timeout(api, &pod_ref, part, limit, permits).await;
+            let log = read_log_with_timeout(api, &pod_ref, log_part, limit, permits).await;
             FailedRunLog {
                 ordinal,
                 container: pod_ref.container,
-                started_at: end.started_at,
+                started_at: termination.started_at,
                 log,
             }
         },
@@ -153,7 +153,7 @@ fn find_failed_container<'a>(
 /// The last run of a container, if it failed and no later run has succeeded.
 pub fn last_failed_run(container: &Container, now: Timestamp) -> Option<FailedContainer<'_>> {
     let last = container.last_termination.as_ref();
-    let (end, part) = match &container.state {
+    let (termination, log_part) = match &container.state {
         ContainerState::Terminated(end) => (end, LogPart::Latest),
         ContainerState::Waiting { .. } => (last?, LogPart::Previous),
         ContainerState::Running { .. } => {
@@ -167,11 +167,11 @@ pub fn last_failed_run(container: &Container, now: Timestamp) -> Option<FailedCo
     };
 
     let has_failed =
-        end.exit_code != 0 || !matches!(container.state, ContainerState::Terminated(_));
+        termination.exit_code != 0 || !matches!(container.state, ContainerState::Terminated(_));
     has_failed.then_some(FailedContainer {
         container,
-        end,
-        part,
+        termination,
+        log_part,
     })
 }
 
@@ -184,7 +184,7 @@ pub async fn add_failure_reasons(
     limit: Duration,
     permits: Option<&Semaphore>,
 ) {
-    snapshot.last_starts = parse_last_starts(snapshot, &failed_runs);
+    snapshot.last_start_outcomes = parse_last_start_outcomes(snapshot, &failed_runs);
     let mut starts: Vec<FailingContainer> = failed_runs
         .iter()
         .map(|run_log| parse_failing_container(snapshot, run_log))
@@ -194,7 +194,7 @@ pub async fn add_failure_reasons(
         matches!(
             &start.failure,
             Fact::Known(Some(StartFailure {
-                cause: Some(LoggedFailureCause::TransferFailed),
+                cause: Some(LoggedFailureCause::SstFailed),
                 ..
             }))
         )
@@ -218,15 +218,15 @@ pub async fn add_failure_reasons(
     {
         for start in starts.iter_mut().filter(|start| transfer_failed(start)) {
             let failure = StartFailure {
-                cause: Some(LoggedFailureCause::TransferRefused),
-                line: line.clone(),
+                cause: Some(LoggedFailureCause::SstLoginRejected),
+                log_line: line.clone(),
                 logged_by_pod: Some(donor.clone()),
             };
             start.failure = Fact::Known(Some(failure));
         }
     }
 
-    snapshot.failed_starts = starts;
+    snapshot.failing_containers = starts;
 }
 
 fn parse_failing_container(snapshot: &Snapshot, run_log: &FailedRunLog) -> FailingContainer {
@@ -247,12 +247,12 @@ async fn find_sst_login_rejection(
     limit: Duration,
     permits: Option<&Semaphore>,
 ) -> Option<(String, String)> {
-    let container = &snapshot.objects.stateful_set.layout.server_container;
+    let container = &snapshot.objects.stateful_set.pod_layout.server_container;
     let part = since.map_or(LogPart::Latest, LogPart::Since);
     let donors = snapshot
         .members
         .iter()
-        .filter(|(_, member)| member.server.known().is_ok());
+        .filter(|(_, member)| member.server.as_result().is_ok());
     let reads = donors.map(|(ordinal, _)| async move {
         let pod = snapshot.pod_name(*ordinal);
         let log = read_log_with_timeout(
@@ -263,7 +263,7 @@ async fn find_sst_login_rejection(
             permits,
         )
         .await;
-        let line = find_sst_login_refusal(log.known().ok()?)?;
+        let line = find_sst_login_refusal(log.as_result().ok()?)?;
         Some((pod, line))
     });
     join_all(reads).await.into_iter().flatten().next()
@@ -274,7 +274,7 @@ async fn find_sst_login_rejection(
 ///
 /// Only the log shows whether a crashed member is ahead of the primary component, in which case its
 /// next start may erase data.
-fn parse_last_starts(
+fn parse_last_start_outcomes(
     snapshot: &Snapshot,
     failed_runs: &[FailedRunLog],
 ) -> BTreeMap<Ordinal, Fact<Option<LastStartOutcome>>> {
@@ -286,9 +286,13 @@ fn parse_last_starts(
         return BTreeMap::new();
     }
 
-    let database = &snapshot.objects.stateful_set.layout.server_container;
+    let database = &snapshot.objects.stateful_set.pod_layout.server_container;
     let is_stopped_server = |run_log: &&FailedRunLog| {
-        run_log.container == *database && snapshot.members[&run_log.ordinal].files.known().is_err()
+        run_log.container == *database
+            && snapshot.members[&run_log.ordinal]
+                .data_dir
+                .as_result()
+                .is_err()
     };
     failed_runs
         .iter()

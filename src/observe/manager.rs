@@ -9,8 +9,8 @@ use tokio::task::JoinHandle;
 
 use super::options::{join_read_task, unknown_on_timeout};
 use crate::api::objects::{
-    BackupOwner, ByNamespace, NamespaceScope, OwnedNamespaceScope, get_operator_view,
-    list_backup_runs, list_backups, list_operator_views,
+    BackupOwner, ByNamespace, NamespaceScope, OwnedNamespaceScope, get_mariadb_object,
+    list_backup_runs, list_backups, list_mariadb_objects,
 };
 use crate::api::{Api, groups, versions};
 use crate::model::fact::{Fact, Why};
@@ -32,7 +32,7 @@ impl MariaDbObjectRequest {
         let namespace = namespace.to_owned();
         let name = name.to_owned();
         Self(tokio::spawn(async move {
-            get_operator_view(&api, OperatorApiGroup::MariaDb, &namespace, &name).await
+            get_mariadb_object(&api, OperatorApiGroup::MariaDb, &namespace, &name).await
         }))
     }
 
@@ -52,14 +52,14 @@ pub async fn observe_manager(
     limit: Duration,
 ) -> ClusterManager {
     let scope = NamespaceScope::Namespace(&set.namespace);
-    let group = ClusterManager::lookup_api_group(set);
+    let group = ClusterManager::api_group_to_search(set);
     let view = async {
         match group {
             OperatorApiGroup::MariaDb => lookup.wait(limit).await,
             older => {
                 unknown_on_timeout(
                     limit,
-                    get_operator_view(api, older, &set.namespace, &set.name),
+                    get_mariadb_object(api, older, &set.namespace, &set.name),
                 )
                 .await
             }
@@ -91,10 +91,10 @@ pub async fn observe_manager(
         let (backups, deployments) = match owner_context {
             Some(context) => context,
             // The object only has the same name.
-            None => read_context(operator.group).await,
+            None => read_context(operator.api_group).await,
         };
         operator.backups =
-            backups.backups_of_cluster(operator.group, &set.namespace, &operator.name);
+            backups.backups_of_cluster(operator.api_group, &set.namespace, &operator.name);
         operator.deployments = deployments;
     }
     manager
@@ -125,7 +125,7 @@ async fn read_operator_deployments(
         .iter()
         .all(|group| *group == OperatorApiGroup::Enterprise)
     {
-        return Fact::Unknown(Why::NotAsked);
+        return Fact::Unknown(Why::NotRequested);
     }
     unknown_on_timeout(limit, versions::list_operator_deployments(api)).await
 }
@@ -133,37 +133,39 @@ async fn read_operator_deployments(
 type OperatorDeployments = Fact<Vec<OperatorDeployment>>;
 
 /// The `MariaDB` objects of one API group.
-type OperatorViews = Fact<ByNamespace<MariaDbObject>>;
+type MariaDbObjectsByNamespace = Fact<ByNamespace<MariaDbObject>>;
 
 /// Requests for the `MariaDB` objects of many StatefulSets, in the current API group.
 pub struct MariaDbListRequests {
-    current_group_objects: JoinHandle<OperatorViews>,
-    /// The request that discovers which operator API groups exist. They are searched for `MariaDB`
-    /// objects without a StatefulSet, whose group no owner reference reveals.
-    served_groups: Option<JoinHandle<Fact<BTreeSet<OperatorApiGroup>>>>,
+    current_api_group_request: JoinHandle<MariaDbObjectsByNamespace>,
+    /// The request that discovers which of the operator's API groups exist. These groups are
+    /// searched for `MariaDB` objects that have no StatefulSet, because no owner reference names
+    /// the group of such an object.
+    served_groups_request: Option<JoinHandle<Fact<BTreeSet<OperatorApiGroup>>>>,
 }
 
-/// The `MariaDB` objects of many StatefulSets.
+/// What was read about the operators that manage many StatefulSets: their `MariaDB` objects,
+/// backups and Deployments.
 pub struct ObservedManagers {
-    views: BTreeMap<OperatorApiGroup, OperatorViews>,
+    mariadb_objects_by_group: BTreeMap<OperatorApiGroup, MariaDbObjectsByNamespace>,
     served_groups: Fact<BTreeSet<OperatorApiGroup>>,
     backups: OperatorBackups,
     deployments: OperatorDeployments,
 }
 
 impl MariaDbListRequests {
-    /// Sends the requests. With `include_without_stateful_set`, it also discovers the served API
-    /// groups.
+    /// Starts listing the `MariaDB` objects in the background. With `include_without_stateful_set`,
+    /// it also discovers which of the operator's API groups exist.
     pub fn spawn(api: &Api, scope: NamespaceScope<'_>, include_without_stateful_set: bool) -> Self {
         let task_api = api.clone();
         let scope = OwnedNamespaceScope::from(scope);
-        let current_group_objects = tokio::spawn(async move {
-            list_operator_views(&task_api, OperatorApiGroup::MariaDb, scope.as_scope()).await
+        let current_api_group_request = tokio::spawn(async move {
+            list_mariadb_objects(&task_api, OperatorApiGroup::MariaDb, scope.as_scope()).await
         });
         let api = api.clone();
         Self {
-            current_group_objects,
-            served_groups: include_without_stateful_set
+            current_api_group_request,
+            served_groups_request: include_without_stateful_set
                 .then(|| tokio::spawn(async move { groups::discover_operator_groups(&api).await })),
         }
     }
@@ -182,17 +184,17 @@ impl MariaDbListRequests {
         let list_group = |group| async move {
             (
                 group,
-                unknown_on_timeout(limit, list_operator_views(api, group, scope)).await,
+                unknown_on_timeout(limit, list_mariadb_objects(api, group, scope)).await,
             )
         };
         let owned = join_all(owners.iter().copied().filter(is_older).map(list_group));
         let others = async {
-            let Some(served) = self.served_groups else {
-                return (Fact::Unknown(Why::NotAsked), Vec::new());
+            let Some(served) = self.served_groups_request else {
+                return (Fact::Unknown(Why::NotRequested), Vec::new());
             };
             let served = unknown_on_timeout(limit, join_read_task(served)).await;
             let others = served
-                .known()
+                .as_result()
                 .into_iter()
                 .flatten()
                 .copied()
@@ -202,7 +204,7 @@ impl MariaDbListRequests {
         };
 
         let (current_views, owned, (served_groups, others), (backups, deployments)) = tokio::join!(
-            unknown_on_timeout(limit, join_read_task(self.current_group_objects)),
+            unknown_on_timeout(limit, join_read_task(self.current_api_group_request)),
             owned,
             others,
             read_backups_and_deployments(api, owners.clone(), scope, limit)
@@ -213,7 +215,7 @@ impl MariaDbListRequests {
             .chain(others)
             .chain([(OperatorApiGroup::MariaDb, current_views)]);
         ObservedManagers {
-            views: views.collect(),
+            mariadb_objects_by_group: views.collect(),
             served_groups,
             backups,
             deployments,
@@ -224,7 +226,10 @@ impl MariaDbListRequests {
 impl ObservedManagers {
     /// What manages one of the StatefulSets.
     pub fn manager_of(&self, set: &StatefulSet) -> ClusterManager {
-        let view = match self.views.get(&ClusterManager::lookup_api_group(set)) {
+        let view = match self
+            .mariadb_objects_by_group
+            .get(&ClusterManager::api_group_to_search(set))
+        {
             Some(Fact::Known(found)) => {
                 let in_namespace = found.get(&set.namespace).into_iter().flatten();
                 Fact::Known(
@@ -235,15 +240,15 @@ impl ObservedManagers {
                 )
             }
             Some(Fact::Unknown(why)) => Fact::Unknown(why.clone()),
-            None => Fact::Unknown(Why::NotAsked),
+            None => Fact::Unknown(Why::NotRequested),
         };
 
         let mut manager = ClusterManager::detect(set, view);
         if let ClusterManager::Operator(operator) = &mut manager {
             operator.backups =
                 self.backups
-                    .backups_of_cluster(operator.group, &set.namespace, &operator.name);
-            if operator.group != OperatorApiGroup::Enterprise {
+                    .backups_of_cluster(operator.api_group, &set.namespace, &operator.name);
+            if operator.api_group != OperatorApiGroup::Enterprise {
                 operator.deployments.clone_from(&self.deployments);
             }
         }
@@ -253,9 +258,9 @@ impl ObservedManagers {
     /// The `MariaDB` objects whose StatefulSet is not in `sets`.
     pub fn objects_without_stateful_set(&self, sets: &BTreeSet<Target>) -> Vec<MariaDbObject> {
         let views = self
-            .views
+            .mariadb_objects_by_group
             .values()
-            .filter_map(|views| views.known().ok())
+            .filter_map(|views| views.as_result().ok())
             .flat_map(BTreeMap::values)
             .flatten();
         let has_set = |view: &&MariaDbObject| {
@@ -272,9 +277,13 @@ impl ObservedManagers {
     pub fn incomplete_reason(&self) -> Option<Why> {
         match &self.served_groups {
             Fact::Unknown(why) => Some(why.clone()),
-            Fact::Known(served) => served
-                .iter()
-                .find_map(|group| self.views.get(group)?.known().err().cloned()),
+            Fact::Known(served) => served.iter().find_map(|group| {
+                self.mariadb_objects_by_group
+                    .get(group)?
+                    .as_result()
+                    .err()
+                    .cloned()
+            }),
         }
     }
 }
@@ -297,7 +306,7 @@ type BackupsByNamespace = Fact<ByNamespace<(String, OperatorBackup)>>;
 /// The operator's backups in some API groups, and the Jobs that ran them.
 struct OperatorBackups {
     backups_by_group: BTreeMap<OperatorApiGroup, [BackupsByNamespace; 2]>,
-    runs: Fact<ByNamespace<(BackupOwner, BackupRun)>>,
+    backup_runs: Fact<ByNamespace<(BackupOwner, BackupRun)>>,
 }
 
 impl OperatorBackups {
@@ -311,7 +320,7 @@ impl OperatorBackups {
         if groups.is_empty() {
             return Self {
                 backups_by_group: BTreeMap::new(),
-                runs: Fact::Unknown(Why::NotAsked),
+                backup_runs: Fact::Unknown(Why::NotRequested),
             };
         }
         let of_group = |group| async move {
@@ -320,13 +329,13 @@ impl OperatorBackups {
                 tokio::join!(kind(BackupKind::Logical), kind(BackupKind::Physical));
             (group, [logical, physical])
         };
-        let (listed, runs) = tokio::join!(
+        let (listed, backup_runs) = tokio::join!(
             join_all(groups.into_iter().map(of_group)),
             unknown_on_timeout(limit, list_backup_runs(api, scope))
         );
         Self {
             backups_by_group: listed.into_iter().collect(),
-            runs,
+            backup_runs,
         }
     }
 
@@ -358,12 +367,12 @@ impl OperatorBackups {
         if self.backups_by_group.contains_key(&group) {
             Fact::Known(cluster_backups)
         } else {
-            Fact::Unknown(Why::NotAsked)
+            Fact::Unknown(Why::NotRequested)
         }
     }
 
     fn runs_of_backup(&self, namespace: &str, backup: &OperatorBackup) -> Fact<Vec<BackupRun>> {
-        match &self.runs {
+        match &self.backup_runs {
             Fact::Known(found) => {
                 let in_namespace = found
                     .get(namespace)

@@ -15,7 +15,8 @@ use crate::model::snapshot::Snapshot;
 use super::options::ObserveOptions;
 use super::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
 
-/// The limit for the output of one check, which has a few kilobytes.
+/// The size limit for the output of the probe script in one pod. The output is normally a few
+/// kilobytes.
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
 
 pub(super) fn is_owned_by(set: &StatefulSet, pod: &OwnedPod) -> bool {
@@ -51,7 +52,7 @@ pub(super) async fn observe_members(
         return Vec::new();
     }
 
-    let layout = &snapshot.objects.stateful_set.layout;
+    let layout = &snapshot.objects.stateful_set.pod_layout;
     let script = probe::probe_script_with_password(
         layout,
         ProbeMode::Once,
@@ -61,7 +62,7 @@ pub(super) async fn observe_members(
     let checks = snapshot
         .members
         .iter()
-        .filter(|(_, member)| member.server == Fact::Unknown(Why::NotAsked))
+        .filter(|(_, member)| member.server == Fact::Unknown(Why::NotRequested))
         .map(|(ordinal, member)| {
             let pod = PodRef {
                 namespace: snapshot.target.namespace.clone(),
@@ -124,7 +125,7 @@ pub(super) fn apply_samples(snapshot: &mut Snapshot, samples: Vec<(Ordinal, PodS
     for (ordinal, sample) in samples {
         if let Some(member) = snapshot.members.get_mut(&ordinal) {
             member.server = sample.server;
-            member.files = sample.files;
+            member.data_dir = sample.files;
         }
     }
 }

@@ -36,10 +36,10 @@ use crate::model::manager::ClusterManager;
 use crate::model::names::Target;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
-use crate::model::topology::needs_recorded_primary;
-use crate::model::uncreated_cluster::UncreatedCluster;
+use crate::model::topology::needs_journal_to_find_primary;
+use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 
-pub use binary_logs::{add_all_binlog_starts, add_binlog_starts};
+pub use binary_logs::{add_binlog_starts, add_binlog_starts_including_galera};
 pub use bootstrap_node::add_bootstrap_node;
 pub use claim_nodes::{add_claim_nodes, add_claim_nodes_if_unschedulable};
 pub use datadirs::{
@@ -56,13 +56,13 @@ use members::{apply_samples, member_node_names, observe_members, owned_pods};
 
 /// The ordinals whose pods are requested in advance, while the StatefulSet's size is still unknown.
 /// This covers nearly every cluster.
-const LIKELY_ORDINALS: std::ops::Range<u32> = 0..9;
+const PREFETCHED_POD_ORDINALS: std::ops::Range<u32> = 0..9;
 
 /// What a cluster's name refers to: a cluster, or a `MariaDB` object that has no StatefulSet.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ObservedTarget {
     Cluster(Box<Snapshot>),
-    WithoutStatefulSet(Box<UncreatedCluster>),
+    WithoutStatefulSet(Box<ClusterWithoutStatefulSet>),
 }
 
 /// Observes the cluster that the user named, in the current namespace.
@@ -110,7 +110,7 @@ pub async fn observe_named_target(
 
     if let ObservedTarget::Cluster(snapshot) = &mut found {
         journals.add_to_snapshot(snapshot);
-        snapshot.objects.scheduled_backup = scheduled;
+        snapshot.objects.last_scheduled_backup = scheduled;
         Box::pin(add_claim_nodes_if_unschedulable(
             api,
             snapshot,
@@ -140,7 +140,7 @@ pub fn ensure_kind_matches(name: &TargetName, snapshot: &Snapshot) -> Result<(),
                 "no MariaDB {name} is seen in namespace {namespace}, only a StatefulSet of that name"
             );
             Err(Failure::new(FailureKind::NotFound, message)
-                .hint(format!("name the StatefulSet instead: sts/{name}")))
+                .with_hint(format!("name the StatefulSet instead: sts/{name}")))
         }
         _ => Ok(()),
     }
@@ -157,7 +157,7 @@ pub async fn observe_cluster(
     observe_options: ObserveOptions,
 ) -> Result<Snapshot, Failure> {
     let mut snapshot = observe_without_journal(api, target, observe_options).await?;
-    if needs_recorded_primary(&snapshot) {
+    if needs_journal_to_find_primary(&snapshot) {
         let scope = NamespaceScope::Namespace(&target.namespace);
         let journals = Box::pin(ListedJournals::list(
             api,
@@ -165,7 +165,7 @@ pub async fn observe_cluster(
             observe_options.pod_timeout,
         ))
         .await;
-        snapshot.objects.recorded_primary = journals.recorded_primary(&snapshot);
+        snapshot.objects.last_promoted_member = journals.recorded_primary(&snapshot);
     }
     Ok(snapshot)
 }
@@ -183,7 +183,8 @@ async fn observe_without_journal(
     }
 }
 
-/// Like [`observe_cluster`], but always reads the journal, too.
+/// Observes one cluster and reads its journal. Unlike [`observe_cluster`], it always reads the
+/// journal.
 pub async fn observe_with_journal(
     api: &Api,
     target: &Target,
@@ -216,7 +217,7 @@ async fn observe_target(
     let manager_lookup = manager::MariaDbObjectRequest::spawn(api, &target.namespace, &target.name);
     let likely_pods = PodFilter::Ordinals {
         set: &target.name,
-        ordinals: LIKELY_ORDINALS,
+        ordinals: PREFETCHED_POD_ORDINALS,
     };
 
     let required = try_join(
@@ -244,7 +245,7 @@ async fn observe_target(
     let mut pods = owned_pods(&set, listed.into_values().flatten());
     if set
         .desired_ordinals()
-        .any(|ordinal| !LIKELY_ORDINALS.contains(&ordinal.0))
+        .any(|ordinal| !PREFETCHED_POD_ORDINALS.contains(&ordinal.0))
     {
         let wanted = PodFilter::Ordinals {
             set: &target.name,
@@ -284,7 +285,7 @@ async fn observe_target(
     snapshot.objects.nodes = nodes;
     snapshot.objects.manager = manager;
 
-    let layout = &mut snapshot.objects.stateful_set.layout;
+    let layout = &mut snapshot.objects.stateful_set.pod_layout;
     if layout.pinned_node.is_none()
         && layout
             .mounts

@@ -8,7 +8,7 @@ use tokio::task::JoinHandle;
 use crate::model::fact::{Fact, Why};
 use crate::process::Clock;
 
-/// What a check of a cluster includes, and its time limit.
+/// The options for observing a cluster: whether its pods are queried, and the time limit.
 #[derive(Clone, Copy, Debug)]
 pub struct ObserveOptions {
     /// Whether to run commands in the pods, instead of only reading the objects of the API server.

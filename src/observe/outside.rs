@@ -25,10 +25,10 @@ pub async fn observe_members_outside_stateful_set(
     observe_options: ObserveOptions,
 ) -> Result<MembersOutsideStatefulSet, Failure> {
     let neighbours = Box::pin(list_namespace_objects(api, home)).await?;
-    let links = neighbours.find_cluster_links(home);
+    let links = neighbours.find_cluster_peers(home);
 
     let targets: Vec<&Target> = links
-        .stateful_sets
+        .hosts_by_stateful_set
         .keys()
         .chain(&links.presumed_stateful_sets)
         .collect();
@@ -54,7 +54,7 @@ pub async fn observe_members_outside_stateful_set(
                     snapshot,
                     is_membership_presumed: links.presumed_stateful_sets.contains(target),
                     is_in_cluster_address: links
-                        .stateful_sets
+                        .hosts_by_stateful_set
                         .get(target)
                         .is_some_and(|hosts| !hosts.is_empty()),
                 });
@@ -62,7 +62,7 @@ pub async fn observe_members_outside_stateful_set(
             Ok(_) => {}
             Err(_) => {
                 let hosts = links
-                    .stateful_sets
+                    .hosts_by_stateful_set
                     .get(target)
                     .filter(|hosts| !hosts.is_empty());
                 let by_name = || BTreeSet::from([format!("statefulset/{}", target.name)]);

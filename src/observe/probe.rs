@@ -23,7 +23,7 @@ use crate::model::state_file_error::StateFileError;
 /// The marker that starts each section of the probe script's output, and each SQL result set in it.
 pub const SECTION_MARK: &str = "@@kubectl-mariadb@@";
 
-/// The last line of a sample.
+/// The line that ends each sample in the probe script's output.
 pub const SAMPLE_END_LINE: &str = "@@kubectl-mariadb@@ end";
 
 /// The line that the script prints in place of the server process if that has died.
@@ -89,7 +89,7 @@ fn build_probe_script(mounts: &[&str], mode: ProbeMode, password: Option<&str>) 
             "view_sql",
             &server::cluster_members_statements(SECTION_MARK),
         ),
-        ("end_sql", &server::closing_statements(SECTION_MARK)),
+        ("end_sql", &server::closing_probe_statements(SECTION_MARK)),
         // Not every second: a directory may contain very many files.
         (
             "measures",
@@ -116,7 +116,8 @@ fn build_probe_script(mounts: &[&str], mode: ProbeMode, password: Option<&str>) 
     text
 }
 
-/// The results of one check of one pod.
+/// What one run of the probe script found in a pod: the state of its server and of its data
+/// directory.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PodSample {
     pub server: Fact<Server>,
@@ -147,11 +148,14 @@ pub fn parse_sample(output: &[u8], requested_at: Timestamp) -> PodSample {
 
     let files = parse_disk(&sections, requested_at);
     // The image starts such a server to create the database, and then the real one.
-    let starting = || Why::NoSql {
+    let starting = || Why::SqlUnavailable {
         obstacle: SqlObstacle::Starting,
         message: "its database is being prepared".to_owned(),
     };
-    let server = if files.as_ref().is_ok_and(|disk| disk.is_init_server) {
+    let server = if files
+        .as_ref()
+        .is_ok_and(|disk| disk.is_temporary_init_server)
+    {
         Err(starting())
     } else if matches!(
         files,
@@ -236,7 +240,7 @@ impl<'a> ProbeSections<'a> {
             .collect()
     }
 
-    /// Whether the client returned all result sets.
+    /// Whether the `mariadb` client in the probe script returned all result sets.
     fn has_sql_results(&self) -> bool {
         sql::parse_result_sets(SECTION_MARK, &self.text("sql")).contains_key("end")
     }
@@ -287,13 +291,13 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
     Ok(DataDirState {
         checked_at: requested_at,
         datadir: datadir.clone(),
-        is_initialised: condition == "initialised",
+        has_mysql_schema: condition == "initialised",
         is_empty: condition == "empty",
         grastate: parse_state_file(sections, "grastate.dat", datadir, Grastate::parse)?,
         gvwstate: parse_state_file(sections, "gvwstate.dat", datadir, Gvwstate::parse)?,
-        transfer_markers: sections.nonempty_lines("markers"),
+        sst_marker_files: sections.nonempty_lines("markers"),
         sst_process: parse_state_transfer(&sections.text("transfer")),
-        upgrade_info: upgrade_info_file.map(|name| {
+        upgrade_info_file_text: upgrade_info_file.map(|name| {
             sections
                 .text(name)
                 .trim_matches(['\0', '\n', ' '])
@@ -302,7 +306,7 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
         binlog_states: parse_binlog_states(&sections.nonempty_lines("logged")),
         has_innodb_binlog: sections.text("innodb-log").trim() == "yes",
         has_replication_source: sections.text("follows").trim() == "yes",
-        space: parse_df_output(&sections.text("space"))?,
+        disk_space: parse_df_output(&sections.text("space"))?,
         data_bytes: sections
             .text("size")
             .split_whitespace()
@@ -312,11 +316,11 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
         mount_path: sections.nonempty_lines("mount").pop(),
         process: parse_server_process(&sections.text("process"))?,
         has_server_exited: has_process_flag(SERVER_DIED_LINE),
-        is_init_server: has_process_flag("preparing"),
+        is_temporary_init_server: has_process_flag("preparing"),
         is_killed_on_pod_stop: has_process_flag("deaf"),
-        has_yet_to_open_databases: has_process_flag("unopened"),
+        is_waiting_to_open_databases: has_process_flag("unopened"),
         starts_read_only: parse_read_only(sections.text("read-only").trim()),
-        bootstrap_switches: sections.nonempty_lines("switches"),
+        bootstrap_settings: sections.nonempty_lines("switches"),
         certificate: certificate::parse_certificate(&sections.text("certificate")),
     })
 }
@@ -378,10 +382,10 @@ fn parse_state_transfer(text: &str) -> Option<SstProcess> {
     let kib: Option<Vec<u64>> = lines
         .map(|line| line.split_whitespace().next()?.parse().ok())
         .collect();
-    let bytes = kib
+    let data_size_bytes = kib
         .filter(|kib| !kib.is_empty())
         .map(|kib| kib.iter().sum::<u64>() * 1024);
-    let peer = words
+    let joiner_host = words
         .next()
         .map(host_of_address)
         .filter(|host| side == TransferSide::Donor && !host.is_empty())
@@ -391,8 +395,8 @@ fn parse_state_transfer(text: &str) -> Option<SstProcess> {
         side,
         method,
         elapsed_seconds,
-        peer,
-        bytes,
+        joiner_host,
+        data_size_bytes,
     })
 }
 
@@ -445,9 +449,9 @@ fn parse_df_output(text: &str) -> Result<DiskSpace, Why> {
             .map_err(|_| problem())
     };
     Ok(DiskSpace {
-        total: bytes(total)?,
-        used: bytes(used)?,
-        available: bytes(available)?,
+        total_bytes: bytes(total)?,
+        used_bytes: bytes(used)?,
+        available_bytes: bytes(available)?,
     })
 }
 
@@ -476,12 +480,13 @@ fn parse_server_process(text: &str) -> Result<ServerProcess, Why> {
 
     Ok(ServerProcess::Running {
         pid: pid.parse().map_err(|_| problem())?,
-        state: state.chars().next().ok_or_else(problem)?,
+        proc_stat_state: state.chars().next().ok_or_else(problem)?,
         listening_ports,
     })
 }
 
-/// The result sets of the client, or why there are none.
+/// Returns the SQL result sets in the probe script's output by name, or the reason why there are
+/// none.
 fn sql_result_sets(
     sections: &ProbeSections<'_>,
 ) -> Result<BTreeMap<String, Vec<sql::NamedRow>>, Why> {
@@ -506,7 +511,7 @@ fn sql_result_sets(
         .collect();
 
     Err(match sql::client_failure_reason(exit, &errors) {
-        Why::NoSql {
+        Why::SqlUnavailable {
             obstacle: SqlObstacle::WrongPassword,
             ..
         } if sections.arguments("sql-end") == "given" => {
@@ -515,7 +520,7 @@ fn sql_result_sets(
                 .find(|line| line.starts_with("ERROR "))
                 .unwrap_or_default();
             let message = format!("the server refuses the password that you gave ({line})");
-            Why::NoSql {
+            Why::SqlUnavailable {
                 obstacle: SqlObstacle::WrongPassword,
                 message,
             }

@@ -17,7 +17,7 @@ pub async fn list_restores(
     let target = &snapshot.target;
     let restores = match read_all_objects(
         api,
-        ResourceKind::Restores(operator.group),
+        ResourceKind::Restores(operator.api_group),
         &target.namespace,
     )
     .await

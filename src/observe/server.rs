@@ -103,16 +103,16 @@ pub fn cluster_members_statements(mark: &str) -> String {
 }
 
 /// Builds the statements that end a query of a server's state. They print an end marker, which
-/// proves that all earlier statements succeeded. `SHOW SLAVE HOSTS` comes after the marker, because
-/// it fails for accounts without the privilege.
+/// proves that all earlier statements succeeded, because the client stops at the first error. `SHOW
+/// SLAVE HOSTS` comes after the marker, because it fails for accounts without the privilege.
 #[must_use]
-pub fn closing_statements(mark: &str) -> String {
+pub fn closing_probe_statements(mark: &str) -> String {
     format!(
         "SELECT 'end' AS `{mark}`;\nSELECT 'end' AS sentinel;\nSELECT 'hosts' AS `{mark}`;\nSHOW SLAVE HOSTS;"
     )
 }
 
-/// Why the result sets of a check cannot be parsed.
+/// Why the SQL result sets that describe a server's state cannot be parsed.
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidServerReport {
     #[error("the server did not report its {0}")]
@@ -135,16 +135,16 @@ pub enum InvalidServerReport {
     #[error("the server returned no result for SHOW ALL SLAVES STATUS")]
     NoReplicaStatus,
     #[error(transparent)]
-    ReplicaStatus(#[from] InvalidReplicaStatus),
+    InvalidReplicaStatus(#[from] InvalidReplicaStatus),
     #[error(transparent)]
-    WsrepStatus(#[from] wsrep::InvalidWsrepStatus),
+    InvalidWsrepStatus(#[from] wsrep::InvalidWsrepStatus),
     #[error("a row of mysql.wsrep_cluster_members has no {0}")]
     MissingViewColumn(&'static str),
     #[error("{0} in mysql.wsrep_cluster_members is no UUID")]
     InvalidViewUuid(&'static str),
 }
 
-/// Parses the result sets of a check.
+/// Parses a server's state from the result sets of the probe script's SQL statements.
 pub fn parse_server(
     sets: &BTreeMap<String, Vec<NamedRow>>,
     requested_at: Timestamp,
@@ -158,25 +158,25 @@ pub fn parse_server(
     Ok(Server {
         queried_at: requested_at,
         version: variables.parse("version")?,
-        uptime: Duration::from_secs(status.number("uptime")?),
-        server_id: variables.number("server_id")?,
-        hostname: variables.required("hostname")?.to_owned(),
+        uptime: Duration::from_secs(status.required_number("uptime")?),
+        server_id: variables.required_number("server_id")?,
+        hostname: variables.required_value("hostname")?.to_owned(),
         read_only: variables.is_enabled("read_only")?,
         binlog: Binlog {
             is_enabled: variables.is_enabled("log_bin")?,
             logs_replica_updates: variables.is_enabled("log_slave_updates")?,
             basename: variables
-                .required("log_bin_basename")
+                .required_value("log_bin_basename")
                 .ok()
                 .filter(|name| !name.is_empty())
                 .map(str::to_owned),
             is_in_innodb: variables
-                .optional("binlog_storage_engine")
+                .optional_value("binlog_storage_engine")
                 .is_some_and(|engine| engine.eq_ignore_ascii_case("innodb")),
             start: None,
         },
-        gtid: GtidVariables {
-            domain: variables.number("gtid_domain_id")?,
+        gtid_variables: GtidVariables {
+            domain: variables.required_number("gtid_domain_id")?,
             is_strict_mode: variables.is_enabled("gtid_strict_mode")?,
             binlog_pos: variables.parse("gtid_binlog_pos")?,
             slave_pos: variables.parse("gtid_slave_pos")?,
@@ -188,7 +188,7 @@ pub fn parse_server(
             .iter()
             .map(ReplicationChannel::from_row)
             .collect::<Result<_, _>>()?,
-        replicas_connected: status.number("slaves_connected")?,
+        connected_replica_count: status.required_number("slaves_connected")?,
         replica_hosts: sets
             .get("hosts")
             .into_iter()
@@ -197,27 +197,27 @@ pub fn parse_server(
             .collect(),
         error_skipping_settings: error_skipping_settings(&variables, channels),
         semi_sync_timeout_ms: variables
-            .optional("rpl_semi_sync_master_timeout")
+            .optional_value("rpl_semi_sync_master_timeout")
             .and_then(|value| value.parse().ok()),
         semi_sync: SemiSync {
             is_enabled_as_primary: variables
-                .optional("rpl_semi_sync_master_enabled")
+                .optional_value("rpl_semi_sync_master_enabled")
                 .is_some_and(is_on),
             is_enabled_as_replica: variables
-                .optional("rpl_semi_sync_slave_enabled")
+                .optional_value("rpl_semi_sync_slave_enabled")
                 .is_some_and(is_on),
-            waits_after_sync: variables.optional("rpl_semi_sync_master_wait_point")
+            is_wait_point_after_sync: variables.optional_value("rpl_semi_sync_master_wait_point")
                 == Some("AFTER_SYNC"),
         },
-        flush_log_at_commit: variables.number("innodb_flush_log_at_trx_commit")?,
+        flush_log_at_commit: variables.required_number("innodb_flush_log_at_trx_commit")?,
         connections: ConnectionCounts {
-            current: status.number("threads_connected")?,
-            limit: variables.number("max_connections")?,
+            connected: status.required_number("threads_connected")?,
+            limit: variables.required_number("max_connections")?,
         },
         folders: parse_folders(&variables),
-        access: parse_client_access_settings(&variables)?,
+        client_access: parse_client_access_settings(&variables)?,
         has_case_insensitive_names: variables
-            .optional("lower_case_table_names")
+            .optional_value("lower_case_table_names")
             .is_some_and(|value| value != "0"),
     })
 }
@@ -225,16 +225,16 @@ pub fn parse_server(
 fn parse_client_access_settings(
     variables: &ServerValues,
 ) -> Result<ClientAccessSettings, InvalidServerReport> {
-    let is_on = |name: &str| variables.optional(name).is_some_and(is_on);
+    let is_on = |name: &str| variables.optional_value(name).is_some_and(is_on);
     Ok(ClientAccessSettings {
         skip_networking: is_on("skip_networking"),
         require_secure_transport: is_on("require_secure_transport"),
         bind_address: variables
-            .optional("bind_address")
+            .optional_value("bind_address")
             .filter(|address| *address != "null")
             .map(str::to_owned),
-        innodb_force_recovery: match variables.optional("innodb_force_recovery") {
-            Some(_) => variables.number("innodb_force_recovery")?,
+        innodb_force_recovery: match variables.optional_value("innodb_force_recovery") {
+            Some(_) => variables.required_number("innodb_force_recovery")?,
             None => 0,
         },
         innodb_read_only: is_on("innodb_read_only"),
@@ -253,9 +253,9 @@ fn parse_folders(variables: &ServerValues) -> BTreeMap<FolderContents, String> {
         (FolderContents::UndoLogs, "innodb_undo_directory"),
         (FolderContents::AriaLogs, "aria_log_dir_path"),
     ];
-    let folder = |(contents, name)| Some((contents, variables.optional(name)?.to_owned()));
+    let folder = |(contents, name)| Some((contents, variables.optional_value(name)?.to_owned()));
     let logs = variables
-        .optional("log_bin_basename")
+        .optional_value("log_bin_basename")
         .and_then(|path| path.rsplit_once('/'))
         .map(|(folder, _)| folder);
     let logs = logs.map(|folder| (FolderContents::BinaryLogs, folder.to_owned()));
@@ -282,7 +282,7 @@ fn error_skipping_settings(variables: &ServerValues, channels: &[NamedRow]) -> V
         .into_iter()
         .filter_map(|(name, usual)| {
             let value = variables
-                .optional(name)
+                .optional_value(name)
                 .filter(|value| !value.is_empty() && !value.eq_ignore_ascii_case(usual))?;
             // For ALL, the server returns a list of all errors that it knows.
             let errors = value.split(',').count();
@@ -309,22 +309,24 @@ fn parse_galera(
     sets: &BTreeMap<String, Vec<NamedRow>>,
 ) -> Result<Option<GaleraState>, InvalidServerReport> {
     // Builds without Galera have no wsrep variables.
-    let provider = variables.optional("wsrep_provider").unwrap_or("none");
+    let provider = variables.optional_value("wsrep_provider").unwrap_or("none");
     if provider.is_empty() || provider == "none" || !variables.is_enabled("wsrep_on")? {
         return Ok(None);
     }
 
     Ok(Some(GaleraState {
         status: wsrep::WsrepStatus::from_variables(&status.0)?,
-        view: sets.get("view").map_or(Ok(Vec::new()), |rows| {
+        last_primary_view_members: sets.get("view").map_or(Ok(Vec::new()), |rows| {
             rows.iter().map(parse_view_member).collect()
         })?,
-        cluster_name: variables.required("wsrep_cluster_name")?.to_owned(),
-        node_name: variables.required("wsrep_node_name")?.to_owned(),
-        options: wsrep::parse_provider_options(variables.required("wsrep_provider_options")?),
+        cluster_name: variables.required_value("wsrep_cluster_name")?.to_owned(),
+        node_name: variables.required_value("wsrep_node_name")?.to_owned(),
+        provider_options: wsrep::parse_provider_options(
+            variables.required_value("wsrep_provider_options")?,
+        ),
         desync: variables.is_enabled("wsrep_desync")?,
-        sst_method: variables.required("wsrep_sst_method")?.to_owned(),
-        provider: Some(provider.to_owned()),
+        sst_method: variables.required_value("wsrep_sst_method")?.to_owned(),
+        provider_path: Some(provider.to_owned()),
     }))
 }
 
@@ -369,17 +371,17 @@ impl ServerValues {
         Ok(Self(values.into_iter().map(text).collect()))
     }
 
-    fn optional(&self, name: &str) -> Option<&str> {
+    fn optional_value(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }
 
-    fn required(&self, name: &str) -> Result<&str, InvalidServerReport> {
-        self.optional(name)
+    fn required_value(&self, name: &str) -> Result<&str, InvalidServerReport> {
+        self.optional_value(name)
             .ok_or_else(|| InvalidServerReport::MissingValue(name.to_owned()))
     }
 
-    fn number<T: std::str::FromStr>(&self, name: &str) -> Result<T, InvalidServerReport> {
-        let text = self.required(name)?;
+    fn required_number<T: std::str::FromStr>(&self, name: &str) -> Result<T, InvalidServerReport> {
+        let text = self.required_value(name)?;
         text.parse().map_err(|_| InvalidServerReport::NotANumber {
             name: name.to_owned(),
             text: text.to_owned(),
@@ -390,7 +392,7 @@ impl ServerValues {
         &self,
         name: &str,
     ) -> Result<T, InvalidServerReport> {
-        let text = self.required(name)?;
+        let text = self.required_value(name)?;
         text.parse()
             .map_err(|error| InvalidServerReport::UnreadableValue {
                 name: name.to_owned(),
@@ -400,7 +402,7 @@ impl ServerValues {
     }
 
     fn is_enabled(&self, name: &str) -> Result<bool, InvalidServerReport> {
-        self.required(name).map(is_on)
+        self.required_value(name).map(is_on)
     }
 }
 

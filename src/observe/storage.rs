@@ -6,7 +6,9 @@ use serde_json::Value;
 
 use crate::api::Api;
 use crate::api::objects::get_stateful_set_json;
-use crate::api::volumes::{get_reclaim_policies, get_storage_class, list_mounts, list_volumes};
+use crate::api::volumes::{
+    get_reclaim_policies, get_storage_class, list_pods_by_mounted_pvc, list_pvc_details,
+};
 use crate::failure::Failure;
 use crate::model::snapshot::Snapshot;
 use crate::model::volumes::PvcDetails;
@@ -21,9 +23,11 @@ pub async fn add_storage_for_deletion(
     observe_options: ObserveOptions,
 ) {
     let namespace = &snapshot.target.namespace;
-    (snapshot.storage.volumes, snapshot.storage.mounts) =
-        tokio::join!(list_volumes(api, namespace), list_mounts(api, namespace));
-    let bound = claims_of_set(snapshot, false)
+    (snapshot.storage.pvcs, snapshot.storage.pods_by_pvc) = tokio::join!(
+        list_pvc_details(api, namespace),
+        list_pods_by_mounted_pvc(api, namespace)
+    );
+    let bound = stateful_set_pvcs(snapshot, false)
         .filter_map(|claim| claim.volume_name.as_deref())
         .collect();
     snapshot.storage.reclaim_policies = unknown_on_timeout(
@@ -36,8 +40,8 @@ pub async fn add_storage_for_deletion(
 /// Adds the PVCs, the StorageClasses of those in use, and the sizes in the claim templates. Fails
 /// if the StatefulSet cannot be read.
 pub async fn add_storage_for_expansion(api: &Api, snapshot: &mut Snapshot) -> Result<(), Failure> {
-    snapshot.storage.volumes = list_volumes(api, &snapshot.target.namespace).await;
-    let classes: BTreeSet<String> = claims_of_set(snapshot, true)
+    snapshot.storage.pvcs = list_pvc_details(api, &snapshot.target.namespace).await;
+    let classes: BTreeSet<String> = stateful_set_pvcs(snapshot, true)
         .filter_map(|claim| claim.storage_class.clone())
         .collect();
     for name in classes {
@@ -53,7 +57,7 @@ pub async fn add_storage_for_expansion(api: &Api, snapshot: &mut Snapshot) -> Re
             size.to_owned(),
         ))
     };
-    snapshot.storage.template_sizes = set["spec"]["volumeClaimTemplates"]
+    snapshot.storage.claim_template_sizes = set["spec"]["volumeClaimTemplates"]
         .as_array()
         .into_iter()
         .flatten()
@@ -62,9 +66,9 @@ pub async fn add_storage_for_expansion(api: &Api, snapshot: &mut Snapshot) -> Re
     Ok(())
 }
 
-fn claims_of_set(snapshot: &Snapshot, in_range: bool) -> impl Iterator<Item = &PvcDetails> {
+fn stateful_set_pvcs(snapshot: &Snapshot, in_range: bool) -> impl Iterator<Item = &PvcDetails> {
     let set = &snapshot.objects.stateful_set;
-    let claims = snapshot.storage.volumes.known().into_iter().flatten();
+    let claims = snapshot.storage.pvcs.as_result().into_iter().flatten();
     claims.filter(move |claim| {
         set.ordinal_of_claim(&claim.name)
             .is_some_and(|ordinal| set.includes_ordinal(ordinal) == in_range)

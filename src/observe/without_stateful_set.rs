@@ -4,13 +4,13 @@ use futures::future::join_all;
 
 use super::jobs;
 use super::options::{ObserveOptions, unknown_on_timeout};
-use crate::api::objects::{NamespaceScope, get_operator_view};
+use crate::api::objects::{NamespaceScope, get_mariadb_object};
 use crate::api::{Api, deployments};
 use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Fact;
 use crate::model::names::Target;
 use crate::model::operator::{MariaDbObject, OperatorApiGroup};
-use crate::model::uncreated_cluster::UncreatedCluster;
+use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 
 /// Looks for a `MariaDB` object with the name of `target`, after no StatefulSet of that name was
 /// found. `current_view` is the result of that search in the operator's current API group. Returns
@@ -21,7 +21,7 @@ pub async fn find_mariadb_object(
     current_view: Fact<Option<MariaDbObject>>,
     not_found: Failure,
     observe_options: ObserveOptions,
-) -> Result<UncreatedCluster, Failure> {
+) -> Result<ClusterWithoutStatefulSet, Failure> {
     let why = match current_view {
         Fact::Known(Some(view)) => return Ok(with_failing_jobs(api, view, observe_options).await),
         Fact::Known(None) => None,
@@ -35,13 +35,13 @@ pub async fn find_mariadb_object(
     let older = older.map(|group| {
         unknown_on_timeout(
             observe_options.pod_timeout,
-            get_operator_view(api, group, &target.namespace, &target.name),
+            get_mariadb_object(api, group, &target.namespace, &target.name),
         )
     });
     let mut found = join_all(older)
         .await
         .into_iter()
-        .filter_map(|found| found.known().ok()?.clone());
+        .filter_map(|found| found.as_result().ok()?.clone());
 
     match (found.next(), why) {
         (Some(view), _) => Ok(with_failing_jobs(api, view, observe_options).await),
@@ -68,25 +68,31 @@ pub async fn find_mariadb_object(
     }
 }
 
-/// Combines the object with the Jobs that fail to create its StatefulSet.
+/// Builds the description of a `MariaDB` object that has no StatefulSet, including the object's
+/// failing Jobs.
 async fn with_failing_jobs(
     api: &Api,
-    view: MariaDbObject,
+    mariadb_object: MariaDbObject,
     observe_options: ObserveOptions,
-) -> UncreatedCluster {
-    let taken_at = observe_options.clock.now();
-    let failed_jobs =
-        jobs::find_failing_jobs(api, &view, taken_at, observe_options.pod_timeout).await;
-    UncreatedCluster {
-        taken_at,
-        view,
-        failed_jobs,
+) -> ClusterWithoutStatefulSet {
+    let observed_at = observe_options.clock.now();
+    let failing_job_containers = jobs::find_failing_jobs(
+        api,
+        &mariadb_object,
+        observed_at,
+        observe_options.pod_timeout,
+    )
+    .await;
+    ClusterWithoutStatefulSet {
+        observed_at,
+        mariadb_object,
+        failing_job_containers,
     }
 }
 
 /// The failure of a command that requires a StatefulSet, for a `MariaDB` object that has none.
-pub fn missing_stateful_set_failure(unmade: &UncreatedCluster) -> Failure {
-    let view = &unmade.view;
+pub fn missing_stateful_set_failure(unmade: &ClusterWithoutStatefulSet) -> Failure {
+    let view = &unmade.mariadb_object;
     let message = format!(
         "MariaDB {} in namespace {} has no StatefulSet: {}",
         view.name,
@@ -96,8 +102,8 @@ pub fn missing_stateful_set_failure(unmade: &UncreatedCluster) -> Failure {
     let describe = format!(
         "kubectl -n {} describe mariadbs.{} {}",
         view.namespace,
-        view.group.name(),
+        view.api_group.name(),
         view.name
     );
-    Failure::new(FailureKind::NotFound, message).hint(describe)
+    Failure::new(FailureKind::NotFound, message).with_hint(describe)
 }

@@ -25,14 +25,16 @@ use crate::model::transfer::ByteSize;
 pub struct StoredBackup {
     /// The location of the backup: a local path, `pvc/NAME/FILE`, `s3://BUCKET/KEY` or
     /// `volumesnapshot/NAME`.
-    pub file: String,
+    #[serde(rename = "file")]
+    pub location: String,
     /// How the backup was made. `logical`: an SQL dump. `physical`: the files of a running server.
     /// `snapshot`: a snapshot of its volume. `offline`: the files of a stopped server.
     pub method: &'static str,
     /// The namespace of the cluster. If another program made the backup, this field, `name`, `pod`
     /// and `serverVersion` are `null`.
     pub namespace: Option<String>,
-    pub name: Option<String>,
+    #[serde(rename = "name")]
+    pub cluster_name: Option<String>,
     /// The pod whose server was backed up.
     pub pod: Option<String>,
     pub server_version: Option<String>,
@@ -41,7 +43,8 @@ pub struct StoredBackup {
     #[serde(rename = "ended")]
     pub finished_at: String,
     /// The point in time of the data in the backup.
-    pub as_of: String,
+    #[serde(rename = "asOf")]
+    pub data_as_of: String,
     /// The GTID position of the data in the backup. `null` if the server had none.
     pub gtid: Option<String>,
     /// For a backup of a Galera member: its position as `UUID:SEQNO`. The backup contains at least
@@ -51,22 +54,23 @@ pub struct StoredBackup {
     /// The databases in the backup. Empty for a backup whose databases are only known once a server
     /// has started on it.
     pub databases: Vec<Database>,
-    /// The program that compressed the backup. `null` if the backup is not compressed. Also `null`
-    /// for a snapshot or a file of another program; `sha256` is then `null` too.
+    /// The program that compressed the backup. It is `null` for an uncompressed backup, a snapshot,
+    /// or a file of another program. For the last two, `sha256` is `null` too.
     pub compression: Option<&'static str>,
     /// The size of the backup. `null` if the storage does not report the size of this snapshot.
     pub size_bytes: Option<u64>,
     pub sha256: Option<String>,
     /// How long `backup verify --level prepare` took.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub prepared_seconds: Option<u64>,
+    #[serde(rename = "preparedSeconds")]
+    pub prepare_duration_seconds: Option<u64>,
     /// The users (`app@%`) and roles of a logical backup.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub accounts: Vec<String>,
     /// What the backup does not contain, and why.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "leftOut")]
-    pub omitted: Vec<String>,
+    pub omissions: Vec<String>,
     /// The result of `backup verify --level start`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "restored")]
@@ -80,11 +84,14 @@ pub struct StoredBackup {
 #[cfg_attr(test, schemars(rename = "Restored"))]
 pub struct TestRestoreResult {
     /// How long it took to restore the backup on the temporary server.
-    pub seconds: u64,
+    #[serde(rename = "seconds")]
+    pub duration_seconds: u64,
     /// How many tables were read, including the system tables. None was damaged.
-    pub tables: u64,
+    #[serde(rename = "tables")]
+    pub table_count: u64,
     /// The number of rows in the users' InnoDB, Aria and MyISAM tables.
-    pub rows: String,
+    #[serde(rename = "rows")]
+    pub row_count: String,
     /// The Galera or GTID position in the restored files. `null` if they contain none.
     pub position: Option<String>,
 }
@@ -99,7 +106,7 @@ impl StoredBackup {
         Some(format!(
             "{}/{}",
             self.namespace.as_ref()?,
-            self.name.as_ref()?
+            self.cluster_name.as_ref()?
         ))
     }
 
@@ -107,16 +114,16 @@ impl StoredBackup {
     pub fn new(place: &BackupLocation, backup: &BackupDescription) -> Self {
         let origin = backup.origin.as_ref();
         Self {
-            file: place.to_string(),
+            location: place.to_string(),
             method: backup.method.name(),
-            as_of: backup.as_of().to_string(),
+            data_as_of: backup.as_of().to_string(),
             test_restore: None,
-            prepared_seconds: None,
+            prepare_duration_seconds: None,
             galera_position: backup.galera_position.map(|position| position.to_string()),
             accounts: backup.accounts.clone(),
-            omitted: backup.omissions.clone(),
+            omissions: backup.omissions.clone(),
             namespace: origin.map(|origin| origin.namespace.clone()),
-            name: origin.map(|origin| origin.name.clone()),
+            cluster_name: origin.map(|origin| origin.name.clone()),
             pod: origin.map(|origin| origin.pod.clone()),
             server_version: origin.map(|origin| origin.server_version.clone()),
             started_at: backup.started_at.to_string(),
@@ -135,11 +142,11 @@ impl Printer {
     /// stdout, the description goes to stderr.
     pub fn show_new_backup(&mut self, place: &BackupLocation, backup: &BackupDescription) -> Exit {
         let mut shown = StoredBackup::new(place, backup);
-        if !place.is_stream() {
+        if !place.is_stdin_or_stdout() {
             return self.print_result(&shown);
         }
 
-        "the output".clone_into(&mut shown.file);
+        "the output".clone_into(&mut shown.location);
         self.print_to_stderr(|out| shown.render(false, out));
         Exit::Ok
     }
@@ -153,14 +160,17 @@ impl Printer {
 pub struct OperatorBackupReport {
     /// The namespace of the cluster.
     pub namespace: String,
-    pub name: String,
+    #[serde(rename = "name")]
+    pub cluster_name: String,
     /// The kind of `object`: `Backup` or `PhysicalBackup`.
     pub object_kind: &'static str,
     /// The name of the object that describes the backup and its storage.
-    pub object: String,
+    #[serde(rename = "object")]
+    pub object_name: String,
     /// The Job that made the backup. `null` for a snapshot, which has no Job.
     pub job: Option<String>,
-    pub seconds: u64,
+    #[serde(rename = "seconds")]
+    pub duration_seconds: u64,
 }
 
 impl OperatorBackupReport {
@@ -172,14 +182,17 @@ impl OperatorBackupReport {
         job: Option<String>,
         elapsed: Duration,
     ) -> Self {
-        let Target { namespace, name } = target.clone();
+        let Target {
+            namespace,
+            name: cluster_name,
+        } = target.clone();
         Self {
             namespace,
-            name,
+            cluster_name,
             object_kind: kind.kind_name(),
-            object: object.to_owned(),
+            object_name: object.to_owned(),
             job,
-            seconds: elapsed.as_secs(),
+            duration_seconds: elapsed.as_secs(),
         }
     }
 }
@@ -191,10 +204,10 @@ impl CommandOutput for OperatorBackupReport {
         let text = format!(
             "mariadb-operator has backed up {}/{} within {}, as {} {} describes{}",
             self.namespace,
-            self.name,
-            format_duration(self.seconds),
+            self.cluster_name,
+            format_duration(self.duration_seconds),
             self.object_kind,
-            self.object,
+            self.object_name,
             self.job
                 .as_ref()
                 .map_or_else(String::new, |job| format!(" (Job {job})"))
@@ -350,7 +363,7 @@ impl CommandOutput for BackupList {
         let row = |listed: &ListedBackup| {
             let backup = &listed.backup;
             let name = backup
-                .file
+                .location
                 .rsplit('/')
                 .next()
                 .unwrap_or_default()
@@ -392,7 +405,7 @@ impl CommandOutput for BackupList {
     fn name_lines(&self) -> Vec<String> {
         self.backups
             .iter()
-            .map(|listed| listed.backup.file.clone())
+            .map(|listed| listed.backup.location.clone())
             .collect()
     }
 
@@ -448,11 +461,11 @@ impl CommandOutput for StoredBackup {
             .map_or_else(String::new, |cluster| format!(" of {cluster}"));
         let text = format!(
             "{} is a complete {} backup{of_cluster}",
-            self.file, self.method
+            self.location, self.method
         );
         out.push_wrapped(Vec::new(), TextStyle::Good, &text);
 
-        let with_table_count = |database: &Database| match database.tables {
+        let with_table_count = |database: &Database| match database.table_count {
             1 => format!("{} (1 table)", database.name),
             tables => format!("{} ({tables} tables)", database.name),
         };
@@ -462,11 +475,11 @@ impl CommandOutput for StoredBackup {
             .as_ref()
             .zip(self.server_version.as_ref())
             .map(|(pod, version)| format!("{pod}, MariaDB {version}"));
-        let restored = self.test_restore.as_ref().map(|TestRestoreResult { seconds, tables, rows, position }| {
+        let restored = self.test_restore.as_ref().map(|TestRestoreResult { duration_seconds, table_count, row_count, position }| {
             let at = position.as_ref().map_or_else(String::new, |position| format!("; position in its files: {position}"));
             format!(
-                "in {} on a temporary server, which read {tables} tables without an error (rows: {rows}{at})",
-                format_duration(*seconds)
+                "in {} on a temporary server, which read {table_count} tables without an error (rows: {row_count}{at})",
+                format_duration(*duration_seconds)
             )
         });
 
@@ -477,9 +490,9 @@ impl CommandOutput for StoredBackup {
                 "as of",
                 TextStyle::Plain,
                 Some(if server.is_some() {
-                    self.as_of.clone()
+                    self.data_as_of.clone()
                 } else {
-                    format!("{} or earlier", self.as_of)
+                    format!("{} or earlier", self.data_as_of)
                 }),
             ),
             ("databases", TextStyle::Plain, join_if_any(&databases, ", ")),
@@ -505,12 +518,12 @@ impl CommandOutput for StoredBackup {
             (
                 "left out",
                 TextStyle::Warning,
-                join_if_any(&self.omitted, "; "),
+                join_if_any(&self.omissions, "; "),
             ),
             (
                 "prepared",
                 TextStyle::Good,
-                self.prepared_seconds.map(|seconds| {
+                self.prepare_duration_seconds.map(|seconds| {
                     format!("in {}; no server was started", format_duration(seconds))
                 }),
             ),
@@ -526,7 +539,7 @@ impl CommandOutput for StoredBackup {
     }
 
     fn name_lines(&self) -> Vec<String> {
-        vec![self.file.clone()]
+        vec![self.location.clone()]
     }
 
     fn exit_status(&self) -> Exit {

@@ -14,7 +14,8 @@ use crate::model::binary_log::CopiedBinlogs;
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BackupLogs {
-    pub backup: String,
+    #[serde(rename = "backup")]
+    pub backup_location: String,
     pub folder: String,
     /// The server whose logs were copied.
     pub pod: String,
@@ -25,7 +26,8 @@ pub struct BackupLogs {
     /// The compressed size of the copied files.
     pub size_bytes: u64,
     /// The latest time, to the second, that can be restored from the stored logs.
-    pub until: Timestamp,
+    #[serde(rename = "until")]
+    pub restorable_until: Timestamp,
     /// Whether the logs were decrypted: the server encrypts its binary logs, but the copies are not
     /// encrypted.
     #[serde(rename = "decrypted")]
@@ -34,14 +36,14 @@ pub struct BackupLogs {
 
 impl BackupLogs {
     #[must_use]
-    pub fn new(backup: String, folder: String, copied: CopiedBinlogs) -> Self {
+    pub fn new(backup_location: String, folder: String, copied: CopiedBinlogs) -> Self {
         Self {
-            backup,
+            backup_location,
             folder,
             pod: copied.pod,
             copied_files: copied.files,
             size_bytes: copied.size_bytes,
-            until: copied.complete_until - SignedDuration::from_secs(1),
+            restorable_until: copied.complete_until - SignedDuration::from_secs(1),
             is_decrypted: copied.was_decrypted,
         }
     }
@@ -52,7 +54,10 @@ impl CommandOutput for BackupLogs {
 
     fn render(&self, _wide: bool, out: &mut StyledText) {
         let Self {
-            folder, pod, until, ..
+            folder,
+            pod,
+            restorable_until,
+            ..
         } = self;
         let copied = match self.copied_files.len() {
             0 => format!("{pod} has logged nothing new."),
@@ -62,7 +67,7 @@ impl CommandOutput for BackupLogs {
         out.push_wrapped(
             Vec::new(),
             TextStyle::Good,
-            &format!("{copied} {folder} has the changes until {until}."),
+            &format!("{copied} {folder} has the changes until {restorable_until}."),
         );
 
         if self.is_decrypted {

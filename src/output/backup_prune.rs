@@ -37,33 +37,35 @@ pub struct PrunedBackup {
     pub name: String,
     /// The cluster of the backup, as `NAMESPACE/NAME`.
     pub cluster: String,
-    pub as_of: Timestamp,
+    #[serde(rename = "asOf")]
+    pub data_as_of: Timestamp,
     pub size_bytes: u64,
     #[serde(rename = "deleted")]
     pub is_deleted: bool,
     /// Why the backup is kept although `--keep` does not cover it. `null` if there is no such
     /// special reason.
-    pub reason: Option<String>,
+    #[serde(rename = "reason")]
+    pub reason_to_keep: Option<String>,
 }
 
 impl From<&BackupWithVerdict> for PrunedBackup {
     fn from(backup: &BackupWithVerdict) -> Self {
-        let reason = match &backup.verdict {
+        let reason_to_keep = match &backup.verdict {
             PruneVerdict::Newest => Some("the newest good backup".to_owned()),
-            PruneVerdict::LastOfDatabase(name) => {
+            PruneVerdict::NewestWithDatabase(name) => {
                 Some(format!("the last backup of database {name}"))
             }
             PruneVerdict::Damaged => Some("damaged, and not counted".to_owned()),
-            PruneVerdict::Retained | PruneVerdict::Delete => None,
+            PruneVerdict::WithinRetention | PruneVerdict::Delete => None,
         };
 
         Self {
             name: backup.name.clone(),
             cluster: backup.cluster.clone(),
-            as_of: backup.as_of,
+            data_as_of: backup.as_of,
             size_bytes: backup.size_bytes,
             is_deleted: backup.verdict == PruneVerdict::Delete,
-            reason,
+            reason_to_keep,
         }
     }
 }
@@ -106,7 +108,7 @@ impl PrunedBackups {
             drop_priority: 0,
         });
         let row = |backup: &PrunedBackup| {
-            let action = match &backup.reason {
+            let action = match &backup.reason_to_keep {
                 _ if backup.is_deleted => Span::new(TextStyle::Warning, "delete"),
                 Some(reason) => Span::plain(format!("keep: {reason}")),
                 None => Span::plain("keep"),
@@ -114,7 +116,7 @@ impl PrunedBackups {
             vec![
                 Span::plain(&backup.name),
                 Span::plain(&backup.cluster),
-                Span::plain(format_age(backup.as_of, self.checked_at)),
+                Span::plain(format_age(backup.data_as_of, self.checked_at)),
                 Span::plain(ByteSize(backup.size_bytes).to_string()),
                 action,
             ]

@@ -11,7 +11,7 @@ use crate::decide::schedules::{ScheduleName, SchedulePlan, object_reference};
 use crate::failure::Exit;
 use crate::model::names::Target;
 
-/// A schedule of backups that is created, changed or removed.
+/// The creation, change or removal of a backup schedule.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -19,7 +19,8 @@ pub struct ScheduleChange {
     /// The namespace of the cluster.
     pub namespace: String,
     pub name: String,
-    pub schedule: String,
+    #[serde(rename = "schedule")]
+    pub schedule_name: String,
     /// The new settings of the schedule. `null` if the schedule is removed.
     pub settings: Option<ScheduleSettingsStatus>,
     pub changes: Vec<ChangedObject>,
@@ -28,7 +29,8 @@ pub struct ScheduleChange {
     #[serde(rename = "dryRun")]
     pub is_dry_run: bool,
     /// The Job that was started to make a backup immediately, if any.
-    pub job: Option<String>,
+    #[serde(rename = "job")]
+    pub started_job_name: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -38,10 +40,11 @@ pub struct ScheduleChange {
 pub struct ScheduleSettingsStatus {
     pub cron: String,
     /// The cron schedule on which binary logs are copied. `null` if they are not copied.
-    pub logs_cron: Option<String>,
+    #[serde(rename = "logsCron")]
+    pub binlog_copy_cron: Option<String>,
     /// Where the backups are stored, in the form that `backup list` accepts.
     pub storage: String,
-    /// Which backups are kept, in words.
+    /// The retention policy as text for display: which backups are kept.
     #[serde(rename = "keep")]
     pub retention: String,
 }
@@ -67,7 +70,7 @@ impl ScheduleChange {
                 .as_ref()
                 .map(|(request, wanted)| ScheduleSettingsStatus {
                     cron: request.cron.to_string(),
-                    logs_cron: wanted.logs_cron.as_ref().map(ToString::to_string),
+                    binlog_copy_cron: wanted.binlog_copy_cron.as_ref().map(ToString::to_string),
                     storage: request.storage.to_string(),
                     retention: request.retention.to_string(),
                 });
@@ -75,7 +78,7 @@ impl ScheduleChange {
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
-            schedule: schedule.to_string(),
+            schedule_name: schedule.to_string(),
             settings,
             changes: changes.collect(),
             notes: plan
@@ -84,7 +87,7 @@ impl ScheduleChange {
                 .flat_map(|(_, wanted)| wanted.notes.clone())
                 .collect(),
             is_dry_run: true,
-            job: None,
+            started_job_name: None,
         }
     }
 
@@ -93,7 +96,7 @@ impl ScheduleChange {
         let summary = match &self.settings {
             None => format!(
                 "Remove the schedule {} of {cluster}. Its backups stay.",
-                self.schedule
+                self.schedule_name
             ),
             Some(settings) => format!(
                 "Back up {cluster} to {} at '{}', and keep {}.",
@@ -104,7 +107,7 @@ impl ScheduleChange {
         if let Some(cron) = self
             .settings
             .as_ref()
-            .and_then(|settings| settings.logs_cron.as_ref())
+            .and_then(|settings| settings.binlog_copy_cron.as_ref())
         {
             out.push_line(
                 TextStyle::Plain,
@@ -132,15 +135,19 @@ impl CommandOutput for ScheduleChange {
             return out.push_line(TextStyle::Plain, "Nothing was changed (dry run).");
         }
 
-        let Self { name, schedule, .. } = self;
-        let text = match (&self.settings, &self.job) {
-            (None, _) => format!("The schedule {schedule} is removed. Its backups stay."),
+        let Self {
+            name,
+            schedule_name,
+            ..
+        } = self;
+        let text = match (&self.settings, &self.started_job_name) {
+            (None, _) => format!("The schedule {schedule_name} is removed. Its backups stay."),
             (Some(settings), Some(_)) => format!(
-                "The schedule {schedule} is in place, and has made a backup: `kubectl mariadb backup list {}` shows it.",
+                "The schedule {schedule_name} is in place, and has made a backup: `kubectl mariadb backup list {}` shows it.",
                 settings.storage
             ),
             (Some(_), None) => format!(
-                "The schedule {schedule} is in place: `kubectl mariadb backup show {name}` shows its last success."
+                "The schedule {schedule_name} is in place: `kubectl mariadb backup show {name}` shows its last success."
             ),
         };
         out.push_wrapped(Vec::new(), TextStyle::Good, &text);
@@ -158,8 +165,8 @@ impl CommandOutput for ScheduleChange {
     }
 }
 
-/// Formats manifests for `kubectl apply`. `None` if there are none, or if the format is not JSON or
-/// YAML.
+/// Formats manifests as input for `kubectl apply`. Returns `None` if there are no manifests, or if
+/// `format` is not JSON or YAML.
 #[must_use]
 pub fn format_manifests(format: OutputFormat, manifests: &[&Value]) -> Option<String> {
     let list = json!({"apiVersion": "v1", "kind": "List", "items": manifests});

@@ -28,20 +28,20 @@ pub struct BackupSummary {
     pub name: String,
     #[serde(rename = "taken")]
     pub checked_at: Timestamp,
-    /// Whether the cluster exists. `false` if the backup given with `--from` is of a cluster that
-    /// does not exist in this namespace.
+    /// Whether the cluster exists in this namespace. With `--from`, the backup may come from a
+    /// cluster that does not.
     pub cluster_exists: bool,
     /// The newest backup made by `backup create` or by mariadb-operator.
     pub last_backup: Option<LastBackupStatus>,
-    /// The period for which a point-in-time restore is possible. It is based on the backup given
-    /// with `--from`, or else on the last backup of `backup create`.
+    /// The period for which a point-in-time restore is possible. It starts from the backup given
+    /// with `--from`. Without that flag, it starts from the last backup that `backup create` made.
     #[serde(rename = "window")]
     pub restore_window: Option<RestoreWindow>,
     pub schedules: Vec<ScheduleStatus>,
     /// The `Restore` objects of mariadb-operator, the newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub restores: Vec<RestoreStatus>,
-    /// What could not be read, and why.
+    /// A message for each piece of information that could not be read, with the reason.
     #[serde(rename = "unread")]
     pub read_errors: Vec<String>,
 }
@@ -56,12 +56,14 @@ pub struct RestoreWindow {
     pub until: Timestamp,
     /// Why no later time can be restored. `null` if the window extends to the present.
     #[serde(rename = "limit")]
-    pub limit_reason: Option<String>,
+    pub end_reason: Option<String>,
     /// Whether the binary logs that are stored with the backup were taken into account. They are
     /// read only with `--from`.
-    pub includes_stored_logs: bool,
+    #[serde(rename = "includesStoredLogs")]
+    pub includes_stored_binlogs: bool,
     /// The last second that can be restored from the stored binary logs alone, without the cluster.
-    pub stored_until: Option<Timestamp>,
+    #[serde(rename = "storedUntil")]
+    pub stored_binlogs_end_at: Option<Timestamp>,
 }
 
 impl RestoreWindow {
@@ -71,9 +73,9 @@ impl RestoreWindow {
             backup,
             from: window.from,
             until: window.until,
-            limit_reason: window.limit_reason,
-            includes_stored_logs: true,
-            stored_until: window.stored_until,
+            end_reason: window.limit_reason,
+            includes_stored_binlogs: true,
+            stored_binlogs_end_at: window.stored_logs_cover_until,
         }
     }
 
@@ -86,7 +88,7 @@ impl RestoreWindow {
         } = self;
         let any_second = format!("With {backup} and --to-time, any second from {from} until");
 
-        match (&self.limit_reason, self.stored_until) {
+        match (&self.end_reason, self.stored_binlogs_end_at) {
             (None, None) => format!("{any_second} now can be restored."),
             (None, Some(stored)) => {
                 format!("{any_second} now can be restored; without the cluster, until {stored}.")
@@ -94,7 +96,7 @@ impl RestoreWindow {
             (Some(why), Some(_)) => format!(
                 "{any_second} {until} can be restored. The window ends there because {why}."
             ),
-            (Some(why), None) if self.includes_stored_logs => {
+            (Some(why), None) if self.includes_stored_binlogs => {
                 format!("With {backup}, only {from} can be restored, because {why}.")
             }
             (Some(why), None) => format!(
@@ -121,7 +123,8 @@ pub struct ScheduleStatus {
     /// Why the schedule has failed or is late.
     pub problem: Option<String>,
     /// Whether the schedule copies binary logs instead of making backups.
-    pub copies_logs: bool,
+    #[serde(rename = "copiesLogs")]
+    pub is_binlog_copy_schedule: bool,
 }
 
 impl From<BackupSchedule> for ScheduleStatus {
@@ -132,7 +135,7 @@ impl From<BackupSchedule> for ScheduleStatus {
             storage,
             last_success,
             state,
-            copies_logs,
+            copies_binlogs,
         }: BackupSchedule,
     ) -> Self {
         let (state, problem) = match state {
@@ -151,7 +154,7 @@ impl From<BackupSchedule> for ScheduleStatus {
             last_success,
             state,
             problem,
-            copies_logs,
+            is_binlog_copy_schedule: copies_binlogs,
         }
     }
 }
@@ -159,7 +162,7 @@ impl From<BackupSchedule> for ScheduleStatus {
 impl BackupSummary {
     /// The summary for a backup whose cluster no longer exists.
     #[must_use]
-    pub fn without_cluster(
+    pub fn for_missing_cluster(
         backup: &BackupDescription,
         window: RestoreWindow,
         now: Timestamp,
@@ -193,14 +196,14 @@ impl BackupSummary {
         let operator_backups = objects
             .manager
             .operator()
-            .map(|operator| operator.backups.known());
+            .map(|operator| operator.backups.as_result());
         let known_operator_backups = || operator_backups.into_iter().flatten().flatten();
         let schedules = known_operator_backups().map(|backup| {
-            BackupSchedule::from_operator_backup(backup, objects.manager.operator_view(), now)
+            BackupSchedule::from_operator_backup(backup, objects.manager.mariadb_object(), now)
         });
         let schedules = schedules.chain(
             cron_jobs
-                .known()
+                .as_result()
                 .into_iter()
                 .flatten()
                 .map(|job| BackupSchedule::from_cron_job(job, now)),
@@ -209,24 +212,24 @@ impl BackupSummary {
         let binlog_error = snapshot.members.values().find_map(|member| {
             member
                 .server
-                .known()
+                .as_result()
                 .ok()?
                 .binlog
                 .start
                 .as_ref()?
-                .known()
+                .as_result()
                 .err()
         });
         let unread = [
-            ("the journal", objects.journal_summary.known().err()),
-            ("CronJobs", cron_jobs.known().err()),
+            ("the journal", objects.journal_summary.as_result().err()),
+            ("CronJobs", cron_jobs.as_result().err()),
             (
                 "the backups of mariadb-operator",
                 operator_backups.and_then(Result::err),
             ),
             (
                 "their Jobs",
-                known_operator_backups().find_map(|backup| backup.runs.known().err()),
+                known_operator_backups().find_map(|backup| backup.runs.as_result().err()),
             ),
             ("the beginning of a binary log", binlog_error),
         ];
@@ -259,25 +262,25 @@ impl BackupSummary {
         self
     }
 
-    /// The newest backup, as `(time, source)`. The source is the backup's location, or the schedule
-    /// that made it.
-    fn newest_backup(&self) -> Option<(Timestamp, &str)> {
+    /// Returns the time and the source of the newest backup. The source is the backup's location,
+    /// or the schedule that made it.
+    fn newest_backup_time_and_source(&self) -> Option<(Timestamp, &str)> {
         let scheduled = self
             .schedules
             .iter()
-            .filter(|schedule| !schedule.copies_logs)
+            .filter(|schedule| !schedule.is_binlog_copy_schedule)
             .filter_map(|schedule| Some((schedule.last_success?, schedule.object.as_str())));
         let requested = self
             .restore_window
             .iter()
-            .filter(|window| window.includes_stored_logs);
+            .filter(|window| window.includes_stored_binlogs);
         let requested = requested.map(|window| (window.from, window.backup.as_str()));
 
         scheduled
             .chain(
                 self.last_backup
                     .iter()
-                    .map(|last| (last.as_of, last.location.as_str())),
+                    .map(|last| (last.data_timestamp, last.location.as_str())),
             )
             .max()
             .or_else(|| requested.max())
@@ -341,7 +344,7 @@ impl CommandOutput for BackupSummary {
         let Self {
             namespace, name, ..
         } = self;
-        match self.newest_backup() {
+        match self.newest_backup_time_and_source() {
             _ if !self.cluster_exists => out.push_wrapped(
                 Vec::new(),
                 TextStyle::Warning,
@@ -401,7 +404,8 @@ impl CommandOutput for BackupSummary {
         {
             Exit::Unhealthy
         } else if self.read_errors.is_empty() {
-            self.newest_backup().map_or(Exit::Unhealthy, |_| Exit::Ok)
+            self.newest_backup_time_and_source()
+                .map_or(Exit::Unhealthy, |_| Exit::Ok)
         } else {
             Exit::Unobserved
         }

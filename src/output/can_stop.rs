@@ -7,12 +7,12 @@ use super::CommandOutput;
 use super::status::{ClusterStatusReport, Role};
 use super::style::TextStyle;
 use super::styled::{Column, Span, StyledText};
-use crate::decide::can_stop::{StopAnswer, StopDecision, StopReason, StopReasonKind};
+use crate::decide::can_stop::{CanStopAnswer, StopDecision, StopReason, StopReasonSeverity};
 use crate::failure::Exit;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-/// Whether a pod, node or zone can be stopped now.
+/// The result of `can-stop`: whether a pod, node or zone can be stopped now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -20,37 +20,38 @@ use crate::model::snapshot::Snapshot;
 pub struct CanStopReport {
     /// What is to be stopped, such as `pod shop/db-2`, `node n1` or `zone eu-1a`.
     #[serde(rename = "question")]
-    pub subject: String,
-    /// The overall answer, which is the least favourable answer among the clusters.
-    pub answer: StopAnswer,
+    pub stop_target: String,
+    /// Whether the stop is safe overall. This is the least favourable of the answers for the
+    /// individual clusters.
+    pub answer: CanStopAnswer,
     /// The exit code: 0 yes, 5 no, 4 unknown, 8 unknown because a permission is missing.
     pub exit_code: u8,
     /// The clusters that have a pod to be stopped. Empty if no MariaDB pod is affected.
     pub clusters: Vec<CanStopCluster>,
-    /// What was not checked, or could not be.
+    /// Notes about the safety checks that were skipped or could not be made.
     pub notes: Vec<String>,
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
     exit: Exit,
 }
 
-/// The answer for one cluster.
+/// Whether one cluster can tolerate the stop, with the reasons.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CanStopCluster {
     pub namespace: String,
     pub name: String,
-    pub answer: StopAnswer,
-    /// When each check of the cluster began. There may be only one, because a single check is
-    /// enough to answer no.
+    pub answer: CanStopAnswer,
+    /// The start time of each observation of the cluster. One observation is enough to answer no,
+    /// so the list may have a single entry.
     #[serde(rename = "looks")]
-    pub check_times: Vec<Timestamp>,
+    pub observation_times: Vec<Timestamp>,
     pub reasons: Vec<CanStopReason>,
     pub pods: Vec<CanStopPod>,
 }
 
-/// A pod that would stop.
+/// A pod that would be stopped, and whether that is safe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -60,16 +61,17 @@ pub struct CanStopPod {
     pub role: Option<Role>,
     /// The state of the pod in one or two words, for display. The text may change between releases.
     pub state: String,
-    pub answer: StopAnswer,
+    pub answer: CanStopAnswer,
     pub reasons: Vec<CanStopReason>,
 }
 
-/// A reason for or against the stop.
+/// A reason why stopping a pod, node or zone is safe or unsafe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CanStopReason {
-    pub weight: StopReasonKind,
+    #[serde(rename = "weight")]
+    pub kind: StopReasonSeverity,
     /// The reason as a sentence, for display. The text may change between releases.
     pub text: String,
 }
@@ -77,14 +79,15 @@ pub struct CanStopReason {
 impl From<&StopReason> for CanStopReason {
     fn from(reason: &StopReason) -> Self {
         Self {
-            weight: reason.kind,
+            kind: reason.severity,
             text: reason.text.clone(),
         }
     }
 }
 
 impl CanStopCluster {
-    /// Builds the answer for one cluster. `status` is the status document of the last check.
+    /// Builds the `can-stop` answer for one cluster. `status` is the status report of the cluster's
+    /// latest observation.
     #[must_use]
     pub fn new(
         checks: &[&Snapshot],
@@ -107,7 +110,7 @@ impl CanStopCluster {
             namespace: status.namespace.clone(),
             name: status.name.clone(),
             answer: decision.answer(),
-            check_times: checks.iter().map(|check| check.taken_at).collect(),
+            observation_times: checks.iter().map(|check| check.taken_at).collect(),
             reasons: decision.cluster_reasons.iter().map(Into::into).collect(),
             pods: decision.pod_reasons.iter().map(pod).collect(),
         }
@@ -115,11 +118,11 @@ impl CanStopCluster {
 }
 
 impl CanStopReport {
-    /// Combines the answers of all clusters into one report. `is_forbidden` says that a missing
-    /// permission is the reason for an unknown answer, which changes the exit code.
+    /// Combines the answers of all clusters into one report. Set `is_forbidden` if the answer is
+    /// unknown because a permission is missing; the exit code is then 8 instead of 4.
     #[must_use]
     pub fn new(
-        subject: String,
+        stop_target: String,
         clusters: Vec<CanStopCluster>,
         notes: Vec<String>,
         is_forbidden: bool,
@@ -128,16 +131,16 @@ impl CanStopReport {
             .iter()
             .map(|cluster| cluster.answer)
             .max()
-            .unwrap_or(StopAnswer::Yes);
+            .unwrap_or(CanStopAnswer::Yes);
         let exit = match answer {
-            StopAnswer::Yes => Exit::Ok,
-            StopAnswer::No => Exit::Refused,
-            StopAnswer::Unknown if is_forbidden => Exit::Forbidden,
-            StopAnswer::Unknown => Exit::Unobserved,
+            CanStopAnswer::Yes => Exit::Ok,
+            CanStopAnswer::No => Exit::Refused,
+            CanStopAnswer::Unknown if is_forbidden => Exit::Forbidden,
+            CanStopAnswer::Unknown => Exit::Unobserved,
         };
 
         Self {
-            subject,
+            stop_target,
             answer,
             exit_code: exit.code(),
             clusters,
@@ -147,11 +150,11 @@ impl CanStopReport {
     }
 }
 
-const fn answer_word_and_style(answer: StopAnswer) -> (&'static str, TextStyle) {
+const fn answer_word_and_style(answer: CanStopAnswer) -> (&'static str, TextStyle) {
     match answer {
-        StopAnswer::Yes => ("yes", TextStyle::Good),
-        StopAnswer::Unknown => ("unknown", TextStyle::Warning),
-        StopAnswer::No => ("no", TextStyle::Error),
+        CanStopAnswer::Yes => ("yes", TextStyle::Good),
+        CanStopAnswer::Unknown => ("unknown", TextStyle::Warning),
+        CanStopAnswer::No => ("no", TextStyle::Error),
     }
 }
 
@@ -162,12 +165,12 @@ impl CommandOutput for CanStopReport {
         let (text, label) = answer_word_and_style(self.answer);
         let pod_count: usize = self.clusters.iter().map(|cluster| cluster.pods.len()).sum();
         let explanation = match (self.answer, pod_count) {
-            (_, 0) => format!(": no MariaDB server runs on {}", self.subject),
-            (StopAnswer::Yes, _) => format!(": {} can be stopped now", self.subject),
-            (StopAnswer::Unknown, _) => {
-                format!(": whether {} can be stopped is not known", self.subject)
+            (_, 0) => format!(": no MariaDB server runs on {}", self.stop_target),
+            (CanStopAnswer::Yes, _) => format!(": {} can be stopped now", self.stop_target),
+            (CanStopAnswer::Unknown, _) => {
+                format!(": whether {} can be stopped is not known", self.stop_target)
             }
-            (StopAnswer::No, _) => format!(": {} must not be stopped now", self.subject),
+            (CanStopAnswer::No, _) => format!(": {} must not be stopped now", self.stop_target),
         };
         out.push_wrapped(vec![Span::new(label, text)], TextStyle::Plain, &explanation);
 
@@ -233,10 +236,11 @@ impl CommandOutput for CanStopReport {
         }
     }
 
-    /// The pods that can be stopped.
+    /// Returns the names of the pods that can be stopped, for `-o name`. Empty unless the overall
+    /// answer is yes.
     fn name_lines(&self) -> Vec<String> {
         let pods = self.clusters.iter().flat_map(|cluster| &cluster.pods);
-        pods.filter(|_| self.answer == StopAnswer::Yes)
+        pods.filter(|_| self.answer == CanStopAnswer::Yes)
             .map(|pod| format!("pod/{}", pod.name))
             .collect()
     }
@@ -266,17 +270,17 @@ impl CanStopReport {
     }
 }
 
-/// Writes the reasons, the most severe first. `about` names their subject, and is put in front of
-/// each.
+/// Writes the reasons for or against a stop, the most severe first. If `about` is given, each is
+/// prefixed with it to name what it concerns.
 fn render_reasons(reasons: &[CanStopReason], about: Option<&str>, out: &mut StyledText) {
     let mut sorted: Vec<&CanStopReason> = reasons.iter().collect();
-    sorted.sort_by_key(|reason| std::cmp::Reverse(reason.weight));
+    sorted.sort_by_key(|reason| std::cmp::Reverse(reason.kind));
 
     for reason in sorted {
-        let (mark, label) = match reason.weight {
-            StopReasonKind::ForbidsStop => ("against ", TextStyle::Error),
-            StopReasonKind::MissingInformation => ("unknown ", TextStyle::Warning),
-            StopReasonKind::Note => ("note    ", TextStyle::Faint),
+        let (mark, label) = match reason.kind {
+            StopReasonSeverity::Blocker => ("against ", TextStyle::Error),
+            StopReasonSeverity::MissingInformation => ("unknown ", TextStyle::Warning),
+            StopReasonSeverity::Note => ("note    ", TextStyle::Faint),
         };
         let about = about.map(|about| format!("{about}: ")).unwrap_or_default();
         out.push_wrapped(

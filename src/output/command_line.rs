@@ -6,11 +6,11 @@ use crate::cli::global::ConnectionArgs;
 use crate::decide::finding::NextCommand;
 use crate::model::secret_key::SecretKey;
 
-const PLUGIN_COMMAND: &str = "kubectl mariadb";
+const PLUGIN_COMMAND_PREFIX: &str = "kubectl mariadb";
 
-/// Commands that messages only mention by name, and do not suggest running. No connection flags are
-/// added to them.
-const COMMANDS_WITHOUT_FLAGS: &[&str] = &[PLUGIN_COMMAND, "kubectl mariadb stop"];
+/// The commands to which the user's connection flags are never added. Messages only mention these
+/// commands by name, and do not suggest running them.
+const COMMANDS_EXEMPT_FROM_FLAGS: &[&str] = &[PLUGIN_COMMAND_PREFIX, "kubectl mariadb stop"];
 
 /// The user's connection flags, such as `--context`, which are added to every suggested command.
 /// `--token` is never included.
@@ -100,7 +100,7 @@ impl InheritedFlags {
         );
 
         let (program, args) = match command {
-            NextCommand::Plugin(args) => (PLUGIN_COMMAND, args),
+            NextCommand::Plugin(args) => (PLUGIN_COMMAND_PREFIX, args),
             NextCommand::Kubectl(args) | NextCommand::KubectlToFile { args, .. } => {
                 ("kubectl", args)
             }
@@ -110,7 +110,7 @@ impl InheritedFlags {
         let end = args.iter().position(|arg| arg == "--");
         let (own_args, foreign_args) = args.split_at(end.unwrap_or(args.len()));
         let namespace = (self.is_all_namespaces || self.namespace.is_some()).then_some(namespace);
-        let flags = self.flags_for(program == PLUGIN_COMMAND, own_args, namespace);
+        let flags = self.flags_for(program == PLUGIN_COMMAND_PREFIX, own_args, namespace);
         let line = format!(
             "{program} {}",
             shell_join(&[own_args, &flags, foreign_args].concat())
@@ -126,7 +126,7 @@ impl InheritedFlags {
     /// the flags, a pasted command could act on a cluster of the same name in the default context
     /// and namespace.
     #[must_use]
-    pub fn add_to_text(&self, text: &str) -> String {
+    pub fn add_to_quoted_commands(&self, text: &str) -> String {
         let parts: Vec<String> = split_at_commands(text)
             .map(|part| match part {
                 TextPart::Prose(prose) => prose.to_owned(),
@@ -137,13 +137,13 @@ impl InheritedFlags {
     }
 
     fn add_to_command(&self, command: &str) -> String {
-        if COMMANDS_WITHOUT_FLAGS.contains(&command) {
+        if COMMANDS_EXEMPT_FROM_FLAGS.contains(&command) {
             return command.to_owned();
         }
 
         let (own_args, foreign_args) =
             command.split_at(command.find(" -- ").unwrap_or(command.len()));
-        let plugin_args = own_args.strip_prefix(PLUGIN_COMMAND);
+        let plugin_args = own_args.strip_prefix(PLUGIN_COMMAND_PREFIX);
         let args: Vec<String> = plugin_args
             .unwrap_or(own_args)
             .split_whitespace()

@@ -6,15 +6,16 @@ use std::io::Write;
 use crate::cli::complete::Suggestion;
 use crate::failure::Exit;
 
-/// What the shell offers if there is no completion. Numbers are those of cobra's
-/// `ShellCompDirective`.
+/// What the shell offers if the plugin has no completion to suggest. The numeric values are those
+/// of `ShellCompDirective` in cobra, kubectl's command-line library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CompletionFallback {
     Files = 0,
     Nothing = 4,
 }
 
-/// The words that match at the cursor, and what the shell does if there are none.
+/// The result of a shell completion: the suggested words, and what the shell does if there are
+/// none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Completions {
     candidates: Vec<Suggestion>,
@@ -36,7 +37,8 @@ impl Completions {
         }
     }
 
-    /// Writes the completions in the format of cobra. A closed pipe is not an error.
+    /// Writes the completions in the format that kubectl expects (that of its cobra library). A
+    /// closed pipe is not an error.
     pub fn write_to(&self, stream: &mut dyn Write) -> Exit {
         let _ = stream
             .write_all(self.render().as_bytes())

@@ -16,7 +16,7 @@ pub const fn completion_script(shell: Shell) -> &'static str {
 }
 
 #[must_use]
-pub fn installed_message(link: &Path) -> String {
+pub fn link_installed_message(link: &Path) -> String {
     format!(
         "Created {}.\nShells that have loaded kubectl's completion now complete `kubectl mariadb`.\nIf yours has not: kubectl \
          completion --help\n",

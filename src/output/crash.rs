@@ -27,7 +27,7 @@ pub fn exit_on_panic() {
     std::panic::set_hook(Box::new(move |panic| {
         // Leave the live screen first, or the message would vanish with it.
         let _ = io::stdout()
-            .write_all(live::leave_sequence_on_exit().as_bytes())
+            .write_all(live::screen_restore_codes_for_exit().as_bytes())
             .and_then(|()| io::stdout().flush());
         default_hook(panic);
         let _ = writeln!(io::stderr(), "{PANIC_HINT}");

@@ -13,8 +13,9 @@ use super::CommandOutput;
 use super::style::TextStyle;
 use super::styled::StyledText;
 
-/// The errant transactions that were saved from a server's binary log: transactions that the server
-/// has and its primary lacks. Those that are no longer in the binary log are not included.
+/// The errant transactions that were saved from a server's binary log to a file. A transaction is
+/// errant if the server has it and its primary does not. Transactions that are no longer in the
+/// binary log are not included.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -29,7 +30,8 @@ pub struct SavedTransactions {
     #[serde(rename = "transactions")]
     pub transaction_count: u64,
     /// The range of saved GTIDs for each domain and server, such as `0-100-58..61`.
-    pub gtids: Vec<String>,
+    #[serde(rename = "gtids")]
+    pub gtid_ranges: Vec<String>,
 }
 
 impl SavedTransactions {
@@ -45,17 +47,17 @@ impl SavedTransactions {
             primary,
             file: None,
             transaction_count: 0,
-            gtids: Vec::new(),
+            gtid_ranges: Vec::new(),
         }
     }
 
     #[must_use]
     pub fn with_saved_file(self, file: &Path, extracted: &ExtractedTransactions) -> Self {
-        let gtids = extracted.ranges.iter().map(ToString::to_string).collect();
+        let gtid_ranges = extracted.ranges.iter().map(ToString::to_string).collect();
         Self {
             file: Some(file.display().to_string()),
-            transaction_count: extracted.count,
-            gtids,
+            transaction_count: extracted.transaction_count,
+            gtid_ranges,
             ..self
         }
     }
@@ -77,7 +79,7 @@ impl SavedTransactions {
         let plural = if *transaction_count == 1 { "" } else { "s" };
         format!(
             "Saved {transaction_count} transaction{plural} of {pod} ({}) to {file}",
-            self.gtids.join(", ")
+            self.gtid_ranges.join(", ")
         )
     }
 }

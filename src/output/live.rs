@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Escape codes that switch to the alternate screen, hide the cursor, and cut long lines instead of
 /// wrapping them.
-const ENTER_LIVE_SCREEN: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
-const LEAVE_LIVE_SCREEN: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
+const ENTER_LIVE_SCREEN_CODES: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
+const LEAVE_LIVE_SCREEN_CODES: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 /// Escape codes that begin and end a synchronized update. Terminals that support it show everything
 /// in between at once.
-const SYNCHRONIZED_UPDATE: [&str; 2] = ["\x1b[?2026h", "\x1b[?2026l"];
+const SYNC_BEGIN_AND_END_CODES: [&str; 2] = ["\x1b[?2026h", "\x1b[?2026l"];
 
 /// The number of lines to assume if the terminal reports no size.
 const DEFAULT_HEIGHT: u16 = 24;
@@ -21,11 +21,11 @@ const DEFAULT_HEIGHT: u16 = 24;
 /// [`LiveScreen`].
 static IS_LIVE_SCREEN_SHOWN: AtomicBool = AtomicBool::new(false);
 
-/// The escape codes that restore the normal screen, or an empty text if no live screen is shown.
-/// This replaces [`LiveScreen::leave`] in a process that is about to exit.
-pub(super) fn leave_sequence_on_exit() -> &'static str {
+/// Returns the escape codes that restore the normal screen, or an empty string if no live screen is
+/// shown. Use it instead of [`LiveScreen::leave`] when the process is about to exit.
+pub(super) fn screen_restore_codes_for_exit() -> &'static str {
     if IS_LIVE_SCREEN_SHOWN.load(Ordering::Relaxed) {
-        LEAVE_LIVE_SCREEN
+        LEAVE_LIVE_SCREEN_CODES
     } else {
         ""
     }
@@ -41,12 +41,12 @@ pub struct LiveScreen {
 impl LiveScreen {
     /// Returns the terminal output that changes the screen to show `text`. If the text is too tall,
     /// lines are dropped, but never the last one.
-    pub fn update(&mut self, text: &str, height: Option<u16>) -> String {
+    pub fn render_update(&mut self, text: &str, height: Option<u16>) -> String {
         let lines = fit_to_height(text, height);
-        let mut out = String::from(SYNCHRONIZED_UPDATE[0]);
+        let mut out = String::from(SYNC_BEGIN_AND_END_CODES[0]);
         if !self.is_active {
             IS_LIVE_SCREEN_SHOWN.store(true, Ordering::Relaxed);
-            out.push_str(ENTER_LIVE_SCREEN);
+            out.push_str(ENTER_LIVE_SCREEN_CODES);
         }
         if self.lines.is_empty() {
             out.push_str("\x1b[2J");
@@ -64,7 +64,7 @@ impl LiveScreen {
         if self.lines.len() > lines.len() {
             out.push_str(&format!("\x1b[{};1H\x1b[J", lines.len() + 1));
         }
-        out.push_str(SYNCHRONIZED_UPDATE[1]);
+        out.push_str(SYNC_BEGIN_AND_END_CODES[1]);
 
         let has_changed = !self.is_active || self.lines != lines;
         self.is_active = true;
@@ -83,7 +83,7 @@ impl LiveScreen {
     pub fn leave(&mut self) -> &'static str {
         IS_LIVE_SCREEN_SHOWN.store(false, Ordering::Relaxed);
         if std::mem::take(&mut self.is_active) {
-            LEAVE_LIVE_SCREEN
+            LEAVE_LIVE_SCREEN_CODES
         } else {
             ""
         }

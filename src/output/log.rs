@@ -14,8 +14,8 @@ impl SharedStream {
         Self(Arc::new(Mutex::new(stream)))
     }
 
-    /// A logger that writes the lines of `-v` to this stream.
-    pub(super) fn request_log(&self, level: u8) -> RequestLog {
+    /// Returns a logger that writes the verbose (`-v`) request log to this stream.
+    pub(super) fn request_logger(&self, level: u8) -> RequestLog {
         let stream = self.clone();
         RequestLog::new(level, move |line| {
             // If stderr is closed, the failure cannot be reported.

@@ -65,7 +65,8 @@ pub trait CommandOutput: Serialize {
     fn exit_status(&self) -> Exit;
 }
 
-/// Prints the help, the version or the usage error of a command line that runs no command.
+/// Prints the help text, the version or a usage error, when parsing the command line ends the
+/// program early.
 pub fn print_early_exit(process: &mut Process, early_exit: &EarlyExit) -> Exit {
     let (stream, is_terminal, exit) = if early_exit.is_usage_error() {
         (&mut process.stderr, process.terminal.stderr_is, Exit::Usage)
@@ -128,22 +129,23 @@ impl Printer {
         self.connection_flags = flags;
     }
 
-    /// Takes stdout for the bytes of a backup. Later output for stdout is discarded.
+    /// Takes stdout away from the printer, so that a backup can be streamed to it. Anything printed
+    /// to stdout afterwards is discarded.
     pub fn take_stdout(&mut self) -> Box<dyn Write + Send> {
         std::mem::replace(&mut self.stdout, Box::new(io::sink()))
     }
 
-    /// The logger that writes the lines of `-v` to stderr.
+    /// Returns a logger that writes the verbose (`-v`) request log to stderr.
     #[must_use]
-    pub fn request_log(&self, level: u8) -> RequestLog {
-        self.stderr.request_log(level)
+    pub fn request_logger(&self, level: u8) -> RequestLog {
+        self.stderr.request_logger(level)
     }
 
     /// Prints the result of a command, and returns its exit code. A closed pipe is not a failure,
     /// and does not change that code.
     pub fn print_result<S: CommandOutput>(&mut self, result: &S) -> Exit {
         let text = structured::serialize_document(self.options.format, S::KIND, result)
-            .unwrap_or_else(|| self.render_for_users(result));
+            .unwrap_or_else(|| self.render_human_readable(result));
         self.write_final_output(&text, result.exit_status())
     }
 
@@ -170,9 +172,10 @@ impl Printer {
         self.options.format
     }
 
-    /// Whether a live screen can be shown: the output is for users, on a terminal that supports it.
+    /// Whether a full-screen view that updates in place can be shown. That requires human-readable
+    /// output and a terminal that supports it.
     #[must_use]
-    pub const fn can_show_live(&self) -> bool {
+    pub const fn can_show_live_screen(&self) -> bool {
         self.terminal.stdout_is
             && self.can_move_cursor
             && matches!(
@@ -186,7 +189,7 @@ impl Printer {
     ///
     /// # Errors
     /// If the terminal is gone.
-    pub fn show_live<S: CommandOutput>(
+    pub fn redraw_live_screen<S: CommandOutput>(
         &mut self,
         result: &S,
         write_footer: impl FnOnce(&mut StyledText),
@@ -195,8 +198,9 @@ impl Printer {
         let mut footer = StyledText::new(self.terminal.width);
         write_footer(&mut footer);
 
-        let text = self.render_for_users(result) + &footer.paint(self.has_stdout_colour);
-        let text = self.live_screen.update(&text, self.terminal.height);
+        let text =
+            self.render_human_readable(result) + &footer.to_terminal_string(self.has_stdout_colour);
+        let text = self.live_screen.render_update(&text, self.terminal.height);
         self.stdout
             .write_all(text.as_bytes())
             .and_then(|()| self.stdout.flush())
@@ -218,8 +222,8 @@ impl Printer {
             .and_then(|()| self.stdout.flush());
     }
 
-    /// Prints one line of text to stdout and flushes it. Changes are reported this way if no live
-    /// screen can be shown.
+    /// Prints one line of text to stdout and flushes it. `status --watch` reports changes this way
+    /// if it cannot show a live screen.
     ///
     /// # Errors
     /// If stdout is closed.
@@ -319,13 +323,14 @@ impl Printer {
 
     /// Prints a failure on stderr only, and returns its exit code. Use this if the document on
     /// stdout already reports the failure.
-    pub fn fail_on_stderr(&mut self, failure: &Failure) -> Exit {
+    pub fn print_failure_to_stderr_only(&mut self, failure: &Failure) -> Exit {
         self.write_failure_to_stderr(failure);
         failure.exit_code()
     }
 
-    /// Prints a failure: a sentence and a hint on stderr, and a document on stdout if one was
-    /// requested.
+    /// Prints a failure's message and hint on stderr, and returns its exit code. If the output
+    /// format is JSON or YAML, a failure other than a usage error is also written to stdout as a
+    /// document.
     pub fn print_failure(&mut self, failure: &Failure) -> Exit {
         self.write_failure_to_stderr(failure);
 
@@ -347,10 +352,10 @@ impl Printer {
     /// Prints styled text on stderr, whatever the output format. An example is the plan that the
     /// user reads before confirming a change.
     pub fn print_to_stderr(&mut self, write: impl FnOnce(&mut StyledText)) {
-        let mut out =
-            StyledText::new(self.terminal.width).with_flags(self.connection_flags.clone());
+        let mut out = StyledText::new(self.terminal.width)
+            .with_inherited_flags(self.connection_flags.clone());
         write(&mut out);
-        let text = out.paint(self.has_stderr_colour);
+        let text = out.to_terminal_string(self.has_stderr_colour);
 
         // If stderr is closed, the question that follows gets no answer.
         let _ = self
@@ -367,7 +372,7 @@ impl Printer {
             .and_then(|()| self.stderr.flush());
     }
 
-    fn render_for_users<S: CommandOutput>(&self, result: &S) -> String {
+    fn render_human_readable<S: CommandOutput>(&self, result: &S) -> String {
         if self.options.format == OutputFormat::Name {
             return result
                 .name_lines()
@@ -380,9 +385,9 @@ impl Printer {
         let mut out = StyledText::new(self.terminal.width)
             .with_headers(!self.options.no_headers)
             .with_wide_tables(wide)
-            .with_flags(self.connection_flags.clone());
+            .with_inherited_flags(self.connection_flags.clone());
         result.render(wide, &mut out);
-        out.paint(self.has_stdout_colour)
+        out.to_terminal_string(self.has_stdout_colour)
     }
 
     fn write_final_output(&mut self, text: &str, exit: Exit) -> Exit {
@@ -411,12 +416,13 @@ impl Printer {
         let hint = failure
             .hint
             .as_ref()
-            .map(|hint| self.connection_flags.add_to_text(hint))
+            .map(|hint| self.connection_flags.add_to_quoted_commands(hint))
             .map(|hint| format!("\n{} {hint}\n", word(TextStyle::Command, "hint:")));
         let text = format!(
             "{} {}\n{}",
             word(TextStyle::Error, "error:"),
-            self.connection_flags.add_to_text(&failure.message),
+            self.connection_flags
+                .add_to_quoted_commands(&failure.message),
             hint.unwrap_or_default()
         );
 

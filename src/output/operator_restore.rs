@@ -14,7 +14,7 @@ use crate::model::backup::join_database_names;
 use crate::model::backup::place::BackupLocation;
 use crate::model::names::Target;
 
-/// A restore by mariadb-operator.
+/// The plan or the result of a restore that mariadb-operator carries out.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -23,8 +23,10 @@ pub struct OperatorRestoreReport {
     pub namespace: String,
     pub name: String,
     /// The `Restore` object, as `restore/NAME`.
-    pub object: String,
-    pub file: String,
+    #[serde(rename = "object")]
+    pub restore_object_name: String,
+    #[serde(rename = "file")]
+    pub backup_file: String,
     pub databases: Vec<String>,
     #[serde(rename = "tables")]
     pub table_count: usize,
@@ -37,23 +39,26 @@ pub struct OperatorRestoreReport {
 
 impl OperatorRestoreReport {
     #[must_use]
-    pub fn new_plan(
+    pub fn planned_restore(
         target: &Target,
         file: &BackupLocation,
-        object: String,
+        restore_object_name: String,
         dumped: &DumpedTables,
     ) -> Self {
-        let mut databases: Vec<String> =
-            dumped.tables.iter().map(|table| table.0.clone()).collect();
+        let mut databases: Vec<String> = dumped
+            .database_and_table_names
+            .iter()
+            .map(|table| table.0.clone())
+            .collect();
         databases.dedup();
 
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
-            object,
-            file: file.to_string(),
+            restore_object_name,
+            backup_file: file.to_string(),
             databases,
-            table_count: dumped.tables.len(),
+            table_count: dumped.database_and_table_names.len(),
             replaces_system_tables: dumped.has_system_tables,
             is_dry_run: true,
         }
@@ -77,12 +82,12 @@ impl OperatorRestoreReport {
         let Self {
             namespace,
             name,
-            object,
-            file,
+            restore_object_name,
+            backup_file,
             ..
         } = self;
         let plan = format!(
-            "Create {object}, with which mariadb-operator loads {file} into {namespace}/{name}. It replaces {}.",
+            "Create {restore_object_name}, with which mariadb-operator loads {backup_file} into {namespace}/{name}. It replaces {}.",
             self.describe_tables()
         );
         out.push_wrapped(Vec::new(), TextStyle::Plain, &plan);
@@ -107,16 +112,20 @@ impl CommandOutput for OperatorRestoreReport {
             return out.push_line(TextStyle::Plain, "Nothing was changed (dry run).");
         }
 
-        let Self { object, file, .. } = self;
+        let Self {
+            restore_object_name,
+            backup_file,
+            ..
+        } = self;
         let text = format!(
-            "mariadb-operator has restored {} from {file} ({object}).",
+            "mariadb-operator has restored {} from {backup_file} ({restore_object_name}).",
             self.describe_tables()
         );
         out.push_wrapped(Vec::new(), TextStyle::Good, &text);
     }
 
     fn name_lines(&self) -> Vec<String> {
-        vec![self.object.clone()]
+        vec![self.restore_object_name.clone()]
     }
 
     fn exit_status(&self) -> Exit {

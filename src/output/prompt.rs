@@ -19,8 +19,8 @@ pub fn prompt_password(question: &str) -> io::Result<String> {
     rpassword::prompt_password(format!("{question}: "))
 }
 
-/// Whether an interactive selection list can be shown. It cannot if the output goes to another
-/// program.
+/// Whether an interactive selection list can be shown. This is false if the output is piped to
+/// another program.
 #[must_use]
 pub const fn can_prompt_choice(terminal: Terminal) -> bool {
     terminal.own && terminal.stdin_is && terminal.stdout_is && terminal.stderr_is
@@ -46,7 +46,7 @@ pub enum Confirmation {
     Yes,
     /// Any answer other than yes, or the end of the input.
     No,
-    /// There is no terminal to ask at.
+    /// The question could not be asked, because there is no terminal.
     NoTerminal,
 }
 
@@ -57,12 +57,12 @@ enum AnswerSource {
     /// The terminal of this process.
     Terminal,
     /// A stream with one line for each answer.
-    Lines(Box<dyn Read + Send>),
+    InputStream(Box<dyn Read + Send>),
     NoTerminal,
 }
 
 impl Prompter {
-    /// Takes the standard input of `process`.
+    /// Creates a prompter that takes over the standard input of `process`.
     #[must_use]
     pub fn new(process: &mut Process) -> Self {
         let terminal = process.terminal;
@@ -70,12 +70,12 @@ impl Prompter {
             match std::mem::replace(&mut process.stdin, Box::new(io::empty())) {
                 _ if !(terminal.stdin_is && terminal.stderr_is) => AnswerSource::NoTerminal,
                 _ if terminal.own => AnswerSource::Terminal,
-                stdin => AnswerSource::Lines(stdin),
+                stdin => AnswerSource::InputStream(stdin),
             },
         )
     }
 
-    /// Whether there is a terminal to ask at.
+    /// Whether the user can be asked a question, which requires a terminal.
     #[must_use]
     pub const fn can_ask(&self) -> bool {
         !matches!(self.0, AnswerSource::NoTerminal)
@@ -85,7 +85,7 @@ impl Prompter {
     pub async fn confirm(&mut self, question: &str, printer: &mut Printer) -> Confirmation {
         let is_yes = match self.0 {
             AnswerSource::NoTerminal => return Confirmation::NoTerminal,
-            AnswerSource::Lines(_) => {
+            AnswerSource::InputStream(_) => {
                 printer.print_question(&format!("{question} [y/N] "));
                 self.read_answer()
                     .await
@@ -122,7 +122,7 @@ impl Prompter {
         let question = format!("{question} Type {name} to confirm");
         let typed = match self.0 {
             AnswerSource::NoTerminal => return Confirmation::NoTerminal,
-            AnswerSource::Lines(_) => {
+            AnswerSource::InputStream(_) => {
                 printer.print_question(&format!("{question}: "));
                 self.read_answer().await
             }
@@ -146,7 +146,8 @@ impl Prompter {
 
     /// Reads a line in a separate thread, so that Ctrl-C still works.
     async fn read_answer(&mut self) -> Option<String> {
-        let AnswerSource::Lines(stdin) = std::mem::replace(&mut self.0, AnswerSource::NoTerminal)
+        let AnswerSource::InputStream(stdin) =
+            std::mem::replace(&mut self.0, AnswerSource::NoTerminal)
         else {
             return None;
         };
@@ -162,7 +163,7 @@ impl Prompter {
         });
 
         let (line, stdin) = receiver.await.ok()?;
-        self.0 = AnswerSource::Lines(stdin);
+        self.0 = AnswerSource::InputStream(stdin);
         line.ok()
     }
 }

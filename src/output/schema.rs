@@ -30,19 +30,19 @@ use super::waited::WaitReport;
 use crate::tests::generated;
 
 /// Joins the wrapped lines of each description in `schema`. Breaks between paragraphs are kept.
-fn unwrap_descriptions(schema: &mut Schema) {
+fn join_description_lines(schema: &mut Schema) {
     if let Some(Value::String(description)) = schema.get_mut("description") {
         let paragraphs = description
             .split("\n\n")
             .map(|text| text.replace('\n', " "));
         *description = paragraphs.collect::<Vec<_>>().join("\n\n");
     }
-    transform_subschemas(&mut unwrap_descriptions, schema);
+    transform_subschemas(&mut join_description_lines, schema);
 }
 
 fn document_schema<T: JsonSchema>(kind: &str) -> Value {
     let mut schema = schemars::schema_for!(T);
-    unwrap_descriptions(&mut schema);
+    join_description_lines(&mut schema);
 
     let mut schema = schema.to_value();
     schema["title"] = json!(kind);
@@ -118,12 +118,12 @@ fn all_schemas() -> Vec<(&'static str, Value)> {
             document_schema::<SqlComparison>(SqlComparison::KIND),
         ),
         (
-            document::RESULT_KIND,
-            document_schema::<SqlResult>(document::RESULT_KIND),
+            document::RESULT_DOCUMENT_KIND,
+            document_schema::<SqlResult>(document::RESULT_DOCUMENT_KIND),
         ),
         (
-            document::ROW_KIND,
-            document_schema::<SqlRow>(document::ROW_KIND),
+            document::ROW_DOCUMENT_KIND,
+            document_schema::<SqlRow>(document::ROW_DOCUMENT_KIND),
         ),
         (
             JournalStatus::KIND,
@@ -182,17 +182,17 @@ fn all_schemas() -> Vec<(&'static str, Value)> {
 
 /// Makes a schema reject unknown fields, so that tests catch undocumented ones. The published
 /// schemas allow unknown fields, because later releases may add some.
-fn forbid_other_fields(schema: &mut Value) {
+fn forbid_unknown_fields(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
-            fields.values_mut().for_each(forbid_other_fields);
+            fields.values_mut().for_each(forbid_unknown_fields);
             if fields.get("properties").is_some_and(Value::is_object)
                 && fields.get("type") == Some(&json!("object"))
             {
                 fields.insert("additionalProperties".to_owned(), json!(false));
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(forbid_other_fields),
+        Value::Array(items) => items.iter_mut().for_each(forbid_unknown_fields),
         _ => {}
     }
 }
@@ -204,7 +204,7 @@ pub fn assert_matches_schema(text: &str) {
         .into_iter()
         .find(|(kind, _)| document["kind"] == *kind)
         .unwrap_or_else(|| panic!("no schema for {text}"));
-    forbid_other_fields(&mut schema);
+    forbid_unknown_fields(&mut schema);
 
     let validator = jsonschema::validator_for(&schema).expect("a schema");
     let mistakes: Vec<String> = validator
@@ -215,7 +215,7 @@ pub fn assert_matches_schema(text: &str) {
 }
 
 #[test]
-fn schemas_are_those_of_the_code() {
+fn published_schemas_match_code() {
     for (kind, schema) in all_schemas() {
         let text = serde_json::to_string_pretty(&schema).expect("a schema is JSON") + "\n";
         generated::assert_doc_is_current(&format!("schema/{kind}.json"), &text);
@@ -223,7 +223,7 @@ fn schemas_are_those_of_the_code() {
 }
 
 #[test]
-fn a_field_without_a_schema_is_found() {
+fn undocumented_field_is_detected() {
     let known =
         r#"{"apiVersion": "kubectl-mariadb/v1alpha1", "kind": "Version", "clientVersion": "v1"}"#;
     assert_matches_schema(known);

@@ -5,7 +5,8 @@ use serde::Serialize;
 use crate::cli::global::OutputFormat;
 use crate::failure::Failure;
 
-/// The `apiVersion` of every document. Until 1.0, changes are only additive.
+/// The `apiVersion` of every JSON or YAML document that the plugin prints. Until release 1.0,
+/// changes to the documents are only additive.
 pub const API_VERSION: &str = "kubectl-mariadb/v1alpha1";
 
 /// A value with its `apiVersion` and `kind`, as it is printed.

@@ -63,8 +63,8 @@ impl From<Severity> for TextStyle {
     }
 }
 
-/// Whether to use colours on a stream. `--color` overrides the environment, which overrides whether
-/// the stream is a terminal.
+/// Whether to use colours on an output stream. The `--color` flag decides first, then the
+/// environment variables. Otherwise, colours are used if the stream is a terminal.
 #[must_use]
 pub fn should_use_colour(
     flag: ColourMode,

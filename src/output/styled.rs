@@ -27,16 +27,16 @@ impl Span {
     }
 }
 
-/// Collects the styled output of a command. [`Self::paint`] turns it into a string.
+/// Collects the styled output of a command. [`Self::to_terminal_string`] turns it into a string.
 #[derive(Clone, Debug)]
 pub struct StyledText {
     spans: Vec<Span>,
-    has_headers: bool,
+    has_table_headers: bool,
     /// The maximum width of wrapped prose.
-    prose_width: usize,
+    max_prose_width: usize,
     /// The maximum width of a table. `None` if unlimited.
-    table_width: Option<usize>,
-    /// The flags that are added to commands quoted in prose.
+    max_table_width: Option<usize>,
+    /// The user's connection flags, which are added to the commands that are quoted in prose.
     flags: InheritedFlags,
 }
 
@@ -44,8 +44,8 @@ pub struct StyledText {
 #[derive(Clone, Copy, Debug)]
 pub struct Column {
     pub header: &'static str,
-    /// On a narrow terminal, the columns with the highest value are dropped first. A column with 0
-    /// is never dropped.
+    /// How readily this column is dropped if the terminal is too narrow. The highest value is
+    /// dropped first, and 0 is never dropped.
     pub drop_priority: u8,
 }
 
@@ -59,25 +59,25 @@ const DEFAULT_WIDTH: usize = 80;
 const MAX_PROSE_WIDTH: usize = 100;
 
 impl StyledText {
-    /// Creates empty text for a terminal of `width` columns. Without a width, tables are unlimited,
-    /// because a program that reads them requires every column.
+    /// Creates empty text for a terminal of `width` columns. If `width` is `None`, tables may have
+    /// any width, because a program that reads them needs every column.
     #[must_use]
     pub fn new(width: Option<u16>) -> Self {
         let width = width.map(usize::from);
         Self {
             spans: Vec::new(),
-            has_headers: true,
-            prose_width: width.unwrap_or(DEFAULT_WIDTH).min(MAX_PROSE_WIDTH),
-            table_width: width,
+            has_table_headers: true,
+            max_prose_width: width.unwrap_or(DEFAULT_WIDTH).min(MAX_PROSE_WIDTH),
+            max_table_width: width,
             flags: InheritedFlags::default(),
         }
     }
 
     /// Sets whether tables have a header line, which is the default.
     #[must_use]
-    pub fn with_headers(self, has_headers: bool) -> Self {
+    pub fn with_headers(self, has_table_headers: bool) -> Self {
         Self {
-            has_headers,
+            has_table_headers,
             ..self
         }
     }
@@ -86,13 +86,13 @@ impl StyledText {
     #[must_use]
     pub fn with_wide_tables(self, is_wide: bool) -> Self {
         Self {
-            table_width: self.table_width.filter(|_| !is_wide),
+            max_table_width: self.max_table_width.filter(|_| !is_wide),
             ..self
         }
     }
 
     #[must_use]
-    pub fn with_flags(self, flags: InheritedFlags) -> Self {
+    pub fn with_inherited_flags(self, flags: InheritedFlags) -> Self {
         Self { flags, ..self }
     }
 
@@ -123,8 +123,8 @@ impl StyledText {
         let indent: usize = prefix.iter().map(|span| text_width(&span.text)).sum();
         self.spans.extend(prefix);
 
-        let text = self.flags.add_to_text(text);
-        for (number, line) in wrap_text(&text, self.prose_width.saturating_sub(indent).max(20))
+        let text = self.flags.add_to_quoted_commands(text);
+        for (number, line) in wrap_text(&text, self.max_prose_width.saturating_sub(indent).max(20))
             .into_iter()
             .enumerate()
         {
@@ -143,7 +143,7 @@ impl StyledText {
             .map(|column| Span::new(TextStyle::Heading, column.header))
             .collect();
         let rows: Vec<&Vec<Span>> = self
-            .has_headers
+            .has_table_headers
             .then_some(&header_row)
             .into_iter()
             .chain(rows)
@@ -152,7 +152,7 @@ impl StyledText {
         let mut kept: Vec<usize> = (0..columns.len()).collect();
         let mut lines = lay_out_table(&rows, &kept);
         while self
-            .table_width
+            .max_table_width
             .is_some_and(|width| lines.iter().any(|line| text_width(line) > width))
         {
             let dispensable = kept
@@ -188,9 +188,9 @@ impl StyledText {
         self.end_line();
     }
 
-    /// The whole text, with or without colours.
+    /// Returns the whole text as a string, with colour escape codes if `use_colour` is set.
     #[must_use]
-    pub fn paint(&self, use_colour: bool) -> String {
+    pub fn to_terminal_string(&self, use_colour: bool) -> String {
         self.spans
             .iter()
             .map(|span| span.style.paint(&span.text, use_colour))
@@ -242,8 +242,8 @@ fn wrap_text(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// Splits a paragraph into the units between which a line may break. A quoted command is a single
-/// unit, because pasting a wrapped command would run its first half.
+/// Splits a paragraph into the pieces that line wrapping must keep whole. A quoted command is one
+/// piece, because pasting a wrapped command would run only its first half.
 fn unbreakable_words(paragraph: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut word = String::new();

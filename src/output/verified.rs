@@ -23,11 +23,11 @@ pub struct VerifyDataReport {
     pub reference_pod: String,
     /// Whether every row of every table is the same on all servers. `null` if that is unknown.
     #[serde(rename = "same")]
-    pub is_same: Option<bool>,
+    pub is_same_on_all_servers: Option<bool>,
     pub tables: Vec<VerifiedTable>,
     /// Servers that could not be compared.
     #[serde(rename = "unread")]
-    pub unread_servers: Vec<UnreadServer>,
+    pub uncompared_servers: Vec<UnreadServer>,
 }
 
 #[derive(Debug, Serialize)]
@@ -36,7 +36,8 @@ pub struct VerifyDataReport {
 pub struct VerifiedTable {
     pub database: String,
     pub name: String,
-    /// The number of rows on the `reference` server.
+    /// The number of rows that the table has on the reference server, with which the others are
+    /// compared.
     #[serde(rename = "rows")]
     pub row_count: u64,
     pub servers: Vec<VerifiedServer>,
@@ -50,7 +51,7 @@ pub struct VerifiedServer {
     /// Whether the table has the same rows on this server as on the reference server. `null` if
     /// that is unknown; the field `why` then has the reason.
     #[serde(rename = "same")]
-    pub is_same: Option<bool>,
+    pub matches_reference: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "why")]
     pub unknown_reason: Option<String>,
@@ -58,7 +59,7 @@ pub struct VerifiedServer {
     pub differences: Vec<DifferentRow>,
     /// Whether more rows differ than `differences` lists.
     #[serde(rename = "more")]
-    pub has_more: bool,
+    pub has_more_differences: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -90,13 +91,15 @@ impl VerifyDataReport {
     ) -> Self {
         let tables: Vec<VerifiedTable> = tables.into_iter().map(VerifiedTable::from).collect();
         let servers = || tables.iter().flat_map(|table| &table.servers);
-        let is_same = if servers().any(|server| server.is_same == Some(false)) {
-            Some(false)
-        } else {
-            (unread.is_empty() && servers().all(|server| server.is_same.is_some())).then_some(true)
-        };
+        let is_same_on_all_servers =
+            if servers().any(|server| server.matches_reference == Some(false)) {
+                Some(false)
+            } else {
+                (unread.is_empty() && servers().all(|server| server.matches_reference.is_some()))
+                    .then_some(true)
+            };
 
-        let unread_servers = unread
+        let uncompared_servers = unread
             .into_iter()
             .map(|(pod, reason)| UnreadServer { pod, reason })
             .collect();
@@ -106,9 +109,9 @@ impl VerifyDataReport {
             namespace,
             name,
             reference_pod: reference_pod.to_owned(),
-            is_same,
+            is_same_on_all_servers,
             tables,
-            unread_servers,
+            uncompared_servers,
         }
     }
 }
@@ -116,27 +119,27 @@ impl VerifyDataReport {
 impl From<ComparedTable> for VerifiedTable {
     fn from(table: ComparedTable) -> Self {
         let server = |(pod, sameness)| {
-            let (is_same, unknown_reason, found) = match sameness {
+            let (matches_reference, unknown_reason, found) = match sameness {
                 TableMatch::Same => (Some(true), None, Vec::new()),
                 TableMatch::Different(found) => (Some(false), None, found),
                 TableMatch::Unknown(why) => (None, Some(why), Vec::new()),
             };
-            let has_more = found.len() > MAX_REPORTED_ROWS;
+            let has_more_differences = found.len() > MAX_REPORTED_ROWS;
 
-            let row = |RowDifference { key, kind }| DifferentRow {
-                key,
+            let row = |RowDifference { primary_key, kind }| DifferentRow {
+                key: primary_key,
                 difference: kind.name(),
             };
             VerifiedServer {
                 pod,
-                is_same,
+                matches_reference,
                 unknown_reason,
                 differences: found.into_iter().take(MAX_REPORTED_ROWS).map(row).collect(),
-                has_more,
+                has_more_differences,
             }
         };
 
-        let servers = table.members.into_iter().map(server).collect();
+        let servers = table.results_by_pod.into_iter().map(server).collect();
         Self {
             database: table.database,
             name: table.name,
@@ -152,7 +155,7 @@ impl CommandOutput for VerifyDataReport {
     fn render(&self, _wide: bool, out: &mut StyledText) {
         let rows: u64 = self.tables.iter().map(|table| table.row_count).sum();
         let totals = format!("{rows} rows in {} tables", self.tables.len());
-        let (label, text) = match self.is_same {
+        let (label, text) = match self.is_same_on_all_servers {
             Some(true) => (
                 TextStyle::Good,
                 format!("{}: all servers have the same data ({totals})", self.name),
@@ -171,7 +174,7 @@ impl CommandOutput for VerifyDataReport {
         };
         out.push_wrapped(Vec::new(), label, &text);
 
-        for server in &self.unread_servers {
+        for server in &self.uncompared_servers {
             out.push_wrapped(
                 vec![Span::new(TextStyle::Warning, "  ? ")],
                 TextStyle::Plain,
@@ -183,14 +186,14 @@ impl CommandOutput for VerifyDataReport {
             for server in table
                 .servers
                 .iter()
-                .filter(|server| server.is_same != Some(true))
+                .filter(|server| server.matches_reference != Some(true))
             {
                 let subject = format!("{}.{} on {}", table.database, table.name, server.pod);
                 let text = match &server.unknown_reason {
                     Some(why) => format!("{subject}: {why}"),
                     None => format!("{subject}: {}", server.describe_differences()),
                 };
-                let label = if server.is_same.is_none() {
+                let label = if server.matches_reference.is_none() {
                     TextStyle::Warning
                 } else {
                     TextStyle::Error
@@ -205,7 +208,7 @@ impl CommandOutput for VerifyDataReport {
     }
 
     fn exit_status(&self) -> Exit {
-        match self.is_same {
+        match self.is_same_on_all_servers {
             Some(true) => Exit::Ok,
             Some(false) => Exit::Unhealthy,
             None => Exit::Unobserved,
@@ -222,7 +225,7 @@ impl VerifiedServer {
         }
         };
         let mut rows: Vec<String> = self.differences.iter().map(row).collect();
-        if self.has_more {
+        if self.has_more_differences {
             rows.push("and more".to_owned());
         }
         rows.join("; ")

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::CommandOutput;
-use super::status::{UnknownReason, split_fact};
+use super::status::{UnknownReason, value_or_unknown_reason};
 use super::style::TextStyle;
 use super::styled::{Column, Span, StyledText};
 use crate::decide::versions::{self, VersionGroup, VersionRemark};
@@ -12,7 +12,7 @@ use crate::model::fact::Fact;
 use crate::model::names::Target;
 use crate::model::operator_version::OperatorDeployment;
 
-/// The version of the plugin alone.
+/// The output of `version --client`, which has only the version of the plugin.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientVersion {
@@ -31,16 +31,19 @@ pub struct VersionReport {
     #[cfg_attr(test, schemars(default))]
     pub kubernetes_version: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub kubernetes_version_unknown: Option<UnknownReason>,
+    #[serde(rename = "kubernetesVersionUnknown")]
+    pub kubernetes_version_unknown_reason: Option<UnknownReason>,
     #[cfg_attr(test, schemars(default))]
     pub operators: Option<Vec<InstalledOperator>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub operators_unknown: Option<UnknownReason>,
+    #[serde(rename = "operatorsUnknown")]
+    pub operators_unknown_reason: Option<UnknownReason>,
     #[cfg_attr(test, schemars(default))]
     pub clusters: Option<Vec<ClusterVersions>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub clusters_unknown: Option<UnknownReason>,
-    /// Known problems of these versions.
+    #[serde(rename = "clustersUnknown")]
+    pub clusters_unknown_reason: Option<UnknownReason>,
+    /// Known problems of the versions that are listed in this report.
     #[cfg_attr(test, schemars(default))]
     pub notes: Vec<VersionNote>,
 }
@@ -65,10 +68,10 @@ pub struct InstalledOperator {
 pub struct ClusterVersions {
     pub namespace: String,
     pub name: String,
-    pub servers: Vec<ServerVersions>,
+    pub servers: Vec<PodsWithVersion>,
     /// Pods whose server did not report its version.
     #[serde(rename = "unknown")]
-    pub unknown_pods: Vec<UnknownVersionPod>,
+    pub pods_with_unknown_version: Vec<UnknownVersionPod>,
     #[serde(skip)]
     notes: Vec<VersionRemark>,
 }
@@ -77,7 +80,8 @@ pub struct ClusterVersions {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct ServerVersions {
+#[cfg_attr(test, schemars(rename = "ServerVersions"))]
+pub struct PodsWithVersion {
     pub version: String,
     pub pods: Vec<String>,
 }
@@ -100,7 +104,7 @@ pub struct UnknownVersionPod {
 pub struct VersionNote {
     /// The cluster or the operator, as `NAMESPACE/NAME`.
     #[serde(rename = "about")]
-    pub subject: String,
+    pub cluster_or_operator_name: String,
     pub message: String,
 }
 
@@ -117,12 +121,12 @@ impl ClusterVersions {
             notes: versions::server_version_notes(&target.to_string(), &servers),
             servers: servers
                 .into_iter()
-                .map(|group| ServerVersions {
+                .map(|group| PodsWithVersion {
                     version: group.version.to_string(),
                     pods: group.pods,
                 })
                 .collect(),
-            unknown_pods: unknown
+            pods_with_unknown_version: unknown
                 .into_iter()
                 .map(
                     |(pod, UnknownReason { reason, message })| UnknownVersionPod {
@@ -145,24 +149,25 @@ impl VersionReport {
         clusters: Fact<Vec<ClusterVersions>>,
     ) -> Self {
         let mut notes: Vec<VersionRemark> = operators
-            .known()
+            .as_result()
             .into_iter()
             .flatten()
             .flat_map(versions::operator_version_notes)
             .collect();
         notes.extend(
             clusters
-                .known()
+                .as_result()
                 .into_iter()
                 .flatten()
                 .flat_map(|cluster| cluster.notes.clone()),
         );
 
-        let (kubernetes_version, kubernetes_version_unknown) = split_fact(kubernetes, Clone::clone);
-        let (operators, operators_unknown) = split_fact(operators, |found| {
+        let (kubernetes_version, kubernetes_version_unknown_reason) =
+            value_or_unknown_reason(kubernetes, Clone::clone);
+        let (operators, operators_unknown_reason) = value_or_unknown_reason(operators, |found| {
             found.iter().map(InstalledOperator::from).collect()
         });
-        let (clusters, clusters_unknown) = match clusters {
+        let (clusters, clusters_unknown_reason) = match clusters {
             Fact::Known(clusters) => (Some(clusters), None),
             Fact::Unknown(why) => (None, Some(UnknownReason::from(&why))),
         };
@@ -170,25 +175,33 @@ impl VersionReport {
         Self {
             client_version: client.to_owned(),
             kubernetes_version,
-            kubernetes_version_unknown,
+            kubernetes_version_unknown_reason,
             operators,
-            operators_unknown,
+            operators_unknown_reason,
             clusters,
-            clusters_unknown,
+            clusters_unknown_reason,
             notes: notes
                 .into_iter()
-                .map(|VersionRemark { subject, message }| VersionNote { subject, message })
+                .map(
+                    |VersionRemark {
+                         subject: cluster_or_operator_name,
+                         message,
+                     }| VersionNote {
+                        cluster_or_operator_name,
+                        message,
+                    },
+                )
                 .collect(),
         }
     }
 
     /// The parts of the report that could not be read, as `(name of the part, reason)`. If all
     /// parts failed for the same reason, there is a single entry.
-    fn unknown_parts(&self) -> Vec<(&'static str, &UnknownReason)> {
+    fn unread_sections_with_reasons(&self) -> Vec<(&'static str, &UnknownReason)> {
         let all = [
-            ("Kubernetes", &self.kubernetes_version_unknown),
-            ("Operator", &self.operators_unknown),
-            ("Servers", &self.clusters_unknown),
+            ("Kubernetes", &self.kubernetes_version_unknown_reason),
+            ("Operator", &self.operators_unknown_reason),
+            ("Servers", &self.clusters_unknown_reason),
         ];
         let unread: Vec<_> = all
             .into_iter()
@@ -236,9 +249,9 @@ impl VersionReport {
                     .iter()
                     .map(|group| row(cluster, &group.version, group.pods.join(", "))),
             );
-            if !cluster.unknown_pods.is_empty() {
+            if !cluster.pods_with_unknown_version.is_empty() {
                 let pods: Vec<&str> = cluster
-                    .unknown_pods
+                    .pods_with_unknown_version
                     .iter()
                     .map(|unknown| unknown.pod.as_str())
                     .collect();
@@ -256,8 +269,9 @@ impl VersionReport {
             out.push_table(&columns, &rows);
         }
 
-        for UnknownVersionPod { pod, message, .. } in
-            clusters.iter().flat_map(|cluster| &cluster.unknown_pods)
+        for UnknownVersionPod { pod, message, .. } in clusters
+            .iter()
+            .flat_map(|cluster| &cluster.pods_with_unknown_version)
         {
             out.push_wrapped(
                 vec![Span::new(TextStyle::Warning, format!("? {pod}: "))],
@@ -325,7 +339,7 @@ impl CommandOutput for VersionReport {
             );
         }
 
-        for (what, unknown) in self.unknown_parts() {
+        for (what, unknown) in self.unread_sections_with_reasons() {
             out.push_wrapped(
                 vec![Span::new(TextStyle::Warning, format!("? {what}: "))],
                 TextStyle::Plain,
@@ -339,9 +353,16 @@ impl CommandOutput for VersionReport {
         if !self.notes.is_empty() {
             out.end_line();
         }
-        for VersionNote { subject, message } in &self.notes {
+        for VersionNote {
+            cluster_or_operator_name,
+            message,
+        } in &self.notes
+        {
             out.push_wrapped(
-                vec![Span::new(TextStyle::Warning, format!("note {subject}: "))],
+                vec![Span::new(
+                    TextStyle::Warning,
+                    format!("note {cluster_or_operator_name}: "),
+                )],
                 TextStyle::Plain,
                 message,
             );
@@ -352,8 +373,8 @@ impl CommandOutput for VersionReport {
         vec![self.client_version.clone()]
     }
 
-    /// The exit code. Versions that could not be read are not an error, because only the plugin's
-    /// own version is required.
+    /// Returns the exit code of `version`. A version that could not be read is not an error,
+    /// because only the plugin's own version is required.
     fn exit_status(&self) -> Exit {
         Exit::Ok
     }

@@ -19,15 +19,16 @@ use crate::failure::Exit;
 pub struct WaitReport {
     /// The conditions, as given with `--for`.
     pub r#for: Vec<String>,
-    /// Whether the conditions were met in two checks at least 8 s apart.
+    /// Whether the conditions were met in two observations of the cluster at least 8 s apart.
     #[serde(rename = "met")]
-    pub is_met: bool,
+    pub are_conditions_met: bool,
     pub waited_seconds: f64,
-    /// The reasons why the conditions were not met at the last check. Empty if they were met.
-    pub missing: Vec<String>,
+    /// Why the conditions were not met when the cluster was last observed. Empty if they were met.
+    #[serde(rename = "missing")]
+    pub unmet_reasons: Vec<String>,
     /// The exit code: 0 met, 6 timed out, 130 interrupted.
     pub exit_code: u8,
-    /// The status of the cluster at the last check. `null` if there was no check.
+    /// The last observed status of the cluster. `null` if the cluster was never observed.
     pub status: Option<ClusterStatusReport>,
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
@@ -40,14 +41,14 @@ impl WaitReport {
         conditions: &[WaitCondition],
         exit: Exit,
         waited: Duration,
-        missing: Vec<String>,
+        unmet_reasons: Vec<String>,
         status: Option<ClusterStatusReport>,
     ) -> Self {
         Self {
             r#for: conditions.iter().map(ToString::to_string).collect(),
-            is_met: exit == Exit::Ok,
+            are_conditions_met: exit == Exit::Ok,
             waited_seconds: (waited.as_secs_f64() * 10.0).round() / 10.0,
-            missing,
+            unmet_reasons,
             exit_code: exit.code(),
             status,
             exit,
@@ -59,11 +60,12 @@ impl WaitReport {
 /// numbers change are rate-limited.
 pub struct WaitReporter {
     conditions: String,
-    last_printed: Option<(String, Instant)>,
+    last_message_and_time: Option<(String, Instant)>,
 }
 
-/// Minimum interval between progress lines that differ only in numbers, which change all the time.
-const NUMBER_UPDATE_INTERVAL: Duration = Duration::from_secs(10);
+/// The minimum interval between two progress lines that differ only in their numbers. Without it,
+/// constantly changing numbers would flood the output.
+const NUMERIC_PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 impl WaitReporter {
     #[must_use]
@@ -71,21 +73,24 @@ impl WaitReporter {
         let conditions: Vec<String> = conditions.iter().map(ToString::to_string).collect();
         Self {
             conditions: conditions.join(" and "),
-            last_printed: None,
+            last_message_and_time: None,
         }
     }
 
-    pub fn report_missing(&mut self, missing: &[String], printer: &mut Printer) {
+    pub fn report_unmet_conditions(&mut self, missing: &[String], printer: &mut Printer) {
         let text = missing.join("; ");
         let without_digits = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "");
-        let should_print = self.last_printed.as_ref().is_none_or(|(previous, at)| {
-            without_digits(previous) != without_digits(&text)
-                || (*previous != text && at.elapsed() >= NUMBER_UPDATE_INTERVAL)
-        });
+        let should_print = self
+            .last_message_and_time
+            .as_ref()
+            .is_none_or(|(previous, at)| {
+                without_digits(previous) != without_digits(&text)
+                    || (*previous != text && at.elapsed() >= NUMERIC_PROGRESS_INTERVAL)
+            });
 
         if should_print {
             printer.print_progress(&format!("waiting for {}: {text}", self.conditions));
-            self.last_printed = Some((text, Instant::now()));
+            self.last_message_and_time = Some((text, Instant::now()));
         }
     }
 }
@@ -112,7 +117,7 @@ impl CommandOutput for WaitReport {
         // The headline of the last check follows anyway.
         let headline = self.status.as_ref().map(|status| &status.headline);
         for missing in self
-            .missing
+            .unmet_reasons
             .iter()
             .filter(|missing| Some(*missing) != headline)
         {

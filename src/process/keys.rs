@@ -8,7 +8,7 @@ use super::Terminal;
 
 /// Reads single keys from the terminal. Dropping it restores the terminal's mode.
 pub struct KeyReader {
-    pressed: mpsc::UnboundedReceiver<u8>,
+    pressed_keys: mpsc::UnboundedReceiver<u8>,
     #[cfg(unix)]
     saved_mode: Option<mode::SavedTerminalMode>,
 }
@@ -18,7 +18,7 @@ impl KeyReader {
     /// of another program.
     #[must_use]
     pub fn new(terminal: Terminal, stdin: &mut Box<dyn Read + Send>) -> Self {
-        let (sender, pressed) = mpsc::unbounded_channel();
+        let (sender, pressed_keys) = mpsc::unbounded_channel();
         #[cfg(unix)]
         let saved_mode = (terminal.own && terminal.stdin_is)
             .then(mode::SavedTerminalMode::enter_single_key_mode)
@@ -36,7 +36,7 @@ impl KeyReader {
         }
 
         Self {
-            pressed,
+            pressed_keys,
             #[cfg(unix)]
             saved_mode,
         }
@@ -44,7 +44,7 @@ impl KeyReader {
 
     /// Waits until `q` or `Q` is pressed.
     pub async fn wait_for_quit(&mut self) {
-        while let Some(key) = self.pressed.recv().await {
+        while let Some(key) = self.pressed_keys.recv().await {
             if matches!(key, b'q' | b'Q') {
                 return;
             }
@@ -89,7 +89,7 @@ impl Drop for TerminalGuard {
     }
 }
 
-/// A signal that a live screen has to handle.
+/// A Unix signal that a continuously refreshed terminal view has to handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScreenSignal {
     /// The screen must be redrawn, because its size has changed or the process is back from the
@@ -99,7 +99,7 @@ pub enum ScreenSignal {
     Suspend,
 }
 
-/// Listens for the signals that affect a live screen.
+/// Listens for the Unix signals that require a terminal view to be redrawn or suspended.
 pub struct ScreenSignalListener {
     #[cfg(unix)]
     signals: Option<[tokio::signal::unix::Signal; 3]>,

@@ -254,7 +254,7 @@ fn a_panic_gives_the_terminal_back_and_stays_readable() {
         exit_on_panic();
         let mut process = Process::real();
         let _keys = KeyReader::new(process.terminal, &mut process.stdin);
-        print!("{}", LiveScreen::default().update("Healthy", None));
+        print!("{}", LiveScreen::default().render_update("Healthy", None));
         panic!("a bug");
     }
     let program = std::env::current_exe().unwrap();

@@ -21,7 +21,7 @@ const PING_INTERVAL: Duration = Duration::from_secs(20);
 /// accepts it, so that neither side blocks the other.
 pub(in crate::api) struct DuplexChannel {
     channel: ExecChannel,
-    outbox: VecDeque<Message>,
+    unsent_messages: VecDeque<Message>,
     needs_flush: bool,
 }
 
@@ -29,32 +29,33 @@ impl DuplexChannel {
     pub(in crate::api) fn new(channel: ExecChannel) -> Self {
         Self {
             channel,
-            outbox: VecDeque::new(),
+            unsent_messages: VecDeque::new(),
             needs_flush: false,
         }
     }
 
     /// Queues `bytes` for stdin. They are sent while the caller waits in [`Self::next_message`].
     pub(in crate::api) fn queue_stdin(&mut self, bytes: &[u8]) {
-        self.outbox.extend(stdin_messages(bytes));
+        self.unsent_messages.extend(stdin_messages(bytes));
     }
 
     /// Closes stdin, if the protocol supports that.
     pub(in crate::api) fn close_stdin(&mut self) {
         if self.channel.can_close_stdin {
-            self.outbox
+            self.unsent_messages
                 .push_back(Message::binary(vec![CLOSE_STREAM_MARKER, STDIN_STREAM]));
         }
     }
 
-    /// Waits for the next message. Cancelling the call loses nothing.
+    /// Waits for the next message from the command. This is cancel-safe: no message is lost if the
+    /// future is dropped.
     pub(in crate::api) async fn next_message(&mut self) -> Result<ExecMessage, ConnectionEnd> {
         loop {
             let message =
                 tokio::time::timeout(PING_INTERVAL, poll_fn(|context| self.poll_socket(context)))
                     .await;
             match message.map(decode_message) {
-                Err(_) => self.outbox.push_back(Message::Ping(Bytes::new())),
+                Err(_) => self.unsent_messages.push_back(Message::Ping(Bytes::new())),
                 Ok(Ok(None)) => {}
                 Ok(Ok(Some(exec_message))) => return Ok(exec_message),
                 Ok(Err(reason)) => return Err(reason),
@@ -70,7 +71,9 @@ impl DuplexChannel {
         loop {
             let message = poll_fn(|context| match self.poll_socket(context) {
                 Poll::Ready(message) => Poll::Ready(Some(message)),
-                Poll::Pending if self.outbox.is_empty() && !self.needs_flush => Poll::Ready(None),
+                Poll::Pending if self.unsent_messages.is_empty() && !self.needs_flush => {
+                    Poll::Ready(None)
+                }
                 Poll::Pending => Poll::Pending,
             });
             let Some(message) = message.await else {
@@ -87,14 +90,14 @@ impl DuplexChannel {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Message, tokio_tungstenite::tungstenite::Error>>> {
         let socket = &mut self.channel.socket;
-        while !self.outbox.is_empty() {
+        while !self.unsent_messages.is_empty() {
             match socket.poll_ready_unpin(context) {
                 Poll::Pending => break,
                 // If sending fails, the reading side may still receive the reason.
-                Poll::Ready(Err(_)) => self.outbox.clear(),
+                Poll::Ready(Err(_)) => self.unsent_messages.clear(),
                 Poll::Ready(Ok(())) => {
                     let sent = self
-                        .outbox
+                        .unsent_messages
                         .pop_front()
                         .map(|message| socket.start_send_unpin(message));
                     self.needs_flush = sent.is_some_and(|sent| sent.is_ok());

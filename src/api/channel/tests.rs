@@ -7,14 +7,17 @@ fn an_unreachable_kubelet_is_reported_without_the_url_of_the_exec() {
     let why = classify_exec_error(message.to_owned());
     assert_eq!(
         why,
-        Why::Unreachable("dial tcp 10.0.0.3:10250: connect: no route to host".to_owned())
+        Why::KubeletUnreachable("dial tcp 10.0.0.3:10250: connect: no route to host".to_owned())
     );
     assert_eq!(
         why.to_string(),
         "the API server cannot reach the kubelet of its node: dial tcp 10.0.0.3:10250: connect: no route to host"
     );
     let proxied = classify_exec_error("error dialing backend: No agent available".to_owned());
-    assert_eq!(proxied, Why::Unreachable("No agent available".to_owned()));
+    assert_eq!(
+        proxied,
+        Why::KubeletUnreachable("No agent available".to_owned())
+    );
 }
 
 #[test]

@@ -16,7 +16,7 @@ fn a_mariadb_deployment_is_recognised_by_its_template() {
     let found =
         MariaDbDeployment::from_json(&deployment("mariadb:11.8", "/var/lib/mysql")).unwrap();
     assert_eq!(
-        (found.name.as_str(), found.claims.as_slice()),
+        (found.name.as_str(), found.mounted_pvc_names.as_slice()),
         ("mariadb", &["mariadb-pvc".to_owned()][..])
     );
     assert_eq!(

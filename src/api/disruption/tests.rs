@@ -40,10 +40,10 @@ fn selectors_find_what_the_api_server_would() {
 #[test]
 fn volumes_on_a_node_are_distinguished_from_others() {
     let kind = |spec: serde_json::Value| {
-        let volume: RawPinnedVolume =
+        let volume: RawNodeLocalVolume =
             serde_json::from_value(json!({ "metadata": { "name": "pv-1" }, "spec": spec }))
                 .unwrap();
-        volume.into_model().map(|volume| volume.kind)
+        volume.into_model().map(|volume| volume.source_type)
     };
     assert_eq!(
         kind(json!({ "local": { "path": "/disk" } })).as_deref(),

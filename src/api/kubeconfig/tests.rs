@@ -6,7 +6,7 @@ use super::*;
 fn resolve_with(
     kubeconfig: &serde_json::Value,
     flags: ConnectionFlags,
-) -> Result<KubeconfigAccess, Failure> {
+) -> Result<ResolvedKubeconfig, Failure> {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("config");
     std::fs::write(&path, kubeconfig.to_string()).unwrap();
@@ -14,7 +14,7 @@ fn resolve_with(
         kubeconfig: Some(path),
         ..flags
     };
-    resolve_access(&flags, &BTreeMap::new(), None, Path::new("/nowhere"))
+    resolve_kubeconfig(&flags, &BTreeMap::new(), None, Path::new("/nowhere"))
 }
 
 fn default_flags() -> ConnectionFlags {
@@ -287,7 +287,7 @@ fn without_a_kubeconfig_a_server_address_is_required_and_sufficient() {
         ..default_flags()
     };
     let failure =
-        resolve_access(&missing, &BTreeMap::new(), None, Path::new("/nowhere")).unwrap_err();
+        resolve_kubeconfig(&missing, &BTreeMap::new(), None, Path::new("/nowhere")).unwrap_err();
     assert_eq!(
         failure.message,
         "the kubeconfig /does/not/exist does not exist"
@@ -308,7 +308,7 @@ fn a_broken_file_is_named_and_its_content_is_not_repeated() {
         ..default_flags()
     };
     let failure =
-        resolve_access(&flags, &BTreeMap::new(), None, Path::new("/nowhere")).unwrap_err();
+        resolve_kubeconfig(&flags, &BTreeMap::new(), None, Path::new("/nowhere")).unwrap_err();
     assert!(
         failure
             .message
@@ -334,7 +334,7 @@ fn the_first_file_of_a_list_with_a_value_wins() {
         .unwrap()
         .into_string()
         .unwrap();
-    let access = resolve_access(
+    let access = resolve_kubeconfig(
         &default_flags(),
         &BTreeMap::from([("KUBECONFIG".to_owned(), list)]),
         None,
@@ -358,20 +358,20 @@ fn in_a_pod_the_service_account_is_used() {
         .map(|(k, v)| (k.to_owned(), v.to_owned())),
     );
     assert!(
-        resolve_access(&default_flags(), &env, None, dir.path()).is_err(),
+        resolve_kubeconfig(&default_flags(), &env, None, dir.path()).is_err(),
         "no token is mounted"
     );
 
     std::fs::write(dir.path().join("token"), "t").unwrap();
     std::fs::write(dir.path().join("namespace"), "here\n").unwrap();
-    let access = resolve_access(&default_flags(), &env, None, dir.path()).unwrap();
+    let access = resolve_kubeconfig(&default_flags(), &env, None, dir.path()).unwrap();
     assert_eq!(
         (access.cluster.server.as_deref(), access.namespace.as_str()),
         (Some("https://[fd00::1]:443"), "here")
     );
     assert!(access.user.token_file.unwrap().ends_with("/token"));
     assert!(
-        resolve_access(&default_flags(), &BTreeMap::new(), None, dir.path()).is_err(),
+        resolve_kubeconfig(&default_flags(), &BTreeMap::new(), None, dir.path()).is_err(),
         "not a pod"
     );
 }

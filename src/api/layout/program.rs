@@ -2,14 +2,16 @@
 //!
 //! Sidecars with MariaDB's tools share image, variables, socket and volumes with the server.
 
-use super::{LayoutContainer, is_datadir};
+use super::{TemplateContainer, is_datadir};
 
 /// The minimum score for a container to count as a MariaDB server. A server program or image is
 /// enough to reach it, and so is port 3306 together with a data directory.
 const MIN_MARIADB_CONTAINER_SCORE: u32 = 3;
 
 /// The container of a template that runs the server, if any.
-pub(super) fn find_server_container(containers: &[LayoutContainer]) -> Option<&LayoutContainer> {
+pub(super) fn find_server_container(
+    containers: &[TemplateContainer],
+) -> Option<&TemplateContainer> {
     let scored = containers
         .iter()
         .map(|container| (mariadb_container_score(container), container))
@@ -20,8 +22,9 @@ pub(super) fn find_server_container(containers: &[LayoutContainer]) -> Option<&L
         .map(|(_, container)| container)
 }
 
-/// Whether a container forwards SQL clients to the server in the same pod.
-pub(super) fn has_proxy(containers: &[LayoutContainer]) -> bool {
+/// Whether one of the containers runs a proxy, such as MaxScale or HAProxy, that forwards SQL
+/// clients to the server in the same pod.
+pub(super) fn has_sql_proxy_container(containers: &[TemplateContainer]) -> bool {
     let proxies = ["maxscale", "proxysql", "haproxy", "envoy"];
     containers.iter().any(|container| {
         proxies
@@ -33,7 +36,7 @@ pub(super) fn has_proxy(containers: &[LayoutContainer]) -> bool {
 /// What a container runs, as far as its template shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ContainerProgram {
-    Server,
+    MariaDbServer,
     /// The default program of the image.
     ImageDefault,
     /// A script or program whose content is not in the template.
@@ -44,7 +47,7 @@ enum ContainerProgram {
 
 /// Scores how likely it is that a container runs the MariaDB server. A higher score means more
 /// likely.
-fn mariadb_container_score(container: &LayoutContainer) -> u32 {
+fn mariadb_container_score(container: &TemplateContainer) -> u32 {
     let image = image_name(&container.image);
     let is_sidecar_name = |name: &str| SIDECAR_KEYWORDS.iter().any(|word| name.contains(word));
     if is_sidecar_name(image) {
@@ -73,7 +76,7 @@ fn mariadb_container_score(container: &LayoutContainer) -> u32 {
     let is_named_like_sidecar = is_sidecar_name(&container.name)
         || words().any(|word| word.ends_with(".sh") && is_sidecar_name(word));
     let program_score = match program {
-        ContainerProgram::Server => 8,
+        ContainerProgram::MariaDbServer => 8,
         ContainerProgram::ImageDefault if image.contains("mariadb") => 8,
         ContainerProgram::UnknownProgram if image.contains("mariadb") && !is_named_like_sidecar => {
             3
@@ -136,7 +139,7 @@ fn image_name(image: &str) -> &str {
     basename(path).split(':').next().unwrap_or(path)
 }
 
-fn classify_container(container: &LayoutContainer) -> ContainerProgram {
+fn classify_container(container: &TemplateContainer) -> ContainerProgram {
     let command = &container.command;
     let args = &container.args;
     if command.is_empty() && args.first().is_none_or(|first| first.starts_with('-')) {
@@ -157,7 +160,7 @@ fn classify_container(container: &LayoutContainer) -> ContainerProgram {
     let mut program = ContainerProgram::NonServerCommand;
     for line in lines {
         match classify_command(&line) {
-            ContainerProgram::Server => return ContainerProgram::Server,
+            ContainerProgram::MariaDbServer => return ContainerProgram::MariaDbServer,
             ContainerProgram::UnknownProgram => program = ContainerProgram::UnknownProgram,
             ContainerProgram::ImageDefault | ContainerProgram::NonServerCommand => {}
         }
@@ -188,7 +191,7 @@ fn classify_command(words: &[&str]) -> ContainerProgram {
         return ContainerProgram::NonServerCommand;
     };
     if is_server_program(first) {
-        return ContainerProgram::Server;
+        return ContainerProgram::MariaDbServer;
     }
 
     let is_launcher = WRAPPER_PROGRAMS
@@ -196,7 +199,7 @@ fn classify_command(words: &[&str]) -> ContainerProgram {
         .any(|launcher| launcher == basename(first))
         || first.ends_with("entrypoint.sh");
     if is_launcher && words[1..].iter().any(|word| is_server_program(word)) {
-        return ContainerProgram::Server;
+        return ContainerProgram::MariaDbServer;
     }
 
     let is_script =

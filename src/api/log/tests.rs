@@ -68,7 +68,7 @@ fn secrets_are_in_no_header() {
 
 #[test]
 fn bodies_are_cut_at_8_and_whole_at_9() {
-    let body = format!(r#"{{"kind":"{}"}}"#, "é".repeat(MAX_BODY_BYTES));
+    let body = format!(r#"{{"kind":"{}"}}"#, "é".repeat(MAX_LOGGED_BODY_BYTES));
     assert!(capture_lines(7, |log| log.log_body(&body)).is_empty());
     let cut = capture_lines(8, |log| log.log_body(&body)).concat();
     assert!(

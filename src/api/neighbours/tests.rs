@@ -4,7 +4,7 @@ use super::*;
 
 fn workload_with(container: &Value, runs_mariadb: bool) -> Option<Workload> {
     let files = json!({"a.cnf": "gcomm://in-a", "b.cnf": "gcomm://in-b.$NS", "PEERS": "listed"});
-    let config_maps = ConfigMaps::from([("config".to_owned(), string_map(&files))]);
+    let config_maps = ConfigMapDataByName::from([("config".to_owned(), string_map(&files))]);
     let only_a = json!({"name": "config", "items": [{"key": "a.cnf", "path": "my.cnf"}]});
     let volumes = json!([
         {"name": "whole", "configMap": {"name": "config"}},

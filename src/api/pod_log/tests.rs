@@ -23,7 +23,7 @@ fn a_log_has_no_control_characters() {
 fn a_lost_log_is_no_log() {
     assert!(
         sanitize_log("unable to retrieve container logs for containerd://0123")
-            .known()
+            .as_result()
             .is_err()
     );
 }

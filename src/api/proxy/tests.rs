@@ -35,7 +35,7 @@ fn no_proxy_is_matched_with_the_server() {
         ("https://localhost:6443", "", true),
     ] {
         assert_eq!(
-            is_excluded(&server.parse().unwrap(), list),
+            is_excluded_from_proxy(&server.parse().unwrap(), list),
             excluded,
             "{server} {list:?}"
         );

@@ -25,14 +25,17 @@ pub(in crate::api) struct RawMariaDb {
 }
 
 impl RawMariaDb {
-    pub(in crate::api) fn into_model(self, group: model::OperatorApiGroup) -> model::MariaDbObject {
+    pub(in crate::api) fn into_model(
+        self,
+        api_group: model::OperatorApiGroup,
+    ) -> model::MariaDbObject {
         let Self {
             metadata,
             spec,
             status,
         } = self;
         model::MariaDbObject {
-            group,
+            api_group,
             name: metadata.name,
             namespace: metadata.namespace,
             uid: metadata.uid,
@@ -87,10 +90,10 @@ fn parse_spec(spec: &Value) -> model::MariaDbSpec {
             block,
             "/replica/bootstrapFrom/physicalBackupTemplateRef/name",
         ),
-        recovers_replicas: bool_at(block, "/replica/recovery/enabled").unwrap_or(false),
+        is_replica_recovery_enabled: bool_at(block, "/replica/recovery/enabled").unwrap_or(false),
         maintenance: spec.pointer("/maintenance").and_then(parse_maintenance),
         primary_cluster: string_at(spec, "/multiCluster/primary").filter(|_| is_on("multiCluster")),
-        binary_log_archive: string_at(spec, "/pointInTimeRecoveryRef/name"),
+        point_in_time_recovery_ref: string_at(spec, "/pointInTimeRecoveryRef/name"),
     }
 }
 
@@ -114,7 +117,7 @@ fn parse_status(status: &Value) -> model::MariaDbStatus {
         primary_failing_since: timestamp_at(status, "/currentPrimaryFailingSince"),
         roles: parse_map(roles, |role| role.as_str().map(str::to_owned)),
         recovery: status.pointer("/galeraRecovery").map(parse_recovery),
-        scale_out_from: u32_at(status, "/scaleOutInitialIndex").map(Ordinal),
+        scale_out_initial_index: u32_at(status, "/scaleOutInitialIndex").map(Ordinal),
         server_certificate_not_after: timestamp_at(status, "/tls/serverCert/notAfter"),
         last_archived_gtid: string_at(status, "/pointInTimeRecovery/lastArchivedGtid")
             .and_then(|gtid| gtid.parse().ok()),
@@ -125,21 +128,21 @@ fn parse_recovery(recovery: &Value) -> model::GaleraRecovery {
     let state = |entry: &Value| {
         let safe_to_bootstrap = bool_at(entry, "/safeToBootstrap")?;
         Some(model::RecordedGrastate {
-            position: parse_position(entry)?,
+            position: parse_galera_position(entry)?,
             safe_to_bootstrap,
         })
     };
 
     model::GaleraRecovery {
         grastates: parse_map(recovery.pointer("/state"), state),
-        recovered_positions: parse_map(recovery.pointer("/recovered"), parse_position),
+        recovered_positions: parse_map(recovery.pointer("/recovered"), parse_galera_position),
         bootstrap_pod: string_at(recovery, "/bootstrap/pod"),
         bootstrap_at: timestamp_at(recovery, "/bootstrap/time"),
         has_restarted_pods: bool_at(recovery, "/podsRestarted").unwrap_or(false),
     }
 }
 
-fn parse_position(entry: &Value) -> Option<GaleraPosition> {
+fn parse_galera_position(entry: &Value) -> Option<GaleraPosition> {
     let uuid: Uuid = string_at(entry, "/uuid")?.parse().ok()?;
     let seqno = entry.pointer("/seqno")?.as_i64()?;
     Some(GaleraPosition {
@@ -220,7 +223,7 @@ impl RawOperatorBackup {
 
         let backup = model::OperatorBackup {
             kind,
-            storage: storage_address(&spec, &metadata.name),
+            storage_location: storage_address(&spec, &metadata.name),
             name: metadata.name,
             uid: metadata.uid,
             created_at: metadata.creation_timestamp,
@@ -229,12 +232,12 @@ impl RawOperatorBackup {
             complete_condition: parse_conditions(&status)
                 .into_iter()
                 .find(|condition| condition.name == "Complete"),
-            last_scheduled: timestamp_at(&status, "/lastScheduleTime"),
-            one_off_succeeded_at: metadata
+            last_scheduled_at: timestamp_at(&status, "/lastScheduleTime"),
+            last_one_off_success_at: metadata
                 .annotations
                 .backup_copy_succeeded_at
                 .and_then(|at| at.parse().ok()),
-            runs: Fact::Unknown(Why::NotAsked),
+            runs: Fact::Unknown(Why::NotRequested),
         };
         Some((metadata.namespace, (cluster, backup)))
     }
@@ -285,9 +288,9 @@ impl RawBackupJob {
     pub(in crate::api) fn into_model(
         mut self,
     ) -> Option<(String, (BackupOwner, model::BackupRun))> {
-        let owner = self.metadata.take_controller()?;
+        let owner = self.metadata.take_controller_reference()?;
         let owner = match owner.kind.as_str() {
-            "Backup" | "PhysicalBackup" => BackupOwner::Uid(owner.uid),
+            "Backup" | "PhysicalBackup" => BackupOwner::BackupObjectUid(owner.uid),
             "CronJob" => BackupOwner::CronJob(owner.name),
             _ => return None,
         };

@@ -9,7 +9,7 @@ use crate::model::kubernetes as model;
 use super::{ObjectMetadata, RawCondition};
 
 const REVISION_LABEL: &str = "controller-revision-hash";
-const CONTROLLER_LABELS: [&str; 3] = [
+const LABELS_ADDED_BY_KUBERNETES: [&str; 3] = [
     REVISION_LABEL,
     model::POD_NAME_LABEL,
     model::POD_INDEX_LABEL,
@@ -158,7 +158,8 @@ impl RawContainerState {
     }
 }
 
-/// Converts a grace period in seconds. The API server treats a negative period as 1.
+/// Converts a pod's grace period in seconds to `u32`. A negative value becomes 1, as it does in the
+/// API server.
 fn grace_period_seconds(given: i64) -> Option<u32> {
     if given < 0 {
         Some(1)
@@ -192,7 +193,7 @@ impl RawPod {
             .into_iter()
             .filter_map(|volume| volume.persistent_volume_claim)
             .map(|claim| claim.claim_name);
-        let controller_uid = metadata.take_controller().map(|owner| owner.uid);
+        let controller_uid = metadata.take_controller_reference().map(|owner| owner.uid);
         let reason_parts = [status.reason.as_str(), status.message.as_str()];
         let reason = reason_parts
             .into_iter()
@@ -205,10 +206,10 @@ impl RawPod {
             uid: metadata.uid,
             created_at: metadata.creation_timestamp?,
             deletion_timestamp: metadata.deletion_timestamp,
-            has_parked_finalizer: metadata
+            has_replacement_blocking_finalizer: metadata
                 .finalizers
                 .iter()
-                .any(|name| name == model::PARKED_FINALIZER),
+                .any(|name| name == model::BLOCK_REPLACEMENT_FINALIZER),
             deletion_grace_seconds: metadata
                 .deletion_grace_period_seconds
                 .and_then(grace_period_seconds),
@@ -229,7 +230,7 @@ impl RawPod {
             labels: metadata
                 .labels
                 .iter()
-                .filter(|(key, _)| !CONTROLLER_LABELS.contains(&key.as_str()))
+                .filter(|(key, _)| !LABELS_ADDED_BY_KUBERNETES.contains(&key.as_str()))
                 .map(|(key, value)| (key.clone(), value.clone()))
                 .collect(),
             containers: join_container_statuses(spec.containers, status.container_statuses),

@@ -23,17 +23,18 @@ use self::pipeline::Pipeline;
 use super::client_failure_reason;
 use super::xml::{SqlValue, XmlItem, XmlReader};
 
-/// The name of the first column of the status query, by which its result is recognised.
-const STATUS_COLUMN: &str = "@@kubectl-mariadb@@";
+/// The name of the first column of the status query that follows each statement. It tells that
+/// query's result apart from the statement's own results.
+const STATUS_QUERY_MARKER_COLUMN: &str = "@@kubectl-mariadb@@";
 
-const STATUS_QUERY: &str = "SELECT ROW_COUNT() AS `@@kubectl-mariadb@@`, @@warning_count, @@error_count, @@sql_mode, DATABASE(), \
+const STATEMENT_STATUS_QUERY: &str = "SELECT ROW_COUNT() AS `@@kubectl-mariadb@@`, @@warning_count, @@error_count, @@sql_mode, DATABASE(), \
                         CONNECTION_ID(), VERSION(), @@read_only";
 
 /// A statement that clears the warnings of the previous statement. It has to use a table, because
 /// the server keeps the warnings otherwise.
 const CLEAR_WARNINGS_SQL: &str = "DO (SELECT COUNT(*) FROM information_schema.ENGINES)";
 
-/// How much of the end of the client's stderr is kept.
+/// How many bytes are kept from the end of the `mariadb` client's stderr.
 const MAX_STDERR_BYTES: usize = 64 << 10;
 
 /// The account and the default database of a session.
@@ -61,7 +62,7 @@ pub enum StatementOutput {
     /// Column names, before the first row of a result set.
     Columns(Vec<String>),
     Row(Vec<SqlValue>),
-    EndOfSet,
+    EndOfResultSet,
     /// The statement has ended, with or without an error.
     Done(StatementOutcome),
 }
@@ -101,11 +102,12 @@ pub struct ClientSession {
     duplex: DuplexChannel,
     reader: XmlReader,
     stderr: Vec<u8>,
-    state: ResultSource,
+    current_result_source: ResultSetOrigin,
     has_uncleared_warnings: bool,
     /// Whether a statement was sent whose results have not been read completely.
     is_statement_running: bool,
-    /// The outcome of the current statement, once the status query has returned it.
+    /// The affected rows, warnings and error of the current statement; `None` until they have been
+    /// received.
     outcome: Option<StatementOutcome>,
     login: SqlLogin,
     /// The number of lines that the client has been sent.
@@ -122,9 +124,10 @@ enum OnError {
     Exit,
 }
 
-/// Which statement the current result set belongs to.
+/// Identifies the query that produced the result set being read: the caller's statement, the status
+/// query that follows it, or `SHOW WARNINGS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ResultSource {
+enum ResultSetOrigin {
     Statement,
     StatusQuery,
     Warnings,
@@ -163,7 +166,7 @@ impl ClientSession {
                 duplex: DuplexChannel::new(channel),
                 reader: XmlReader::default(),
                 stderr: Vec::new(),
-                state: ResultSource::Statement,
+                current_result_source: ResultSetOrigin::Statement,
                 has_uncleared_warnings: false,
                 is_statement_running: false,
                 outcome: None,
@@ -179,14 +182,14 @@ impl ClientSession {
                 session.send_statement("SET SESSION autocommit = 1");
                 session.send_statement("SET SESSION TRANSACTION READ ONLY");
             }
-            session.send_statement(STATUS_QUERY);
+            session.send_statement(STATEMENT_STATUS_QUERY);
 
             loop {
                 match session.next_output().await? {
                     StatementOutput::Done(StatementOutcome {
                         error: Some(error), ..
                     }) => {
-                        return Err(SqlSessionError::Rejected(error));
+                        return Err(SqlSessionError::StatementRejected(error));
                     }
                     StatementOutput::Done(outcome) => return Ok((session, outcome.session_status)),
                     _ => {}
@@ -207,10 +210,11 @@ impl ClientSession {
         }
         self.is_statement_running = true;
         self.send_statement(escape_delimiter_word_in_bytes(statement.as_ref(), quoting));
-        self.send_statement(STATUS_QUERY);
+        self.send_statement(STATEMENT_STATUS_QUERY);
     }
 
-    /// Waits for the next part of the results. Cancelling the call loses nothing.
+    /// Waits for the next part of the statement's results. This is cancel-safe: no output is lost
+    /// if the future is dropped.
     ///
     /// # Errors
     /// The session has ended. It is unknown whether the statement was completed.
@@ -227,10 +231,10 @@ impl ClientSession {
             match self.duplex.next_message().await {
                 Ok(ExecMessage::Stdout(bytes)) => self.reader.push(&bytes),
                 Ok(ExecMessage::Stderr(bytes)) => self.handle_stderr(&bytes)?,
-                Ok(ExecMessage::Ended(ExecFinalStatus::Exited(code))) => {
+                Ok(ExecMessage::FinalStatus(ExecFinalStatus::Exited(code))) => {
                     return Err(SqlSessionError::ClientEnded(self.client_exit_reason(code)));
                 }
-                Ok(ExecMessage::Ended(ExecFinalStatus::Error { message, .. })) => {
+                Ok(ExecMessage::FinalStatus(ExecFinalStatus::Error { message, .. })) => {
                     return Err(SqlSessionError::ClientEnded(classify_exec_error(message)));
                 }
                 Err(end) => return Err(end.into()),
@@ -244,7 +248,8 @@ impl ClientSession {
         !self.is_statement_running
     }
 
-    /// Ends the input: the client exits when it has processed everything.
+    /// Closes the stdin of the `mariadb` client, which exits after it has run the remaining
+    /// statements.
     pub fn close(&mut self) {
         self.duplex.close_stdin();
     }
@@ -266,25 +271,27 @@ impl ClientSession {
             let Some(item) = self.reader.next_item() else {
                 return Ok(None);
             };
-            match (self.state, item) {
-                (ResultSource::Statement, XmlItem::Columns(columns))
-                    if columns.first().is_some_and(|name| name == STATUS_COLUMN) =>
+            match (self.current_result_source, item) {
+                (ResultSetOrigin::Statement, XmlItem::Columns(columns))
+                    if columns
+                        .first()
+                        .is_some_and(|name| name == STATUS_QUERY_MARKER_COLUMN) =>
                 {
-                    self.state = ResultSource::StatusQuery;
+                    self.current_result_source = ResultSetOrigin::StatusQuery;
                 }
-                (ResultSource::Statement, XmlItem::Columns(columns)) => {
+                (ResultSetOrigin::Statement, XmlItem::Columns(columns)) => {
                     return Ok(Some(StatementOutput::Columns(columns)));
                 }
-                (ResultSource::Statement, XmlItem::Row(row)) => {
+                (ResultSetOrigin::Statement, XmlItem::Row(row)) => {
                     return Ok(Some(StatementOutput::Row(row)));
                 }
-                (ResultSource::Statement, XmlItem::EndOfSet) => {
-                    return Ok(Some(StatementOutput::EndOfSet));
+                (ResultSetOrigin::Statement, XmlItem::EndOfResultSet) => {
+                    return Ok(Some(StatementOutput::EndOfResultSet));
                 }
-                (ResultSource::StatusQuery, XmlItem::Row(row)) => {
+                (ResultSetOrigin::StatusQuery, XmlItem::Row(row)) => {
                     self.outcome = Some(parse_status_row(&row)?);
                 }
-                (ResultSource::StatusQuery, XmlItem::EndOfSet) => {
+                (ResultSetOrigin::StatusQuery, XmlItem::EndOfResultSet) => {
                     let has_warnings = self.outcome.as_ref().is_some_and(|outcome| {
                         outcome.error.is_some() || !outcome.warnings.is_empty()
                     });
@@ -292,33 +299,34 @@ impl ClientSession {
                         return self.finish_statement().map(Some);
                     }
                     self.has_uncleared_warnings = true;
-                    self.state = ResultSource::Warnings;
+                    self.current_result_source = ResultSetOrigin::Warnings;
                     self.send_statement("SHOW WARNINGS");
                     if let Some(outcome) = &mut self.outcome {
                         outcome.warnings.clear();
                     }
                 }
-                (ResultSource::Warnings, XmlItem::Row(row)) => {
+                (ResultSetOrigin::Warnings, XmlItem::Row(row)) => {
                     if let Some(outcome) = &mut self.outcome {
                         record_diagnostic(outcome, parse_diagnostic(row));
                     }
                 }
-                (ResultSource::Warnings, XmlItem::EndOfSet) => {
+                (ResultSetOrigin::Warnings, XmlItem::EndOfResultSet) => {
                     return self.finish_statement().map(Some);
                 }
-                (ResultSource::StatusQuery | ResultSource::Warnings, XmlItem::Columns(_)) => {}
+                (ResultSetOrigin::StatusQuery | ResultSetOrigin::Warnings, XmlItem::Columns(_)) => {
+                }
             }
         }
     }
 
     fn finish_statement(&mut self) -> Result<StatementOutput, SqlSessionError> {
-        self.state = ResultSource::Statement;
+        self.current_result_source = ResultSetOrigin::Statement;
         self.is_statement_running = false;
         self.stderr.clear();
         self.outcome
             .take()
             .map(StatementOutput::Done)
-            .ok_or_else(|| SqlSessionError::InvalidStatus(Vec::new()))
+            .ok_or_else(|| SqlSessionError::InvalidStatusRow(Vec::new()))
     }
 
     /// Collects the client's stderr, and fails if it reports a lost connection. Other errors on
@@ -352,7 +360,7 @@ impl ClientSession {
         }
 
         match client_failure_reason(Some(code), &stderr) {
-            Why::NoSql {
+            Why::SqlUnavailable {
                 obstacle: SqlObstacle::WrongPassword | SqlObstacle::NoPassword,
                 ..
             } if self.login.password.is_some() => {
@@ -361,7 +369,7 @@ impl ClientSession {
                     .find(|line| line.starts_with("ERROR "))
                     .unwrap_or_default()
                     .to_owned();
-                Why::NoSql {
+                Why::SqlUnavailable {
                     obstacle: SqlObstacle::WrongPassword,
                     message: format!("the server refuses the account or its password ({line})"),
                 }
@@ -441,7 +449,7 @@ async fn kill_and_wait(
         match outcome.error {
             // 1094: there is no such connection, so its statement has ended, too.
             Some(error) if error.code == 1094 => return Ok(()),
-            Some(error) => return Err(SqlSessionError::Rejected(error)),
+            Some(error) => return Err(SqlSessionError::StatementRejected(error)),
             None if statement == kill_statement => statement = &running_query,
             None if !is_running => return Ok(()),
             None if Instant::now() >= deadline => return Err(SqlSessionError::TimedOut(limit)),
@@ -483,12 +491,12 @@ fn parse_status_row(row: &[SqlValue]) -> Result<StatementOutcome, SqlSessionErro
     let text = |at: usize| {
         row.get(at)
             .and_then(Option::as_deref)
-            .ok_or_else(|| SqlSessionError::InvalidStatus(row.to_vec()))
+            .ok_or_else(|| SqlSessionError::InvalidStatusRow(row.to_vec()))
     };
     let number = |at: usize| {
         text(at)?
             .parse::<u64>()
-            .map_err(|_| SqlSessionError::InvalidStatus(row.to_vec()))
+            .map_err(|_| SqlSessionError::InvalidStatusRow(row.to_vec()))
     };
     let has_warnings = number(1)? > 0;
     let has_error = number(2)? > 0;

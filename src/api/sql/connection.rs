@@ -25,12 +25,13 @@ pub struct SqlConnection {
 }
 
 impl SqlConnection {
-    /// Opens a connection that may make changes. Fails with [`ChangeFailure::OutcomeUnknown`].
+    /// Opens a read-write SQL connection to the server in `pod`. A failure is reported as
+    /// [`ChangeFailure::OutcomeUnknown`].
     pub async fn open(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
         Self::connect(api, pod, false).await
     }
 
-    /// Opens a connection on which the server rejects every change. Fails with
+    /// Opens a read-only SQL connection to the server in `pod`. A failure is reported as
     /// [`ChangeFailure::OutcomeUnknown`].
     pub async fn open_read_only(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
         Self::connect(api, pod, true).await
@@ -99,7 +100,7 @@ impl SqlConnection {
                     };
                 }
                 StatementOutput::Columns(columns) => names = columns,
-                StatementOutput::EndOfSet => {}
+                StatementOutput::EndOfResultSet => {}
             }
         }
     }

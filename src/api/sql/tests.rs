@@ -55,7 +55,7 @@ fn causes_of_failure_are_distinguished() {
     ];
     for (text, expected) in cases {
         let why = client_failure_reason(Some(1), &format!("warning: something\n{text}\n"));
-        let found = if let Why::NoSql { obstacle, .. } = &why {
+        let found = if let Why::SqlUnavailable { obstacle, .. } = &why {
             Some(*obstacle)
         } else {
             None
@@ -65,7 +65,7 @@ fn causes_of_failure_are_distinguished() {
     }
     assert!(matches!(
         client_failure_reason(Some(124), ""),
-        Why::NoSql {
+        Why::SqlUnavailable {
             obstacle: SqlObstacle::Unresponsive,
             ..
         }

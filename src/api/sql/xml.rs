@@ -13,7 +13,7 @@ pub enum XmlItem {
     /// result set without rows.
     Columns(Vec<String>),
     Row(Vec<SqlValue>),
-    EndOfSet,
+    EndOfResultSet,
 }
 
 /// A streaming parser for the client's XML output. It accepts pieces of any size, and keeps at most
@@ -22,9 +22,9 @@ pub enum XmlItem {
 pub struct XmlReader {
     bytes: Vec<u8>,
     /// The offset in `bytes` up to which the output has been parsed.
-    parsed_to: usize,
+    parsed_byte_count: usize,
     /// The offset in `bytes` at which the search for the next tag continues.
-    searched_to: usize,
+    next_search_offset: usize,
     columns: Vec<String>,
     row: Vec<SqlValue>,
     has_emitted_columns: bool,
@@ -35,10 +35,10 @@ pub struct XmlReader {
 impl XmlReader {
     pub fn push(&mut self, bytes: &[u8]) {
         // Parsed bytes are removed when they are most of the buffer.
-        if self.parsed_to > self.bytes.len() / 2 {
-            self.bytes.drain(..self.parsed_to);
-            self.searched_to -= self.parsed_to;
-            self.parsed_to = 0;
+        if self.parsed_byte_count > self.bytes.len() / 2 {
+            self.bytes.drain(..self.parsed_byte_count);
+            self.next_search_offset -= self.parsed_byte_count;
+            self.parsed_byte_count = 0;
         }
         self.bytes.extend_from_slice(bytes);
     }
@@ -53,21 +53,25 @@ impl XmlReader {
 
     /// Reads up to the end of the next tag.
     fn parse_next_tag(&mut self) -> Option<()> {
-        let Some(open) = find_byte(&self.bytes, self.searched_to.max(self.parsed_to), b'<') else {
-            self.searched_to = self.bytes.len();
+        let Some(open) = find_byte(
+            &self.bytes,
+            self.next_search_offset.max(self.parsed_byte_count),
+            b'<',
+        ) else {
+            self.next_search_offset = self.bytes.len();
             return None;
         };
         let Some(close) = find_byte(&self.bytes, open, b'>') else {
-            self.searched_to = open;
+            self.next_search_offset = open;
             return None;
         };
 
         let text = self
             .is_in_field
-            .then(|| unescape_xml(&self.bytes[self.parsed_to..open]));
+            .then(|| unescape_xml(&self.bytes[self.parsed_byte_count..open]));
         let tag = String::from_utf8_lossy(&self.bytes[open + 1..close]).into_owned();
-        self.parsed_to = close + 1;
-        self.searched_to = self.parsed_to;
+        self.parsed_byte_count = close + 1;
+        self.next_search_offset = self.parsed_byte_count;
         self.handle_tag(&tag, text);
         Some(())
     }
@@ -102,7 +106,7 @@ impl XmlReader {
             "/resultset" => {
                 self.has_emitted_columns = false;
                 self.columns.clear();
-                self.parsed_items.push_back(XmlItem::EndOfSet);
+                self.parsed_items.push_back(XmlItem::EndOfResultSet);
             }
             // The beginning of a document, a result set or a row.
             _ => {}

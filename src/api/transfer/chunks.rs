@@ -13,7 +13,7 @@ use crate::api::channel::{ExecFinalStatus, ExecMessage};
 use crate::api::{Api, PodRef};
 
 use super::{
-    REPORT_FAILURE_TRAP, ScriptStderr, TransferError, flush_or_receive, start_script, to_hex,
+    PRINT_EXIT_CODE_TRAP, ScriptStderr, TransferError, flush_or_receive, start_script, to_hex,
     with_idle_timeout,
 };
 
@@ -26,23 +26,24 @@ enum ChunkFrame {
     End { size: u64, sha256: String },
 }
 
-/// The reading end of a stream.
+/// The reading end of an in-memory channel that carries a byte stream in chunks.
 pub struct ChunkReader(mpsc::Receiver<ChunkFrame>);
 
-/// The writing end of a stream. The stream is incomplete unless [`Self::finish`] is called.
+/// The writing end of an in-memory channel that carries a byte stream in chunks. Call
+/// [`Self::finish`] at the end, or the reader treats the stream as incomplete.
 pub struct ChunkWriter {
-    frames: mpsc::Sender<ChunkFrame>,
-    pending: Vec<u8>,
+    frame_sender: mpsc::Sender<ChunkFrame>,
+    unsent_bytes: Vec<u8>,
     digest: Sha256,
     size: u64,
 }
 
 #[must_use]
 pub fn chunk_channel() -> (ChunkWriter, ChunkReader) {
-    let (frames, receiver) = mpsc::channel(1);
+    let (frame_sender, receiver) = mpsc::channel(1);
     let writer = ChunkWriter {
-        frames,
-        pending: Vec::new(),
+        frame_sender,
+        unsent_bytes: Vec::new(),
         digest: Sha256::new(),
         size: 0,
     };
@@ -55,7 +56,7 @@ impl ChunkReader {
     pub fn into_blocking_reader(self) -> impl io::Read + Send {
         BlockingReader {
             chunks: self,
-            current: io::Cursor::default(),
+            current_chunk: io::Cursor::default(),
             has_ended: false,
         }
     }
@@ -63,20 +64,22 @@ impl ChunkReader {
 
 struct BlockingReader {
     chunks: ChunkReader,
-    current: io::Cursor<Vec<u8>>,
+    current_chunk: io::Cursor<Vec<u8>>,
     has_ended: bool,
 }
 
 impl io::Read for BlockingReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if !self.has_ended && self.current.position() == self.current.get_ref().len() as u64 {
+        if !self.has_ended
+            && self.current_chunk.position() == self.current_chunk.get_ref().len() as u64
+        {
             match self.chunks.0.blocking_recv() {
-                Some(ChunkFrame::Chunk(bytes)) => self.current = io::Cursor::new(bytes),
+                Some(ChunkFrame::Chunk(bytes)) => self.current_chunk = io::Cursor::new(bytes),
                 Some(ChunkFrame::End { .. }) => self.has_ended = true,
                 None => return Err(io::Error::other(TransferError::IncompleteInput)),
             }
         }
-        self.current.read(buffer)
+        self.current_chunk.read(buffer)
     }
 }
 
@@ -86,8 +89,8 @@ impl ChunkWriter {
     pub async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.digest.update(bytes);
         self.size += bytes.len() as u64;
-        self.pending.extend_from_slice(bytes);
-        if self.pending.len() >= CHUNK_SIZE {
+        self.unsent_bytes.extend_from_slice(bytes);
+        if self.unsent_bytes.len() >= CHUNK_SIZE {
             self.flush().await?;
         }
         Ok(())
@@ -106,15 +109,15 @@ impl ChunkWriter {
     }
 
     async fn flush(&mut self) -> io::Result<()> {
-        if self.pending.is_empty() {
+        if self.unsent_bytes.is_empty() {
             return Ok(());
         }
-        let chunk = std::mem::take(&mut self.pending);
+        let chunk = std::mem::take(&mut self.unsent_bytes);
         self.send(ChunkFrame::Chunk(chunk)).await
     }
 
     async fn send(&self, frame: ChunkFrame) -> io::Result<()> {
-        self.frames
+        self.frame_sender
             .send(frame)
             .await
             .map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, TransferError::ReceiverEnded))
@@ -151,8 +154,8 @@ pub async fn read_from_script(
                 .await
                 .map_err(|_| TransferError::ReceiverEnded)?,
             ExecMessage::Stderr(bytes) => stderr.push(&bytes),
-            ExecMessage::Ended(ExecFinalStatus::Exited(0)) if is_confirmed => break,
-            ExecMessage::Ended(end) => return Err(explain_exit(&mut exec, stderr, end).await),
+            ExecMessage::FinalStatus(ExecFinalStatus::Exited(0)) if is_confirmed => break,
+            ExecMessage::FinalStatus(end) => return Err(explain_exit(&mut exec, stderr, end).await),
         }
 
         let reported = stderr
@@ -188,7 +191,7 @@ pub async fn write_to_script(
     mut chunks: ChunkReader,
     done_line: &str,
 ) -> Result<String, TransferError> {
-    let mut exec = start_script(api, pod, &format!("{REPORT_FAILURE_TRAP}\n{script}")).await?;
+    let mut exec = start_script(api, pod, &format!("{PRINT_EXIT_CODE_TRAP}\n{script}")).await?;
     let mut stdout = String::new();
     let mut stderr = ScriptStderr::default();
     let mut is_complete = false;
@@ -209,8 +212,8 @@ pub async fn write_to_script(
         match next {
             ExecMessage::Stdout(bytes) => stdout.push_str(&String::from_utf8_lossy(&bytes)),
             ExecMessage::Stderr(bytes) => stderr.push(&bytes),
-            ExecMessage::Ended(ExecFinalStatus::Exited(0)) if is_complete => break,
-            ExecMessage::Ended(end) => return Err(explain_exit(&mut exec, stderr, end).await),
+            ExecMessage::FinalStatus(ExecFinalStatus::Exited(0)) if is_complete => break,
+            ExecMessage::FinalStatus(end) => return Err(explain_exit(&mut exec, stderr, end).await),
         }
         if let Some(code) = stderr
             .reported_value("exit")

@@ -27,10 +27,11 @@ pub enum TransferError {
     #[error("the script ended with exit code {code}")]
     ScriptFailedSilently { code: i32 },
     #[error("the end of the file was lost on the way from the container: run the command again")]
-    EndLost,
+    Truncated,
     #[error("the data changed on the way from the container: run the command again")]
     Corrupted,
-    /// The script was stopped only because its output was not read any more.
+    /// The receiver stopped reading before the script had sent all of its output. The script itself
+    /// did not fail.
     #[error("the receiver ended before all data was sent")]
     ReceiverEnded,
     /// The producer of the script's input ended before it had marked the stream as complete.

@@ -32,11 +32,12 @@ pub struct Watcher {
     pub api: Api,
     pub reachability: ApiReachability,
     pub clock: Clock,
-    /// Notified after every change.
-    pub changed: Arc<Notify>,
+    /// Wakes waiting tasks whenever the state of a watch changes.
+    pub change_notifier: Arc<Notify>,
 }
 
-/// The current objects of one kind. Dropping it ends the watch.
+/// A handle to a running watch, which gives access to the current objects of one kind. Dropping the
+/// handle ends the watch.
 pub struct WatchHandle<T> {
     state: Arc<Mutex<WatchState<T>>>,
     task: tokio::task::JoinHandle<()>,
@@ -46,7 +47,8 @@ struct WatchState<T> {
     objects: BTreeMap<NamespacedName, T>,
     /// Why the objects are unknown: they were not listed yet, or a permission is missing.
     unknown_reason: Option<Why>,
-    /// Set while requests for these objects keep failing.
+    /// The start time and reason of an ongoing failure to read the watched objects; `None` while
+    /// requests succeed.
     outage: Option<WatchInterruption>,
     /// The number of failed requests since the last success.
     consecutive_failures: u32,
@@ -62,7 +64,7 @@ impl<T: Clone> WatchHandle<T> {
     /// Whether the API server has responded at least once, even with an error.
     #[must_use]
     pub fn has_response(&self) -> bool {
-        self.state().unknown_reason != Some(Why::NotAsked)
+        self.state().unknown_reason != Some(Why::NotRequested)
     }
 
     /// Why the objects are unknown; `None` if they are known.
@@ -219,7 +221,7 @@ impl Watcher {
 
     /// Watches the `MariaDB` objects of one API group of mariadb-operator.
     #[must_use]
-    pub fn watch_operator_views(
+    pub fn watch_mariadb_objects(
         &self,
         scope: NamespaceScope<'_>,
         group: OperatorApiGroup,
@@ -265,7 +267,7 @@ impl Watcher {
     fn start_watch<T: Send + 'static>(&self, spec: WatchSpec<T>) -> WatchHandle<T> {
         let state = WatchState {
             objects: BTreeMap::new(),
-            unknown_reason: Some(Why::NotAsked),
+            unknown_reason: Some(Why::NotRequested),
             outage: None,
             consecutive_failures: 0,
         };

@@ -26,13 +26,13 @@ const MIN_WATCH_SECONDS: u32 = 240;
 const WATCH_JITTER_SECONDS: f64 = 50.0;
 /// A watch connection counts as broken if it stays idle for its requested duration plus this
 /// margin.
-const IDLE_MARGIN: Duration = Duration::from_secs(10);
+const WATCH_IDLE_TIMEOUT_MARGIN: Duration = Duration::from_secs(10);
 /// The pause between lists if the user has permission to list, but not to watch.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// How long to wait before retrying a request that was denied for lack of permission.
 const FORBIDDEN_RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// One line of a watch.
+/// One event of a Kubernetes watch, which the API server sends as one line of JSON.
 #[derive(Deserialize)]
 struct WatchLine {
     r#type: String,
@@ -41,9 +41,9 @@ struct WatchLine {
 
 /// How a watch ended without an error.
 enum WatchEnd {
-    /// The server ended the watch: continue from the last version.
+    /// The API server closed the watch. A new watch can continue from the last `resourceVersion`.
     Closed,
-    /// The server no longer knows the version: list again.
+    /// The `resourceVersion` is too old for the API server, so the objects must be listed again.
     Expired,
 }
 
@@ -94,7 +94,9 @@ impl<T> WatchTask<T> {
     /// how long.
     async fn wait_after_error(&self, api_error: ApiError, backoff: &mut Backoff) {
         let pause = match api_error.kind {
-            FailureKind::Forbidden if api_error.permission.starts_with("watch ") => POLL_INTERVAL,
+            FailureKind::Forbidden if api_error.required_permission.starts_with("watch ") => {
+                POLL_INTERVAL
+            }
             FailureKind::Forbidden => {
                 self.set_unknown(api_error.into());
                 FORBIDDEN_RETRY_DELAY
@@ -165,24 +167,24 @@ impl<T> WatchTask<T> {
         let request = request.map_err(|problem| {
             ApiError::from_kube(
                 &api_request,
-                &api.server,
+                &api.server_address,
                 kube::Error::BuildRequest(problem),
             )
         })?;
 
-        let active_client = api.clients.active_client().await;
+        let active_client = api.client_provider.active_client().await;
         let opened = active_client.client.request_stream(request);
         let opened = match api.request_timeout {
             Some(limit) => timeout(limit, opened)
                 .await
-                .map_err(|_| ApiError::timed_out(&api_request, &api.server, limit))?,
+                .map_err(|_| ApiError::timed_out(&api_request, &api.server_address, limit))?,
             None => opened.await,
         };
         let lines = match opened {
             Ok(lines) => lines.lines(),
             Err(kube::Error::Api(status)) if status.code == 410 => return Ok(WatchEnd::Expired),
             Err(problem) => {
-                let api_error = ApiError::from_kube(&api_request, &api.server, problem);
+                let api_error = ApiError::from_kube(&api_request, &api.server_address, problem);
                 // The next attempt has the new credential. It comes after a pause, in case that is
                 // rejected, too.
                 api.renew_rejected_credential(&api_request, &active_client, &api_error)
@@ -193,15 +195,25 @@ impl<T> WatchTask<T> {
 
         self.update_state(|_| ());
         let mut lines = std::pin::pin!(lines);
-        let idle_timeout = Duration::from_secs(seconds.into()) + IDLE_MARGIN;
+        let idle_timeout = Duration::from_secs(seconds.into()) + WATCH_IDLE_TIMEOUT_MARGIN;
         loop {
             let line = match timeout(idle_timeout, lines.next()).await {
                 Ok(Some(Ok(line))) => line,
                 Ok(None) => return Ok(WatchEnd::Closed),
                 Ok(Some(Err(problem))) => {
-                    return Err(ApiError::from_io_error(&api_request, &api.server, &problem));
+                    return Err(ApiError::from_io_error(
+                        &api_request,
+                        &api.server_address,
+                        &problem,
+                    ));
                 }
-                Err(_) => return Err(ApiError::timed_out(&api_request, &api.server, idle_timeout)),
+                Err(_) => {
+                    return Err(ApiError::timed_out(
+                        &api_request,
+                        &api.server_address,
+                        idle_timeout,
+                    ));
+                }
             };
             if let Some(end) = self.apply_watch_line(&line, version, &api_request)? {
                 return Ok(end);
@@ -216,8 +228,9 @@ impl<T> WatchTask<T> {
         version: &mut String,
         api_request: &ApiRequest<'_>,
     ) -> Result<Option<WatchEnd>, ApiError> {
-        let unreadable =
-            |problem| ApiError::invalid_response(api_request, &self.watcher.api.server, &problem);
+        let unreadable = |problem| {
+            ApiError::invalid_response(api_request, &self.watcher.api.server_address, &problem)
+        };
         let WatchLine { r#type, object } = serde_json::from_str(line).map_err(unreadable)?;
         if r#type == "ERROR" {
             let code = object["code"]
@@ -230,7 +243,7 @@ impl<T> WatchTask<T> {
             } else {
                 Err(ApiError::from_status(
                     api_request,
-                    &self.watcher.api.server,
+                    &self.watcher.api.server_address,
                     code,
                     message,
                 ))
@@ -266,7 +279,7 @@ impl<T> WatchTask<T> {
     ) -> Result<Option<(NamespacedName, T)>, ApiError> {
         let key = object_key(&object);
         let parsed = (self.spec.parse)(object).map_err(|problem| {
-            ApiError::invalid_response(api_request, &self.watcher.api.server, &problem)
+            ApiError::invalid_response(api_request, &self.watcher.api.server_address, &problem)
         })?;
         Ok(parsed.map(|object| (key, object)))
     }
@@ -280,12 +293,12 @@ impl<T> WatchTask<T> {
             state.consecutive_failures = 0;
             change(&mut state);
         }
-        self.watcher.changed.notify_one();
+        self.watcher.change_notifier.notify_one();
     }
 
     fn set_unknown(&self, why: Why) {
         lock_state(&self.state).unknown_reason = Some(why);
-        self.watcher.changed.notify_one();
+        self.watcher.change_notifier.notify_one();
     }
 
     /// Counts a failed request, and returns the number of consecutive failures. An outage is only
@@ -301,27 +314,27 @@ impl<T> WatchTask<T> {
                     since,
                     reason: api_error.message.clone(),
                 });
-                if state.unknown_reason == Some(Why::NotAsked) {
+                if state.unknown_reason == Some(Why::NotRequested) {
                     state.unknown_reason = Some(api_error.clone().into());
                 }
             }
             state.consecutive_failures
         };
 
-        self.watcher.changed.notify_one();
+        self.watcher.change_notifier.notify_one();
         failures
     }
 
     fn api_request(&self, verb: &'static str) -> ApiRequest<'_> {
         let WatchSpec {
-            group,
+            group: api_group_path,
             resource,
             namespace,
             ..
         } = &self.spec;
         ApiRequest {
             verb,
-            group,
+            api_group_path,
             resource,
             namespace: namespace.as_deref(),
             name: None,

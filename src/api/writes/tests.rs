@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn a_patch_can_be_applied_whether_or_not_optional_objects_are_there() {
-    let observed = ObservedSpec {
+    let observed = ObservedSpecVersion {
         namespace: "shop",
         name: "db",
         uid: "uid-1",

@@ -6,14 +6,14 @@ use crate::api::sql::connection::{RESET_SQL_MODE, SqlConnection};
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::model::backup::catalog::{
-    CatalogColumn, CatalogEvent, CatalogTable, ColumnKind, DumpCatalog, Grantee, GranteeRelation,
+    CatalogColumn, CatalogEvent, CatalogTable, ColumnKind, DumpCatalog, Grantee, GranteeProperty,
     MyisamOrAriaTable, QualifiedName, TableKind,
 };
 use crate::model::sql::quote_string;
 
 /// The size of the largest table that gets a checksum. `CHECKSUM TABLE` blocks the writers of a
 /// table while it reads it.
-const MAX_CHECKSUM_BYTES: u64 = 16 << 20;
+const MAX_CHECKSUMMED_TABLE_BYTES: u64 = 16 << 20;
 /// How many SHOW statements are sent at once.
 const SHOW_BATCH_SIZE: usize = 200;
 
@@ -208,7 +208,7 @@ impl CatalogReader {
     ) -> Result<Vec<MyisamOrAriaTable>, ChangeFailure> {
         let table_rows = self
             .select(&format!(
-                "TABLE_SCHEMA, TABLE_NAME, TABLE_ROWS, DATA_LENGTH <= {MAX_CHECKSUM_BYTES} \
+                "TABLE_SCHEMA, TABLE_NAME, TABLE_ROWS, DATA_LENGTH <= {MAX_CHECKSUMMED_TABLE_BYTES} \
                  FROM information_schema.TABLES WHERE BINARY TABLE_SCHEMA IN DATABASES \
                  AND ENGINE IN ('MyISAM', 'Aria') AND TABLE_TYPE <> 'SEQUENCE' \
                  AND NOT EXISTS (SELECT 1 FROM information_schema.GLOBAL_VARIABLES \
@@ -245,7 +245,7 @@ impl CatalogReader {
 
     pub(super) async fn read_privileges(
         &mut self,
-    ) -> Result<Vec<(Grantee, GranteeRelation)>, ChangeFailure> {
+    ) -> Result<Vec<(Grantee, GranteeProperty)>, ChangeFailure> {
         let queries = [
             "'exists', User, Host, '', '' FROM mysql.user",
             "'global', User, Host, '', '' FROM mysql.user WHERE Select_priv = 'Y' OR Insert_priv = 'Y'",
@@ -259,12 +259,12 @@ impl CatalogReader {
         for query in queries {
             for [kind, user, host, database, name] in self.select(query).await? {
                 let relation = match kind.as_str() {
-                    "exists" => GranteeRelation::Exists,
-                    "global" => GranteeRelation::GlobalAccess,
-                    "database" => GranteeRelation::DatabaseAccess(database),
-                    "table" => GranteeRelation::TableAccess(QualifiedName { database, name }),
-                    "routine" => GranteeRelation::RoutineAccess(QualifiedName { database, name }),
-                    _ => GranteeRelation::HasRole(database),
+                    "exists" => GranteeProperty::Exists,
+                    "global" => GranteeProperty::GlobalAccess,
+                    "database" => GranteeProperty::DatabaseAccess(database),
+                    "table" => GranteeProperty::TableAccess(QualifiedName { database, name }),
+                    "routine" => GranteeProperty::RoutineAccess(QualifiedName { database, name }),
+                    _ => GranteeProperty::HasRole(database),
                 };
                 relations.push((Grantee { user, host }, relation));
             }
@@ -275,7 +275,7 @@ impl CatalogReader {
 
     pub(super) async fn read_definers(
         &mut self,
-    ) -> Result<Vec<(Grantee, GranteeRelation)>, ChangeFailure> {
+    ) -> Result<Vec<(Grantee, GranteeProperty)>, ChangeFailure> {
         let queries = [
             ("VIEWS", "TABLE"),
             ("ROUTINES", "ROUTINE"),
@@ -295,7 +295,10 @@ impl CatalogReader {
                 let (user, host) = definer.rsplit_once('@').unwrap_or((&definer, ""));
                 let user = user.to_owned();
                 let host = host.to_owned();
-                relations.push((Grantee { user, host }, GranteeRelation::DefinerIn(database)));
+                relations.push((
+                    Grantee { user, host },
+                    GranteeProperty::DefinerInDatabase(database),
+                ));
             }
         }
 

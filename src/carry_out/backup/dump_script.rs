@@ -28,21 +28,21 @@ pub struct DumpOptions {
     /// The other Synced members of a Galera cluster. Tables that Galera does not replicate are
     /// compared with their copies on these members.
     pub other_members: Vec<PodRef>,
-    pub accounts: AccountScope,
+    pub accounts_to_include: AccountScope,
     /// Database users that the cluster's operator or chart creates. They are left out of every
     /// dump.
     pub managed_users: Vec<String>,
     /// Whether the databases are known to receive no writes during the dump. FLOAT values can only
     /// be dumped exactly in that case.
-    pub is_write_free: bool,
+    pub has_no_concurrent_writes: bool,
     /// Whether the dump contains only some of the objects in its databases. A partial dump has no
     /// `DROP DATABASE` statements.
     pub is_partial: bool,
-    /// Views to append to the dump although they do not exist on the server.
+    /// Extra view definitions to append to the dump. These views do not exist on the server.
     pub extra_views: Vec<DumpedView>,
-    /// If the server was started from a backup: notes on what that backup omitted. A dump of the
-    /// server lacks the same things.
-    pub inherited_omissions: Vec<String>,
+    /// Notes on what is missing from the backup that the server was started from. A dump of the
+    /// server lacks the same things. Empty if the server was not started from a backup.
+    pub omissions_of_original_backup: Vec<String>,
 }
 
 impl DumpOptions {
@@ -80,18 +80,18 @@ impl PreparedDump {
         let mut reader = CatalogReader::open(api, pod, databases).await?;
         let catalog = reader.read_catalog().await?;
         let mut dump = Self {
-            plan: plan_dump(&catalog, options.is_write_free),
+            plan: plan_dump(&catalog, options.has_no_concurrent_writes),
             ..Self::default()
         };
 
-        if options.accounts != AccountScope::None {
+        if options.accounts_to_include != AccountScope::None {
             match dump
                 .add_accounts(&mut reader, &catalog, databases, options)
                 .await
             {
                 Err(error @ (ChangeFailure::Rejected(_) | ChangeFailure::SqlError { .. })) => {
                     let note = format!("the accounts, which cannot be read (error {error})");
-                    dump.plan.omissions.push(note);
+                    dump.plan.omission_notes.push(note);
                 }
                 added => added?,
             }
@@ -109,15 +109,15 @@ impl PreparedDump {
         options: &DumpOptions,
     ) -> Result<(), ChangeFailure> {
         let mut relations = reader.read_privileges().await?;
-        if options.accounts == AccountScope::RelatedToDatabases {
+        if options.accounts_to_include == AccountScope::RelatedToDatabases {
             relations.extend(reader.read_definers().await?);
         }
         let selection = AccountSelection {
-            relations: &relations,
+            grantee_relations: &relations,
             databases,
             managed_users: &options.managed_users,
         };
-        let grantees = selection.select_grantees(options.accounts);
+        let grantees = selection.select_grantees(options.accounts_to_include);
         let account_definitions = reader.show_accounts(&grantees).await?;
 
         let tables: BTreeSet<_> = catalog
@@ -128,15 +128,16 @@ impl PreparedDump {
             .chain(options.extra_views.iter().map(|view| view.name.clone()))
             .collect();
 
-        let (sql, omissions) = selection.build_statements(&grantees, &account_definitions, &tables);
+        let (sql, omissions) =
+            selection.build_sql_and_notes(&grantees, &account_definitions, &tables);
         self.accounts_sql = sql;
         self.account_names = grantees.iter().map(ToString::to_string).collect();
-        self.plan.omissions.extend(omissions);
+        self.plan.omission_notes.extend(omissions);
         Ok(())
     }
 
     pub(super) fn omissions(&self) -> &[String] {
-        &self.plan.omissions
+        &self.plan.omission_notes
     }
 
     /// Builds the shell commands that produce and send the dump; they go at the end of a script.
@@ -153,7 +154,7 @@ impl PreparedDump {
             .iter()
             .map(|view| format!("--ignore-table={view}"))
             .collect();
-        if plan.includes_history {
+        if plan.includes_row_history {
             common_options.push("--dump-history".to_owned());
         }
         let selection = format!(
@@ -163,7 +164,7 @@ impl PreparedDump {
 
         let mut passes = vec![format!(
             "print_tables {} {selection}",
-            quote_shell_words(&self.main_dump_options(options))
+            quote_shell_words(&self.main_mariadb_dump_flags(options))
         )];
         for (table, query) in &plan.exact_float_queries {
             passes.push(printf_command(&format!(
@@ -215,7 +216,7 @@ impl PreparedDump {
         )
     }
 
-    fn main_dump_options(&self, options: &DumpOptions) -> Vec<String> {
+    fn main_mariadb_dump_flags(&self, options: &DumpOptions) -> Vec<String> {
         let plan = &self.plan;
         let switches = [
             ("--add-drop-database", !options.is_partial),

@@ -14,7 +14,7 @@ use crate::model::gtid::ErrantRange;
 use super::SEND_BACKUP_SCRIPT;
 use super::storage::local::PartialFile;
 
-const ERRANT_SCRIPT: &str = include_str!("errant.sh");
+const SEND_ERRANT_TRANSACTIONS_SCRIPT: &str = include_str!("errant.sh");
 
 /// Why the errant transactions of a server were not saved.
 #[derive(Debug, thiserror::Error)]
@@ -22,9 +22,9 @@ pub enum ErrantSaveError {
     #[error(transparent)]
     Transfer(#[from] TransferError),
     #[error("{} cannot be written: {source}", .file.display())]
-    Write { file: PathBuf, source: io::Error },
+    FileWriteFailed { file: PathBuf, source: io::Error },
     #[error("the binary log of {pod} does not contain {missing} any more")]
-    Purged { pod: String, missing: ErrantRange },
+    BinlogPurged { pod: String, missing: ErrantRange },
 }
 
 /// Writes the errant transactions from the binary log of `pod` to `file`, and returns a summary of
@@ -38,18 +38,25 @@ pub async fn save_errant_transactions(
     errant: &[ErrantRange],
     file: &Path,
 ) -> Result<ExtractedTransactions, ErrantSaveError> {
-    let write_error = |source| ErrantSaveError::Write {
+    let write_error = |source| ErrantSaveError::FileWriteFailed {
         file: file.to_owned(),
         source,
     };
     let start_gtids: Vec<String> = errant
         .iter()
-        .map(|gtids| format!("{}-{}-{}", gtids.domain, gtids.server, gtids.from - 1))
+        .map(|gtids| {
+            format!(
+                "{}-{}-{}",
+                gtids.domain,
+                gtids.server,
+                gtids.first_sequence - 1
+            )
+        })
         .collect();
     let script = in_pod::build_sql_script(
         api,
         &[("to", "")],
-        &[SEND_BACKUP_SCRIPT, ERRANT_SCRIPT],
+        &[SEND_BACKUP_SCRIPT, SEND_ERRANT_TRANSACTIONS_SCRIPT],
         &format!("errant {}", start_gtids.join(" ")),
     );
 
@@ -68,7 +75,7 @@ pub async fn save_errant_transactions(
         .iter()
         .find(|gtids| !extracted.includes_end_of(gtids))
     {
-        return Err(ErrantSaveError::Purged {
+        return Err(ErrantSaveError::BinlogPurged {
             pod: pod.name.clone(),
             missing: *missing,
         });

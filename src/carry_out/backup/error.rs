@@ -14,25 +14,25 @@ use super::storage::StorageError;
 #[derive(Debug, thiserror::Error)]
 pub enum BackupCreationError {
     #[error(transparent)]
-    Format(#[from] UnsupportedFormat),
+    UnsupportedFormat(#[from] UnsupportedFormat),
     #[error(transparent)]
     Storage(#[from] StorageError),
     #[error(transparent)]
-    Request(#[from] ChangeFailure),
+    RequestFailed(#[from] ChangeFailure),
     #[error(transparent)]
-    Script(#[from] PodScriptError),
+    PodScriptFailed(#[from] PodScriptError),
     #[error(transparent)]
     Transfer(#[from] TransferError),
     #[error(transparent)]
-    MissingIp(#[from] MissingPodIp),
+    MissingPodIp(#[from] MissingPodIp),
     #[error(transparent)]
-    Relay(#[from] RelayError),
+    PodToPodTransferFailed(#[from] RelayError),
     #[error("not everything has arrived on the volume")]
-    Incomplete,
+    IncompleteOnVolume,
     #[error("the compression of the backup is unknown")]
     CompressionUnknown,
     #[error("{name} is complete, but has no description: {source}")]
-    DescriptionNotWritten {
+    DescriptionFileNotWritten {
         name: String,
         source: Box<StorageError>,
     },
@@ -42,9 +42,9 @@ impl MayBeForbidden for BackupCreationError {
     fn missing_permission(&self) -> Option<&str> {
         match self {
             Self::Storage(error) => error.missing_permission(),
-            Self::Request(error) => error.missing_permission(),
+            Self::RequestFailed(error) => error.missing_permission(),
             Self::Transfer(error) => error.missing_permission(),
-            Self::Relay(error) => error.missing_permission(),
+            Self::PodToPodTransferFailed(error) => error.missing_permission(),
             _ => None,
         }
     }

@@ -9,8 +9,9 @@ use crate::model::backup::BackupCreationMethod;
 
 use super::reader::{BackupContentType, open_decompressed};
 
-/// The files that identify a folder written by mariadb-backup. It has the first one before MariaDB
-/// 11.1, and the second one in 11.1 and later.
+/// The names of the checkpoint file that identifies a folder as written by mariadb-backup. The file
+/// is called `xtrabackup_checkpoints` before MariaDB 11.1, and `mariadb_backup_checkpoints` from
+/// 11.1 on.
 const CHECKPOINT_FILES: [&str; 2] = ["xtrabackup_checkpoints", "mariadb_backup_checkpoints"];
 
 /// Whether mariadb-backup has written this folder.

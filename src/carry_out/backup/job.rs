@@ -20,7 +20,7 @@ pub(super) const JOB_START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a pod may be pending before this is reported. A pod usually waits a few seconds for its
 /// volume.
 const PENDING_GRACE_PERIOD: Duration = Duration::from_secs(20);
-const REPORTED_LOG_LINES: i64 = 4;
+const LOG_LINES_IN_ERROR: i64 = 4;
 
 #[derive(Debug, thiserror::Error)]
 pub enum JobError {
@@ -38,11 +38,11 @@ pub enum JobError {
     NameTooLong,
     #[error("the snapshot failed: {0}")]
     SnapshotFailed(String),
-    #[error("{object} is for {owner}, and not for {cluster}")]
+    #[error("{object} is for {actual_cluster}, and not for {expected_cluster}")]
     WrongCluster {
         object: String,
-        owner: String,
-        cluster: String,
+        actual_cluster: String,
+        expected_cluster: String,
     },
 }
 
@@ -73,7 +73,7 @@ pub(super) fn metadata_field<'a>(object: &'a Value, field: &str) -> &'a str {
 pub struct JobClient<'a> {
     pub api: &'a Api,
     pub namespace: &'a str,
-    pub check_interval: Duration,
+    pub poll_interval: Duration,
 }
 
 impl JobClient<'_> {
@@ -118,7 +118,7 @@ impl JobClient<'_> {
             if let Some(job) = self.list_jobs_owned_by(owner).await?.iter().find(is_new) {
                 return Ok(metadata_field(job, "name").to_owned());
             }
-            sleep(self.check_interval).await;
+            sleep(self.poll_interval).await;
         }
 
         Err(self.explain_not_started(resource, owner).await)
@@ -159,7 +159,7 @@ impl JobClient<'_> {
 
             // Kubernetes may delete the pod, and so its log, when the Job fails.
             let problem = self
-                .pod_problem(&job, started_at.elapsed() > PENDING_GRACE_PERIOD)
+                .describe_pod_problem(&job, started_at.elapsed() > PENDING_GRACE_PERIOD)
                 .await;
             if let Some(JobOutcome::Failed(job_reason)) = end {
                 let reason = match problem.or(last_problem) {
@@ -177,13 +177,13 @@ impl JobClient<'_> {
                 last_problem = Some(problem);
             }
 
-            sleep(self.check_interval).await;
+            sleep(self.poll_interval).await;
         }
     }
 
     /// Returns why the newest pod of a Job has failed. If `is_overdue` is set, it also explains a
     /// pod that has not started.
-    async fn pod_problem(&self, job: &Value, is_overdue: bool) -> Option<String> {
+    async fn describe_pod_problem(&self, job: &Value, is_overdue: bool) -> Option<String> {
         let selector = format!("controller-uid={}", metadata_field(job, "uid"));
         let pods =
             read_labelled_objects(self.api, ResourceKind::Pods, self.namespace, &selector).await;
@@ -221,8 +221,8 @@ impl JobClient<'_> {
             } else {
                 LogPart::Latest
             };
-            let log = read_log_tail(self.api, &pod, part, REPORTED_LOG_LINES).await;
-            let lines: Vec<&str> = log.known().ok()?.lines().collect();
+            let log = read_log_tail(self.api, &pod, part, LOG_LINES_IN_ERROR).await;
+            let lines: Vec<&str> = log.as_result().ok()?.lines().collect();
             return (!lines.is_empty()).then(|| lines.join("; "));
         }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use memchr::memchr_iter;
 use tokio::sync::mpsc;
 
-use crate::api::feed::{FeedError, run_script_with_input};
+use crate::api::feed::{ScriptInputError, run_script_with_input};
 use crate::api::transfer::TransferError;
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
@@ -16,8 +16,9 @@ const LOADER_SCRIPT: &str = include_str!("loader.sh");
 
 /// Statements are sent in batches of at least this size.
 const MIN_BATCH_BYTES: usize = 256 << 10;
-/// The maximum number of blank lines that are sent to keep the client's line numbers in step with
-/// the dump file. A larger gap gets an entry in the [`LineMap`] instead.
+/// The maximum number of blank lines that are inserted before a statement. The padding makes the
+/// line numbers in the `mariadb` client's errors match the dump file. A larger gap is recorded in
+/// the [`LineMap`] instead.
 const MAX_PADDING_LINES: u64 = 8;
 
 #[derive(Debug, thiserror::Error)]
@@ -56,8 +57,8 @@ pub async fn load_statements(
     let script = in_pod::build_sql_script(api, &[], &[LOADER_SCRIPT], "load_statements");
     match run_script_with_input(api, pod, &script, &mut batches, in_pod::DONE_LINE).await {
         Ok(()) => Ok(()),
-        Err(FeedError::Input(error)) => Err(error.into()),
-        Err(FeedError::Failed { stderr, cause }) => {
+        Err(ScriptInputError::InputUnavailable(error)) => Err(error.into()),
+        Err(ScriptInputError::ScriptFailed { stderr, cause }) => {
             let line_map = line_map.lock().unwrap_or_else(PoisonError::into_inner);
             Err(parse_rejection(&stderr, &line_map).unwrap_or(LoadError::Interrupted(cause)))
         }

@@ -12,7 +12,7 @@ use crate::decide::backup::operator_restore::RestoreRun;
 use crate::model::operator::OperatorApiGroup;
 
 pub struct OperatorRestore<'a> {
-    pub jobs: JobClient<'a>,
+    pub job_client: JobClient<'a>,
     pub group: OperatorApiGroup,
     /// The server that the operator loads into.
     pub primary: PodRef,
@@ -21,7 +21,7 @@ pub struct OperatorRestore<'a> {
 impl OperatorRestore<'_> {
     /// Checks with a dry run that the API server accepts `object`.
     pub async fn validate(&self, object: &Value) -> Result<(), JobError> {
-        let JobClient { api, namespace, .. } = self.jobs;
+        let JobClient { api, namespace, .. } = self.job_client;
         create_object(
             api,
             ResourceKind::Restores(self.group),
@@ -45,7 +45,7 @@ impl OperatorRestore<'_> {
         superseded: &[&RestoreRun],
         mut report_progress: impl FnMut(&str),
     ) -> Result<BTreeSet<(String, String)>, JobError> {
-        let JobClient { api, namespace, .. } = self.jobs;
+        let JobClient { api, namespace, .. } = self.job_client;
         let resource = ResourceKind::Restores(self.group);
 
         let server_time = self
@@ -67,14 +67,17 @@ impl OperatorRestore<'_> {
         }
 
         let object = create_object(api, resource, namespace, object, false).await?;
-        let job = self.jobs.wait_for_new_job(resource, &object, &[]).await;
+        let job = self
+            .job_client
+            .wait_for_new_job(resource, &object, &[])
+            .await;
         if let Err(JobError::NotStarted(_)) = job {
             // A restore that has not started must not replace data at some later time.
             let name = metadata_field(&object, "name");
             let uid = metadata_field(&object, "uid");
             delete_object(api, resource, namespace, name, uid, false).await?;
         }
-        self.jobs
+        self.job_client
             .wait_for_job_success(&job?, &mut report_progress)
             .await?;
 
@@ -93,7 +96,7 @@ impl OperatorRestore<'_> {
     }
 
     async fn query(&self, sql: &str) -> Result<Vec<Vec<Option<String>>>, ChangeFailure> {
-        let mut connection = SqlConnection::open(self.jobs.api, &self.primary).await?;
+        let mut connection = SqlConnection::open(self.job_client.api, &self.primary).await?;
         let rows = connection.execute(sql).await?;
         connection.close();
         Ok(rows)

@@ -25,7 +25,7 @@ use crate::decide::helper::{
     exclusive_mount_conflict, parse_server_version, requested_claim_size,
 };
 use crate::decide::operation::plan::physical_restore::{
-    PhysicalRestoreAction, RESTORE_LABEL, RestorePoint, RestoreVolumes,
+    PhysicalRestoreAction, RESTORE_ID_LABEL, RestorePoint, RestoreVolumes,
 };
 use crate::model::backup::place::{BackupLocation, PvcPath};
 use crate::model::backup::{
@@ -41,7 +41,7 @@ use crate::model::sql::quote_string;
 use super::storage::Storage;
 use super::storage::pvc::{PvcStorage, parse_size_and_checksum};
 use super::temporary_server::TemporaryServer;
-use super::{DATADIR_FILES_SCRIPT, now_in_whole_seconds, read_enabled_events};
+use super::{DATADIR_FILE_SHELL_FUNCTIONS, now_in_whole_seconds, read_enabled_events};
 use error::RestoreHelperError;
 
 const REPLACE_DATADIR_SCRIPT: &str = include_str!("replace.sh");
@@ -69,9 +69,9 @@ impl StepExecutor<'_> {
 
         match action {
             PhysicalRestoreAction::StageBackup {
-                point,
-                accounts_source,
-            } => Box::pin(step.stage_backup(point, *accounts_source)).await,
+                restore_point,
+                server_to_copy_accounts_from,
+            } => Box::pin(step.stage_backup(restore_point, *server_to_copy_accounts_from)).await,
             PhysicalRestoreAction::CreateOldDataPvcs { is_topology_known } => {
                 Box::pin(step.create_pvcs_for_old_data(*is_topology_known)).await
             }
@@ -84,7 +84,7 @@ impl StepExecutor<'_> {
             PhysicalRestoreAction::ReplaceData { file, state_uuid } => {
                 Box::pin(step.replace_datadirs(file, *state_uuid)).await
             }
-            PhysicalRestoreAction::EnableEvents { ordinal } => {
+            PhysicalRestoreAction::EnableScheduledEvents { ordinal } => {
                 let mut connection = SqlConnection::open(
                     self.api,
                     &PodRef::for_member(&snapshot.objects.stateful_set, *ordinal),
@@ -94,11 +94,11 @@ impl StepExecutor<'_> {
                 connection.close();
                 Ok(())
             }
-            PhysicalRestoreAction::DeleteClaims {
+            PhysicalRestoreAction::DeleteTemporaryPvcs {
                 includes_old_data_pvcs,
             } => {
                 if *includes_old_data_pvcs {
-                    for ordinal in volumes.data_claims.keys() {
+                    for ordinal in volumes.data_pvc_names.keys() {
                         step.delete_pvc(&volumes.old_data_pvc_name(*ordinal))
                             .await?;
                     }
@@ -126,13 +126,14 @@ impl PhysicalRestoreStep<'_> {
     ) -> Result<(), ChangeFailure> {
         self.ensure_no_other_pod_mounts_data().await?;
         let name = self.volumes.staging_pvc_name();
-        let place = BackupLocation::parse(point.location.clone().into())
+        let place = BackupLocation::parse(point.backup_location.clone().into())
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
-        let helper = self.build_staging_helper(if let BackupLocation::Pvc(on_pvc) = &place {
-            Some(&on_pvc.claim)
-        } else {
-            None
-        })?;
+        let helper =
+            self.build_staging_helper_pod(if let BackupLocation::Pvc(on_pvc) = &place {
+                Some(&on_pvc.pvc_name)
+            } else {
+                None
+            })?;
         self.executor
             .prepare_helpers(
                 &self.snapshot.objects.stateful_set,
@@ -143,7 +144,7 @@ impl PhysicalRestoreStep<'_> {
 
         let deletion = async {
             while !self.dry_run && self.delete_pvc(&name).await? {
-                sleep(self.executor.check_interval).await;
+                sleep(self.executor.poll_interval).await;
             }
             Ok::<_, ChangeFailure>(())
         };
@@ -158,7 +159,7 @@ impl PhysicalRestoreStep<'_> {
         // What fits on the smallest volume fits on all.
         let specs = join_all(
             self.volumes
-                .data_claims
+                .data_pvc_names
                 .values()
                 .map(|claim| self.read_pvc_spec(claim)),
         )
@@ -219,12 +220,12 @@ impl PhysicalRestoreStep<'_> {
                 != backup.file
         {
             return Err(RestoreHelperError::BackupReplaced {
-                place: place.to_string(),
+                backup_location: place.to_string(),
             });
         }
         server.start(backup, place).await?;
 
-        if let Some(until) = point.until {
+        if let Some(until) = point.replay_binlogs_until {
             Box::pin(server.roll_forward(api, self.snapshot, backup, place, until)).await?;
         }
         if let Some(ordinal) = accounts_source {
@@ -267,7 +268,7 @@ impl PhysicalRestoreStep<'_> {
     /// test-mounted together with the data PVC, so that a mount problem is found while the cluster
     /// is still running.
     async fn create_pvcs_for_old_data(&self, is_kind_known: bool) -> Result<(), ChangeFailure> {
-        for (ordinal, claim) in &self.volumes.data_claims {
+        for (ordinal, claim) in &self.volumes.data_pvc_names {
             self.create_pvc(
                 &self.volumes.old_data_pvc_name(*ordinal),
                 clone_claim_spec(&self.read_pvc_spec(claim).await?, None),
@@ -278,7 +279,7 @@ impl PhysicalRestoreStep<'_> {
         let script = self.build_script(&[], "try_volumes");
         let mountable_members = self
             .volumes
-            .data_claims
+            .data_pvc_names
             .keys()
             .filter(|ordinal| exclusive_mount_conflict(self.snapshot, **ordinal).is_none());
         let standalone_count = Cell::new(0);
@@ -291,7 +292,7 @@ impl PhysicalRestoreStep<'_> {
         })
         .await?;
 
-        if !is_kind_known && standalone_count.get() == self.volumes.data_claims.len() {
+        if !is_kind_known && standalone_count.get() == self.volumes.data_pvc_names.len() {
             return Err(ChangeFailure::Rejected(
                 "no data directory is that of a replica or a Galera member: the servers would not form a cluster".to_owned(),
             ));
@@ -345,16 +346,16 @@ impl PhysicalRestoreStep<'_> {
         state_uuid: Option<Uuid>,
     ) -> Result<(), ChangeFailure> {
         let api = self.executor.api;
-        let first_member = self.volumes.data_claims.keys().next();
+        let first_member = self.volumes.data_pvc_names.keys().next();
         let grastate_text = |ordinal: Ordinal| match state_uuid {
             Some(uuid) if Some(&ordinal) == first_member => Grastate {
                 uuid,
                 seqno: Some(0),
                 safe_to_bootstrap: Some(true),
-                ..Grastate::distrusted()
+                ..Grastate::forcing_sst()
             }
             .to_string(),
-            Some(_) => Grastate::distrusted().to_string(),
+            Some(_) => Grastate::forcing_sst().to_string(),
             None => String::new(),
         };
 
@@ -383,7 +384,7 @@ impl PhysicalRestoreStep<'_> {
             Ok::<_, RestoreHelperError>(())
         };
 
-        self.with_helper_pod(&self.build_staging_helper(None)?, async |pod| {
+        self.with_helper_pod(&self.build_staging_helper_pod(None)?, async |pod| {
             let server = TemporaryServer::new(api, pod)?;
             // An idle helper pod ends, and the receivers may need minutes to start.
             let keep_alive = async {
@@ -400,8 +401,9 @@ impl PhysicalRestoreStep<'_> {
         .await
     }
 
-    /// Fails if a server may have been started on the data: the StatefulSet has changed, or another
-    /// pod mounts a data PVC. The snapshot cannot show this, because it may be minutes old.
+    /// Verifies that no server can have been started on the data. Fails if the StatefulSet has
+    /// changed, or if another pod mounts a data PVC. Both are read from the API server again,
+    /// because the cluster snapshot may be minutes old.
     async fn ensure_still_stopped(&self) -> Result<(), RestoreHelperError> {
         self.ensure_no_other_pod_mounts_data().await?;
         let stateful_set = &self.snapshot.objects.stateful_set;
@@ -426,7 +428,7 @@ impl PhysicalRestoreStep<'_> {
         let stateful_set = &self.snapshot.objects.stateful_set;
         let is_data_volume = |volume: &Value| {
             self.volumes
-                .data_claims
+                .data_pvc_names
                 .values()
                 .any(|claim| volume["persistentVolumeClaim"]["claimName"] == *claim)
         };
@@ -469,7 +471,7 @@ impl PhysicalRestoreStep<'_> {
         &self,
         work: impl AsyncFn(Ordinal, &PvcStorage<'_>) -> Result<(), RestoreHelperError>,
     ) -> Result<(), ChangeFailure> {
-        self.run_on_members(self.volumes.data_claims.keys(), work)
+        self.run_on_members(self.volumes.data_pvc_names.keys(), work)
             .await
     }
 
@@ -480,9 +482,10 @@ impl PhysicalRestoreStep<'_> {
         work: impl AsyncFn(Ordinal, &PvcStorage<'_>) -> Result<(), RestoreHelperError>,
     ) -> Result<(), ChangeFailure> {
         let tasks = ordinals.map(async |ordinal| {
-            self.with_helper_pod(&self.build_old_data_helper(*ordinal)?, async |pod| {
-                work(*ordinal, &PvcStorage::new(self.executor.api, pod)?).await
-            })
+            self.with_helper_pod(
+                &self.build_datadir_archive_helper_pod(*ordinal)?,
+                async |pod| work(*ordinal, &PvcStorage::new(self.executor.api, pod)?).await,
+            )
             .await
         });
         join_all(tasks).await.into_iter().collect()
@@ -505,13 +508,13 @@ impl PhysicalRestoreStep<'_> {
             return Ok(());
         };
 
-        match Box::pin(pods.with_pod(helper, |pod| work(pod))).await {
+        match Box::pin(pods.with_helper_pod(helper, |pod| work(pod))).await {
             Ok(worked) => Ok(worked?),
             Err(error) => Err(RestoreHelperError::HelperPod(error).into()),
         }
     }
 
-    fn build_old_data_helper(&self, ordinal: Ordinal) -> Result<Helper, ChangeFailure> {
+    fn build_datadir_archive_helper_pod(&self, ordinal: Ordinal) -> Result<Helper, ChangeFailure> {
         let template = self
             .executor
             .helper_builder(&self.snapshot.objects.stateful_set);
@@ -526,7 +529,7 @@ impl PhysicalRestoreStep<'_> {
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))
     }
 
-    fn build_staging_helper(&self, backup_pvc: Option<&str>) -> Result<Helper, ChangeFailure> {
+    fn build_staging_helper_pod(&self, backup_pvc: Option<&str>) -> Result<Helper, ChangeFailure> {
         let volume = TemporaryServerVolume::ExistingClaim(self.volumes.staging_pvc_name());
         self.executor
             .helper_builder(&self.snapshot.objects.stateful_set)
@@ -544,7 +547,7 @@ impl PhysicalRestoreStep<'_> {
                 extra_settings,
             ]
             .concat(),
-            &[DATADIR_FILES_SCRIPT, REPLACE_DATADIR_SCRIPT],
+            &[DATADIR_FILE_SHELL_FUNCTIONS, REPLACE_DATADIR_SCRIPT],
             function,
         )
     }
@@ -558,7 +561,7 @@ impl PhysicalRestoreStep<'_> {
             self.executor.api,
             &store.pod,
             script,
-            HelperKind::BackupStorage.lifetime(),
+            HelperKind::BackupStorage.max_lifetime(),
         )
         .await
     }
@@ -583,7 +586,7 @@ impl PhysicalRestoreStep<'_> {
     /// reference, because it may hold old data that must outlive the StatefulSet.
     async fn create_pvc(&self, name: &str, spec: Value) -> Result<(), ChangeFailure> {
         let labels =
-            json!({JOURNAL_LABEL.0: JOURNAL_LABEL.1, RESTORE_LABEL: self.volumes.restore_id});
+            json!({JOURNAL_LABEL.0: JOURNAL_LABEL.1, RESTORE_ID_LABEL: self.volumes.restore_id});
         let claim = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name, "labels": labels}, "spec": spec});
         match create_object(
             self.executor.api,
@@ -605,9 +608,9 @@ impl PhysicalRestoreStep<'_> {
         let namespace = &self.snapshot.target.namespace;
         let deletion = async {
             let claim = read_object(api, ResourceKind::Claims, namespace, name).await?;
-            let uid = claim["metadata"]["uid"]
-                .as_str()
-                .filter(|_| claim["metadata"]["labels"][RESTORE_LABEL] == self.volumes.restore_id);
+            let uid = claim["metadata"]["uid"].as_str().filter(|_| {
+                claim["metadata"]["labels"][RESTORE_ID_LABEL] == self.volumes.restore_id
+            });
             let uid = uid.ok_or_else(|| {
                 ChangeFailure::Rejected(format!(
                     "there is a PVC {name} that this restore did not create"

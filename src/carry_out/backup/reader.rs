@@ -16,7 +16,8 @@ const FORMAT_DETECTION_BYTES: u64 = 512;
 /// How many nested layers of compression are accepted. Some versions of mariadb-operator compress
 /// twice.
 const MAX_COMPRESSION_LAYERS: usize = 3;
-/// The largest window of `zstd --long`.
+/// The largest zstd window size that is accepted, as a power of two. It is the maximum that `zstd
+/// --long` can use.
 const MAX_ZSTD_WINDOW_LOG: u32 = 31;
 
 pub type ByteStream = Box<dyn Read + Send>;
@@ -24,7 +25,7 @@ pub type ByteStream = Box<dyn Read + Send>;
 /// What a file contains once it is decompressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackupContentType {
-    /// Text, which may be SQL.
+    /// Text, which is assumed to be an SQL dump.
     Sql,
     /// The output of `mariadb-backup --stream`.
     Mbstream,
@@ -106,7 +107,7 @@ pub fn read_dump(path: &Path) -> Result<DumpReader, DumpError> {
         let file = resolve_source_path(&dump, name).map_err(unreadable_dump_error)?;
         text_chunks(open_decompressed(&file).map_err(unreadable_dump_error)?)
     };
-    Ok(DumpReader::new(chunks).with_sources(Box::new(open_source)))
+    Ok(DumpReader::new(chunks).with_source_file_opener(Box::new(open_source)))
 }
 
 /// Reads the statements of a dump from a stream, such as stdin.
@@ -201,7 +202,7 @@ fn open_zip_entry(file: File) -> io::Result<ByteStream> {
 
     Ok(Box::new(ChannelReader {
         receiver,
-        current: Cursor::default(),
+        current_chunk: Cursor::default(),
     }))
 }
 
@@ -231,17 +232,17 @@ fn choose_zip_entry(archive: &mut ZipArchive<impl Read + Seek>) -> io::Result<us
 
 struct ChannelReader {
     receiver: std::sync::mpsc::Receiver<io::Result<Vec<u8>>>,
-    current: Cursor<Vec<u8>>,
+    current_chunk: Cursor<Vec<u8>>,
 }
 
 impl Read for ChannelReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.current.position() == self.current.get_ref().len() as u64
+        if self.current_chunk.position() == self.current_chunk.get_ref().len() as u64
             && let Ok(chunk) = self.receiver.recv()
         {
-            self.current = Cursor::new(chunk?);
+            self.current_chunk = Cursor::new(chunk?);
         }
-        self.current.read(buffer)
+        self.current_chunk.read(buffer)
     }
 }
 

@@ -20,7 +20,7 @@ use super::{BackupCreationError, BackupTask, TransferredBackup, now_in_whole_sec
 
 /// The pause between two checks of the size of a file that a helper pod receives.
 const SIZE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
-const ZSTD_PROBE_TIMEOUT: Duration = Duration::from_secs(60);
+const FIND_ZSTD_TIMEOUT: Duration = Duration::from_secs(60);
 const FIND_ZSTD_SCRIPT: &str =
     r#"find_zstd() { echo "kubectl-mariadb: zstd $(command -v zstd)"; echo "$done"; }"#;
 const ZSTD_FORMAT: FileFormat = FileFormat::Compressed(Compression::Zstd);
@@ -70,7 +70,7 @@ impl BackupTask<'_> {
         storage
             .write_description(path, &backup)
             .await
-            .map_err(|error| BackupCreationError::DescriptionNotWritten {
+            .map_err(|error| BackupCreationError::DescriptionFileNotWritten {
                 name: storage.display_name(path),
                 source: Box::new(error),
             })?;
@@ -102,7 +102,7 @@ impl BackupTask<'_> {
     async fn has_zstd(&self) -> Result<bool, PodScriptError> {
         let script = in_pod::build_plain_script(&[], &[FIND_ZSTD_SCRIPT], "find_zstd");
         let output =
-            in_pod::run_script_for_text(self.api, &self.pod, &script, ZSTD_PROBE_TIMEOUT).await?;
+            in_pod::run_script_for_text(self.api, &self.pod, &script, FIND_ZSTD_TIMEOUT).await?;
         Ok(find_reported_value(&output, "zstd").is_some_and(|path| !path.is_empty()))
     }
 
@@ -138,29 +138,33 @@ impl BackupTask<'_> {
             stderr: script_output,
         } = received.await.map_err(|error| match error {
             FileTransferError::Local(error) => BackupCreationError::Storage(
-                error.downcast().unwrap_or_else(StorageError::Destination),
+                error
+                    .downcast()
+                    .unwrap_or_else(StorageError::DestinationWriteFailed),
             ),
             FileTransferError::Remote(error) => error.into(),
         })?;
 
         let mut sent = TransferredBackup::parse(&script_output, size, sha256)?;
         if let Some(converter) = converter {
-            let rest = converter.finish().map_err(StorageError::Destination)?;
+            let rest = converter
+                .finish()
+                .map_err(StorageError::DestinationWriteFailed)?;
             converted_hasher.update(&rest);
             writer.write(&rest).await?;
 
             let checksum = converted_hasher.finish();
-            sent.dump.compression = Some(Compression::Zstd);
-            sent.dump.size_bytes = checksum.size;
-            sent.dump.sha256 = Some(checksum.sha256);
+            sent.file_info.compression = Some(Compression::Zstd);
+            sent.file_info.size_bytes = checksum.size;
+            sent.file_info.sha256 = Some(checksum.sha256);
         }
 
         writer.finish().await?;
         Ok(sent)
     }
 
-    /// Sends the backup from the server's pod to the helper pod of a PVC, directly where that is
-    /// possible and safe.
+    /// Sends the backup from the server's pod to the helper pod that mounts the destination PVC.
+    /// The data goes directly from pod to pod if that is possible and safe.
     async fn send_to_pvc(
         &self,
         pvc_storage: &PvcStorage<'_>,
@@ -191,7 +195,7 @@ impl BackupTask<'_> {
             }
         };
         let (sender_output, receiver_output) = tokio::select! {
-            relayed = relay_between_pods(self.api, self.member_traffic, &sender, &receiver) => relayed?,
+            relayed = relay_between_pods(self.api, self.member_traffic_encryption, &sender, &receiver) => relayed?,
             never = report_progress => never,
         };
 
@@ -199,7 +203,7 @@ impl BackupTask<'_> {
             .filter(|(size, _)| {
                 find_reported_value(&sender_output, "sent") == Some(&size.to_string())
             })
-            .ok_or(BackupCreationError::Incomplete)?;
+            .ok_or(BackupCreationError::IncompleteOnVolume)?;
         TransferredBackup::parse(&sender_output, size, sha256)
     }
 }

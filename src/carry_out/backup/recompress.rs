@@ -10,7 +10,8 @@ const ZSTD_LEVEL: i32 = 1;
 pub(super) struct GzipToZstd(MultiGzDecoder<zstd::Encoder<'static, Vec<u8>>>);
 
 impl GzipToZstd {
-    /// Returns a converter if `first_bytes`, the start of a gzip or zstd stream, are gzip.
+    /// Creates a gzip-to-zstd converter if `first_bytes` are the start of a gzip stream. Returns
+    /// `None` otherwise, because the stream is then zstd already.
     pub(super) fn new_if_gzip(first_bytes: &[u8]) -> io::Result<Option<Self>> {
         if first_bytes.first() != Some(&0x1f) {
             return Ok(None);

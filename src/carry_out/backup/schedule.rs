@@ -21,16 +21,16 @@ use crate::model::operator::{BackupKind, OperatorApiGroup};
 const GARBAGE_COLLECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
-#[error("cannot {verb} {object}: {denied}")]
+#[error("cannot {verb} {object}: {cause}")]
 pub struct ScheduleChangeError {
     verb: &'static str,
     object: String,
-    denied: ChangeFailure,
+    cause: ChangeFailure,
 }
 
 impl From<ScheduleChangeError> for Failure {
     fn from(error: ScheduleChangeError) -> Self {
-        let kind = match error.denied {
+        let kind = match error.cause {
             ChangeFailure::Forbidden(_) => FailureKind::Forbidden,
             _ => FailureKind::Other,
         };
@@ -38,9 +38,9 @@ impl From<ScheduleChangeError> for Failure {
     }
 }
 
-/// The objects of one schedule of one cluster.
+/// Reads and changes the Kubernetes objects that make up one backup schedule of a cluster.
 pub struct ScheduleObjects<'a> {
-    pub jobs: JobClient<'a>,
+    pub job_client: JobClient<'a>,
     pub target: &'a Target,
     pub name: &'a ScheduleName,
     /// The API group of the operator that manages the cluster, if one does.
@@ -48,11 +48,15 @@ pub struct ScheduleObjects<'a> {
 }
 
 impl ScheduleObjects<'_> {
-    /// Reads the existing Kubernetes objects that have a name that this backup schedule uses.
+    /// Reads the CronJobs, ConfigMap and operator backup objects that are named after this backup
+    /// schedule. Those that do not exist are skipped.
     pub async fn read_existing(&self) -> Result<Vec<Value>, JobError> {
         let name = self.name.to_string();
         let mut candidates = vec![
-            (ResourceKind::CronJobs, self.name.logs_cron_job_name()),
+            (
+                ResourceKind::CronJobs,
+                self.name.binlog_copy_cron_job_name(),
+            ),
             (ResourceKind::CronJobs, name.clone()),
             (ResourceKind::ConfigMaps, name.clone()),
         ];
@@ -64,7 +68,7 @@ impl ScheduleObjects<'_> {
 
         let mut existing = Vec::new();
         for (resource, name) in candidates {
-            existing.extend(self.jobs.find_object(resource, &name).await?);
+            existing.extend(self.job_client.find_object(resource, &name).await?);
         }
 
         Ok(existing)
@@ -79,10 +83,10 @@ impl ScheduleObjects<'_> {
     ) -> Result<(), ScheduleChangeError> {
         for change in changes {
             let applied = self.apply_change(change, dry_run).await;
-            applied.map_err(|denied| ScheduleChangeError {
+            applied.map_err(|cause| ScheduleChangeError {
                 verb: change.verb(),
                 object: object_reference(change.object()),
-                denied,
+                cause,
             })?;
         }
         Ok(())
@@ -93,7 +97,7 @@ impl ScheduleObjects<'_> {
         change: &ScheduleObjectChange,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let JobClient { api, namespace, .. } = self.jobs;
+        let JobClient { api, namespace, .. } = self.job_client;
         let resource = self.resource_of(change.object());
         let name = metadata_field(change.object(), "name");
 
@@ -136,7 +140,7 @@ impl ScheduleObjects<'_> {
         object: &Value,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let JobClient { api, namespace, .. } = self.jobs;
+        let JobClient { api, namespace, .. } = self.job_client;
         let started_at = Instant::now();
         loop {
             match create_object(api, self.resource_of(object), namespace, object, dry_run).await {
@@ -145,7 +149,7 @@ impl ScheduleObjects<'_> {
                 Err(ChangeFailure::AlreadyExists)
                     if started_at.elapsed() < GARBAGE_COLLECTION_TIMEOUT =>
                 {
-                    sleep(self.jobs.check_interval).await;
+                    sleep(self.job_client.poll_interval).await;
                 }
                 created => return created.map(drop),
             }
@@ -175,7 +179,7 @@ impl ScheduleObjects<'_> {
         timestamp: &str,
         mut report_progress: impl FnMut(&str),
     ) -> Result<Option<String>, JobError> {
-        let JobClient { api, namespace, .. } = self.jobs;
+        let JobClient { api, namespace, .. } = self.job_client;
         let name = self.name.as_str();
 
         if let ResourceKind::Backups(group, kind) = self.resource_of(object) {
@@ -188,11 +192,14 @@ impl ScheduleObjects<'_> {
                 name,
             };
             return backup_request
-                .run(timestamp, self.jobs.check_interval, report_progress)
+                .run(timestamp, self.job_client.poll_interval, report_progress)
                 .await;
         }
 
-        let cron_job = self.jobs.find_object(ResourceKind::CronJobs, name).await?;
+        let cron_job = self
+            .job_client
+            .find_object(ResourceKind::CronJobs, name)
+            .await?;
         let cron_job = cron_job.ok_or_else(|| JobError::Deleted(format!("the CronJob {name}")))?;
         let job = manual_job_name(name, timestamp);
         create_object(
@@ -204,7 +211,7 @@ impl ScheduleObjects<'_> {
         )
         .await?;
 
-        self.jobs
+        self.job_client
             .wait_for_job_success(&job, &mut report_progress)
             .await?;
         Ok(Some(job))

@@ -50,7 +50,7 @@ impl ServerSchemas {
 
         let mut non_database_folders: Vec<String> = databases
             .iter()
-            .filter(|database| database.tables == 0 && !is_builtin_database(&database.name))
+            .filter(|database| database.table_count == 0 && !is_builtin_database(&database.name))
             .map(|database| database.name.clone())
             .collect();
         if !non_database_folders.is_empty() {
@@ -87,7 +87,7 @@ fn parse_schema(row: Vec<Option<String>>) -> Option<Database> {
     let mut fields = row.into_iter().flatten();
     Some(Database {
         name: fields.next()?,
-        tables: fields.next()?.parse().ok()?,
+        table_count: fields.next()?.parse().ok()?,
         data_bytes: Some(fields.next()?.parse().ok()?),
     })
 }

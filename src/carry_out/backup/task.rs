@@ -91,7 +91,7 @@ pub async fn read_enabled_events(api: &Api, snapshot: &Snapshot) -> Vec<String> 
     let sources = snapshot
         .members
         .iter()
-        .filter(|(_, member)| member.server.known().is_ok_and(is_source));
+        .filter(|(_, member)| member.server.as_result().is_ok_and(is_source));
 
     let queries = sources.map(async |(ordinal, _)| {
         let mut connection = SqlConnection::open(
@@ -127,23 +127,24 @@ pub struct BackupTask<'a> {
     pub pod: PodRef,
     /// The IP address of the pod, for a backup to a PVC.
     pub ip: Option<String>,
-    pub member_traffic: MemberTrafficEncryption,
+    pub member_traffic_encryption: MemberTrafficEncryption,
     pub method: BackupCreationMethod,
-    /// Whether a dump can contain the GTID position of the server's binary log.
+    /// Whether the server's binary log records every change. Only then can a dump contain the GTID
+    /// position of its data.
     pub has_binlog: bool,
     pub contents: BackupContents,
     pub options: DumpOptions,
     pub origin: Option<BackupOrigin>,
     pub galera_position: Option<GaleraPosition>,
-    /// Only for a backup of a temporary server: the point in time that its data represents, and the
-    /// GTID position of that data.
+    /// The point in time that the backed-up data represents, and the GTID position of that data. It
+    /// is set only for a backup of a temporary server.
     pub data_time_and_gtid: Option<(Timestamp, Option<String>)>,
     pub clock: Clock,
 }
 
 /// A backup that was transferred completely, with what its script reported.
 pub(super) struct TransferredBackup {
-    pub dump: BackupFileInfo,
+    pub file_info: BackupFileInfo,
     pub omissions: Vec<String>,
     pub accounts: Vec<String>,
     pub gtid: Option<String>,
@@ -171,7 +172,7 @@ impl<'a> BackupTask<'a> {
         let server = snapshot
             .members
             .get(&ordinal)
-            .map(|member| member.server.known())
+            .map(|member| member.server.as_result())
             .transpose()
             .map_err(Clone::clone)?;
         let server =
@@ -189,7 +190,7 @@ impl<'a> BackupTask<'a> {
             api,
             pod,
             ip,
-            member_traffic: MemberTrafficEncryption::from_snapshot(snapshot),
+            member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
             method,
             has_binlog,
             contents: BackupContents::default(),
@@ -221,7 +222,7 @@ impl<'a> BackupTask<'a> {
                 .unwrap_or_else(|| now_in_whole_seconds(self.clock)),
             gtid,
             contents: self.contents.clone(),
-            file: transferred.dump,
+            file: transferred.file_info,
             omissions: transferred.omissions,
             accounts: transferred.accounts,
         }
@@ -234,7 +235,7 @@ impl<'a> BackupTask<'a> {
 
     /// Returns notes about rows that the backup misses because they exist only on other Galera
     /// members.
-    pub(super) async fn unreplicated_row_notes(&self) -> Vec<String> {
+    pub(super) async fn notes_on_unreplicated_rows(&self) -> Vec<String> {
         let others = &self.options.other_members;
         let databases = self.database_names();
         Box::pin(compare_unreplicated_tables(
@@ -251,8 +252,8 @@ impl<'a> BackupTask<'a> {
         let options = &self.options;
         let databases = self.database_names();
 
-        let mut notes = format_note_lines("left out", &self.unreplicated_row_notes().await);
-        notes += &format_note_lines("left out", &options.inherited_omissions);
+        let mut notes = format_note_lines("left out", &self.notes_on_unreplicated_rows().await);
+        notes += &format_note_lines("left out", &options.omissions_of_original_backup);
         let commands = if self.method == BackupCreationMethod::Logical {
             let dump = Box::pin(PreparedDump::prepare(api, pod, &databases, options)).await?;
             notes += &format_note_lines("left out", dump.omissions());
@@ -315,7 +316,7 @@ impl TransferredBackup {
         };
 
         Ok(Self {
-            dump: BackupFileInfo {
+            file_info: BackupFileInfo {
                 compression: Compression::from_program(compressor),
                 size_bytes,
                 sha256: Some(sha256),

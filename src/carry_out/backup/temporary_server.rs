@@ -13,7 +13,7 @@ use crate::carry_out::seed::PHYSICAL_COPY_SCRIPT;
 use crate::decide::backup::source::CatchUpTarget;
 use crate::decide::backup::trial_load::DEFAULT_DATABASE;
 use crate::decide::helper::{
-    BACKUPS_MOUNT_PATH, HELPER_CONTAINER, HelperKind, TEMPORARY_SERVER_PATH,
+    BACKUPS_MOUNT_PATH, HELPER_CONTAINER_NAME, HelperKind, TEMPORARY_SERVER_PATH,
 };
 use crate::decide::route::MemberTrafficEncryption;
 use crate::model::backup::place::{BackupLocation, PvcPath};
@@ -25,7 +25,9 @@ use crate::model::snapshot::Snapshot;
 pub use super::temporary_server_error::TemporaryServerError;
 use super::temporary_server_input::BackupInput;
 pub use super::temporary_server_input::LoadedDump;
-use super::{DATADIR_FILES_SCRIPT, LOAD_SQL_SCRIPT, SEND_BACKUP_SCRIPT, read_server_contents};
+use super::{
+    DATADIR_FILE_SHELL_FUNCTIONS, LOAD_SQL_SCRIPT, SEND_BACKUP_SCRIPT, read_server_contents,
+};
 
 const SERVER_SCRIPT: &str = include_str!("drill.sh");
 const UNPACK_SCRIPT: &str = include_str!("unpack.sh");
@@ -39,11 +41,13 @@ pub struct TemporaryServer {
     api: Api,
     pub pod: PodRef,
     pub(super) ip: String,
-    /// The data directory of the cluster, if the files will be copied there.
+    /// The path of the cluster's data directory. It is set only if the restored files will be
+    /// copied to the cluster.
     pub(super) cluster_datadir: Option<String>,
     /// The database to load into if the dump names none.
     pub default_database: String,
-    /// The result of loading a logical backup. Set once the server has started on one.
+    /// The result of loading a logical backup. It is set once the server has started and loaded the
+    /// dump.
     pub loaded_dump: OnceCell<LoadedDump>,
 }
 
@@ -57,6 +61,8 @@ pub struct TableCheckResult {
 }
 
 impl TemporaryServer {
+    /// Creates the handle for a temporary server in the helper pod `pod`.
+    ///
     /// # Errors
     /// If the pod has no IP address.
     pub fn new(api: &Api, pod: Pod) -> Result<Self, MissingPodIp> {
@@ -66,7 +72,7 @@ impl TemporaryServer {
         let pod = PodRef {
             namespace: api.namespace().to_owned(),
             name: pod.name,
-            container: HELPER_CONTAINER.to_owned(),
+            container: HELPER_CONTAINER_NAME.to_owned(),
         };
 
         Ok(Self {
@@ -144,7 +150,7 @@ impl TemporaryServer {
             BackupLocation::Local(path) => BackupInput::Local(path),
             BackupLocation::Pvc(PvcPath {
                 path: Some(file), ..
-            }) => BackupInput::Mounted(format!("{BACKUPS_MOUNT_PATH}/{file}")),
+            }) => BackupInput::MountedPath(format!("{BACKUPS_MOUNT_PATH}/{file}")),
             BackupLocation::Snapshot(_) => {
                 self.run_script(&self.build_script(&settings, function))
                     .await?;
@@ -152,7 +158,7 @@ impl TemporaryServer {
             }
             _ => {
                 return Err(TemporaryServerError::BackupNotCopied {
-                    place: place.to_string(),
+                    location: place.to_string(),
                 });
             }
         };
@@ -168,9 +174,9 @@ impl TemporaryServer {
         Ok(())
     }
 
-    /// Returns what the user should know about the loaded dump.
+    /// Returns notes for the user about the loaded dump, such as views that could not be tested.
     #[must_use]
-    pub fn load_remarks(&self) -> Vec<String> {
+    pub fn notes_on_loaded_dump(&self) -> Vec<String> {
         let Some(loaded) = self.loaded_dump.get() else {
             return Vec::new();
         };
@@ -203,10 +209,10 @@ impl TemporaryServer {
     /// If a table is damaged.
     pub async fn check_tables(&self) -> Result<TableCheckResult, TemporaryServerError> {
         let output = self.run_script(&self.build_script(&[], "check")).await?;
-        let parse_count = |what| {
-            find_reported_value(&output, what)
+        let parse_count = |counted_items| {
+            find_reported_value(&output, counted_items)
                 .and_then(|count| count.parse().ok())
-                .ok_or(TemporaryServerError::NotCounted { what })
+                .ok_or(TemporaryServerError::CountMissing { counted_items })
         };
 
         Ok(TableCheckResult {
@@ -267,7 +273,7 @@ impl TemporaryServer {
             &[&[("volume", TEMPORARY_SERVER_PATH)], extra_settings].concat(),
             &[
                 LOAD_SQL_SCRIPT,
-                DATADIR_FILES_SCRIPT,
+                DATADIR_FILE_SHELL_FUNCTIONS,
                 UNPACK_SCRIPT,
                 SERVER_SCRIPT,
             ],
@@ -280,7 +286,7 @@ impl TemporaryServer {
             &self.api,
             &self.pod,
             script,
-            HelperKind::TemporaryServer.lifetime(),
+            HelperKind::TemporaryServer.max_lifetime(),
         )
         .await
     }

@@ -17,30 +17,31 @@ const NEEDS_CONVERSION_CAUSE: &str = "needs-conversion";
 #[derive(Debug, thiserror::Error)]
 pub enum TemporaryServerError {
     #[error(transparent)]
-    Request(#[from] ChangeFailure),
+    RequestFailed(#[from] ChangeFailure),
     #[error(transparent)]
-    Script(#[from] PodScriptError),
+    ScriptFailed(#[from] PodScriptError),
     #[error(transparent)]
     MissingIp(#[from] MissingPodIp),
     #[error(transparent)]
-    Relay(#[from] RelayError),
-    #[error("{place} was not copied to this machine")]
-    BackupNotCopied { place: String },
+    TransferFailed(#[from] RelayError),
+    #[error("{location} was not copied to this machine")]
+    BackupNotCopied { location: String },
     #[error("the backup cannot be read: {0}")]
     UnreadableBackup(#[source] io::Error),
     #[error("the dump cannot be loaded: {0}")]
-    Load(#[from] LoadError),
-    #[error("the {what} were not counted")]
-    NotCounted { what: &'static str },
+    DumpLoadFailed(#[from] LoadError),
+    #[error("the {counted_items} were not counted")]
+    CountMissing { counted_items: &'static str },
 }
 
 impl TemporaryServerError {
-    /// Whether the user has to convert the backup before it can be restored. It may be a good one.
+    /// Whether the user has to convert the backup before it can be restored. Such an error does not
+    /// mean that the backup is damaged.
     #[must_use]
     pub fn needs_conversion(&self) -> bool {
         match self {
-            Self::Script(PodScriptError::Failed { reported_cause, .. })
-            | Self::Relay(RelayError::Transfer {
+            Self::ScriptFailed(PodScriptError::Failed { reported_cause, .. })
+            | Self::TransferFailed(RelayError::ExecTransferFailed {
                 source: TransferError::ScriptFailed { reported_cause, .. },
                 ..
             }) => reported_cause.as_deref() == Some(NEEDS_CONVERSION_CAUSE),
@@ -52,8 +53,8 @@ impl TemporaryServerError {
 impl MayBeForbidden for TemporaryServerError {
     fn missing_permission(&self) -> Option<&str> {
         match self {
-            Self::Request(error) => error.missing_permission(),
-            Self::Relay(error) => error.missing_permission(),
+            Self::RequestFailed(error) => error.missing_permission(),
+            Self::TransferFailed(error) => error.missing_permission(),
             _ => None,
         }
     }

@@ -30,7 +30,7 @@ pub(super) enum BackupInput<'a> {
     /// A file or a mariadb-backup folder on this machine.
     Local(&'a Path),
     /// A path on a volume that is mounted in the pod.
-    Mounted(String),
+    MountedPath(String),
 }
 
 /// What was found while a dump was loaded into a temporary server.
@@ -50,7 +50,7 @@ impl TemporaryServer {
         input: &BackupInput<'_>,
     ) -> Result<LoadedDump, TemporaryServerError> {
         let has_extended_time = self
-            .select("1 FROM DUAL WHERE FROM_UNIXTIME(4000000000) IS NOT NULL")
+            .run_select_query("1 FROM DUAL WHERE FROM_UNIXTIME(4000000000) IS NOT NULL")
             .await?;
         let rehearsal = TemporaryServerDumpTranslator::new(
             &self.default_database,
@@ -61,14 +61,14 @@ impl TemporaryServer {
         let load = async |open: Box<dyn FnOnce() -> Result<DumpReader, DumpError> + Send>| {
             let statements = translated_statements(open, Arc::clone(&rehearsal));
             let loaded = loader::load_statements(self.api(), &self.pod, statements).await;
-            loaded.map_err(TemporaryServerError::Load)
+            loaded.map_err(TemporaryServerError::DumpLoadFailed)
         };
         match input {
             BackupInput::Local(path) => {
                 let path = path.to_path_buf();
                 load(Box::new(move || read_dump(&path))).await?;
             }
-            BackupInput::Mounted(path) => {
+            BackupInput::MountedPath(path) => {
                 self.with_mounted_file(path, |file| load(Box::new(|| read_dump_stream(file))))
                     .await?;
             }
@@ -77,7 +77,9 @@ impl TemporaryServer {
         let rehearsal =
             std::mem::take(&mut *rehearsal.lock().unwrap_or_else(PoisonError::into_inner));
         let existing: BTreeSet<QualifiedName> = self
-            .select("LOWER(TABLE_SCHEMA), LOWER(TABLE_NAME) FROM information_schema.TABLES")
+            .run_select_query(
+                "LOWER(TABLE_SCHEMA), LOWER(TABLE_NAME) FROM information_schema.TABLES",
+            )
             .await?
             .iter()
             .filter_map(|row| Some(QualifiedName::new(row.first()?, row.get(1)?)))
@@ -95,7 +97,10 @@ impl TemporaryServer {
         })
     }
 
-    async fn select(&self, query: &str) -> Result<Vec<Vec<String>>, TemporaryServerError> {
+    async fn run_select_query(
+        &self,
+        query: &str,
+    ) -> Result<Vec<Vec<String>>, TemporaryServerError> {
         let mut connection = SqlConnection::open(self.api(), &self.pod).await?;
         let rows = connection
             .execute(&format!("SELECT /* backup */ {query}"))
@@ -117,7 +122,7 @@ impl TemporaryServer {
         function: &str,
     ) -> Result<(), TemporaryServerError> {
         let mounted_path = match input {
-            BackupInput::Mounted(path) => path.as_str(),
+            BackupInput::MountedPath(path) => path.as_str(),
             BackupInput::Local(_) => "",
         };
         let probe_settings = [
@@ -135,11 +140,11 @@ impl TemporaryServer {
         };
 
         match (input, unpacker) {
-            (BackupInput::Mounted(path), Some(_)) => {
+            (BackupInput::MountedPath(path), Some(_)) => {
                 self.run_script(&script(path)).await?;
                 Ok(())
             }
-            (BackupInput::Mounted(path), None) => {
+            (BackupInput::MountedPath(path), None) => {
                 self.api().log_notice(&format!(
                     "decompressing the backup on this machine, because the image of {} cannot",
                     self.pod.name
@@ -183,7 +188,9 @@ impl TemporaryServer {
             Ok(Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => {
                 Err(TemporaryServerError::UnreadableBackup(error))
             }
-            _ => script_result.map(drop).map_err(TemporaryServerError::Relay),
+            _ => script_result
+                .map(drop)
+                .map_err(TemporaryServerError::TransferFailed),
         }
     }
 
@@ -204,7 +211,7 @@ impl TemporaryServer {
         tokio::select! {
             work_result = &mut working => work_result,
             read = reading => match (read, working.await) {
-                (Err(error), Err(_)) if !error.has_receiver_ended() => Err(error.into()),
+                (Err(error), Err(_)) if !error.is_caused_by_closed_receiver() => Err(error.into()),
                 (_, work_result) => work_result,
             },
         }

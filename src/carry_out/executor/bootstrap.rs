@@ -12,15 +12,15 @@ use crate::model::snapshot::Snapshot;
 
 use super::StepExecutor;
 
-/// The bootstrap pod that a step creates.
+/// The settings for creating the temporary pod that bootstraps a Galera cluster.
 #[derive(Clone, Copy)]
 pub(super) struct BootstrapPodRequest {
     /// The member whose volumes the pod mounts.
     pub ordinal: Ordinal,
     /// The member whose host name the pod has.
-    pub host: Ordinal,
+    pub host_name_ordinal: Ordinal,
     /// Whether clients are kept away from the pod.
-    pub holds_traffic: bool,
+    pub should_keep_clients_away: bool,
 }
 
 impl StepExecutor<'_> {
@@ -32,14 +32,14 @@ impl StepExecutor<'_> {
     ) -> Result<(), ChangeFailure> {
         let BootstrapPodRequest {
             ordinal,
-            host,
-            holds_traffic,
+            host_name_ordinal,
+            should_keep_clients_away,
         } = request;
         let pod = match bootstrap_pod::build_bootstrap_pod_with_host_name(
             set,
-            &self.set_json["spec"]["template"],
-            (ordinal, host),
-            holds_traffic,
+            &self.stateful_set_json["spec"]["template"],
+            (ordinal, host_name_ordinal),
+            should_keep_clients_away,
             ServerOption::Bootstrap,
         ) {
             Ok(pod) => pod,
@@ -83,7 +83,7 @@ impl StepExecutor<'_> {
             .map(|pod| pod.uid.as_str())
             .ok_or(ChangeFailure::NotFound)?;
 
-        if member.is_some_and(|member| member.server.known().is_ok()) {
+        if member.is_some_and(|member| member.server.as_result().is_ok()) {
             // Process 1 may not pass SIGTERM on, and of two members the other one stays Primary
             // only after a graceful shutdown. If this fails, the deletion of the pod shuts the
             // server down, or kills it.

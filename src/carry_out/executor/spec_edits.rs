@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::api::writes::{ChangeFailure, ObservedSpec, ResourceKind, edit_spec};
+use crate::api::writes::{ChangeFailure, ObservedSpecVersion, ResourceKind, edit_spec};
 use crate::carry_out::spec::{self, SpecEditResult};
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::model::kubernetes::StatefulSet;
@@ -47,7 +47,7 @@ impl StepExecutor<'_> {
     }
 
     /// Sets whether the StatefulSet deletes the PVCs of the pods that a scale-down removes.
-    pub(super) async fn set_when_scaled(
+    pub(super) async fn set_scale_down_pvc_policy(
         &self,
         set: &StatefulSet,
         deletes_pvcs: bool,
@@ -60,7 +60,8 @@ impl StepExecutor<'_> {
             .map(drop)
     }
 
-    /// Sets image and partition, in the `MariaDB` object if mariadb-operator rolls them out.
+    /// Sets the image and the update partition. They are written to the `MariaDB` object if
+    /// mariadb-operator manages the rollout, and otherwise to the StatefulSet.
     pub(super) async fn set_rollout(
         &self,
         snapshot: &Snapshot,
@@ -68,13 +69,13 @@ impl StepExecutor<'_> {
         to: &RolloutSettings,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        if to.operator_strategy.is_some() {
+        if to.operator_update_strategy.is_some() {
             let change = |spec: &mut Value| spec::set_operator_rollout(spec, from, to);
             return self.edit_mariadb_spec(snapshot, change, dry_run).await;
         }
 
         let set = &snapshot.objects.stateful_set;
-        let server = &set.layout.server_container;
+        let server = &set.pod_layout.server_container;
         let change = |spec: &mut Value| {
             spec::set_stateful_set_rollout(spec, server, &self.original_spec, from, to)
         };
@@ -102,9 +103,9 @@ impl StepExecutor<'_> {
         let view = snapshot
             .objects
             .manager
-            .operator_view()
+            .mariadb_object()
             .ok_or(ChangeFailure::NotFound)?;
-        if OperatorControls::from_view(view) == *to {
+        if OperatorControls::from_mariadb_object(view) == *to {
             return Ok(());
         }
 
@@ -124,7 +125,7 @@ impl StepExecutor<'_> {
         change: impl FnOnce(&mut Value) -> SpecEditResult,
         dry_run: bool,
     ) -> Result<Value, ChangeFailure> {
-        let observed = ObservedSpec {
+        let observed = ObservedSpecVersion {
             namespace: &set.namespace,
             name: &set.name,
             uid: &set.uid,
@@ -151,10 +152,10 @@ impl StepExecutor<'_> {
         let view = snapshot
             .objects
             .manager
-            .operator_view()
+            .mariadb_object()
             .ok_or(ChangeFailure::NotFound)?;
 
-        let observed = ObservedSpec {
+        let observed = ObservedSpecVersion {
             namespace: &view.namespace,
             name: &view.name,
             uid: &view.uid,
@@ -162,7 +163,7 @@ impl StepExecutor<'_> {
         };
         edit_spec(
             self.api,
-            ResourceKind::MariaDbs(view.group),
+            ResourceKind::MariaDbs(view.api_group),
             observed,
             change,
             dry_run,

@@ -17,9 +17,9 @@ use super::{StepExecutor, scheduled_pod};
 /// What helper pods have found on the volumes of some members.
 #[derive(Default)]
 pub(super) struct StateFileResults {
-    pub read: BTreeMap<Ordinal, DataDirState>,
+    pub states_by_member: BTreeMap<Ordinal, DataDirState>,
     /// For each member whose files were not read, the name of its pod and the reason.
-    pub unread: BTreeMap<Ordinal, (String, Why)>,
+    pub unread_pods_and_reasons: BTreeMap<Ordinal, (String, Why)>,
 }
 
 impl StepExecutor<'_> {
@@ -52,7 +52,7 @@ impl StepExecutor<'_> {
         for (ordinal, found) in runner.inspect_volumes(&helpers).await {
             match found {
                 Fact::Known(disk) => {
-                    results.read.insert(ordinal, disk);
+                    results.states_by_member.insert(ordinal, disk);
                 }
                 // The volume itself may be readable.
                 Fact::Unknown(Why::Forbidden(permission)) => {
@@ -60,7 +60,7 @@ impl StepExecutor<'_> {
                 }
                 Fact::Unknown(why) => {
                     results
-                        .unread
+                        .unread_pods_and_reasons
                         .insert(ordinal, (ordinal.pod_name(&set.name), why));
                 }
             }
@@ -77,13 +77,16 @@ impl StepExecutor<'_> {
         dry_run: bool,
     ) -> Result<BTreeMap<Ordinal, StoppedGrastate>, ChangeFailure> {
         let state_files = self.read_state_files(snapshot, ordinals, dry_run).await?;
-        if let Some((pod, why)) = state_files.unread.into_values().next() {
+        if let Some((pod, why)) = state_files.unread_pods_and_reasons.into_values().next() {
             return Err(ChangeFailure::Rejected(format!(
                 "the files of {pod} could not be read: {why}"
             )));
         }
 
-        shutdown_states(&snapshot.objects.stateful_set, &state_files.read)
+        shutdown_states(
+            &snapshot.objects.stateful_set,
+            &state_files.states_by_member,
+        )
     }
 
     pub(super) async fn recover_positions(

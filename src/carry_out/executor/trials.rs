@@ -51,14 +51,16 @@ impl StepExecutor<'_> {
             None => ChangeFailure::Rejected(format!("the trial start: {error}")),
         })?;
 
-        Ok(Some(match state_files?.unread.into_values().next() {
-            Some((pod, why)) if trial == BootstrapTestResult::OptionRead => {
-                BootstrapTestResult::OptionNotRead(format!(
-                    "the files of {pod} could not be read: {why}"
-                ))
-            }
-            _ => trial,
-        }))
+        Ok(Some(
+            match state_files?.unread_pods_and_reasons.into_values().next() {
+                Some((pod, why)) if trial == BootstrapTestResult::OptionRead => {
+                    BootstrapTestResult::OptionNotRead(format!(
+                        "the files of {pod} could not be read: {why}"
+                    ))
+                }
+                _ => trial,
+            },
+        ))
     }
 
     /// Starts an image in a helper pod to learn its version. Returns `None` in a dry run, which
@@ -72,7 +74,7 @@ impl StepExecutor<'_> {
     ) -> Result<Option<ImageTestResult>, ChangeFailure> {
         let helper = self
             .helper_builder(set)
-            .check_image_helper(image, provider)
+            .image_test_helper(image, provider)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         let Some(runner) = self
             .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
@@ -87,10 +89,10 @@ impl StepExecutor<'_> {
 
 /// Whether the pod's node is Ready; also `true` if the nodes are unknown.
 fn is_on_ready_node(snapshot: &Snapshot, pod: &Pod) -> bool {
-    let Ok(nodes) = snapshot.objects.nodes.known() else {
+    let Ok(nodes) = snapshot.objects.nodes.as_result() else {
         return true;
     };
     nodes
         .iter()
-        .any(|node| Some(&node.name) == pod.node.as_ref() && node.ready == NodeReady::Yes)
+        .any(|node| Some(&node.name) == pod.node.as_ref() && node.readiness == NodeReady::Yes)
 }

@@ -11,10 +11,10 @@ use crate::model::fact::Why;
 /// Why a helper pod could not be used, or did not confirm its work.
 #[derive(Debug, thiserror::Error)]
 pub enum HelperPodError {
-    /// A request for its Job has failed.
+    /// An API request for the helper pod's Job has failed.
     #[error(transparent)]
-    Request(#[from] ChangeFailure),
-    /// Its Job may have been created, so the pod may run.
+    JobRequestFailed(#[from] ChangeFailure),
+    /// It is unknown whether the helper pod's Job was created, so the pod may be running.
     #[error(
         "it is unknown whether its helper pod {job} was created ({reason}); it ends by itself within {} s",
         .lifetime.as_secs()
@@ -25,14 +25,14 @@ pub enum HelperPodError {
         lifetime: Duration,
     },
     #[error("there is a Job {job} that is not a helper of this StatefulSet")]
-    ForeignJob { job: String },
+    NameTakenByUnrelatedJob { job: String },
     #[error(
-        "a helper pod of another command is running (Job {job}, since {since}); it ends by itself within {} s",
+        "a helper pod of another command is running (Job {job}, since {running_since}); it ends by itself within {} s",
         .lifetime.as_secs()
     )]
     EarlierJobRunning {
         job: String,
-        since: String,
+        running_since: String,
         lifetime: Duration,
     },
     #[error("the response of the API server contains no uid of the ended Job {job}")]
@@ -41,7 +41,8 @@ pub enum HelperPodError {
     EarlierJobNotDeleted { job: String },
     #[error(transparent)]
     PodsNotListed(Failure),
-    /// `init_log` describes the log of an init container that blocks the pod, or is empty.
+    /// The helper pod cannot start. `init_log` describes the log of an init container that blocks
+    /// the pod, or is empty.
     #[error("its helper pod does not start: {reason}{init_log}")]
     CannotStart { reason: String, init_log: String },
     #[error("its helper pod did not start within {} s: {reason}{init_log}", .limit.as_secs())]
@@ -56,9 +57,9 @@ pub enum HelperPodError {
     FinishTimedOut { limit: Duration },
     #[error("its helper pod was deleted")]
     Deleted,
-    /// The pod has run, but its result is unknown.
+    /// The helper pod has run, but its log could not be read, so its result is unknown.
     #[error("{0}")]
-    LogUnknown(Why),
+    LogUnreadable(Why),
     /// The log of the pod does not confirm that the state file was written.
     #[error(transparent)]
     WriteNotConfirmed(HelperLogError),
@@ -67,8 +68,8 @@ pub enum HelperPodError {
 impl MayBeForbidden for HelperPodError {
     fn missing_permission(&self) -> Option<&str> {
         match self {
-            Self::Request(failure) => failure.missing_permission(),
-            Self::LogUnknown(why) => why.missing_permission(),
+            Self::JobRequestFailed(failure) => failure.missing_permission(),
+            Self::LogUnreadable(why) => why.missing_permission(),
             _ => None,
         }
     }
@@ -78,8 +79,8 @@ impl MayBeForbidden for HelperPodError {
 impl From<HelperPodError> for Why {
     fn from(error: HelperPodError) -> Self {
         match error {
-            HelperPodError::Request(failure) => failure.into(),
-            HelperPodError::LogUnknown(why) => why,
+            HelperPodError::JobRequestFailed(failure) => failure.into(),
+            HelperPodError::LogUnreadable(why) => why,
             other => Self::Failed(other.to_string()),
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::api::PodRef;
 use crate::api::pod_log::{LogPart, read_log_tail};
-use crate::decide::helper::{HELPER_CONTAINER, Helper};
+use crate::decide::helper::{HELPER_CONTAINER_NAME, Helper};
 use crate::model::fact::Fact;
 use crate::model::kubernetes::Pod;
 use crate::model::snapshot::Snapshot;
@@ -11,11 +11,11 @@ use crate::model::start_failure::{log_message_suffix, parse_start_failure};
 use super::{HelperPodError, HelperRunner, LOG_LINES};
 
 impl HelperRunner<'_> {
-    /// Returns a suffix for an error message, with the failure from the log of the init container
-    /// that blocks the pod. The suffix is empty if no init container blocks it.
+    /// Describes why an init container blocks the pod, based on that container's log. The text is
+    /// meant to be appended to an error message. It is empty if no init container blocks the pod.
     pub(super) async fn describe_init_log(&self, pod: Option<&Pod>) -> String {
         let Some((pod, init)) =
-            pod.and_then(|pod| Some((pod, pod.blocking_init_container(HELPER_CONTAINER)?)))
+            pod.and_then(|pod| Some((pod, pod.blocking_init_container(HELPER_CONTAINER_NAME)?)))
         else {
             return String::new();
         };
@@ -29,10 +29,10 @@ impl HelperRunner<'_> {
         log_message_suffix(&log.map(|log| parse_start_failure(&log)))
     }
 
-    /// Handles a helper pod that did not start. If an init container blocks the pod, this remembers
-    /// that, and returns a suffix for the error message from that container's log.
+    /// Records that an init container keeps a helper pod from starting, if that is the case.
+    /// Returns a description of that container's log, to be appended to the error message.
     pub(super) async fn record_blocked_start(&self, helper: &Helper, pod: Option<&Pod>) -> String {
-        if pod.is_some_and(|pod| pod.blocking_init_container(HELPER_CONTAINER).is_some()) {
+        if pod.is_some_and(|pod| pod.blocking_init_container(HELPER_CONTAINER_NAME).is_some()) {
             self.jobs_blocked_by_init_container
                 .borrow_mut()
                 .insert(helper.name.clone());
@@ -48,7 +48,7 @@ impl HelperRunner<'_> {
         helper: &Helper,
         snapshot: &Snapshot,
     ) -> Result<Fact<String>, HelperPodError> {
-        let result = self.with_pod(helper, |pod| self.read_log(pod)).await;
+        let result = self.with_helper_pod(helper, |pod| self.read_log(pod)).await;
 
         let was_blocked = self
             .jobs_blocked_by_init_container
@@ -58,7 +58,10 @@ impl HelperRunner<'_> {
             .with_host_name_of_first_pod(snapshot)
             .filter(|_| was_blocked)
         {
-            Some(renamed) => self.with_pod(&renamed, |pod| self.read_log(pod)).await,
+            Some(renamed) => {
+                self.with_helper_pod(&renamed, |pod| self.read_log(pod))
+                    .await
+            }
             None => result,
         }
     }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::decide::helper::HELPER_CONTAINER;
+use crate::decide::helper::HELPER_CONTAINER_NAME;
 use crate::model::kubernetes::{ContainerState, Pod};
 
 /// The state of a helper pod.
@@ -15,7 +15,7 @@ pub(super) enum HelperPodState {
 }
 
 pub(super) fn helper_pod_state(pod: &Pod) -> HelperPodState {
-    if let Some(init) = pod.blocking_init_container(HELPER_CONTAINER) {
+    if let Some(init) = pod.blocking_init_container(HELPER_CONTAINER_NAME) {
         return match init.failed_exit_code() {
             Some(_) => HelperPodState::CannotStart(init.describe_init_state()),
             None => HelperPodState::Pending(init.describe_init_state()),
@@ -25,7 +25,7 @@ pub(super) fn helper_pod_state(pod: &Pod) -> HelperPodState {
     let state = pod
         .containers
         .iter()
-        .find(|container| container.name == HELPER_CONTAINER)
+        .find(|container| container.name == HELPER_CONTAINER_NAME)
         .map(|container| &container.state);
     match state {
         Some(ContainerState::Running { .. }) => HelperPodState::Running,

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::decide::helper::server_option::trial_result_from_log;
-use crate::decide::helper::{BootstrapTestResult, HELPER_CONTAINER, Helper};
+use crate::decide::helper::server_option::parse_bootstrap_test_log;
+use crate::decide::helper::{BootstrapTestResult, HELPER_CONTAINER_NAME, Helper};
 use crate::model::fact::{Fact, Why};
 
 use super::progress::{HelperPodState, helper_pod_state};
@@ -17,9 +17,9 @@ use super::{CreatedJob, HelperPodError, HelperRunner, START_TIMEOUT};
 const BOOTSTRAP_OPTION_TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl HelperRunner<'_> {
-    /// Runs the pod's start command in a helper pod, and reads from the log whether the bootstrap
-    /// option would reach the server. A negative answer is a normal result; this fails only if the
-    /// test gave no result.
+    /// Tests whether a pod's start command passes the bootstrap option on to the server. It runs
+    /// that command in a helper pod, and reads the answer from the log. A negative answer is a
+    /// normal result; this fails only if the test gave no answer.
     pub async fn test_bootstrap_option(
         &self,
         helper: &Helper,
@@ -49,9 +49,9 @@ impl HelperRunner<'_> {
 
             match (state, pod) {
                 (HelperPodState::CannotStart(why), Some(pod))
-                    if pod.blocking_init_container(HELPER_CONTAINER).is_some() =>
+                    if pod.blocking_init_container(HELPER_CONTAINER_NAME).is_some() =>
                 {
-                    return Ok(BootstrapTestResult::InitFailed(
+                    return Ok(BootstrapTestResult::InitContainerFailed(
                         why + &self.describe_init_log(Some(&pod)).await,
                     ));
                 }
@@ -68,17 +68,17 @@ impl HelperRunner<'_> {
                     let log = match self.read_log(pod).await {
                         Fact::Known(log) => log,
                         Fact::Unknown(why @ Why::Forbidden(_)) => {
-                            return Err(HelperPodError::LogUnknown(why));
+                            return Err(HelperPodError::LogUnreadable(why));
                         }
                         Fact::Unknown(_) => String::new(),
                     };
-                    if let Some(result) = trial_result_from_log(&log) {
+                    if let Some(result) = parse_bootstrap_test_log(&log) {
                         return Ok(result);
                     }
 
                     let since: &mut Instant = running_since.get_or_insert_with(Instant::now);
                     let limit = if matches!(state, HelperPodState::Ended) {
-                        self.check_interval
+                        self.poll_interval
                     } else {
                         BOOTSTRAP_OPTION_TEST_TIMEOUT
                     };
@@ -92,7 +92,7 @@ impl HelperRunner<'_> {
                 }
             }
 
-            sleep(self.check_interval).await;
+            sleep(self.poll_interval).await;
         }
     }
 }

@@ -6,28 +6,31 @@ use crate::decide::finding::Rule;
 use crate::model::snapshot::Snapshot;
 
 pub(super) struct OperationLoopState {
-    /// When the last step was carried out, or the loop began.
+    /// When the most recent step was carried out. Before the first step, it is the time when the
+    /// operation loop began.
     pub last_step_at: Instant,
-    /// The conclusion of the latest cluster check, and the time when it was first reached. The loop
-    /// acts on a conclusion only after it has stayed the same for a while.
-    pending_conclusion: Option<(CheckConclusion, Instant)>,
-    /// The snapshot from the first cluster check that reached `pending_conclusion`.
-    pub first_snapshot: Option<Box<Snapshot>>,
+    /// The conclusion from the latest observation of the cluster, and the time when it was first
+    /// reached. The operation loop acts on a conclusion only after it has stayed the same for a
+    /// while.
+    conclusion_and_first_seen: Option<(ObservationConclusion, Instant)>,
+    /// The snapshot of the cluster that first led to the operation loop's current conclusion.
+    pub first_snapshot_of_conclusion: Option<Box<Snapshot>>,
     /// The id of the step that was tried last, and the number of attempts.
-    pub step_attempts: (String, u32),
-    /// When the checks began to fail to read the cluster, or a value that the operation requires.
-    /// `None` while they succeed.
+    pub step_id_and_attempt_count: (String, u32),
+    /// Since when the cluster, or a value that the operation requires, has been unreadable. `None`
+    /// while reading succeeds.
     pub unreadable_since: Option<Instant>,
     /// Whether the loop most recently waited for a member that is joining the cluster.
     pub has_waited_for_joiner: bool,
-    /// The user was told that the operation will stop.
+    /// Whether the user has been told that the operation will stop.
     pub has_announced_stop: bool,
-    pub waiting_for: String,
+    pub wait_reason: String,
 }
 
-/// What a check of the cluster led to. Consecutive checks are compared by this value.
+/// What the operation loop decided after one observation of the cluster. Consecutive observations
+/// agree if this value is equal.
 #[derive(PartialEq)]
-pub(super) enum CheckConclusion {
+pub(super) enum ObservationConclusion {
     Done,
     RunStep(String),
     Refuse(&'static Rule),
@@ -36,53 +39,53 @@ pub(super) enum CheckConclusion {
 
 impl OperationLoopState {
     pub fn new() -> Self {
-        let step_attempts = (String::new(), 0);
+        let step_id_and_attempt_count = (String::new(), 0);
         let last_step_at = Instant::now();
-        let waiting_for = String::new();
+        let wait_reason = String::new();
         Self {
             last_step_at,
-            pending_conclusion: None,
-            first_snapshot: None,
-            step_attempts,
+            conclusion_and_first_seen: None,
+            first_snapshot_of_conclusion: None,
+            step_id_and_attempt_count,
             unreadable_since: None,
             has_waited_for_joiner: false,
             has_announced_stop: false,
-            waiting_for,
+            wait_reason,
         }
     }
 
-    /// Stores the conclusion of a cluster check, and returns whether it is confirmed. It is
-    /// confirmed once consecutive checks have agreed on it for at least `agreement_time`; one check
-    /// is never enough.
+    /// Stores the conclusion from an observation of the cluster, and returns whether it is
+    /// confirmed. It is confirmed once at least two consecutive observations have agreed on it for
+    /// `agreement_time` or longer.
     pub fn confirm_conclusion(
         &mut self,
-        conclusion: CheckConclusion,
+        conclusion: ObservationConclusion,
         agreement_time: Duration,
     ) -> bool {
-        match &self.pending_conclusion {
+        match &self.conclusion_and_first_seen {
             Some((previous, since)) if *previous == conclusion => since.elapsed() >= agreement_time,
             _ => {
-                self.pending_conclusion = Some((conclusion, Instant::now()));
-                self.first_snapshot = None;
+                self.conclusion_and_first_seen = Some((conclusion, Instant::now()));
+                self.first_snapshot_of_conclusion = None;
                 false
             }
         }
     }
 
     pub fn reset_conclusion(&mut self) {
-        self.pending_conclusion = None;
-        self.first_snapshot = None;
+        self.conclusion_and_first_seen = None;
+        self.first_snapshot_of_conclusion = None;
     }
 
     /// Counts an attempt at a step. Returns whether the step differs from the one tried last.
     pub fn record_attempt(&mut self, step_id: &str) -> bool {
-        let is_new_step = self.step_attempts.0 != step_id;
-        self.step_attempts = (
+        let is_new_step = self.step_id_and_attempt_count.0 != step_id;
+        self.step_id_and_attempt_count = (
             step_id.to_owned(),
             if is_new_step {
                 1
             } else {
-                self.step_attempts.1 + 1
+                self.step_id_and_attempt_count.1 + 1
             },
         );
         is_new_step

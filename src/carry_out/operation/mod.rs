@@ -14,11 +14,11 @@ use serde_json::Value;
 use crate::api::Api;
 use crate::decide::goal::Goal;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
-use crate::decide::manager::is_operator_unreadable;
+use crate::decide::manager::is_mariadb_object_unreadable;
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::lifecycle::journal::{Operation, Outcome};
 use crate::decide::operation::lifecycle::task::Task;
-use crate::decide::operation::plan::action::RequiredChecks;
+use crate::decide::operation::plan::action::RequiredSnapshots;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::primary_move::needs_binlog_start_position;
 use crate::decide::refusal::Refusal;
@@ -32,16 +32,17 @@ use crate::process::Pace;
 
 use super::journal::JournalHandle;
 use super::server::MAX_READ_ONLY_DELAY;
-use loop_state::{CheckConclusion, OperationLoopState};
+use loop_state::{ObservationConclusion, OperationLoopState};
 use steps::{MAX_STEP_ATTEMPTS, journal_error_to_operation_end, record_step_start, release_lock};
 
-/// Runs the operation loop for one cluster.
+/// Carries out an operation on one cluster, by repeatedly observing the cluster and running the
+/// next step.
 pub struct OperationRunner<'a> {
     pub api: &'a Api,
     pub target: &'a Target,
     pub observe_options: ObserveOptions,
     pub pace: Pace,
-    pub set_json: &'a Value,
+    pub stateful_set_json: &'a Value,
     /// How many times Ctrl-C or SIGTERM was received.
     pub interrupt_count: &'a Cell<u32>,
     /// The deadline of the whole command. `None`: there is no time limit.
@@ -53,7 +54,7 @@ pub struct OperationRunner<'a> {
 ///
 /// # Errors
 /// The StatefulSet, its pods or the bootstrap pod could not be read.
-pub async fn check_cluster(
+pub async fn take_cluster_snapshot(
     api: &Api,
     target: &Target,
     observe_options: ObserveOptions,
@@ -84,20 +85,25 @@ pub async fn check_cluster(
     Ok(snapshot)
 }
 
-/// Like [`check_cluster`], but also reads the additional data that operations with this `goal`
+/// Takes a snapshot of the cluster, including the additional data that operations with this `goal`
 /// need.
 ///
 /// # Errors
 /// The StatefulSet, its pods or the bootstrap pod could not be read.
-pub async fn check_cluster_for_goal(
+pub async fn take_snapshot_for_goal(
     goal: Goal,
     api: &Api,
     target: &Target,
     observe_options: ObserveOptions,
     bootstrap_node: Option<Ordinal>,
 ) -> Result<Snapshot, Failure> {
-    let mut snapshot =
-        Box::pin(check_cluster(api, target, observe_options, bootstrap_node)).await?;
+    let mut snapshot = Box::pin(take_cluster_snapshot(
+        api,
+        target,
+        observe_options,
+        bootstrap_node,
+    ))
+    .await?;
 
     match goal {
         Goal::PrunePvcs => {
@@ -149,8 +155,8 @@ impl OperationRunner<'_> {
         }
     }
 
-    /// Runs one iteration of the loop: checks the cluster, decides, and acts on the decision. `Err`
-    /// ends the loop.
+    /// Runs one iteration of the operation loop: observes the cluster, decides what to do, and does
+    /// it. `Err` ends the loop.
     async fn run_iteration(
         &self,
         handle: &mut JournalHandle<'_>,
@@ -164,10 +170,10 @@ impl OperationRunner<'_> {
                 .map_err(journal_error_to_operation_end)?;
         }
 
-        let Some(operation) = handle.journal.current.clone() else {
-            return Err(OperationEnd::TakenOver);
+        let Some(operation) = handle.journal.current_operation.clone() else {
+            return Err(OperationEnd::TakenOverByOtherClient);
         };
-        let snapshot = self.try_check_cluster(handle, &operation, state).await?;
+        let snapshot = self.try_take_snapshot(handle, &operation, state).await?;
         let Some(snapshot) = snapshot else {
             return Ok(());
         };
@@ -184,7 +190,7 @@ impl OperationRunner<'_> {
         }
 
         let agreement_time = self.required_agreement_time(
-            operation.required_checks_for_cluster(&snapshot, state.has_waited_for_joiner),
+            operation.required_snapshots_for_cluster(&snapshot, state.has_waited_for_joiner),
         );
         match operation.decide_next(&snapshot) {
             Err(why) => {
@@ -204,7 +210,7 @@ impl OperationRunner<'_> {
                 .await
             }
             Ok(Decision::Done)
-                if state.confirm_conclusion(CheckConclusion::Done, agreement_time) =>
+                if state.confirm_conclusion(ObservationConclusion::Done, agreement_time) =>
             {
                 Err(self
                     .finish_operation(handle, operation.is_aborting, snapshot)
@@ -214,8 +220,10 @@ impl OperationRunner<'_> {
                 if operation.cleanup_steps_after_refusal(&snapshot).is_some() =>
             {
                 // A cluster that has just formed again passes through states that do not last.
-                if state.confirm_conclusion(CheckConclusion::Refuse(refusal.rule), self.pace.settle)
-                {
+                if state.confirm_conclusion(
+                    ObservationConclusion::Refuse(refusal.rule),
+                    self.pace.settle,
+                ) {
                     return Err(
                         Box::pin(self.close_refused_operation(handle, snapshot, refusal)).await?,
                     );
@@ -223,8 +231,10 @@ impl OperationRunner<'_> {
                 Ok(())
             }
             Ok(Decision::Refuse(refusal))
-                if state
-                    .confirm_conclusion(CheckConclusion::Refuse(refusal.rule), Duration::ZERO) =>
+                if state.confirm_conclusion(
+                    ObservationConclusion::Refuse(refusal.rule),
+                    Duration::ZERO,
+                ) =>
             {
                 let refusal = refusal.with_evidence(self.restore_writes(handle).await?);
                 Err(self.end_with_refusal(handle, &operation, refusal).await)
@@ -258,9 +268,9 @@ impl OperationRunner<'_> {
             return Ok(());
         };
 
-        if !operation.is_aborting && !plan.is_covered_by(&operation.confirmed_plan) {
+        if !operation.is_aborting && !plan.is_covered_by_confirmed_plan(&operation.confirmed_plan) {
             if state.confirm_conclusion(
-                CheckConclusion::PlanChanged(step.id.clone()),
+                ObservationConclusion::PlanChanged(step.id.clone()),
                 Duration::ZERO,
             ) {
                 self.restore_writes(handle).await?;
@@ -271,7 +281,7 @@ impl OperationRunner<'_> {
 
         let last_step_id = operation.started_steps.last().map(|begun| begun.id.clone());
         let should_stop = self.interrupt_count.get() > 0 || operation.is_stop_requested;
-        let is_urgent = step.is_emergency || step.action.properties().defers_interrupt;
+        let is_urgent = step.is_emergency || step.action.properties().defers_ctrl_c;
         if should_stop && !is_urgent && last_step_id.as_ref() != Some(&step.id) {
             self.restore_writes(handle).await?;
             return Err(release_lock(
@@ -288,20 +298,20 @@ impl OperationRunner<'_> {
         }
 
         let required_checks =
-            operation.required_checks_for_step(step, snapshot, state.has_waited_for_joiner);
-        if required_checks != RequiredChecks::One
+            operation.required_snapshots_for_step(step, snapshot, state.has_waited_for_joiner);
+        if required_checks != RequiredSnapshots::One
             && !state.confirm_conclusion(
-                CheckConclusion::RunStep(step.id.clone()),
+                ObservationConclusion::RunStep(step.id.clone()),
                 self.required_agreement_time(required_checks),
             )
         {
             state
-                .first_snapshot
+                .first_snapshot_of_conclusion
                 .get_or_insert_with(|| Box::new(snapshot.clone()));
             return Ok(());
         }
         if let Some(Err(why)) = state
-            .first_snapshot
+            .first_snapshot_of_conclusion
             .as_ref()
             .map(|first| operation.verify_stable_between(first, snapshot))
         {
@@ -353,7 +363,7 @@ impl OperationRunner<'_> {
         }
 
         let write = handle.write(|journal| {
-            if let Some(current) = &mut journal.current {
+            if let Some(current) = &mut journal.current_operation {
                 current
                     .memo
                     .pod_terminations
@@ -364,14 +374,14 @@ impl OperationRunner<'_> {
         write.await.map_err(journal_error_to_operation_end)?;
         handle
             .journal
-            .current
+            .current_operation
             .clone()
-            .ok_or(OperationEnd::TakenOver)
+            .ok_or(OperationEnd::TakenOverByOtherClient)
     }
 
-    /// Checks the cluster for the next iteration. `None`: the API server does not respond at the
-    /// moment.
-    async fn try_check_cluster(
+    /// Takes a snapshot of the cluster for the next iteration of the operation loop. Returns `None`
+    /// if the API server does not respond at the moment.
+    async fn try_take_snapshot(
         &self,
         handle: &mut JournalHandle<'_>,
         operation: &Operation,
@@ -397,7 +407,7 @@ impl OperationRunner<'_> {
             ..self.observe_options
         };
 
-        match check_cluster_for_goal(
+        match take_snapshot_for_goal(
             operation.goal,
             self.api,
             self.target,
@@ -419,7 +429,7 @@ impl OperationRunner<'_> {
                 Ok(Some(snapshot))
             }
             Err(failure) if failure.kind == FailureKind::Unreachable => {
-                state.waiting_for.clone_from(&failure.message);
+                state.wait_reason.clone_from(&failure.message);
                 state.has_waited_for_joiner = false;
                 let unreadable_since = *state.unreadable_since.get_or_insert_with(Instant::now);
                 // The journal cannot be written now, either. A client that resumes the operation
@@ -434,9 +444,10 @@ impl OperationRunner<'_> {
         }
     }
 
-    /// How long consecutive checks must agree before a step may run.
-    fn required_agreement_time(&self, required_checks: RequiredChecks) -> Duration {
-        if required_checks == RequiredChecks::TwoSpacedApart {
+    /// Returns how long consecutive observations of the cluster must lead to the same decision
+    /// before a step of the operation may run.
+    fn required_agreement_time(&self, required_checks: RequiredSnapshots) -> Duration {
+        if required_checks == RequiredSnapshots::TwoWithDelayBetween {
             self.pace.settle
         } else {
             Duration::ZERO
@@ -484,11 +495,11 @@ impl OperationRunner<'_> {
         state.reset_conclusion();
         state.has_waited_for_joiner = handle
             .journal
-            .current
+            .current_operation
             .as_ref()
             .is_some_and(|operation| operation.is_waiting_for_joiner(snapshot));
-        if state.waiting_for != why {
-            why.clone_into(&mut state.waiting_for);
+        if state.wait_reason != why {
+            why.clone_into(&mut state.wait_reason);
             report_progress(&OperationEvent::Waiting { why });
         }
 
@@ -535,15 +546,16 @@ impl OperationRunner<'_> {
     ) -> Result<(), OperationEnd> {
         let step = handle
             .journal
-            .current
+            .current_operation
             .as_ref()
             .and_then(|operation| operation.revert_after_timeout(snapshot));
         self.run_final_steps(handle, snapshot, step.as_slice())
             .await
     }
 
-    /// If the command ends in the middle of a switchover, makes the old primary writable again.
-    /// Returns a warning if no server is known to be writable.
+    /// If the command ends during an operation that interrupts writes, such as a switchover or a
+    /// restore, lets clients write again where that is safe. Returns a warning if writes may still
+    /// be blocked.
     pub(super) async fn restore_writes(
         &self,
         handle: &mut JournalHandle<'_>,
@@ -553,13 +565,13 @@ impl OperationRunner<'_> {
         let mut warning = None;
         while let Some(operation) = handle
             .journal
-            .current
+            .current_operation
             .clone()
             .filter(Operation::interrupts_writes)
         {
             // The last change may have taken effect only now.
             let Ok(snapshot) =
-                check_cluster(self.api, self.target, self.observe_options, None).await
+                take_cluster_snapshot(self.api, self.target, self.observe_options, None).await
             else {
                 break;
             };
@@ -611,8 +623,9 @@ impl OperationRunner<'_> {
         Ok(())
     }
 
-    /// Handles a refusal of an operation that has no work left. It restores the settings that the
-    /// operation changed, and ends the operation once a check confirms that.
+    /// Handles the refusal of an operation that has no work left. It restores the settings that the
+    /// operation changed, and ends the operation only if an observation of the cluster confirms
+    /// that.
     async fn close_refused_operation(
         &self,
         handle: &mut JournalHandle<'_>,
@@ -631,11 +644,11 @@ impl OperationRunner<'_> {
                 .await?;
 
             let Ok(next_snapshot) =
-                check_cluster(self.api, self.target, self.observe_options, None).await
+                take_cluster_snapshot(self.api, self.target, self.observe_options, None).await
             else {
                 break;
             };
-            if is_operator_unreadable(&next_snapshot) {
+            if is_mariadb_object_unreadable(&next_snapshot) {
                 break;
             }
             snapshot = next_snapshot;

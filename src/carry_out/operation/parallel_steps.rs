@@ -14,7 +14,7 @@ use super::loop_state::OperationLoopState;
 
 impl OperationRunner<'_> {
     /// Carries out the first `count` steps of the plan in parallel. If several fail, only the first
-    /// failure is handled; the next cluster check detects the other unfinished steps.
+    /// failure is handled. The next observation of the cluster detects the other unfinished steps.
     pub(super) async fn run_parallel_steps(
         &self,
         handle: &mut JournalHandle<'_>,

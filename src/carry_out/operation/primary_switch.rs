@@ -17,7 +17,7 @@ use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::journal::JournalHandle;
 use crate::carry_out::relay_log;
 use crate::carry_out::replication_source::{
-    ChangeSourceStatements, LoginCheck, promotion_statements,
+    ChangeSourceStatements, ReplicaLoginPolicy, promotion_statements,
 };
 use crate::carry_out::server::{MAX_READ_ONLY_DELAY, SHORT_LOCK_WAIT_SQL, SqlConnection};
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
@@ -26,7 +26,7 @@ use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWaitSettings};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::{Plan, Step};
-use crate::decide::operation::switchover::failover::transactions_beyond;
+use crate::decide::operation::switchover::failover::transactions_received_after_position;
 use crate::model::gtid::GtidList;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
@@ -41,7 +41,8 @@ use super::steps::{StepError, journal_error_to_operation_end, record_step_start}
 /// How long the other servers may take to apply the remaining transactions, and to connect to the
 /// new primary.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many times the client connections to the old primary are closed.
+/// How many times a switchover closes the client connections to the old primary. Once is not
+/// enough, because clients may reconnect there.
 const DISCONNECT_ROUNDS: u32 = 3;
 const DISCONNECT_INTERVAL: Duration = Duration::from_millis(500);
 /// Asks whether a replica is connected to its source and applies what it receives.
@@ -52,10 +53,10 @@ const GTID_POSITION_QUERY: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.gti
 
 /// An open connection to each server, and the statements that make the other servers replicate from
 /// the new primary.
-struct SwitchConnections {
+struct PrimaryMoveConnections {
     old_primary: Ordinal,
     new_primary: Ordinal,
-    semi_sync: Option<SemiSyncWaitSettings>,
+    semi_sync_settings: Option<SemiSyncWaitSettings>,
     connections: BTreeMap<Ordinal, SqlConnection>,
     repoint_statements: BTreeMap<Ordinal, ChangeSourceStatements>,
 }
@@ -73,11 +74,11 @@ impl OperationRunner<'_> {
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<ActionResults, StepError> {
         let executor = self.step_executor(handle);
-        let mut servers = SwitchConnections::open(
+        let mut servers = PrimaryMoveConnections::open(
             &executor,
             snapshot,
             primary_move,
-            LoginCheck::Required,
+            ReplicaLoginPolicy::Required,
             |ordinal| !primary_move.is_replica_still_down(snapshot, ordinal),
         )
         .await?;
@@ -136,11 +137,11 @@ impl OperationRunner<'_> {
                 None => Ok(()),
             }
         };
-        let opening = SwitchConnections::open(
+        let opening = PrimaryMoveConnections::open(
             &executor,
             snapshot,
             primary_move,
-            LoginCheck::BestEffort,
+            ReplicaLoginPolicy::BestEffort,
             responds,
         );
         let preparations = async {
@@ -187,10 +188,10 @@ impl OperationRunner<'_> {
         if let Some(Operation {
             task: Task::Switchover(switchover),
             ..
-        }) = &mut handle.journal.current
+        }) = &mut handle.journal.current_operation
         {
             // This is saved with the next write to the journal.
-            switchover.record_replica_settings_kept(kept_source.is_ok());
+            switchover.set_replica_settings_kept(kept_source.is_ok());
         }
 
         if self
@@ -212,7 +213,7 @@ impl OperationRunner<'_> {
     async fn record_and_promote(
         &self,
         handle: &mut JournalHandle<'_>,
-        servers: &mut SwitchConnections,
+        servers: &mut PrimaryMoveConnections,
         plan: &Plan,
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<bool, OperationEnd> {
@@ -234,7 +235,7 @@ impl OperationRunner<'_> {
 
         let total = handle
             .journal
-            .current
+            .current_operation
             .as_ref()
             .map_or(0, |operation| operation.confirmed_plan.steps.len())
             .max(plan.steps.len());
@@ -265,13 +266,13 @@ fn steps_up_to_promotion(plan: &Plan) -> Vec<Step> {
         .collect()
 }
 
-impl SwitchConnections {
+impl PrimaryMoveConnections {
     /// Opens a connection to each server that `is_selected` accepts.
     async fn open(
         executor: &StepExecutor<'_>,
         snapshot: &Snapshot,
         primary_move: &PrimaryMove,
-        login_check: LoginCheck,
+        login_check: ReplicaLoginPolicy,
         is_selected: impl Fn(Ordinal) -> bool,
     ) -> Result<Self, ChangeFailure> {
         let old_primary = primary_move.from;
@@ -283,7 +284,7 @@ impl SwitchConnections {
         let openings = ordinals.map(async |ordinal| {
             let prepare_statements = async {
                 if primary_move.is_future_replica(ordinal) {
-                    let services = &primary_move.services;
+                    let services = &primary_move.primary_service_names;
                     executor
                         .change_source_statements(
                             snapshot,
@@ -314,7 +315,7 @@ impl SwitchConnections {
         Ok(Self {
             old_primary,
             new_primary,
-            semi_sync: primary_move.semi_sync,
+            semi_sync_settings: primary_move.semi_sync_to_copy,
             connections,
             repoint_statements,
         })
@@ -418,7 +419,7 @@ impl SwitchConnections {
             CATCH_UP_TIMEOUT.as_secs()
         );
         if !self
-            .all_servers_return(
+            .query_matches_on_selected_servers(
                 |ordinal| primary_move.must_catch_up(snapshot, ordinal),
                 &wait_query,
                 "0",
@@ -430,7 +431,7 @@ impl SwitchConnections {
 
         let repointing_services = executor.repoint_services(
             snapshot,
-            &primary_move.services,
+            &primary_move.primary_service_names,
             primary_move.role_label.as_ref(),
             (primary_move.from, primary_move.to),
             false,
@@ -450,7 +451,7 @@ impl SwitchConnections {
 
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         while !self
-            .all_servers_return(
+            .query_matches_on_selected_servers(
                 |ordinal| primary_move.is_future_replica(ordinal),
                 SLAVE_RUNNING_QUERY,
                 "ON",
@@ -488,7 +489,7 @@ impl SwitchConnections {
             .gtid_io_pos
             .max_per_domain(
                 &responding_server(snapshot, self.new_primary)?
-                    .gtid
+                    .gtid_variables
                     .slave_pos,
             );
         let is_compared = |ordinal: &Ordinal| {
@@ -506,7 +507,7 @@ impl SwitchConnections {
         for ordinal in replicas {
             let replica = responding_server(snapshot, ordinal)?;
             let received = self.read_channel(ordinal).await?.gtid_io_pos;
-            if !transactions_beyond(replica, &received, &position).is_empty() {
+            if !transactions_received_after_position(replica, &received, &position).is_empty() {
                 return Some(false);
             }
         }
@@ -544,7 +545,7 @@ impl SwitchConnections {
     }
 
     /// Whether `statement` returns `expected` on every server that `is_selected` accepts.
-    async fn all_servers_return(
+    async fn query_matches_on_selected_servers(
         &mut self,
         is_selected: impl Fn(Ordinal) -> bool,
         statement: &str,
@@ -570,7 +571,10 @@ impl SwitchConnections {
         matches!(
             timeout(
                 CATCH_UP_TIMEOUT,
-                self.execute_statements(self.new_primary, &promotion_statements(self.semi_sync))
+                self.execute_statements(
+                    self.new_primary,
+                    &promotion_statements(self.semi_sync_settings)
+                )
             )
             .await,
             Ok(Ok(()))

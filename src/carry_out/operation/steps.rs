@@ -14,7 +14,7 @@ use crate::decide::operation::lifecycle::events::{
     JournalWriteError, OperationEnd, OperationEvent,
 };
 use crate::decide::operation::lifecycle::journal::{Journal, Outcome};
-use crate::decide::operation::plan::action::{Action, RequiredChecks};
+use crate::decide::operation::plan::action::{Action, RequiredSnapshots};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::{Plan, Step};
 use crate::failure::{Failure, FailureKind};
@@ -23,21 +23,21 @@ use crate::model::snapshot::Snapshot;
 use super::OperationRunner;
 use super::loop_state::OperationLoopState;
 
-/// The maximum number of attempts for a step that fails. The cluster is checked before each
-/// attempt.
+/// The maximum number of attempts for a failing step of an operation. The cluster is observed again
+/// before each attempt.
 pub(super) const MAX_STEP_ATTEMPTS: u32 = 5;
 
-/// Why a step has no results.
+/// Why a step of an operation did not complete.
 pub(super) enum StepError {
     /// A change has failed; the step may be retried.
-    Change(ChangeFailure),
+    ChangeFailed(ChangeFailure),
     /// The operation cannot continue, for example because another client has taken it over.
     OperationEnded(OperationEnd),
 }
 
 impl From<ChangeFailure> for StepError {
     fn from(failure: ChangeFailure) -> Self {
-        Self::Change(failure)
+        Self::ChangeFailed(failure)
     }
 }
 
@@ -59,9 +59,11 @@ impl OperationRunner<'_> {
     ) -> Result<(), OperationEnd> {
         let uninterrupted_move = handle
             .journal
-            .current
+            .current_operation
             .as_ref()
-            .and_then(|operation| operation.primary_move_if_outage_begins(snapshot, plan, step))
+            .and_then(|operation| {
+                operation.primary_move_starting_write_outage(snapshot, plan, step)
+            })
             .cloned();
         if !self
             .begin_steps(handle, state, snapshot, (plan, 1), report_progress)
@@ -103,7 +105,7 @@ impl OperationRunner<'_> {
                     .run_with_heartbeat(handle, Box::pin(interruptible_action))
                     .await?
                 {
-                    Some(outcome) => outcome.map_err(StepError::Change),
+                    Some(outcome) => outcome.map_err(StepError::ChangeFailed),
                     None if self.is_past_deadline() => {
                         return Err(self.end_with_timeout(handle, &step.description).await);
                     }
@@ -119,14 +121,17 @@ impl OperationRunner<'_> {
         };
         let outcome = match outcome {
             Ok(results) => Ok(results),
-            Err(StepError::Change(failure)) => Err(failure),
+            Err(StepError::ChangeFailed(failure)) => Err(failure),
             Err(StepError::OperationEnded(end)) => return Err(end),
         };
         state.last_step_at = Instant::now();
 
-        let accepts_unread =
-            handle.journal.current.as_ref().is_some_and(|operation| {
-                operation.can_skip_unreadable_files(state.step_attempts.1)
+        let accepts_unread = handle
+            .journal
+            .current_operation
+            .as_ref()
+            .is_some_and(|operation| {
+                operation.can_skip_unreadable_files(state.step_id_and_attempt_count.1)
             });
         let outcome = if accepts_unread {
             outcome
@@ -167,7 +172,7 @@ impl OperationRunner<'_> {
         if state.record_attempt(&steps[0].id) {
             let total = handle
                 .journal
-                .current
+                .current_operation
                 .as_ref()
                 .map_or(0, |operation| operation.confirmed_plan.steps.len())
                 .max(plan.steps.len());
@@ -175,7 +180,7 @@ impl OperationRunner<'_> {
             // confirmed.
             let mut confirmed_steps = handle
                 .journal
-                .current
+                .current_operation
                 .iter()
                 .flat_map(|operation| &operation.confirmed_plan.steps);
             let first_number = confirmed_steps
@@ -204,38 +209,42 @@ impl OperationRunner<'_> {
 
         state.has_waited_for_joiner &= steps
             .iter()
-            .all(|step| step.action.properties().required_checks == RequiredChecks::One);
+            .all(|step| step.action.properties().required_snapshots == RequiredSnapshots::One);
         state.reset_conclusion();
-        state.waiting_for.clear();
+        state.wait_reason.clear();
 
         // If the process was suspended since the write, another client may have taken over (safety
         // E1).
-        Ok(handle.journal.current.as_ref().is_some_and(|operation| {
-            handle.time_since_write() <= operation.lease_duration(self.pace.silence)
-        }))
+        Ok(handle
+            .journal
+            .current_operation
+            .as_ref()
+            .is_some_and(|operation| {
+                handle.time_since_write() <= operation.lease_duration(self.pace.silence)
+            }))
     }
 
     pub(super) fn step_executor(&self, handle: &JournalHandle<'_>) -> StepExecutor<'_> {
         let original_spec_form = handle
             .journal
-            .current
+            .current_operation
             .as_ref()
-            .map(|operation| operation.memo.original_spec_form.clone())
+            .map(|operation| operation.memo.original_spec_details.clone())
             .unwrap_or_default();
         let bootstraps = handle
             .journal
-            .current
+            .current_operation
             .as_ref()
             .is_some_and(|operation| operation.goal.bootstraps_cluster());
 
         StepExecutor {
             api: self.api,
             clock: self.observe_options.clock,
-            check_interval: self.pace.check,
-            set_json: self.set_json,
+            poll_interval: self.pace.check,
+            stateful_set_json: self.stateful_set_json,
             original_spec: original_spec_form,
-            can_overlap_helpers: bootstraps,
-            task: handle
+            can_skip_helper_removal_wait: bootstraps,
+            operation_details: handle
                 .current_or_last_operation()
                 .map(|operation| operation.task.clone()),
         }
@@ -286,7 +295,7 @@ impl OperationRunner<'_> {
                 let container = snapshot
                     .objects
                     .stateful_set
-                    .layout
+                    .pod_layout
                     .server_container
                     .clone();
                 Err(release_lock(
@@ -302,8 +311,8 @@ impl OperationRunner<'_> {
         }
     }
 
-    /// Handles a write that failed or whose response was lost: retries it after the next check, or
-    /// ends the loop.
+    /// Handles a step whose change failed, or whose response was lost. Either the step is retried
+    /// after the next observation of the cluster, or the operation loop ends.
     pub(super) async fn handle_step_error(
         &self,
         handle: &mut JournalHandle<'_>,
@@ -323,7 +332,7 @@ impl OperationRunner<'_> {
             } if step.action.waits_for_locks() => false,
             ChangeFailure::Rejected(_)
             | ChangeFailure::SqlError { .. }
-            | ChangeFailure::NotRun(_) => step.action.properties().is_repeatable,
+            | ChangeFailure::NotRun(_) => step.action.properties().is_safe_to_retry,
             ChangeFailure::NotFound
             | ChangeFailure::Conflict
             | ChangeFailure::AlreadyExists
@@ -334,9 +343,9 @@ impl OperationRunner<'_> {
         // A PodDisruptionBudget that allows no eviction now may allow it later: only the time limit
         // of the whole command counts.
         if matches!(error, ChangeFailure::Busy(_)) && !self.is_past_deadline() {
-            state.step_attempts.1 = 0;
+            state.step_id_and_attempt_count.1 = 0;
         }
-        if should_retry && state.step_attempts.1 < MAX_STEP_ATTEMPTS {
+        if should_retry && state.step_id_and_attempt_count.1 < MAX_STEP_ATTEMPTS {
             report_progress(&OperationEvent::Retrying { why: &why });
             return Ok(());
         }
@@ -360,11 +369,12 @@ impl OperationRunner<'_> {
         // wait.
         let started_steps = handle
             .journal
-            .current
+            .current_operation
             .iter()
             .flat_map(|operation| &operation.started_steps);
         if !started_steps.clone().all(|started| {
-            !started.action.properties().counts_as_change || (was_undone && started.id == step.id)
+            !started.action.properties().counts_as_cluster_change
+                || (was_undone && started.id == step.id)
         }) {
             return Err(release_lock(handle, OperationEnd::Failed(failure)).await);
         }
@@ -384,7 +394,7 @@ impl OperationRunner<'_> {
     ) -> OperationEnd {
         if handle
             .journal
-            .current
+            .current_operation
             .as_ref()
             .is_some_and(|operation| operation.goal.bootstraps_cluster())
         {
@@ -402,7 +412,7 @@ impl OperationRunner<'_> {
             .and_then(|operation| operation.task.failure_message());
         if let Some(message) = failure.filter(|_| !was_aborted) {
             return match handle.end_operation(Outcome::Refused).await {
-                Ok(()) => OperationEnd::Failed(Failure::new(FailureKind::Other, message).hint(
+                Ok(()) => OperationEnd::Failed(Failure::new(FailureKind::Other, message).with_hint(
                     "correct the cause and run the command again, or restore other parts with -D or --table",
                 )),
                 Err(why) => journal_error_to_operation_end(why),
@@ -416,7 +426,7 @@ impl OperationRunner<'_> {
         };
         let remarks = handle
             .journal
-            .current
+            .current_operation
             .as_ref()
             .map_or_else(Vec::new, |operation| operation.final_remarks(&snapshot));
         match handle.end_operation(outcome).await {
@@ -431,7 +441,7 @@ impl OperationRunner<'_> {
 
 /// Returns `results` unchanged, or an error if the state files of any member could not be read.
 fn require_all_files_read(results: ActionResults) -> Result<ActionResults, ChangeFailure> {
-    match results.unreadable_directories.iter().next() {
+    match results.unreadable_datadir_pods_and_reasons.iter().next() {
         None => Ok(results),
         Some((_, (pod, why))) => Err(ChangeFailure::Rejected(format!(
             "the files of {pod} could not be read: {why}"
@@ -440,11 +450,11 @@ fn require_all_files_read(results: ActionResults) -> Result<ActionResults, Chang
 }
 
 pub(super) fn record_step_start(journal: &mut Journal, step: &Step, at: Timestamp) {
-    if let Some(operation) = &mut journal.current {
+    if let Some(operation) = &mut journal.current_operation {
         operation.begin_step(step, at);
     }
     if let Action::PromoteReplica { ordinal, .. } = step.action {
-        journal.last_promoted = Some(ordinal);
+        journal.last_promotion_target = Some(ordinal);
     }
 }
 
@@ -454,15 +464,15 @@ pub(super) async fn release_lock(
     end: OperationEnd,
 ) -> OperationEnd {
     let write = handle.write(|journal| {
-        if let Some(operation) = &mut journal.current {
-            operation.holder = None;
+        if let Some(operation) = &mut journal.current_operation {
+            operation.lock_holder = None;
             operation.is_stop_requested = false;
         }
     });
 
     match write.await {
         Ok(()) => end,
-        Err(JournalWriteError::TakenOver(_)) => OperationEnd::TakenOver,
+        Err(JournalWriteError::TakenOver(_)) => OperationEnd::TakenOverByOtherClient,
         // The original reason is more informative. A client that resumes the operation has to wait
         // until the heartbeat has expired.
         Err(JournalWriteError::Failed(_)) => end,
@@ -471,7 +481,7 @@ pub(super) async fn release_lock(
 
 pub(super) fn journal_error_to_operation_end(why: JournalWriteError) -> OperationEnd {
     match why {
-        JournalWriteError::TakenOver(_) => OperationEnd::TakenOver,
+        JournalWriteError::TakenOver(_) => OperationEnd::TakenOverByOtherClient,
         JournalWriteError::Failed(failure) => OperationEnd::Failed(failure),
     }
 }

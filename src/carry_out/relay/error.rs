@@ -9,7 +9,7 @@ use crate::carry_out::in_pod::PodScriptError;
 use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
 
-/// A pod cannot take part in a copy, because it has no IP address.
+/// The error that a pod has no IP address, which a pod-to-pod copy requires.
 #[derive(Debug, thiserror::Error)]
 #[error("{pod} has no IP address")]
 pub struct MissingPodIp {
@@ -22,12 +22,13 @@ impl From<MissingPodIp> for Failure {
     }
 }
 
-/// Why it is not confirmed that all data has arrived.
+/// Why a copy of data to or from a pod failed, or could not be confirmed as complete.
 #[derive(Debug, thiserror::Error)]
 pub enum RelayError {
-    /// The test of the port has failed, or one side of a direct copy.
+    /// A script has failed: either the test of the port, or the sender or receiver of a direct
+    /// pod-to-pod copy.
     #[error(transparent)]
-    Script(#[from] PodScriptError),
+    ScriptFailed(#[from] PodScriptError),
     #[error("{sender}; {receiver}")]
     BothSidesFailed {
         sender: Box<PodScriptError>,
@@ -36,12 +37,12 @@ pub enum RelayError {
     /// The connection of an exec broke during a direct copy, which may still continue.
     #[error(transparent)]
     Disconnected(PodScriptError),
-    /// The user lacks this permission for a copy through exec.
+    /// The user lacks the permission to copy data through exec. The value names that permission.
     #[error("you may not {0}")]
     Forbidden(String),
     /// One side of a copy through exec has failed.
     #[error("{pod}: {source}")]
-    Transfer { pod: String, source: TransferError },
+    ExecTransferFailed { pod: String, source: TransferError },
     #[error("{}", Why::TimedOut(*.0))]
     TimedOut(Duration),
 }
@@ -50,7 +51,7 @@ impl RelayError {
     pub(super) fn from_transfer(pod: &PodRef, source: TransferError) -> Self {
         match source.missing_permission() {
             Some(permission) => Self::Forbidden(permission.to_owned()),
-            None => Self::Transfer {
+            None => Self::ExecTransferFailed {
                 pod: pod.name.clone(),
                 source,
             },
@@ -58,10 +59,10 @@ impl RelayError {
     }
 
     /// Whether a script failed only because this program stopped reading its output.
-    pub(in crate::carry_out) const fn has_receiver_ended(&self) -> bool {
+    pub(in crate::carry_out) const fn is_caused_by_closed_receiver(&self) -> bool {
         matches!(
             self,
-            Self::Transfer {
+            Self::ExecTransferFailed {
                 source: TransferError::ReceiverEnded,
                 ..
             }

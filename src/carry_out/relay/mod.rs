@@ -17,8 +17,8 @@ use crate::api::transfer::find_reported_value;
 use crate::api::{Api, PodRef};
 use crate::decide::helper::HelperKind;
 use crate::decide::route::{
-    CopyRoute, MemberTrafficEncryption, PortProbeResult, choose_copy_route, connect_address,
-    listen_address,
+    CopyRoute, MemberTrafficEncryption, PortProbeResult, choose_copy_route, socat_connect_address,
+    socat_listen_address,
 };
 use crate::model::fact::Why;
 
@@ -31,9 +31,9 @@ const RELAY_SHELL_FUNCTIONS: &str = include_str!("relay.sh");
 /// After one pod of a direct pod-to-pod copy has failed, how long to wait for the other pod to
 /// exit. Its error message may explain the failure.
 const PEER_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
-const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
+const PORT_PROBE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The sender or the receiver of a copy.
+/// The sending or the receiving side of a pod-to-pod copy.
 pub(super) struct RelayEndpoint<'a> {
     pub pod: &'a PodRef,
     /// The address of the pod.
@@ -112,11 +112,15 @@ async fn probe_port(
     let run = async |pod, address: String, call| {
         let script =
             relay_preamble("direct", &address) + &in_pod::build_plain_script(&[], &[], call);
-        in_pod::run_script_for_text(api, pod, &script, PROBE_TIMEOUT).await
+        in_pod::run_script_for_text(api, pod, &script, PORT_PROBE_TIMEOUT).await
     };
     let (sent, accepted) = try_join(
-        run(sender.pod, connect_address(receiver.ip), "send_probe"),
-        run(receiver.pod, listen_address(sender.ip), "accept_probe"),
+        run(sender.pod, socat_connect_address(receiver.ip), "send_probe"),
+        run(
+            receiver.pod,
+            socat_listen_address(sender.ip),
+            "accept_probe",
+        ),
     )
     .await?;
 
@@ -137,7 +141,7 @@ async fn relay_through_exec(
     let receiving = run_receiving_script(api, receiver.pod, &receiver.script, chunks);
 
     // The first failure closes the other exec, which ends its script.
-    let limit = HelperKind::BackupStorage.lifetime();
+    let limit = HelperKind::BackupStorage.max_lifetime();
     timeout(limit, try_join(sending, receiving))
         .await
         .map_err(|_| RelayError::TimedOut(limit))?
@@ -152,11 +156,11 @@ async fn relay_directly(
 
     let run = async |side: &RelayEndpoint<'_>, address: String| {
         let script = relay_preamble("direct", &address) + &side.script;
-        let limit = HelperKind::BackupStorage.lifetime();
+        let limit = HelperKind::BackupStorage.max_lifetime();
         in_pod::run_script_for_text(api, side.pod, &script, limit).await
     };
-    let sending = Box::pin(run(sender, connect_address(receiver.ip)));
-    let receiving = Box::pin(run(receiver, listen_address(sender.ip)));
+    let sending = Box::pin(run(sender, socat_connect_address(receiver.ip)));
+    let receiving = Box::pin(run(receiver, socat_listen_address(sender.ip)));
 
     let outcomes = match select(sending, receiving).await {
         Either::Left((sent @ Ok(_), receiving)) => (sent, receiving.await),
@@ -175,7 +179,7 @@ async fn relay_directly(
         (Err(lost @ MayHaveRun { .. }), Ok(_) | Err(MayHaveRun { .. }))
         | (Ok(_), Err(lost @ MayHaveRun { .. })) => RelayError::Disconnected(lost),
         (Err(error), Ok(_) | Err(MayHaveRun { .. }))
-        | (Ok(_) | Err(MayHaveRun { .. }), Err(error)) => RelayError::Script(error),
+        | (Ok(_) | Err(MayHaveRun { .. }), Err(error)) => RelayError::ScriptFailed(error),
         (Err(sender), Err(receiver)) => RelayError::BothSidesFailed {
             sender: Box::new(sender),
             receiver: Box::new(receiver),

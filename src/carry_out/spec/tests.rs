@@ -19,7 +19,7 @@ fn rollout_at(image: &str, partition: u32) -> RolloutSettings {
     RolloutSettings {
         image: image.to_owned(),
         partition,
-        operator_strategy: None,
+        operator_update_strategy: None,
     }
 }
 
@@ -40,10 +40,10 @@ fn a_rollout_and_its_revert_leave_the_spec_unchanged() {
         let mut spec = minimal_spec();
         spec["updateStrategy"] = strategy;
         let before = spec.clone();
-        let original_spec = OriginalSpecForm {
+        let original_spec = OriginalSpecDetails {
             omits_rolling_update,
             containers_with_server_image: same_image.clone(),
-            ..OriginalSpecForm::default()
+            ..OriginalSpecDetails::default()
         };
         set_stateful_set_rollout(
             &mut spec,
@@ -76,7 +76,7 @@ fn a_rollout_and_its_revert_leave_the_spec_unchanged() {
     let missing = set_stateful_set_rollout(
         &mut minimal_spec(),
         "db",
-        &OriginalSpecForm::default(),
+        &OriginalSpecDetails::default(),
         &rollout_at("mariadb:11.4", 0),
         &rollout_at("mariadb:11.8", 3),
     );
@@ -94,9 +94,9 @@ fn a_moved_range_and_its_revert_leave_the_spec_unchanged() {
             spec["ordinals"] = ordinals;
         }
         let before = spec.clone();
-        let original_spec = OriginalSpecForm {
+        let original_spec = OriginalSpecDetails {
             omits_ordinals,
-            ..OriginalSpecForm::default()
+            ..OriginalSpecDetails::default()
         };
         let all = OrdinalRange {
             start: 0,
@@ -130,7 +130,7 @@ fn optional_objects_around_a_field_are_made() {
         &mut spec,
         &rollout_at("mariadb:11.4", 0),
         &RolloutSettings {
-            operator_strategy: Some("RollingUpdate".to_owned()),
+            operator_update_strategy: Some("RollingUpdate".to_owned()),
             ..rollout_at("mariadb:11.8", 2)
         },
     )

@@ -7,8 +7,8 @@ use crate::api::Api;
 use crate::api::deployments::{MariaDbDeployment, list_mariadb_deployments};
 use crate::api::objects::{ByNamespace, NamespaceScope, get_stateful_set_json};
 use crate::api::volumes::{
-    get_reclaim_policies, list_mounts_by_namespace, list_reclaim_policies, list_stateful_set_names,
-    list_volumes_by_namespace,
+    get_reclaim_policies, list_pvc_details_by_namespace, list_pvc_mounts_by_namespace,
+    list_reclaim_policies, list_stateful_set_names,
 };
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::helper::HelperRunner;
@@ -32,7 +32,7 @@ pub struct VolumeLister<'a> {
     pub api: &'a Api,
     pub scope: NamespaceScope<'a>,
     pub cluster_filter: Option<&'a TargetName>,
-    pub should_inspect: bool,
+    pub should_inspect_unused_volumes: bool,
     pub observe_options: ObserveOptions,
     pub mode: RunMode,
     pub helpers: &'a HelperRunner<'a>,
@@ -49,20 +49,20 @@ impl VolumeLister<'_> {
         confirm: &mut impl AsyncFnMut(&Target, &[Helper]) -> Consent,
     ) -> Result<VolumeInventory, Failure> {
         let limit = self.observe_options.pod_timeout;
-        let volumes = list_volumes_by_namespace(self.api, self.scope)
+        let volumes = list_pvc_details_by_namespace(self.api, self.scope)
             .await
-            .known()
+            .as_result()
             .cloned()
             .map_err(pvc_list_failure)?;
         let mounts =
-            unknown_on_timeout(limit, list_mounts_by_namespace(self.api, self.scope)).await;
+            unknown_on_timeout(limit, list_pvc_mounts_by_namespace(self.api, self.scope)).await;
         let sets = unknown_on_timeout(limit, list_stateful_set_names(self.api, self.scope)).await;
         let clusters = self.observe_clusters(&volumes).await?;
 
         let mut inspected = BTreeMap::new();
         let mut skip_reasons = Vec::new();
         let mut exits = Vec::new();
-        if self.should_inspect {
+        if self.should_inspect_unused_volumes {
             for cluster in &clusters {
                 let volumes = volumes
                     .get(&cluster.target.namespace)
@@ -113,14 +113,14 @@ impl VolumeLister<'_> {
                 let sets = value_for_namespace(&sets, namespace);
                 let mut by_namespace =
                     clusters.chunk_by(|a, b| a.target.namespace == b.target.namespace);
-                let clusters = by_namespace
+                let cluster_snapshots = by_namespace
                     .find(|group| group[0].target.namespace == *namespace)
                     .unwrap_or_default();
                 list_claims(
                     &NamespaceVolumes {
                         namespace,
-                        clusters,
-                        leftover_files: &inspected,
+                        cluster_snapshots,
+                        leftover_data_dirs_by_pod: &inspected,
                         volumes,
                         pods_by_pvc: &mounts,
                         stateful_set_names: &sets,
@@ -139,7 +139,7 @@ impl VolumeLister<'_> {
                 self.api.namespace()
             );
             return Err(Failure::new(FailureKind::NotFound, text)
-                .hint("`kubectl mariadb pvc list` shows those of every cluster"));
+                .with_hint("`kubectl mariadb pvc list` shows those of every cluster"));
         }
         if entries.is_empty() {
             skip_reasons.extend(
@@ -151,9 +151,9 @@ impl VolumeLister<'_> {
         }
 
         let optional_facts = [
-            ("pods", mounts.known().err()),
-            ("statefulsets", sets.known().err()),
-            ("persistentvolumes", reclaim.known().err()),
+            ("pods", mounts.as_result().err()),
+            ("statefulsets", sets.as_result().err()),
+            ("persistentvolumes", reclaim.as_result().err()),
         ];
         let read_failures = optional_facts
             .into_iter()
@@ -302,8 +302,8 @@ fn value_for_namespace<T: Clone + Default>(
         .map(|mut found| found.remove(namespace).unwrap_or_default())
 }
 
-/// Returns the exit code for required information about the members that could not be read;
-/// `Exit::Ok` if nothing is missing.
+/// Returns the exit code to use if required information about the members could not be read.
+/// Returns `Exit::Ok` if nothing is missing.
 fn exit_code_for_missing_information(snapshot: &Snapshot) -> Exit {
     let needed = missing_facts(snapshot).required;
     match needed
@@ -334,7 +334,7 @@ fn pvc_list_failure(why: &Why) -> Failure {
     match why {
         Why::Forbidden(permission) => {
             Failure::new(FailureKind::Forbidden, "listing PVCs is forbidden")
-                .hint(format!("you need the permission to {permission}"))
+                .with_hint(format!("you need the permission to {permission}"))
         }
         why => missing_information_failure(why.clone()),
     }

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::api::Api;
 use crate::api::writes::{ChangeFailure, ResourceKind, apply_json_patch};
-use crate::decide::helper::{HelperBuilder, HelperPlan, plan_inspections_of_ordinals};
+use crate::decide::helper::{HelperBuilder, HelperPlan, plan_reading_helpers_for_ordinals};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::model::disk::DataDirState;
 use crate::model::fact::{Fact, Why};
@@ -39,7 +39,7 @@ impl StepExecutor<'_> {
             // `get jobs` is optional here: without it, the Jobs of an earlier run are not waited
             // for.
             Err(ChangeFailure::Forbidden(_)) if !dry_run => {
-                HelperRunner::new(self.api, &set.namespace, self.clock, self.check_interval)
+                HelperRunner::new(self.api, &set.namespace, self.clock, self.poll_interval)
             }
             other => return other.map(|_| ActionResults::default()),
         };
@@ -92,17 +92,18 @@ async fn plan_volume_inspections(
         NODE_LOOKUP_TIMEOUT,
     ))
     .await;
-    plan_inspections_of_ordinals(snapshot, template, ordinals, &volume_nodes)
+    plan_reading_helpers_for_ordinals(snapshot, template, ordinals, &volume_nodes)
 }
 
-/// Runs the plan, and returns the state files of each of its ordinals, or why they are unknown.
+/// Runs the helper pods in `plan`. Returns for each member the state files on its volume, or why
+/// they are unknown.
 async fn run_inspections(
     runner: &HelperRunner<'_>,
     plan: HelperPlan,
 ) -> BTreeMap<Ordinal, Fact<DataDirState>> {
     let mut files = Box::pin(runner.inspect_volumes(&plan.helpers)).await;
     files.extend(
-        plan.obstacles
+        plan.obstacle_by_member
             .into_iter()
             .map(|(ordinal, why)| (ordinal, Fact::Unknown(Why::NotRunning(why)))),
     );

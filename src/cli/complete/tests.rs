@@ -5,7 +5,7 @@ fn context_at_end(line: &str) -> CursorContext {
 }
 
 fn suggested_words(line: &str) -> Vec<String> {
-    match context_at_end(line).expected {
+    match context_at_end(line).expected_word {
         ExpectedWord::OneOf(words) => words.into_iter().map(|candidate| candidate.word).collect(),
         other => panic!("{line}: {other:?}"),
     }
@@ -16,7 +16,10 @@ fn the_first_word_is_a_verb() {
     assert!(suggested_words("").contains(&"status".to_owned()));
     assert!(suggested_words("-n shop ").contains(&"status".to_owned()));
     assert!(!suggested_words("").contains(&"__complete".to_owned()));
-    assert_eq!(context_at_end("").expected, parse_to_cursor(&[]).expected);
+    assert_eq!(
+        context_at_end("").expected_word,
+        parse_to_cursor(&[]).expected_word
+    );
 }
 
 #[test]
@@ -46,22 +49,22 @@ fn positionals_are_names() {
         "status -- ",
     ] {
         assert_eq!(
-            context_at_end(line).expected,
+            context_at_end(line).expected_word,
             ExpectedWord::Names(NameKind::Clusters),
             "{line}"
         );
     }
     assert_eq!(
-        context_at_end("explain M").expected,
+        context_at_end("explain M").expected_word,
         ExpectedWord::Names(NameKind::ExplainCodes)
     );
-    assert_eq!(context_at_end("status d").prefix, "d");
+    assert_eq!(context_at_end("status d").typed_prefix, "d");
     assert_eq!(
-        context_at_end("status db ").expected,
+        context_at_end("status db ").expected_word,
         ExpectedWord::FreeText
     );
     assert_eq!(
-        context_at_end("no-such-verb ").expected,
+        context_at_end("no-such-verb ").expected_word,
         ExpectedWord::FreeText
     );
 }
@@ -76,21 +79,24 @@ fn values_of_flags_are_known_in_every_form() {
         "status -A -n ",
     ] {
         assert_eq!(
-            context_at_end(line).expected,
+            context_at_end(line).expected_word,
             ExpectedWord::Names(NameKind::Namespaces),
             "{line}"
         );
     }
-    assert_eq!(context_at_end("status --namespace=sh").prefix, "sh");
+    assert_eq!(context_at_end("status --namespace=sh").typed_prefix, "sh");
     assert_eq!(
-        context_at_end("--context ").expected,
+        context_at_end("--context ").expected_word,
         ExpectedWord::Names(NameKind::Contexts)
     );
     assert_eq!(
-        context_at_end("--kubeconfig ").expected,
+        context_at_end("--kubeconfig ").expected_word,
         ExpectedWord::Files
     );
-    assert_eq!(context_at_end("--token ").expected, ExpectedWord::FreeText);
+    assert_eq!(
+        context_at_end("--token ").expected_word,
+        ExpectedWord::FreeText
+    );
     assert_eq!(
         suggested_words("status -o "),
         ["table", "wide", "json", "yaml", "jsonl", "name"]
@@ -101,7 +107,7 @@ fn values_of_flags_are_known_in_every_form() {
     );
     // The value of this flag is never a separate word.
     assert_eq!(
-        context_at_end("status --insecure-skip-tls-verify ").expected,
+        context_at_end("status --insecure-skip-tls-verify ").expected_word,
         ExpectedWord::Names(NameKind::Clusters)
     );
 }

@@ -15,13 +15,14 @@ pub(in crate::commands) struct AccessibleBackup {
     pub readable_location: BackupLocation,
     /// Where the backup is stored permanently.
     pub original_location: BackupLocation,
-    local: Option<LocalBackup>,
+    local_file: Option<LocalBackup>,
 }
 
 impl AccessibleBackup {
-    /// Returns the name of the cluster that was backed up, if it is known already.
+    /// Returns the name of the cluster that was backed up. Returns `None` unless the backup is on
+    /// this machine (as a local file or a downloaded copy) and its description names the cluster.
     pub(super) fn origin_cluster_name(&self) -> Option<&str> {
-        let backup = self.local.as_ref()?.description.as_ref()?;
+        let backup = self.local_file.as_ref()?.description.as_ref()?;
         Some(&backup.origin.as_ref()?.name)
     }
 
@@ -37,7 +38,7 @@ impl AccessibleBackup {
             return Ok(Self {
                 readable_location: place.clone(),
                 original_location: place.clone(),
-                local: None,
+                local_file: None,
             });
         }
 
@@ -47,12 +48,12 @@ impl AccessibleBackup {
         Ok(Self {
             readable_location: BackupLocation::Local(local.path.clone()),
             original_location: place.clone(),
-            local: Some(local),
+            local_file: Some(local),
         })
     }
 }
 
 pub(super) fn unusable_backup_failure(reason: String) -> Failure {
     Failure::new(FailureKind::Other, reason)
-        .hint("if this repeats, do not rely on this backup: make a new one")
+        .with_hint("if this repeats, do not rely on this backup: make a new one")
 }

@@ -34,7 +34,7 @@ use super::helper_pod::{helper_name_suffix, with_helper_pod};
 #[derive(Debug, thiserror::Error)]
 pub(in crate::commands) enum BackupHelperError {
     #[error(transparent)]
-    Template(#[from] PodTemplateError),
+    InvalidPodTemplate(#[from] PodTemplateError),
     #[error("{stateful_set} has no PVC whose storage class could restore the snapshot")]
     NoStorageClass { stateful_set: String },
 }
@@ -59,8 +59,8 @@ pub(in crate::commands) struct ClusterHandle<'a> {
 }
 
 impl<'a> ClusterHandle<'a> {
-    /// Connects to the API server, and finds the cluster. If the user has named no cluster,
-    /// `origin_name` is preferred: the cluster from which the backup was taken.
+    /// Connects to the API server, and finds the cluster to work on. If the user has not named one,
+    /// the cluster `origin_name` is preferred. That is the cluster from which the backup was taken.
     pub(in crate::commands) async fn find(
         request: &CommandLine,
         requested_name: Option<&TargetName>,
@@ -116,10 +116,11 @@ impl<'a> ClusterHandle<'a> {
     ) -> Result<Helper, BackupHelperError> {
         self.helper_builder()
             .backup_storage_helper(&helper_name_suffix(self.process), claim, is_writable)
-            .map_err(BackupHelperError::Template)
+            .map_err(BackupHelperError::InvalidPodTemplate)
     }
 
-    /// Builds a helper in which a temporary server runs on a backup.
+    /// Builds the helper pod in which a temporary MariaDB server is started on the data of a
+    /// backup.
     pub(super) async fn temporary_server_helper(
         &self,
         place: &BackupLocation,
@@ -149,17 +150,18 @@ impl<'a> ClusterHandle<'a> {
                 &helper_name_suffix(self.process),
                 &volume,
                 if let BackupLocation::Pvc(on_pvc) = place {
-                    Some(&on_pvc.claim)
+                    Some(&on_pvc.pvc_name)
                 } else {
                     None
                 },
                 image,
             )
-            .map_err(BackupHelperError::Template)
+            .map_err(BackupHelperError::InvalidPodTemplate)
     }
 
-    /// Returns the spec of a member's data PVC, which is taken to be its largest. The actual PVC is
-    /// read because it may have been expanded beyond the size in the claim template.
+    /// Returns the spec of a member's data PVC. The member's largest PVC is assumed to hold the
+    /// data. The PVC itself is read, because it may have been expanded beyond the size in the claim
+    /// template.
     async fn data_pvc_spec(&self) -> Option<Value> {
         let templates = self.stateful_set_json["spec"]["volumeClaimTemplates"]
             .as_array()
@@ -169,10 +171,10 @@ impl<'a> ClusterHandle<'a> {
 
         let named_claims = self
             .stateful_set
-            .layout
-            .named_claims
+            .pod_layout
+            .shared_pvcs_by_volume
             .values()
-            .filter(|_| self.stateful_set.claim_templates.is_empty())
+            .filter(|_| self.stateful_set.claim_template_names.is_empty())
             .cloned();
         for name in self
             .stateful_set
@@ -198,12 +200,12 @@ impl<'a> ClusterHandle<'a> {
     }
 
     /// Reads the description of a backup, without reading the backup itself.
-    pub(in crate::commands) async fn describe_backup(
+    pub(in crate::commands) async fn read_backup_description(
         &self,
         place: &BackupLocation,
     ) -> Result<BackupDescription, Failure> {
         self.storage_opener(&HelperPodArgs::default())
-            .describe_backup(place)
+            .read_backup_description(place)
             .await
     }
 
@@ -233,7 +235,7 @@ impl<'a> ClusterHandle<'a> {
             pod_timeout,
             clock: self.process.clock,
         };
-        Box::pin(observe::add_all_binlog_starts(
+        Box::pin(observe::add_binlog_starts_including_galera(
             &self.api,
             &mut snapshot,
             observe_options,
@@ -242,7 +244,7 @@ impl<'a> ClusterHandle<'a> {
         Ok(snapshot)
     }
 
-    /// Records a backup of this cluster for `status`.
+    /// Records a backup as the cluster's latest one, so that `status` can show it.
     pub(super) async fn record_last_backup(
         &self,
         place: &BackupLocation,

@@ -10,7 +10,7 @@ pub(super) fn ensure_confirmed(answer: Confirmation) -> Result<(), Failure> {
         Confirmation::No => Err(Failure::new(FailureKind::Declined, "nothing was changed")),
         Confirmation::NoTerminal => {
             let message = "confirmation requires a terminal; nothing was changed";
-            Err(Failure::new(FailureKind::Refused, message).hint("add -y to confirm"))
+            Err(Failure::new(FailureKind::Refused, message).with_hint("add -y to confirm"))
         }
     }
 }

@@ -30,7 +30,7 @@ use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::backup::OperatorBackupReport;
 use crate::output::transfer::ExpectedSize;
-use crate::process::{Process, run_async, until_interrupted, with_time_limit};
+use crate::process::{Process, run_async, run_until_interrupted, with_time_limit};
 
 use super::cluster::ClusterHandle;
 use super::storages::StorageAccess;
@@ -100,12 +100,15 @@ async fn create_and_record_backup(
         process.clock.now(),
     );
     ensure_can_create_backup(&place)?;
-    if place.is_stream() && method == BackupCreationMethod::Physical && process.terminal.stdout_is {
+    if place.is_stdin_or_stdout()
+        && method == BackupCreationMethod::Physical
+        && process.terminal.stdout_is
+    {
         let failure = Failure::new(
             FailureKind::Usage,
             "a physical backup is not written to a terminal",
         );
-        return Err(failure.hint("redirect the output, or name a file"));
+        return Err(failure.with_hint("redirect the output, or name a file"));
     }
 
     let snapshot = cluster.observe(request.pod_timeout).await?;
@@ -114,7 +117,7 @@ async fn create_and_record_backup(
     ))
     .await?;
     // It is not known whether the reader of stdout has kept the backup.
-    if !place.is_stream()
+    if !place.is_stdin_or_stdout()
         && let Err(denied) = cluster.record_last_backup(&place, &backup).await
     {
         printer.print_progress(&format!("`status` will not show this backup, because it could not be recorded in the cluster: {denied}"));
@@ -129,15 +132,15 @@ async fn await_or_cancel<T>(
     limit: Duration,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    let result = until_interrupted(
+    let result = run_until_interrupted(
         process.signals,
         with_time_limit(limit, "no backup was made", work),
     )
     .await;
-    result.map_err(add_no_backup_note)
+    result.map_err(add_note_if_interrupted)
 }
 
-fn add_no_backup_note(failure: Failure) -> Failure {
+fn add_note_if_interrupted(failure: Failure) -> Failure {
     if failure.kind == FailureKind::Interrupted {
         failure.with_detail("no backup was made")
     } else {
@@ -145,7 +148,8 @@ fn add_no_backup_note(failure: Failure) -> Failure {
     }
 }
 
-/// Makes mariadb-operator run the backup that one of its objects describes.
+/// Makes mariadb-operator run the backup that is defined by an existing `Backup` or
+/// `PhysicalBackup` object.
 fn run_operator_backup(
     (kind, name): (BackupKind, &str),
     request: &CommandLine,
@@ -169,7 +173,7 @@ fn run_operator_backup(
         // A scheduled dump is made by a Job alone.
         if kind == BackupKind::Physical
             && manager
-                .operator_view()
+                .mariadb_object()
                 .is_some_and(|view| view.spec.is_suspended)
         {
             let why = format!(
@@ -177,16 +181,16 @@ fn run_operator_backup(
                 cluster.target.name
             );
             return Err(Failure::new(FailureKind::Refused, why)
-                .hint("run `unsuspend` first, or name a local file or a PVC"));
+                .with_hint("run `unsuspend` first, or name a local file or a PVC"));
         }
 
-        let group = manager.operator().map(|operator| operator.group);
+        let group = manager.operator().map(|operator| operator.api_group);
         let group = group.ok_or_else(|| {
             Failure::new(
                 FailureKind::Refused,
                 format!("{} is not managed by mariadb-operator", cluster.target.name),
             )
-            .hint("name a local file or a PVC")
+            .with_hint("name a local file or a PVC")
         })?;
 
         let operator_backup = OperatorBackupRequest {
@@ -239,7 +243,7 @@ async fn prepare_backup_task<'a>(
     let mut task = BackupTask::for_member(&cluster.api, snapshot, ordinal, cluster.process.clock)
         .map_err(unobserved_error)?;
     if !args.no_accounts {
-        task.options.accounts = AccountScope::for_databases(databases);
+        task.options.accounts_to_include = AccountScope::for_databases(databases);
     }
 
     let mut server_contents =
@@ -308,7 +312,8 @@ async fn create_backup_at(
     match place {
         BackupLocation::Snapshot(name) => {
             let claim = snapshot.data_pvc_name(choice.ordinal).map_err(|why| {
-                Failure::new(FailureKind::Refused, why.to_string()).hint("use --method physical")
+                Failure::new(FailureKind::Refused, why.to_string())
+                    .with_hint("use --method physical")
             })?;
             let datadir = snapshot.server_folders(choice.ordinal).swap_remove(0).path;
             let volume_snapshot = PendingVolumeSnapshot::new(
@@ -327,7 +332,7 @@ async fn create_backup_at(
             volume_snapshot.delete_if_incomplete().await;
             result
         }
-        _ if place.is_stream() => {
+        _ if place.is_stdin_or_stdout() => {
             let stdout = StreamWriter(printer.take_stdout());
             let work_in_progress = async {
                 let result = task
@@ -341,7 +346,7 @@ async fn create_backup_at(
             let path = place.path();
             let work_in_progress = async |storage: &dyn Storage| {
                 if storage.find_file(&path).await?.is_some() {
-                    return Err(StorageError::Exists(place.to_string()).into());
+                    return Err(StorageError::AlreadyExists(place.to_string()).into());
                 }
                 let result = task
                     .create_in_storage(
@@ -360,17 +365,17 @@ async fn create_backup_at(
             storages
                 .with_storage(place, StorageAccess::Write, work_in_progress)
                 .await
-                .map_err(add_no_backup_note)
+                .map_err(add_note_if_interrupted)
         }
     }
 }
 
-/// Checks that a new backup can be created at `place`, as far as that is possible without opening
-/// the storage.
+/// Checks that a new backup can be created at `place`. Only checks that do not need to open the
+/// storage are made.
 pub(super) fn ensure_can_create_backup(place: &BackupLocation) -> Result<(), Failure> {
     match place {
         BackupLocation::Snapshot(_) => Ok(()),
-        _ if place.is_stream() => Ok(()),
+        _ if place.is_stdin_or_stdout() => Ok(()),
         _ => {
             FileFormat::from_file_name(&place.path())
                 .map_err(|error| Failure::new(FailureKind::Usage, error.to_string()))?;
@@ -382,7 +387,8 @@ pub(super) fn ensure_can_create_backup(place: &BackupLocation) -> Result<(), Fai
     }
 }
 
-/// Checks that a local file and its description can be created without replacing another file.
+/// Checks that a local backup file and its description file can be created. The only file that may
+/// be overwritten is an old backup description.
 pub(in crate::commands) fn ensure_can_create_file(file: &Path) -> Result<(), Failure> {
     if let Some(folder) = file
         .parent()
@@ -399,7 +405,7 @@ pub(in crate::commands) fn ensure_can_create_file(file: &Path) -> Result<(), Fai
             FailureKind::Usage,
             format!("{} exists already", file.display()),
         )
-        .hint("name a file that does not exist"));
+        .with_hint("name a file that does not exist"));
     }
 
     let description = format!("{}.json", file.display());
@@ -408,7 +414,7 @@ pub(in crate::commands) fn ensure_can_create_file(file: &Path) -> Result<(), Fai
         && !fs::read_to_string(&description).is_ok_and(is_description)
     {
         let message = format!("{description} would be replaced by the description of the backup");
-        return Err(Failure::new(FailureKind::Usage, message).hint("choose another name"));
+        return Err(Failure::new(FailureKind::Usage, message).with_hint("choose another name"));
     }
 
     Ok(())

@@ -58,18 +58,18 @@ pub fn run_backup_errant(
                 FailureKind::NotFound,
                 format!("{cluster_name} has no pod {pod}"),
             )
-            .hint(roles_hint.clone())
+            .with_hint(roles_hint.clone())
         })?;
         member
             .server
-            .known()
+            .as_result()
             .map_err(|why| missing_information_failure(why.clone()))?;
         let primary = primary_to_compare_with(&snapshot, ordinal).ok_or_else(|| {
             Failure::new(
                 FailureKind::Refused,
                 format!("no other server of {cluster_name} is a primary that {pod} could be compared with"),
             )
-            .hint(roles_hint)
+            .with_hint(roles_hint)
         })?;
 
         Box::pin(save_errant_to_file(
@@ -105,7 +105,7 @@ pub(in crate::commands) async fn save_errant_to_file(
         let name = &snapshot.target.name;
         let pod = &pod.name;
         Failure::new(kind, format!("the transactions of {pod} were not all saved: {cause}"))
-            .hint(format!("save all of its data instead: `kubectl mariadb backup create {name} --from {pod} --to {pod}.sql`"))
+            .with_hint(format!("save all of its data instead: `kubectl mariadb backup create {name} --from {pod} --to {pod}.sql`"))
     };
     let gtids = errant::errant_transactions(snapshot, ordinal, primary)
         .map_err(|why| not_saved_error(FailureKind::Unobserved, &why))?;
@@ -117,7 +117,7 @@ pub(in crate::commands) async fn save_errant_to_file(
     let extracted = save_errant_transactions(api, &pod, &gtids, file)
         .await
         .map_err(|error| not_saved_error(FailureKind::Other, &error))?;
-    let incompleteness = match errant::binlog_contains_all(snapshot, ordinal, &gtids) {
+    let incompleteness = match errant::binlog_contains_all_errant(snapshot, ordinal, &gtids) {
         Some(true) => return Ok(empty_report.with_saved_file(file, &extracted)),
         Some(false) => "earlier ones were purged from its binary log",
         None => "it is unknown whether earlier ones were purged from its binary log",
@@ -127,7 +127,7 @@ pub(in crate::commands) async fn save_errant_to_file(
         &format!(
             "{} has the last {}, but {incompleteness}",
             file.display(),
-            extracted.count
+            extracted.transaction_count
         ),
     ))
 }

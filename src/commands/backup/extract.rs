@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::api::permission::MayBeForbidden;
-use crate::carry_out::backup::logs::BinlogChanges;
+use crate::carry_out::backup::logs::TransactionsToReplay;
 use crate::carry_out::backup::storage::stream::StreamWriter;
 use crate::carry_out::backup::temporary_server::TemporaryServer;
 use crate::carry_out::backup::{BackupTask, DumpOptions};
@@ -48,9 +48,9 @@ pub fn run_backup_extract(
         )
         .await?;
         let extraction = DumpExtraction {
-            source: &source,
+            backup: &source,
             output_path: &args.to,
-            to_time: args.to_time,
+            recovery_target_time: args.to_time,
             databases: &args.database,
         };
         extraction
@@ -66,9 +66,9 @@ pub fn run_backup_extract(
 
 /// A request to turn a backup, or some of its databases, into a dump.
 pub(in crate::commands) struct DumpExtraction<'a> {
-    pub source: &'a AccessibleBackup,
+    pub backup: &'a AccessibleBackup,
     pub output_path: &'a Path,
-    pub to_time: Option<Timestamp>,
+    pub recovery_target_time: Option<Timestamp>,
     /// The databases to extract. If this is empty, all are extracted.
     pub databases: &'a [String],
 }
@@ -81,11 +81,11 @@ impl DumpExtraction<'_> {
         pod_timeout: Duration,
         printer: &mut Printer,
     ) -> Result<BackupDescription, Failure> {
-        let changes = match self.to_time {
+        let changes = match self.recovery_target_time {
             Some(until) => Some((
                 until,
-                Box::pin(cluster.changes_until(
-                    &self.source.original_location,
+                Box::pin(cluster.collect_binlog_changes_until(
+                    &self.backup.original_location,
                     until,
                     helper_args,
                     pod_timeout,
@@ -99,9 +99,10 @@ impl DumpExtraction<'_> {
         let dump_from_server =
             async |server: &TemporaryServer, backup: &BackupDescription, printer: &mut Printer| {
                 let as_of = match &changes {
-                    Some((until, changes)) => {
-                        (*until, Some(apply_changes(server, changes, printer).await?))
-                    }
+                    Some((until, changes)) => (
+                        *until,
+                        Some(apply_binlog_changes(server, changes, printer).await?),
+                    ),
                     None => (backup.as_of(), backup.gtid.clone()),
                 };
 
@@ -136,17 +137,17 @@ impl DumpExtraction<'_> {
                     api: server.api(),
                     pod: server.pod.clone(),
                     ip: None,
-                    member_traffic: MemberTrafficEncryption::Unknown,
+                    member_traffic_encryption: MemberTrafficEncryption::Unknown,
                     method: BackupCreationMethod::Logical,
                     has_binlog: false,
                     contents,
                     options: DumpOptions {
-                        accounts: AccountScope::for_databases(self.databases),
-                        is_write_free: true,
+                        accounts_to_include: AccountScope::for_databases(self.databases),
+                        has_no_concurrent_writes: true,
                         is_partial: loaded.is_some_and(|loaded| !loaded.drops_databases),
                         extra_views: loaded
                             .map_or_else(Vec::new, |loaded| loaded.rejected_views.clone()),
-                        inherited_omissions: backup.omissions.clone(),
+                        omissions_of_original_backup: backup.omissions.clone(),
                         ..DumpOptions::default()
                     },
                     origin: backup.origin.clone(),
@@ -164,10 +165,10 @@ impl DumpExtraction<'_> {
             };
 
         let (_, _, extracted_backup) = TemporaryServerRestore {
-            source: self.source,
+            backup: self.backup,
             should_start_server: true,
             default_database: self.databases.first().map(String::as_str),
-            validate: &|_| Ok(()),
+            validate_description: &|_| Ok(()),
         }
         .run(cluster, helper_args, printer, dump_from_server)
         .await?;
@@ -177,16 +178,16 @@ impl DumpExtraction<'_> {
 
 /// Applies transactions from binary logs to the temporary server, and returns the GTID position
 /// that it has reached.
-async fn apply_changes(
+async fn apply_binlog_changes(
     server: &TemporaryServer,
-    changes: &BinlogChanges,
+    changes: &TransactionsToReplay,
     printer: &mut Printer,
 ) -> Result<String, Failure> {
     printer.print_progress("applying the changes from the binary logs");
     server.replay_changes(changes).await.map_err(|error| {
         error
             .to_failure()
-            .hint("choose an earlier time or another backup, or leave out --to-time")
+            .with_hint("choose an earlier time or another backup, or leave out --to-time")
     })?;
     Ok(changes.history.position.to_string())
 }

@@ -9,8 +9,8 @@ use crate::model::backup::StoredBackupFile;
 use crate::model::backup::place::BackupLocation;
 use crate::model::dump::DumpError;
 
-/// Reads the dump to its end, and returns whether it is known to be complete. Only mariadb-dump and
-/// mysqldump write a closing line that shows this.
+/// Reads a dump to its end, and returns `true` if it has the closing line that proves it complete.
+/// Only mariadb-dump and mysqldump write such a line.
 pub(super) async fn check_dump_is_complete(
     storage: &dyn Storage,
     place: &BackupLocation,
@@ -23,7 +23,7 @@ pub(super) async fn check_dump_is_complete(
 
     // The folder for temporary files is often small.
     let folder = tempfile::tempdir_in(".").or_else(|_| tempfile::tempdir());
-    let folder = folder.map_err(StorageError::Destination)?;
+    let folder = folder.map_err(StorageError::DestinationWriteFailed)?;
     let copy = folder.path().join("dump");
     download_backup(storage, file, &copy, report_bytes).await?;
     check_local_dump_is_complete(place, copy).await
@@ -36,12 +36,12 @@ async fn check_local_dump_is_complete(
     let unusable = |error: &dyn std::fmt::Display| {
         StorageError::UnusableBackup(format!("{place} cannot be restored: {error}"))
     };
-    let read = tokio::task::spawn_blocking(move || has_closing_line(&path)).await;
+    let read = tokio::task::spawn_blocking(move || has_dump_completed_line(&path)).await;
     read.map_err(|error| unusable(&error))?
         .map_err(|error| unusable(&error))
 }
 
-fn has_closing_line(path: &Path) -> Result<bool, DumpError> {
+fn has_dump_completed_line(path: &Path) -> Result<bool, DumpError> {
     let mut statements = read_dump(path)?;
     statements.try_for_each(|statement| statement.map(drop))?;
     Ok(statements.is_from_mariadb_dump())

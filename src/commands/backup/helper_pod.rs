@@ -9,7 +9,7 @@ use crate::carry_out::helper::HelperRunner;
 use crate::decide::helper::Helper;
 use crate::failure::{Failure, FailureKind};
 use crate::model::kubernetes::Pod;
-use crate::process::{Process, until_interrupted, with_time_limit};
+use crate::process::{Process, run_until_interrupted, with_time_limit};
 
 /// Returns the suffix for the name of a helper pod. It differs between commands, because several
 /// may run at the same time.
@@ -17,8 +17,8 @@ pub(super) fn helper_name_suffix(process: &Process) -> String {
     process.session().chars().take(5).collect()
 }
 
-/// Runs `work` with the pod of the first of `candidates` that the API server accepts. The pod is
-/// always removed afterwards.
+/// Starts a helper pod, runs `work` with it, and always removes it afterwards. The pod is the first
+/// of `candidates` that the API server accepts.
 pub(super) async fn with_helper_pod<T, F: Future<Output = Result<T, Failure>>>(
     api: &Api,
     process: &Process,
@@ -31,15 +31,15 @@ pub(super) async fn with_helper_pod<T, F: Future<Output = Result<T, Failure>>>(
     let helper = first_accepted_helper(&helpers, candidates).await?;
 
     let working = async {
-        let result = helpers.with_pod(helper, work).await;
+        let result = helpers.with_helper_pod(helper, work).await;
         result.map_err(|error| error.to_failure())?
     };
     let working = with_time_limit(timeout, "nothing was made", Box::pin(working));
-    let result = until_interrupted(process.signals, working).await;
+    let result = run_until_interrupted(process.signals, working).await;
 
     // Remove the pod even after Ctrl-C. After a second Ctrl-C, the pod ends at its own deadline.
     let removing = async { Ok(Box::pin(helpers.remove_all_jobs()).await) };
-    let remaining_pods = until_interrupted(process.signals, removing).await;
+    let remaining_pods = run_until_interrupted(process.signals, removing).await;
     let remaining_pods = remaining_pods.unwrap_or_else(|_| vec![helper.name.clone()]);
 
     result.map_err(|mut failure| {
@@ -73,16 +73,17 @@ async fn first_accepted_helper<'h>(
     Err(helper_pod_rejected_failure(denial))
 }
 
-/// Fails if a PVC of the helper does not exist, because its pod would keep waiting for it.
+/// Fails if a PVC that the helper pod would mount does not exist. The pod would otherwise stay
+/// Pending.
 async fn ensure_pvcs_exist(api: &Api, helper: &Helper) -> Result<(), Failure> {
     let namespace = api.namespace();
-    for (claim, _) in &helper.claims {
+    for (claim, _) in &helper.pvc_names_and_writability {
         if read_object(api, ResourceKind::Claims, namespace, claim).await
             == Err(ChangeFailure::NotFound)
         {
             let text = format!("there is no PVC {claim} in namespace {namespace}");
             return Err(
-                Failure::new(FailureKind::NotFound, text).hint("`kubectl get pvc` shows them")
+                Failure::new(FailureKind::NotFound, text).with_hint("`kubectl get pvc` shows them")
             );
         }
     }
@@ -95,7 +96,7 @@ fn helper_pod_rejected_failure(denied: ChangeFailure) -> Failure {
             FailureKind::Forbidden,
             "a helper pod is required, and you may not create one".to_owned(),
         )
-        .hint(format!("you need the permission to {permission}")),
+        .with_hint(format!("you need the permission to {permission}")),
         denied => Failure::new(
             FailureKind::Other,
             format!("a helper pod is required, and the API server rejects it: {denied}"),

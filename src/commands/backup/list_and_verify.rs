@@ -83,7 +83,7 @@ async fn verify_checksum(
             FailureKind::Unobserved,
             format!("{place} has no checksum to compare"),
         )
-        .hint("add --level start")
+        .with_hint("add --level start")
     };
     if matches!(place, BackupLocation::Snapshot(_)) {
         return Err(no_checksum_error());
@@ -131,7 +131,7 @@ async fn verify_by_restoring(
             FailureKind::Usage,
             "only a backup of mariadb-backup can be prepared",
         )
-        .hint("use --level start")),
+        .with_hint("use --level start")),
     };
 
     let checking = async |server: &TemporaryServer, backup: &BackupDescription, _: &mut Printer| {
@@ -156,11 +156,11 @@ async fn verify_by_restoring(
         )))
     };
 
-    let (backup, seconds, check_result) = TemporaryServerRestore {
-        source: &source,
+    let (backup, duration_seconds, check_result) = TemporaryServerRestore {
+        backup: &source,
         should_start_server,
         default_database: None,
-        validate: &validate,
+        validate_description: &validate,
     }
     .run(&cluster, &args.helper_pod, printer, checking)
     .await?;
@@ -177,15 +177,15 @@ async fn verify_by_restoring(
         )) => StoredBackup {
             databases,
             test_restore: Some(TestRestoreResult {
-                seconds,
-                tables: table_count,
-                rows: row_count.to_string(),
+                duration_seconds,
+                table_count,
+                row_count: row_count.to_string(),
                 position,
             }),
             ..report
         },
         None => StoredBackup {
-            prepared_seconds: Some(seconds),
+            prepare_duration_seconds: Some(duration_seconds),
             ..report
         },
     })
@@ -193,14 +193,14 @@ async fn verify_by_restoring(
 
 /// A restore of a backup on a temporary server in a helper pod.
 pub(super) struct TemporaryServerRestore<'a> {
-    pub source: &'a AccessibleBackup,
+    pub backup: &'a AccessibleBackup,
     /// Whether to start a server on the restored files. If not, the backup is only unpacked and
     /// prepared.
     pub should_start_server: bool,
-    /// The database for a dump that names none.
+    /// The database into which a dump is loaded if the dump does not name one.
     pub default_database: Option<&'a str>,
-    /// Checks that the description of the backup is what the command requires.
-    pub validate: &'a dyn Fn(&BackupDescription) -> Result<(), Failure>,
+    /// A callback that rejects the backup if its description shows that the command cannot use it.
+    pub validate_description: &'a dyn Fn(&BackupDescription) -> Result<(), Failure>,
 }
 
 impl TemporaryServerRestore<'_> {
@@ -213,9 +213,9 @@ impl TemporaryServerRestore<'_> {
         printer: &mut Printer,
         work: impl AsyncFnOnce(&TemporaryServer, &BackupDescription, &mut Printer) -> Result<T, Failure>,
     ) -> Result<(BackupDescription, u64, T), Failure> {
-        let place = &self.source.readable_location;
-        let backup = cluster.describe_backup(place).await?;
-        (self.validate)(&backup)?;
+        let place = &self.backup.readable_location;
+        let backup = cluster.read_backup_description(place).await?;
+        (self.validate_description)(&backup)?;
 
         printer.print_progress(&format!(
             "starting a helper pod like those of {}",
@@ -231,7 +231,7 @@ impl TemporaryServerRestore<'_> {
             }
             if let BackupLocation::Pvc(on_pvc) = place {
                 let store = PvcStorage::for_reading(&cluster.api, server.pod.clone())
-                    .with_pvc_name(&on_pvc.claim);
+                    .with_pvc_name(&on_pvc.pvc_name);
                 store.verify_backup(&place.path(), &mut |_| {}).await?;
             }
 
@@ -249,7 +249,7 @@ impl TemporaryServerRestore<'_> {
             restore_result
                 .map_err(|error| explain_restore_error(&error, &backup, &cluster.target.name))?;
 
-            for remark in server.load_remarks() {
+            for remark in server.notes_on_loaded_dump() {
                 printer.print_progress(&remark);
             }
             Ok((
@@ -265,8 +265,8 @@ impl TemporaryServerRestore<'_> {
     }
 }
 
-/// The failure for a backup that a temporary server could not restore. It advises against the
-/// backup, unless that only has to be converted first.
+/// Builds the failure for a backup that a temporary server could not restore. Its hint warns
+/// against relying on the backup, except if the backup only needs to be converted.
 fn explain_restore_error(
     error: &TemporaryServerError,
     backup: &BackupDescription,
@@ -279,7 +279,7 @@ fn explain_restore_error(
     let version = backup.origin.as_ref().map_or_else(String::new, |origin| {
         format!(" ({})", origin.server_version)
     });
-    Failure::new(FailureKind::Other, error.to_string()).hint(format!(
+    Failure::new(FailureKind::Other, error.to_string()).with_hint(format!(
         "if {cluster_name} runs another series than the backup{version}, name an image of that \
          series with --image; otherwise do not rely on this backup"
     ))
@@ -299,6 +299,6 @@ fn describe_missing_database(expected: &BackupContents, actual: &BackupContents)
     expected
         .databases
         .iter()
-        .find(|database| database.tables > 0 && !is_present(database))
+        .find(|database| database.table_count > 0 && !is_present(database))
         .map(|database| format!("the backup has no database {}", database.name))
 }

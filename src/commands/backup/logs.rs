@@ -5,20 +5,20 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::carry_out::backup::logs::{
-    BinlogChanges, BinlogCollection, BinlogError, StoredBinlogs, copy_logs,
+    BinlogCollection, BinlogError, StoredBinlogs, TransactionsToReplay, copy_logs,
 };
 use crate::carry_out::backup::storage::Storage;
 use crate::carry_out::backup::storage::local::LocalStorage;
 use crate::cli::CommandLine;
 use crate::cli::backup::{BackupLogsArgs, HelperPodArgs};
-use crate::decide::backup::logs::ReplayBase;
+use crate::decide::backup::logs::ReplayStartPoint;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::place::BackupLocation;
 use crate::model::backup::{BackupCreationMethod, BackupDescription};
 use crate::model::target_name::TargetName;
 use crate::output::Printer;
 use crate::output::backup_logs::BackupLogs;
-use crate::process::{Process, run_async, until_interrupted, with_time_limit};
+use crate::process::{Process, run_async, run_until_interrupted, with_time_limit};
 
 use super::accessible::AccessibleBackup;
 use super::cluster::ClusterHandle;
@@ -43,12 +43,12 @@ pub fn run_backup_logs(
                 FailureKind::Usage,
                 "no files can be stored beside a VolumeSnapshot",
             );
-            return Err(failure.hint("make a backup in a file, on a PVC or in a bucket"));
+            return Err(failure.with_hint("make a backup in a file, on a PVC or in a bucket"));
         }
 
         let copying = async |storage: &dyn Storage| {
             let backup = storage.describe_backup(&path).await?;
-            ReplayBase::from_backup(&backup)?;
+            ReplayStartPoint::from_backup(&backup)?;
             let origin_name = backup
                 .origin
                 .as_ref()
@@ -64,7 +64,7 @@ pub fn run_backup_logs(
             })
             .await;
             let copied = copied.map_err(|error| match error {
-                BinlogError::Discontinuity(error) if error.is_permanent() => Failure::from(error).hint(format!(
+                BinlogError::Discontinuity(error) if error.is_permanent() => Failure::from(error).with_hint(format!(
                     "the stored logs are unchanged; make a new backup with `kubectl mariadb backup create {}`, and copy its logs",
                     cluster.target.name
                 )),
@@ -89,7 +89,7 @@ pub fn run_backup_logs(
 
 /// Reads the description of a backup, checks it with `validate`, and reads the binary logs that are
 /// stored beside it.
-pub(super) async fn read_backup_and_stored_logs(
+pub(super) async fn read_description_and_binlogs(
     storages: &StorageOpener<'_>,
     place: &BackupLocation,
     validate: impl FnOnce(&BackupDescription) -> Result<(), Failure>,
@@ -116,21 +116,21 @@ pub(super) async fn read_backup_and_stored_logs(
 }
 
 impl ClusterHandle<'_> {
-    /// Collects from the binary logs the transactions between the backup at `place` and the time
-    /// `until`, including that whole second.
-    pub(in crate::commands) async fn changes_until(
+    /// Collects the transactions that were committed after the backup at `place`, up to and
+    /// including the second `until`. They are read from the binary logs.
+    pub(in crate::commands) async fn collect_binlog_changes_until(
         &self,
         place: &BackupLocation,
         until: Timestamp,
         helper_args: &HelperPodArgs,
         pod_timeout: Duration,
         printer: &mut Printer,
-    ) -> Result<BinlogChanges, Failure> {
+    ) -> Result<TransactionsToReplay, Failure> {
         let snapshot = self.observe_with_binary_logs(pod_timeout).await?;
         let validate = |backup: &BackupDescription| {
-            Ok(ReplayBase::for_target_time(backup, until, snapshot.taken_at).map(drop)?)
+            Ok(ReplayStartPoint::for_target_time(backup, until, snapshot.taken_at).map(drop)?)
         };
-        let (backup, logs) = read_backup_and_stored_logs(
+        let (backup, logs) = read_description_and_binlogs(
             &self.storage_opener(helper_args),
             place,
             validate,
@@ -146,7 +146,7 @@ impl ClusterHandle<'_> {
             "nothing was made",
             Box::pin(collecting),
         );
-        let changes = until_interrupted(self.process.signals, collecting).await?;
+        let changes = run_until_interrupted(self.process.signals, collecting).await?;
         for line in changes.progress_lines() {
             printer.print_progress(&line);
         }
@@ -156,9 +156,9 @@ impl ClusterHandle<'_> {
 }
 
 impl AccessibleBackup {
-    /// If the backup was downloaded to this machine, downloads the binary logs that are stored with
-    /// it, too. The restore operation looks for them next to the local copy.
-    pub(in crate::commands) async fn download_stored_logs(
+    /// Downloads the binary logs that are stored with the backup, if the backup itself was
+    /// downloaded. The restore operation looks for them next to the local copy.
+    pub(in crate::commands) async fn download_stored_binlogs(
         &self,
         storages: &StorageOpener<'_>,
     ) -> Result<(), Failure> {

@@ -28,7 +28,7 @@ use crate::observe::restores::list_restores;
 use crate::output::Printer;
 use crate::output::operator_restore::OperatorRestoreReport;
 use crate::output::prompt::Prompter;
-use crate::process::{Process, run_async, until_interrupted, with_time_limit};
+use crate::process::{Process, run_async, run_until_interrupted, with_time_limit};
 
 /// Runs `restore --method operator`.
 pub fn restore_by_operator(
@@ -66,12 +66,12 @@ async fn run_restore(
     let operator = snapshot.objects.manager.operator();
     let group = operator
         .ok_or_else(|| OperatorRestoreError::NoOperator(target.name.clone()))?
-        .group;
-    let journal = snapshot.objects.journal_summary.known().ok();
+        .api_group;
+    let journal = snapshot.objects.journal_summary.as_result().ok();
     if let Some(unfinished) = journal.and_then(|journal| journal.unfinished_operation.as_ref()) {
         let cluster = target.name.clone();
-        let goal = unfinished.goal.clone();
-        return Err(OperatorRestoreError::UnfinishedOperation { cluster, goal }.into());
+        let goal = unfinished.name.clone();
+        return Err(OperatorRestoreError::OtherOperationUnfinished { cluster, goal }.into());
     }
 
     let primary =
@@ -94,17 +94,21 @@ async fn run_restore(
     )?;
 
     let restore = OperatorRestore {
-        jobs: JobClient {
+        job_client: JobClient {
             api,
             namespace: &target.namespace,
-            check_interval: process.pace.check,
+            poll_interval: process.pace.check,
         },
         group,
         primary: PodRef::for_member(&snapshot.objects.stateful_set, primary),
     };
 
-    let mut report =
-        OperatorRestoreReport::new_plan(target, &file, object_reference(&object), &dumped_tables);
+    let mut report = OperatorRestoreReport::planned_restore(
+        target,
+        &file,
+        object_reference(&object),
+        &dumped_tables,
+    );
     if write_args.dry_run != DryRun::Client {
         restore.validate(&object).await?;
     }
@@ -116,23 +120,23 @@ async fn run_restore(
     if !write_args.yes {
         let question = "Replace these tables?";
         let answer = async { Ok(asker.confirm_loss(question, &target.name, printer).await) };
-        ensure_confirmed(until_interrupted(process.signals, answer).await?)?;
+        ensure_confirmed(run_until_interrupted(process.signals, answer).await?)?;
     }
 
     let running = async {
         let created = restore.run(&object, &superseded, |text| printer.print_progress(text));
-        Ok(dumped_tables.ensure_loaded(&created.await?)?)
+        Ok(dumped_tables.ensure_all_tables_loaded(&created.await?)?)
     };
     let running = with_time_limit(
         write_args.timeout,
         "the restore has not ended",
         Box::pin(running),
     );
-    let result = until_interrupted(process.signals, running).await;
+    let result = run_until_interrupted(process.signals, running).await;
     result.map_err(|failure| match failure.kind {
         FailureKind::Interrupted | FailureKind::TimedOut => failure
-            .with_detail(&format!("{} continues", report.object))
-            .hint(format!("`backup show {}` shows its end", target.name)),
+            .with_detail(&format!("{} continues", report.restore_object_name))
+            .with_hint(format!("`backup show {}` shows its end", target.name)),
         _ => failure.with_detail("the databases may be restored in part"),
     })?;
     report.is_dry_run = false;

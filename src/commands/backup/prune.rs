@@ -14,7 +14,7 @@ use crate::output::Printer;
 use crate::output::backup_prune::PrunedBackups;
 use crate::output::prompt::Prompter;
 use crate::output::transfer::ExpectedSize;
-use crate::process::{Process, run_async, until_interrupted};
+use crate::process::{Process, run_async, run_until_interrupted};
 
 /// Runs `backup prune`.
 pub fn run_backup_prune(
@@ -63,7 +63,7 @@ async fn prune_folder(
             report.describe_deletions()
         );
         let answer = async { Ok(asker.confirm(&question, printer).await) };
-        ensure_confirmed(until_interrupted(process.signals, answer).await?)?;
+        ensure_confirmed(run_until_interrupted(process.signals, answer).await?)?;
     }
 
     let deleting =
@@ -125,7 +125,7 @@ async fn delete_planned_backups(
         let place = args.folder.join(&backup.name);
         if storage.find_file(&place.path()).await?.is_none() {
             let message = format!("{place} was deleted in the meantime; nothing else was deleted");
-            return Err(Failure::new(FailureKind::Refused, message).hint("repeat the command"));
+            return Err(Failure::new(FailureKind::Refused, message).with_hint("repeat the command"));
         }
     }
 

@@ -8,9 +8,9 @@ use crate::process::{Process, run_async};
 
 use super::storages::StorageOpener;
 
-/// If `args` names a mariadb-operator backup object as the source, replaces it with that object's
-/// newest complete file. The file is chosen once, so that a backup Job that finishes later cannot
-/// change what is restored.
+/// Returns `args` with the source resolved: a mariadb-operator backup object is replaced by its
+/// newest complete file. The file is chosen only once, so that a backup Job that finishes later
+/// cannot change what is restored.
 ///
 /// # Errors
 /// If the object cannot be read, or has no complete backup.

@@ -28,7 +28,7 @@ use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::backup_schedule::{ScheduleChange, format_manifests};
 use crate::output::prompt::Prompter;
-use crate::process::{Process, run_async, until_interrupted, with_time_limit};
+use crate::process::{Process, run_async, run_until_interrupted, with_time_limit};
 
 /// Runs `backup schedule`.
 pub fn run_backup_schedule(
@@ -54,20 +54,20 @@ async fn change_schedule(
 ) -> Result<Exit, Failure> {
     let storage = requested_storage(&args.settings)?;
     let observing = Box::pin(observe_cluster(request, args, process));
-    let (api, snapshot) = until_interrupted(process.signals, observing).await?;
+    let (api, snapshot) = run_until_interrupted(process.signals, observing).await?;
 
     let target = &snapshot.target;
     let default_name = || ScheduleName::default_for(&target.name);
     let name = args.name.clone().unwrap_or_else(default_name);
     let objects = ScheduleObjects {
-        jobs: JobClient {
+        job_client: JobClient {
             api: &api,
             namespace: &target.namespace,
-            check_interval: process.pace.check,
+            poll_interval: process.pace.check,
         },
         target,
         name: &name,
-        operator_group: snapshot.objects.manager.operator().map(|it| it.group),
+        operator_group: snapshot.objects.manager.operator().map(|it| it.api_group),
     };
     let wanted = storage.and_then(|storage| schedule_request(request, args, &name, storage));
     let plan = plan_schedule(&objects, &snapshot, wanted, args.settings.by).await?;
@@ -88,7 +88,7 @@ async fn change_schedule(
     printer.print_to_stderr(|out| report.render_plan(out));
     if !args.write.yes {
         let answer = async { Ok(asker.confirm("Make these changes?", printer).await) };
-        ensure_confirmed(until_interrupted(process.signals, answer).await?)?;
+        ensure_confirmed(run_until_interrupted(process.signals, answer).await?)?;
     }
 
     // Do a dry run first, so that a rejected change does not leave half of a schedule.
@@ -97,7 +97,7 @@ async fn change_schedule(
     report.is_dry_run = false;
 
     if let Some(object) = plan.object_to_run(args.settings.run_now) {
-        report.job = run_backup_now(&objects, object, args, process, printer).await?;
+        report.started_job_name = run_backup_now(&objects, object, args, process, printer).await?;
     }
     Ok(printer.print_result(&report))
 }
@@ -161,7 +161,7 @@ fn schedule_request(
             Some(ScheduledMethod::Physical) => BackupKind::Physical,
             Some(ScheduledMethod::Logical) | None => BackupKind::Logical,
         },
-        log_schedule: settings.logs_cron,
+        binlog_copy_schedule: settings.logs_cron,
         sql_user: settings.sql_user,
         password_secret: settings
             .sql_password_from
@@ -185,7 +185,7 @@ async fn plan_schedule(
         });
     };
 
-    let mut wanted = wanted_manifests(objects, snapshot, &request, scheduler).await?;
+    let mut wanted = build_schedule_manifests(objects, snapshot, &request, scheduler).await?;
     let mut changes = plan_changes(name, target, &existing, &wanted.objects)?;
     for change in changes
         .iter()
@@ -198,7 +198,10 @@ async fn plan_schedule(
 
     let mut pvc_manifest = None;
     if let ScheduleStorage::Pvc { name, .. } = &request.storage {
-        let found = objects.jobs.find_object(ResourceKind::Claims, name).await;
+        let found = objects
+            .job_client
+            .find_object(ResourceKind::Claims, name)
+            .await;
         let exists = found.map_err(JobError::from)?.is_some();
         pvc_manifest = plan_pvc(&request.storage, &snapshot.objects.stateful_set, exists)?;
         if let Some(claim) = pvc_manifest.clone().filter(|_| !exists) {
@@ -213,13 +216,13 @@ async fn plan_schedule(
     })
 }
 
-async fn wanted_manifests(
+async fn build_schedule_manifests(
     objects: &ScheduleObjects<'_>,
     snapshot: &Snapshot,
     request: &ScheduleRequest,
     scheduler: Option<Scheduler>,
 ) -> Result<ScheduleManifests, Failure> {
-    let api = objects.jobs.api;
+    let api = objects.job_client.api;
     let target = objects.target;
     match (scheduler, objects.operator_group) {
         (Some(Scheduler::Operator), None) => {
@@ -257,7 +260,8 @@ async fn run_backup_now(
     let running = async {
         let job = objects.run_now(object, &timestamp, |text| printer.print_progress(text));
         job.await.map_err(|error| {
-            Failure::from(error).hint("correct the cause, then repeat this command with --run-now")
+            Failure::from(error)
+                .with_hint("correct the cause, then repeat this command with --run-now")
         })
     };
 
@@ -266,6 +270,6 @@ async fn run_backup_now(
         "the backup continues",
         Box::pin(running),
     );
-    let result = until_interrupted(process.signals, running).await;
+    let result = run_until_interrupted(process.signals, running).await;
     result.map_err(|failure| failure.with_detail("the schedule is in place"))
 }

@@ -9,10 +9,10 @@ use crate::observe::cron_jobs::list_backup_cron_jobs;
 use crate::observe::restores::list_restores;
 use crate::output::Printer;
 use crate::output::backup_status::{BackupSummary, RestoreWindow};
-use crate::process::{Process, run_async, until_interrupted};
+use crate::process::{Process, run_async, run_until_interrupted};
 
 use super::cluster::ClusterHandle;
-use super::logs::read_backup_and_stored_logs;
+use super::logs::read_description_and_binlogs;
 use super::storages::StorageOpener;
 
 /// Runs `backup show`.
@@ -34,12 +34,12 @@ pub fn run_backup_show(
             (Err(failure), Some(place)) if failure.kind == FailureKind::NotFound => {
                 let storages = StorageOpener::new(request, &helper_args, process);
                 let (backup, logs) =
-                    read_backup_and_stored_logs(&storages, place, |_| Ok(()), printer).await?;
-                let window = until_interrupted(process.signals, async {
+                    read_description_and_binlogs(&storages, place, |_| Ok(()), printer).await?;
+                let window = run_until_interrupted(process.signals, async {
                     Ok(logs.restore_window(&backup, None).await?)
                 });
                 let window = RestoreWindow::new(place.to_string(), window.await?);
-                return Ok(BackupSummary::without_cluster(
+                return Ok(BackupSummary::for_missing_cluster(
                     &backup,
                     window,
                     process.clock.now(),
@@ -65,9 +65,9 @@ pub fn run_backup_show(
     }
 }
 
-/// Finds the period to which a backup can be restored. The backup is the one in `--from`. Without
-/// that flag it is the last backup in the cluster's journal, and binary logs stored with it are not
-/// considered.
+/// Finds the period for which a point-in-time restore is possible. It starts from the backup given
+/// with `--from`. Without that flag, it starts from the last backup in the cluster's journal, and
+/// ignores binary logs that are stored with it.
 async fn find_restore_window(
     cluster: &ClusterHandle<'_>,
     snapshot: &Snapshot,
@@ -75,7 +75,7 @@ async fn find_restore_window(
     helper_args: &HelperPodArgs,
     printer: &mut Printer,
 ) -> Result<Option<RestoreWindow>, Failure> {
-    let journal = snapshot.objects.journal_summary.known().ok();
+    let journal = snapshot.objects.journal_summary.as_result().ok();
     let recorded = journal.and_then(|journal| journal.last_backup.clone());
 
     let (place, (backup, logs)) = match (
@@ -84,7 +84,7 @@ async fn find_restore_window(
     ) {
         (Some(place), _) => (
             place.to_string(),
-            read_backup_and_stored_logs(
+            read_description_and_binlogs(
                 &cluster.storage_opener(helper_args),
                 place,
                 |_| Ok(()),
@@ -101,10 +101,10 @@ async fn find_restore_window(
             .restore_window(&backup, Some((&cluster.api, snapshot)))
             .await?)
     };
-    let window = until_interrupted(cluster.process.signals, computing).await?;
+    let window = run_until_interrupted(cluster.process.signals, computing).await?;
     let window = RestoreWindow::new(place, window);
     Ok(Some(RestoreWindow {
-        includes_stored_logs: args.from.is_some(),
+        includes_stored_binlogs: args.from.is_some(),
         ..window
     }))
 }

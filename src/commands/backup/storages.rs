@@ -23,7 +23,7 @@ use crate::model::backup::place::{BackupLocation, OperatorBackupName};
 use crate::model::names::Target;
 use crate::output::Printer;
 use crate::output::transfer::ExpectedSize;
-use crate::process::{Process, until_interrupted, with_time_limit};
+use crate::process::{Process, run_until_interrupted, with_time_limit};
 
 use super::cluster::{ClusterHandle, connect_to_api};
 use super::create::ensure_can_create_file;
@@ -36,8 +36,8 @@ pub(in crate::commands) enum StorageAccess {
 }
 
 /// Opens the storage behind any backup location: a local disk, a PVC, a bucket or snapshots. It
-/// handles Ctrl-C and `--timeout` itself so that it can clean up, and must therefore be used inside
-/// `run_async(false, …)`.
+/// handles Ctrl-C and `--timeout` itself, so that it can clean up. Use it only inside a `run_async`
+/// call whose own signal handling is turned off.
 pub(in crate::commands) struct StorageOpener<'a> {
     cluster: ClusterAccess<'a>,
     process: &'a Process,
@@ -53,14 +53,14 @@ enum ClusterAccess<'a> {
 /// A backup in a local file. If it is a temporary copy, it is deleted when this is dropped.
 pub(in crate::commands) struct LocalBackup {
     pub path: PathBuf,
-    /// The description of the backup, if it has one. If this is set, the file's checksum has been
-    /// verified against it.
+    /// The description of the backup, if it has one. The file's checksum has been verified against
+    /// this description.
     pub description: Option<BackupDescription>,
     is_temporary: bool,
 }
 
 impl LocalBackup {
-    /// Keeps a temporary copy on the disk.
+    /// Prevents a temporary copy of the backup from being deleted when this value is dropped.
     pub(in crate::commands) const fn keep_on_disk(&mut self) {
         self.is_temporary = false;
     }
@@ -75,7 +75,7 @@ impl Drop for LocalBackup {
 }
 
 impl ClusterHandle<'_> {
-    /// Returns an opener whose helper pods use the pod template of this cluster.
+    /// Returns a [`StorageOpener`] whose helper pods use the pod template of this cluster.
     pub(in crate::commands) fn storage_opener<'a>(
         &'a self,
         helper_args: &'a HelperPodArgs,
@@ -89,7 +89,7 @@ impl ClusterHandle<'_> {
 }
 
 impl<'a> StorageOpener<'a> {
-    /// Creates an opener for a command that may run without a cluster.
+    /// Creates a storage opener that connects to Kubernetes only if a backup location requires it.
     pub(in crate::commands) fn new(
         request: &'a CommandLine,
         helper_args: &'a HelperPodArgs,
@@ -113,7 +113,7 @@ impl<'a> StorageOpener<'a> {
         match place {
             BackupLocation::Local(_) => self.await_or_cancel(work(&LocalStorage)).await,
             BackupLocation::Pvc(on_pvc) => {
-                Box::pin(self.with_pvc_storage(&on_pvc.claim, access, work)).await
+                Box::pin(self.with_pvc_storage(&on_pvc.pvc_name, access, work)).await
             }
             BackupLocation::Bucket { bucket, .. } => {
                 let mut environment = ObjectStoreEnvironment {
@@ -131,7 +131,7 @@ impl<'a> StorageOpener<'a> {
                 };
                 let storage = self.await_or_cancel(opening).await?;
                 let result = self.await_or_cancel(work(&storage)).await;
-                storage.discard_unfinished().await;
+                storage.discard_unfinished_file().await;
                 result
             }
             BackupLocation::Snapshot(_) => {
@@ -179,7 +179,7 @@ impl<'a> StorageOpener<'a> {
     }
 
     /// Reads the description of a backup, without reading the backup itself.
-    pub(in crate::commands) async fn describe_backup(
+    pub(in crate::commands) async fn read_backup_description(
         &self,
         place: &BackupLocation,
     ) -> Result<BackupDescription, Failure> {
@@ -271,7 +271,7 @@ impl<'a> StorageOpener<'a> {
         .await
     }
 
-    /// Returns the helpers that can mount a PVC, the best first.
+    /// Returns the possible helper pods for mounting the PVC `claim`, in order of preference.
     async fn pvc_helper_candidates(
         &self,
         claim: &str,
@@ -302,7 +302,7 @@ impl<'a> StorageOpener<'a> {
                             "namespace {namespace} has no cluster whose image a helper pod could use"
                         );
                         return Err(Failure::new(FailureKind::NotFound, message)
-                            .hint("add --image mariadb:lts, or another image with a shell"));
+                            .with_hint("add --image mariadb:lts, or another image with a shell"));
                     }
                 }
             }
@@ -311,8 +311,8 @@ impl<'a> StorageOpener<'a> {
         Ok(vec![helper?])
     }
 
-    /// Returns the cluster that the user named, or else the first in the namespace. Any cluster
-    /// will do for a helper that only handles files.
+    /// Returns the cluster that the user named, or else the first one in the namespace. The choice
+    /// does not matter for a helper pod that only reads and writes files.
     async fn find_any_cluster(&self) -> Result<Option<Target>, Failure> {
         let api = self.api().await?;
         let requested_name = self.helper_args.like.as_ref();
@@ -345,7 +345,7 @@ impl<'a> StorageOpener<'a> {
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
         let limited = with_time_limit(self.helper_args.timeout, "nothing was made", Box::pin(work));
-        until_interrupted(self.process.signals, limited).await
+        run_until_interrupted(self.process.signals, limited).await
     }
 }
 
@@ -366,7 +366,7 @@ pub(in crate::commands) fn single_backup_path(place: &BackupLocation) -> Result<
             FailureKind::Usage,
             format!("{place} names no single backup"),
         )
-        .hint(format!("`backup list {place}` shows them")));
+        .with_hint(format!("`backup list {place}` shows them")));
     }
     Ok(place.path().into_owned())
 }

@@ -18,7 +18,7 @@ use crate::cli::pod_name::PodName;
 use crate::cli::pvc::{PvcExpandArgs, PvcPruneArgs};
 use crate::cli::write::{ChangeFlags, DryRun};
 use crate::commands::cluster::{parse_pod_name, report_invalid_pod_name};
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::galera::chosen_bootstrap_node;
 use crate::decide::operation::galera::progress::BootstrapChoice;
 use crate::decide::operation::lifecycle::events::OperationEvent;
@@ -36,14 +36,14 @@ use crate::model::target_name::TargetName;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
-use crate::process::{Process, until_interrupted};
+use crate::process::{Process, run_until_interrupted};
 
 use super::context::{
     OperationContext, add_nothing_changed_note, confirm_plan, run_confirmed_operation,
     run_with_context,
 };
 
-pub fn run_change_command(
+pub fn run_state_change_command(
     request: &CommandLine,
     verb: &ChangeVerb,
     process: &mut Process,
@@ -88,7 +88,7 @@ fn run_scale(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let existing_volumes = match (args.reuse_pvcs, args.prune_pvcs) {
+    let existing_volume_policy = match (args.reuse_pvcs, args.prune_pvcs) {
         (true, _) => ExistingVolumePolicy::Reuse,
         (_, true) => ExistingVolumePolicy::Prune,
         _ => ExistingVolumePolicy::Refuse,
@@ -96,8 +96,8 @@ fn run_scale(
     let accepted_loss = parse_accepted_loss(&args.accept_data_loss);
     let scale_request = scaling::ScaleRequest {
         replicas: args.replicas,
-        expected_replicas: args.current_replicas,
-        existing_volumes,
+        expected_current_replicas: args.current_replicas,
+        existing_volume_policy,
         accepted_loss,
     };
 
@@ -288,11 +288,11 @@ pub fn run_galera_bootstrap(
 
 const fn recovery_request(
     flags: BootstrapFlags,
-    choice: Option<BootstrapChoice>,
+    bootstrap_choice: Option<BootstrapChoice>,
 ) -> chosen_bootstrap_node::RecoveryRequest {
     chosen_bootstrap_node::RecoveryRequest {
-        choice,
-        requested_members: flags.replicas,
+        bootstrap_choice,
+        member_count_from_user: flags.replicas,
         holds_traffic: flags.hold_traffic,
     }
 }
@@ -383,8 +383,8 @@ fn begin_pvc_operation(
 
 /// Joins the values of `--accept-data-loss`. The flag may be repeated, and each value may name
 /// several losses.
-fn parse_accepted_loss(losses: &[String]) -> Option<LossToken> {
-    (!losses.is_empty()).then(|| LossToken(losses.join("+")))
+fn parse_accepted_loss(losses: &[String]) -> Option<DataLossToken> {
+    (!losses.is_empty()).then(|| DataLossToken(losses.join("+")))
 }
 
 pub(super) fn begin_cluster_operation(
@@ -405,9 +405,9 @@ pub(super) fn begin_cluster_operation(
     )
 }
 
-/// The maximum number of attempts to validate a plan whose Kubernetes objects keep changing.
-/// Several may be needed: right after an outage, mariadb-operator updates its `MariaDB` object
-/// several times a second (seen with 25.10.4).
+/// The maximum number of attempts to validate a plan whose Kubernetes objects keep changing. Right
+/// after an outage, mariadb-operator updates its `MariaDB` object several times a second (seen with
+/// 25.10.4), so one attempt is often not enough.
 const MAX_VALIDATION_ATTEMPTS: u32 = 3;
 
 /// Prepares a new operation, asks for confirmation, and carries it out.
@@ -432,41 +432,47 @@ pub async fn begin_operation(
     };
 
     let signals = context.process.signals;
-    let is_dry_run = context.write_options.dry_run != DryRun::None;
+    let is_dry_run = context.change_flags.dry_run != DryRun::None;
     let began = Instant::now();
     let mut validation_count = 0;
     let prepare_and_validate = async {
         loop {
             let set_json = read_stateful_set_json(api, target).await?;
-            let mut handle =
-                JournalHandle::read(api, target, context.holder.clone(), clock, pace.patience)
-                    .await?;
-            let prepared = match prepare_when_ready(context, &mut preparation, &set_json, &handle)
-                .await?
-            {
-                OperationPreview::Wait { why, limit, .. } if is_dry_run => {
-                    return Ok(Err(messages.would_wait_output(&why, limit)));
-                }
-                OperationPreview::Wait { why, .. } => {
-                    return Ok(Err(messages.wait_timed_out_output(&why, began.elapsed())));
-                }
-                OperationPreview::NothingToDo(why) => return Ok(Err(messages.nothing_to_do(why))),
-                OperationPreview::AlreadyReached {
-                    task,
-                    ends_current_operation,
-                } => {
-                    if ends_current_operation && !is_dry_run {
-                        handle.abort_if_preemptible().await;
+            let mut handle = JournalHandle::read(
+                api,
+                target,
+                context.own_lock_identity.clone(),
+                clock,
+                pace.patience,
+            )
+            .await?;
+            let prepared =
+                match prepare_when_ready(context, &mut preparation, &set_json, &handle).await? {
+                    OperationPreview::Wait { why, limit, .. } if is_dry_run => {
+                        return Ok(Err(messages.dry_run_wait_output(&why, limit)));
                     }
-                    return Ok(Err(messages.with_task(&task).goal_already_reached()));
-                }
-                OperationPreview::Refused(refusal) => {
-                    return Ok(Err(messages.refusal_output(&refusal, false)));
-                }
-                OperationPreview::Ready(prepared) => prepared,
-            };
+                    OperationPreview::Wait { why, .. } => {
+                        return Ok(Err(messages.wait_timed_out_output(&why, began.elapsed())));
+                    }
+                    OperationPreview::NothingToDo(why) => {
+                        return Ok(Err(messages.nothing_to_do_output(why)));
+                    }
+                    OperationPreview::GoalAlreadyReached {
+                        task,
+                        ends_current_operation,
+                    } => {
+                        if ends_current_operation && !is_dry_run {
+                            handle.abort_if_preemptible().await;
+                        }
+                        return Ok(Err(messages.with_task(&task).goal_already_reached_output()));
+                    }
+                    OperationPreview::Refused(refusal) => {
+                        return Ok(Err(messages.refusal_output(&refusal, false)));
+                    }
+                    OperationPreview::ReadyToConfirm(prepared) => prepared,
+                };
 
-            let dry_run_results = match context.write_options.dry_run {
+            let dry_run_results = match context.change_flags.dry_run {
                 DryRun::Client => Vec::new(),
                 DryRun::None | DryRun::Server => {
                     preparation.dry_run_steps(&set_json, &prepared).await
@@ -486,7 +492,7 @@ pub async fn begin_operation(
     };
 
     let (set_json, mut held, prepared, dry_run_results) =
-        match until_interrupted(signals, prepare_and_validate)
+        match run_until_interrupted(signals, prepare_and_validate)
             .await
             .map_err(add_nothing_changed_note)?
         {
@@ -495,7 +501,7 @@ pub async fn begin_operation(
         };
 
     let messages = messages.with_task(&prepared.task);
-    match context.write_options.dry_run {
+    match context.change_flags.dry_run {
         DryRun::None => {}
         DryRun::Client => return Ok(messages.dry_run_output(&prepared.plan, None)),
         DryRun::Server => {
@@ -509,7 +515,7 @@ pub async fn begin_operation(
         return Ok(output);
     }
 
-    let operation = prepared.into_operation(context.holder.clone(), clock.now());
+    let operation = prepared.into_operation(context.own_lock_identity.clone(), clock.now());
     if let Err(why) = acquire_lock(&mut held, &set_json, &operation).await {
         return messages.lock_not_acquired_output(why);
     }
@@ -544,7 +550,7 @@ async fn prepare_when_ready(
                 (why, limit, begins_after_timeout)
             }
             OperationPreview::Refused(refusal)
-                if refusal.may_be_transient && context.write_options.dry_run == DryRun::None =>
+                if refusal.may_be_transient && context.change_flags.dry_run == DryRun::None =>
             {
                 if transient_refusal_since
                     .get_or_insert_with(Instant::now)
@@ -561,13 +567,11 @@ async fn prepare_when_ready(
         let is_past_deadline = context
             .deadline
             .is_some_and(|deadline| Instant::now() >= deadline);
-        let spent = wait_times.record_check(limit, began.elapsed());
+        let spent = wait_times.record_wait(limit, began.elapsed());
         let has_waited_long_enough = spent >= limit.min(context.process.pace.reform);
         if begins_after_timeout && has_waited_long_enough && !is_past_deadline {
             preparation.has_wait_timed_out = true;
-        } else if context.write_options.dry_run != DryRun::None
-            || is_past_deadline
-            || spent >= limit
+        } else if context.change_flags.dry_run != DryRun::None || is_past_deadline || spent >= limit
         {
             return Ok(OperationPreview::Wait {
                 why,

@@ -11,7 +11,7 @@ use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
 use crate::carry_out::journal::JournalHandle;
-use crate::carry_out::operation::{OperationRunner, check_cluster};
+use crate::carry_out::operation::{OperationRunner, take_cluster_snapshot};
 use crate::cli::CommandLine;
 use crate::cli::write::ChangeFlags;
 use crate::commands::backup::save_errant_to_file;
@@ -31,7 +31,7 @@ use crate::output::command_line::InheritedFlags;
 use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
 use crate::output::progress::WaitIndicator;
 use crate::output::prompt::{self, Prompter};
-use crate::process::{Process, SignalListener, run_async, until_interrupted};
+use crate::process::{Process, SignalListener, run_async, run_until_interrupted};
 
 /// The environment and options of a command that changes a cluster.
 pub struct OperationContext<'a> {
@@ -39,9 +39,9 @@ pub struct OperationContext<'a> {
     pub printer: &'a mut Printer,
     pub prompter: Prompter,
     pub flags: InheritedFlags,
-    pub write_options: ChangeFlags,
+    pub change_flags: ChangeFlags,
     pub observe_options: ObserveOptions,
-    pub holder: LockHolder,
+    pub own_lock_identity: LockHolder,
     pub deadline: Option<Instant>,
     pub interrupt_count: &'a Cell<u32>,
 }
@@ -49,7 +49,7 @@ pub struct OperationContext<'a> {
 /// Connects, finds the cluster, runs `work`, and shows its result.
 pub fn run_with_context(
     request: &CommandLine,
-    (target_name, write_options): (Option<&TargetName>, ChangeFlags),
+    (target_name, change_flags): (Option<&TargetName>, ChangeFlags),
     process: &mut Process,
     printer: &mut Printer,
     work: impl AsyncFnOnce(&mut OperationContext<'_>, &Api, &Target) -> Result<OperationOutput, Failure>,
@@ -59,18 +59,17 @@ pub fn run_with_context(
     let mut context = OperationContext {
         prompter: Prompter::new(process),
         flags: InheritedFlags::new(&request.connection, request.password_from.as_ref(), false),
-        write_options,
+        change_flags,
         observe_options: ObserveOptions {
             should_exec: true,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
         },
-        holder: LockHolder {
+        own_lock_identity: LockHolder {
             user_at_host: process.who.clone(),
             session_id: process.session(),
         },
-        deadline: (!write_options.timeout.is_zero())
-            .then(|| Instant::now() + write_options.timeout),
+        deadline: (!change_flags.timeout.is_zero()).then(|| Instant::now() + change_flags.timeout),
         interrupt_count: &interrupt_count,
         process,
         printer,
@@ -85,11 +84,11 @@ pub fn run_with_context(
         .await?;
         let api = with_password_from_secret(api, request.password_from.as_ref(), false)
             .await?
-            .with_change_logging(write_options.show_requests);
+            .with_change_logging(change_flags.show_requests);
         let target = select_target_to_change(
             &api,
             target_name,
-            write_options.yes,
+            change_flags.yes,
             context.process.terminal,
         )
         .await?;
@@ -122,7 +121,7 @@ async fn exit_on_second_interrupt<T>(
         biased;
         result = work => result,
         () = second_interrupt => Err(Failure::new(FailureKind::Interrupted, "exited at once; the current step may be incomplete")
-            .hint("`kubectl mariadb operation show` shows its progress; `operation resume` continues after 60 s")),
+            .with_hint("`kubectl mariadb operation show` shows its progress; `operation resume` continues after 60 s")),
     }
 }
 
@@ -134,7 +133,7 @@ pub fn print_operation_output(
         Ok(OperationOutput::Refused(refused)) => printer.print_result(&refused),
         Ok(OperationOutput::Planned(planned)) => printer.print_result(&planned),
         Ok(OperationOutput::Ended(ended)) => printer.print_result(&ended),
-        Ok(OperationOutput::Volumes(change)) => printer.print_result(&change),
+        Ok(OperationOutput::VolumeChange(change)) => printer.print_result(&change),
         Err(failure) => printer.print_failure(&failure),
     }
 }
@@ -147,8 +146,8 @@ pub fn add_nothing_changed_note(failure: Failure) -> Failure {
     }
 }
 
-/// Shows the plan and asks the user to confirm it. Returns the output to print if it was not
-/// confirmed.
+/// Shows the plan and asks the user to confirm it. Returns `None` if the user confirms or has
+/// passed `--yes`, and otherwise the output with which the command ends.
 pub async fn confirm_plan(
     context: &mut OperationContext<'_>,
     messages: &OperationMessages<'_>,
@@ -159,7 +158,7 @@ pub async fn confirm_plan(
         .printer
         .print_to_stderr(|out| planned.render_steps(out));
 
-    if context.write_options.yes {
+    if context.change_flags.yes {
         return Ok(None);
     }
     if !context.prompter.can_ask() {
@@ -171,13 +170,13 @@ pub async fn confirm_plan(
         if plan.discards_data() {
             context
                 .prompter
-                .confirm_loss(&question, &messages.subject(), context.printer)
+                .confirm_loss(&question, &messages.pod_or_cluster_name(), context.printer)
                 .await
         } else {
             context.prompter.confirm(&question, context.printer).await
         }
     };
-    let confirmation = until_interrupted(context.process.signals, async { Ok(asking.await) })
+    let confirmation = run_until_interrupted(context.process.signals, async { Ok(asking.await) })
         .await
         .map_err(add_nothing_changed_note)?;
     Ok((confirmation != prompt::Confirmation::Yes).then(|| messages.declined_output()))
@@ -189,7 +188,7 @@ pub async fn run_confirmed_operation(
     context: &mut OperationContext<'_>,
     api: &Api,
     messages: &OperationMessages<'_>,
-    set_json: &Value,
+    stateful_set_json: &Value,
     handle: &mut JournalHandle<'_>,
 ) -> Result<OperationOutput, Failure> {
     let runner = OperationRunner {
@@ -197,7 +196,7 @@ pub async fn run_confirmed_operation(
         target: messages.target,
         observe_options: context.observe_options,
         pace: context.process.pace,
-        set_json,
+        stateful_set_json,
         interrupt_count: context.interrupt_count,
         deadline: context.deadline,
     };
@@ -221,7 +220,7 @@ pub async fn run_confirmed_operation(
                     .current_or_last_operation()
                     .is_some_and(|operation| operation.goal.plans_after_reading_volumes()) =>
             {
-                let messages = &messages.with_task_of(handle.current_or_last_operation());
+                let messages = &messages.with_progress_from(handle.current_or_last_operation());
                 if let Some(output) = confirm_plan(context, messages, &plan).await.transpose() {
                     handle.abort_if_preemptible().await;
                     if output.is_err() || messages.goal.is_preemptible() {
@@ -229,7 +228,7 @@ pub async fn run_confirmed_operation(
                     }
                     let started_step_ids = handle
                         .journal
-                        .current
+                        .current_operation
                         .iter()
                         .flat_map(|operation| &operation.started_steps)
                         .map(|step| step.id.clone());
@@ -238,10 +237,10 @@ pub async fn run_confirmed_operation(
                     );
                 }
 
-                let holder = context.holder.clone();
+                let holder = context.own_lock_identity.clone();
                 let lock_write = handle.write(|journal| {
-                    if let Some(operation) = &mut journal.current {
-                        operation.holder = Some(holder.clone());
+                    if let Some(operation) = &mut journal.current_operation {
+                        operation.lock_holder = Some(holder.clone());
                         operation.confirmed_plan.clone_from(&plan);
                     }
                 });
@@ -257,7 +256,7 @@ pub async fn run_confirmed_operation(
         handle.abort_if_preemptible().await;
     }
     let Some(operation) = handle.current_or_last_operation() else {
-        return Ok(OperationMessages::nothing_to_resume(messages.target));
+        return Ok(OperationMessages::nothing_to_resume_output(messages.target));
     };
 
     if let (OperationEnd::Done { snapshot, remarks }, Task::Switchover(switchover)) =
@@ -277,34 +276,38 @@ pub async fn run_confirmed_operation(
     }
 
     if let Some(output) = messages
-        .with_task_of(handle.current_or_last_operation())
-        .ended_volumes_output(&end)
+        .with_progress_from(handle.current_or_last_operation())
+        .ended_pvc_operation_output(&end)
         .filter(|_| !operation.is_aborting)
     {
         return output;
     }
 
-    let writers = Box::pin(check_writable_servers(&runner, operation, &end)).await;
+    let writers = Box::pin(describe_writability_after_operation(
+        &runner, operation, &end,
+    ))
+    .await;
     let has_reverted_itself =
-        handle.journal.current.is_none() && operation.task.failure_message().is_some();
+        handle.journal.current_operation.is_none() && operation.task.failure_message().is_some();
     match end {
         OperationEnd::Failed(failure) if has_reverted_itself => Err(failure),
         OperationEnd::Failed(failure) => {
-            let failure = messages.add_recovery_hint(failure, handle.journal.current.as_ref());
+            let failure =
+                messages.add_recovery_hint(failure, handle.journal.current_operation.as_ref());
             Err(match writers {
                 Some(writers) => failure.with_detail(&writers.replacen("No ", "no ", 1)),
                 None => failure,
             })
         }
         end => Ok(messages
-            .end_output(end, operation, &handle.journal)
+            .ended_operation_output(end, operation, &handle.journal)
             .with_final_state_note(writers.as_deref())),
     }
 }
 
-/// After an operation that moves the primary, returns a sentence that says which server accepts
-/// writes. Returns `None` for other operations.
-async fn check_writable_servers(
+/// Returns a sentence that says which server accepts writes after the operation. Returns `None`
+/// unless the operation moves the primary.
+async fn describe_writability_after_operation(
     runner: &OperationRunner<'_>,
     operation: &Operation,
     end: &OperationEnd,
@@ -316,7 +319,7 @@ async fn check_writable_servers(
         return describe_writable_servers(snapshot);
     }
 
-    match check_cluster(runner.api, runner.target, runner.observe_options, None).await {
+    match take_cluster_snapshot(runner.api, runner.target, runner.observe_options, None).await {
         Ok(snapshot) => describe_writable_servers(&snapshot),
         Err(_) => {
             Some("No server could be queried, so it is unknown which one accepts writes".to_owned())
@@ -324,8 +327,8 @@ async fn check_writable_servers(
     }
 }
 
-/// After a failover, saves the transactions that only the old primary has, and returns a remark for
-/// the user. An error only changes the remark, because the failover itself has succeeded.
+/// Saves the transactions that only the old primary has after a failover, and returns a note for
+/// the user. An error is only reported in that note, because the failover itself has succeeded.
 async fn save_errant_transactions(
     observe_options: ObserveOptions,
     api: &Api,

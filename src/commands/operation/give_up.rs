@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use crate::api::Api;
 use crate::carry_out::journal::StoredJournal;
-use crate::carry_out::operation::check_cluster;
+use crate::carry_out::operation::take_cluster_snapshot;
 use crate::cli::CommandLine;
 use crate::cli::operation::ResumeArgs;
 use crate::cli::write::DryRun;
@@ -17,7 +17,7 @@ use crate::model::names::Target;
 use crate::output::Printer;
 use crate::output::operation::{OperationMessages, OperationOutput};
 use crate::output::prompt;
-use crate::process::{Pace, Process, until_interrupted};
+use crate::process::{Pace, Process, run_until_interrupted};
 
 use super::context::{OperationContext, add_nothing_changed_note, run_with_context};
 
@@ -45,14 +45,14 @@ async fn give_up_operation(
         .await?
         .filter(StoredJournal::is_locked)
     else {
-        return Ok(OperationMessages::nothing_to_resume(target));
+        return Ok(OperationMessages::nothing_to_resume_output(target));
     };
 
     let operation = stored_journal
         .journal
         .as_ref()
         .ok()
-        .and_then(|journal| journal.current.as_ref());
+        .and_then(|journal| journal.current_operation.as_ref());
     let messages = OperationMessages::for_give_up(target, operation, context.flags.clone());
 
     if let Some(holder) = stored_journal.holder() {
@@ -61,7 +61,7 @@ async fn give_up_operation(
             .printer
             .print_to_stderr(|out| messages.render_heartbeat_wait(holder, pace.silence, out));
         let watching = has_heartbeat_stopped(api, target, &stored_journal, pace);
-        if !until_interrupted(context.process.signals, watching)
+        if !run_until_interrupted(context.process.signals, watching)
             .await
             .map_err(add_nothing_changed_note)?
         {
@@ -72,9 +72,9 @@ async fn give_up_operation(
     let bootstrap_node = operation
         .and_then(|operation| operation.task.bootstrap_node())
         .map(|node| node.ordinal);
-    let snapshot = until_interrupted(
+    let snapshot = run_until_interrupted(
         context.process.signals,
-        Box::pin(check_cluster(
+        Box::pin(take_cluster_snapshot(
             api,
             target,
             context.observe_options,
@@ -85,18 +85,19 @@ async fn give_up_operation(
     .map_err(add_nothing_changed_note)?;
     let manual_completion = plan_manual_completion(&snapshot, stored_journal.journal.as_ref().ok());
 
-    if context.write_options.dry_run != DryRun::None {
+    if context.change_flags.dry_run != DryRun::None {
         return Ok(messages.given_up_output(manual_completion, true));
     }
-    if !context.write_options.yes {
+    if !context.change_flags.yes {
         if !context.prompter.can_ask() {
             return Ok(messages.no_terminal_output());
         }
         let question = messages.give_up_question();
         let asking = context.prompter.confirm(&question, context.printer);
-        let confirmation = until_interrupted(context.process.signals, async { Ok(asking.await) })
-            .await
-            .map_err(add_nothing_changed_note)?;
+        let confirmation =
+            run_until_interrupted(context.process.signals, async { Ok(asking.await) })
+                .await
+                .map_err(add_nothing_changed_note)?;
         if confirmation != prompt::Confirmation::Yes {
             return Ok(messages.declined_output());
         }
@@ -106,7 +107,7 @@ async fn give_up_operation(
         .abandon_operation(
             api,
             target,
-            &context.holder.user_at_host,
+            &context.own_lock_identity.user_at_host,
             context.process.clock.now(),
         )
         .await?;
@@ -117,7 +118,8 @@ async fn give_up_operation(
         .with_final_state_note(writers.as_deref()))
 }
 
-/// Whether the stored operation stays unchanged for the whole heartbeat timeout (safety E1).
+/// Whether the client that ran the stored operation has stopped sending heartbeats. This is true
+/// only if the operation stays unchanged for the whole heartbeat timeout (safety E1).
 async fn has_heartbeat_stopped(
     api: &Api,
     target: &Target,

@@ -11,7 +11,7 @@ use crate::api::connect::connect;
 use crate::api::objects::get_stateful_set;
 use crate::api::other_writers::find_other_controllers;
 use crate::carry_out::journal::{JournalHandle, list_operation_journals};
-use crate::carry_out::operation::check_cluster_for_goal;
+use crate::carry_out::operation::take_snapshot_for_goal;
 use crate::carry_out::prepare::{
     missing_information_failure, read_stateful_set_json, wait_for_stale_heartbeat,
 };
@@ -34,7 +34,7 @@ use crate::model::names::Target;
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
 use crate::output::operation::{JournalList, JournalStatus, OperationMessages, OperationOutput};
-use crate::process::{Process, run_async, until_interrupted};
+use crate::process::{Process, run_async, run_until_interrupted};
 
 use context::{
     OperationContext, add_nothing_changed_note, confirm_plan, print_operation_output,
@@ -42,7 +42,8 @@ use context::{
 };
 
 pub use begin::{
-    run_change_command, run_galera_bootstrap, run_galera_recover, run_pvc_expand, run_pvc_prune,
+    run_galera_bootstrap, run_galera_recover, run_pvc_expand, run_pvc_prune,
+    run_state_change_command,
 };
 pub use restore::run_restore;
 
@@ -56,7 +57,7 @@ pub fn run_operation_command(
     match verb {
         OperationVerb::List => list_operations(request, process, printer),
         OperationVerb::Show(args) => show_operation(request, args, process, printer),
-        OperationVerb::Stop(args) => request_stop(request, args, process, printer),
+        OperationVerb::Stop(args) => request_operation_stop(request, args, process, printer),
         OperationVerb::Resume(args) => run_resume_or_abort(request, args, false, process, printer),
         OperationVerb::Abort(args) if args.give_up => {
             give_up::run_give_up(request, &args.resume, process, printer)
@@ -95,11 +96,17 @@ async fn resume_operation(
     let clock = context.process.clock;
     let pace = context.process.pace;
     let set_json = read_stateful_set_json(api, target).await?;
-    let mut handle =
-        JournalHandle::read(api, target, context.holder.clone(), clock, pace.patience).await?;
-    let Some(current) = handle.journal.current.clone() else {
-        let is_same_set =
-            handle.journal.set_uid == set_json["metadata"]["uid"].as_str().unwrap_or_default();
+    let mut handle = JournalHandle::read(
+        api,
+        target,
+        context.own_lock_identity.clone(),
+        clock,
+        pace.patience,
+    )
+    .await?;
+    let Some(current) = handle.journal.current_operation.clone() else {
+        let is_same_set = handle.journal.stateful_set_uid
+            == set_json["metadata"]["uid"].as_str().unwrap_or_default();
         if !should_abort
             && is_same_set
             && handle.journal.is_upgrade_paused_at_partition(
@@ -117,11 +124,11 @@ async fn resume_operation(
             ))
             .await;
         }
-        return Ok(OperationMessages::nothing_to_resume(target));
+        return Ok(OperationMessages::nothing_to_resume_output(target));
     };
 
     let messages = OperationMessages::from_operation(target, &current, context.flags.clone());
-    if handle.journal.set_uid != set_json["metadata"]["uid"].as_str().unwrap_or_default() {
+    if handle.journal.stateful_set_uid != set_json["metadata"]["uid"].as_str().unwrap_or_default() {
         return Ok(messages.orphaned_operation_output());
     }
     // As in `restore` itself, there is no default time limit: it may take hours, and clients wait
@@ -134,8 +141,8 @@ async fn resume_operation(
     if let Some(output) = refuse_if_running_elsewhere(context, &messages, &mut handle).await? {
         return Ok(output);
     }
-    let Some(mut operation) = handle.journal.current.clone() else {
-        return Ok(OperationMessages::nothing_to_resume(target));
+    let Some(mut operation) = handle.journal.current_operation.clone() else {
+        return Ok(OperationMessages::nothing_to_resume_output(target));
     };
     if (operation.started_at, operation.goal.is_preemptible())
         != (current.started_at, current.goal.is_preemptible())
@@ -143,14 +150,14 @@ async fn resume_operation(
         return Ok(messages.refusal_output(&unfinished_operation_refusal(target, &operation), true));
     }
 
-    let checking = check_cluster_for_goal(
+    let checking = take_snapshot_for_goal(
         operation.goal,
         api,
         target,
         context.observe_options,
         operation.task.bootstrap_node().map(|node| node.ordinal),
     );
-    let snapshot = until_interrupted(context.process.signals, Box::pin(checking))
+    let snapshot = run_until_interrupted(context.process.signals, Box::pin(checking))
         .await
         .map_err(add_nothing_changed_note)?;
 
@@ -170,35 +177,36 @@ async fn resume_operation(
     let plan = match remaining_plan {
         Ok(plan) => plan,
         Err(refusal) => {
-            if context.write_options.dry_run == DryRun::None {
+            if context.change_flags.dry_run == DryRun::None {
                 handle.abort_if_preemptible().await;
             }
             let writers =
                 describe_writable_servers(&snapshot).filter(|_| operation.moves_primary());
-            let refused = messages.refusal_output(&refusal, handle.journal.current.is_some());
+            let refused =
+                messages.refusal_output(&refusal, handle.journal.current_operation.is_some());
             return Ok(refused.with_final_state_note(writers.as_deref()));
         }
     };
 
     let messages = messages.with_task(&operation.task);
-    if context.write_options.dry_run != DryRun::None {
+    if context.change_flags.dry_run != DryRun::None {
         return Ok(messages.dry_run_output(&plan, None));
     }
-    if !operation.is_aborting && !plan.is_covered_by(&operation.confirmed_plan) {
+    if !operation.is_aborting && !plan.is_covered_by_confirmed_plan(&operation.confirmed_plan) {
         context
             .printer
-            .print_to_stderr(|out| messages.render_plan_changed(out));
+            .print_to_stderr(|out| messages.render_plan_changed_notice(out));
     }
     if let Some(output) = confirm_plan(context, &messages, &plan).await? {
         return Ok(output);
     }
 
-    operation.holder = Some(context.holder.clone());
+    operation.lock_holder = Some(context.own_lock_identity.clone());
     operation.confirmed_plan = plan;
     if let Err(why) = handle
         .write(|journal| {
-            journal.current = Some(Operation {
-                heartbeat: last_heartbeat(journal),
+            journal.current_operation = Some(Operation {
+                heartbeat_counter: last_heartbeat_counter(journal),
                 ..operation.clone()
             });
         })
@@ -224,8 +232,14 @@ async fn refuse_if_running_elsewhere(
     messages: &OperationMessages<'_>,
     handle: &mut JournalHandle<'_>,
 ) -> Result<Option<OperationOutput>, Failure> {
-    let current_holder =
-        |handle: &JournalHandle<'_>| handle.journal.current.as_ref()?.holder.clone();
+    let current_holder = |handle: &JournalHandle<'_>| {
+        handle
+            .journal
+            .current_operation
+            .as_ref()?
+            .lock_holder
+            .clone()
+    };
     let (Some(previous_holder), pace) = (current_holder(handle), context.process.pace) else {
         return Ok(None);
     };
@@ -233,7 +247,7 @@ async fn refuse_if_running_elsewhere(
     context.printer.print_to_stderr(|out| {
         messages.render_heartbeat_wait(Some(&previous_holder), pace.silence, out);
     });
-    let is_heartbeat_stopped = until_interrupted(
+    let is_heartbeat_stopped = run_until_interrupted(
         context.process.signals,
         wait_for_stale_heartbeat(handle, pace),
     )
@@ -249,11 +263,11 @@ async fn refuse_if_running_elsewhere(
 
 /// Returns the heartbeat counter of the current operation, or 0 if there is none. A client that
 /// takes over continues counting from it.
-fn last_heartbeat(journal: &crate::decide::operation::lifecycle::journal::Journal) -> u64 {
+fn last_heartbeat_counter(journal: &crate::decide::operation::lifecycle::journal::Journal) -> u64 {
     journal
-        .current
+        .current_operation
         .as_ref()
-        .map_or(0, |operation| operation.heartbeat)
+        .map_or(0, |operation| operation.heartbeat_counter)
 }
 
 fn list_operations(request: &CommandLine, process: &Process, printer: &mut Printer) -> Exit {
@@ -298,7 +312,7 @@ fn show_operation(
         let handle = JournalHandle::read(
             &api,
             &target,
-            holder_without_session(process),
+            lock_holder_without_session(process),
             process.clock,
             process.pace.patience,
         )
@@ -312,7 +326,7 @@ fn show_operation(
     }
 }
 
-fn request_stop(
+fn request_operation_stop(
     request: &CommandLine,
     args: &TargetArgs,
     process: &Process,
@@ -331,23 +345,23 @@ fn request_stop(
         let mut handle = JournalHandle::read(
             &api,
             &target,
-            holder_without_session(process),
+            lock_holder_without_session(process),
             process.clock,
             process.pace.patience,
         )
         .await?;
 
-        let Some(current) = handle.journal.current.clone() else {
-            return Ok(OperationMessages::nothing_to_resume(&target));
+        let Some(current) = handle.journal.current_operation.clone() else {
+            return Ok(OperationMessages::nothing_to_resume_output(&target));
         };
         let messages = OperationMessages::from_operation(&target, &current, flags.clone());
-        let Some(holder) = &current.holder else {
-            return Ok(messages.not_running_output());
+        let Some(holder) = &current.lock_holder else {
+            return Ok(messages.operation_not_running_output());
         };
 
         match handle.request_stop().await {
             Ok(()) => Ok(messages.stop_requested_output(holder)),
-            Err(JournalWriteError::TakenOver(_)) => Ok(messages.not_running_output()),
+            Err(JournalWriteError::TakenOver(_)) => Ok(messages.operation_not_running_output()),
             Err(JournalWriteError::Failed(failure)) => Err(failure),
         }
     };
@@ -357,7 +371,7 @@ fn request_stop(
 
 /// Returns a lock holder with an empty session id. It is for commands that never take the lock,
 /// because they only read the journal or request a stop.
-fn holder_without_session(process: &Process) -> LockHolder {
+fn lock_holder_without_session(process: &Process) -> LockHolder {
     LockHolder {
         user_at_host: process.who.clone(),
         session_id: String::new(),

@@ -2,8 +2,8 @@
 
 use futures::future::join_all;
 
-use super::context::{SqlContext, SqlServer};
-use super::input::CheckedInput;
+use super::context::{ChosenServer, SqlContext};
+use super::input::ValidatedSqlInput;
 use super::run::{ResultSink, StatementRunner, connect_failure, load_context};
 use crate::api::sql::client::SqlSessionError;
 use crate::cli::{self, CommandLine};
@@ -15,11 +15,11 @@ use crate::output::sql::SqlResultWriter;
 use crate::output::sql::side_by_side::{BufferedServerResults, SqlComparison};
 use crate::process::{Process, SignalListener, run_async};
 
-/// Runs the input on all servers, and shows the results side by side.
+/// Runs the SQL statements on all servers, and shows the results side by side.
 pub fn run_on_all_servers(
     request: &CommandLine,
     args: &cli::SqlArgs,
-    input: &CheckedInput,
+    input: &ValidatedSqlInput,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
@@ -33,7 +33,7 @@ pub fn run_on_all_servers(
             let context = &context;
             let interrupts = SignalListener::new(process.signals);
             async move {
-                match member.server.known() {
+                match member.server.as_result() {
                     Ok(_) => query_server(request, args, input, context, pod, interrupts).await,
                     Err(why) => BufferedServerResults {
                         failure: Some(connect_failure(
@@ -52,9 +52,12 @@ pub fn run_on_all_servers(
 
     // Split the input as most servers would. A server with other quoting rules shows up as a
     // difference.
-    let statements: Result<Vec<SplitStatement>, Failure> = input
-        .statements(Quoting::default())
-        .and_then(|stream| stream.map(|statement| Ok(statement?.displayed)).collect());
+    let statements: Result<Vec<SplitStatement>, Failure> =
+        input.statements(Quoting::default()).and_then(|stream| {
+            stream
+                .map(|statement| Ok(statement?.display_form))
+                .collect()
+        });
 
     match (run_async(false, work), statements) {
         (Ok(answers), Ok(statements)) => {
@@ -64,20 +67,21 @@ pub fn run_on_all_servers(
     }
 }
 
-/// Runs the input on one server and collects its results. Ctrl-C stops each server separately.
+/// Runs the SQL statements on one server and collects the results. Each call handles Ctrl-C for its
+/// own server.
 async fn query_server(
     request: &CommandLine,
     args: &cli::SqlArgs,
-    input: &CheckedInput,
+    input: &ValidatedSqlInput,
     context: &SqlContext,
     pod: String,
     mut interrupts: SignalListener,
 ) -> BufferedServerResults {
     let mut output = ResultSink::buffering();
-    let server = SqlServer {
+    let server = ChosenServer {
         pod: context.pod_ref(pod.clone()),
         role: ChosenServerRole::NamedByUser,
-        effect: SqlEffect::ReadsOnly,
+        statement_effect: SqlEffect::ReadsOnly,
     };
 
     let run_statements = async {

@@ -24,11 +24,11 @@ pub struct SqlContext {
 }
 
 /// The server that runs the statements.
-pub struct SqlServer {
+pub struct ChosenServer {
     pub pod: PodRef,
     pub role: ChosenServerRole,
     /// What the statements may change on this server.
-    pub effect: SqlEffect,
+    pub statement_effect: SqlEffect,
 }
 
 impl SqlContext {
@@ -97,24 +97,24 @@ impl SqlContext {
     pub fn choose_server(
         &self,
         args: &cli::SqlArgs,
-        effect: SqlEffect,
-    ) -> Result<SqlServer, Failure> {
-        let choice = choose_server(&self.snapshot, &args.on, effect)?;
-        Ok(SqlServer {
+        statement_effect: SqlEffect,
+    ) -> Result<ChosenServer, Failure> {
+        let choice = choose_server(&self.snapshot, &args.on, statement_effect)?;
+        Ok(ChosenServer {
             pod: self.pod_ref(self.snapshot.pod_name(choice.ordinal)),
             role: choice.role,
-            effect,
+            statement_effect,
         })
     }
 
-    /// The database container of a pod of the cluster.
+    /// Returns a reference to the database container in the pod `name`.
     #[must_use]
     pub fn pod_ref(&self, name: String) -> PodRef {
         let container = self
             .snapshot
             .objects
             .stateful_set
-            .layout
+            .pod_layout
             .server_container
             .clone();
         PodRef {
@@ -140,9 +140,9 @@ fn cluster_name(args: &cli::SqlArgs) -> Option<String> {
         .or_else(cluster_of_pod)
 }
 
-/// Determines the account and password for the user's statements. A password never comes from argv
-/// (safety G5). With `--db-user`, the user's password is only used for that account, and the
-/// cluster is checked with the container's own account.
+/// Determines the account and password with which the user's statements run. A password is never
+/// taken from the command line (safety G5). With `--db-user`, the given password is used only for
+/// that account. The cluster's state is still read with the container's own account.
 async fn resolve_login(
     api: Api,
     request: &CommandLine,
@@ -183,7 +183,7 @@ async fn resolve_login(
                 FailureKind::Usage,
                 "--db-user requires a password, and there is no terminal to enter it",
             )
-            .hint("use --password-from secret/NAME:KEY"));
+            .with_hint("use --password-from secret/NAME:KEY"));
         }
     };
 

@@ -26,21 +26,22 @@ pub struct SqlFile {
 }
 
 enum SqlFileContent {
-    Path(PathBuf),
-    Memory(Arc<[u8]>),
-    /// A temporary file without a name, so that nothing remains however the program ends.
-    Temporary(Arc<Mutex<File>>),
+    OnDisk(PathBuf),
+    InMemory(Arc<[u8]>),
+    /// The content is in an unnamed temporary file, which disappears even if the program crashes.
+    InTemporaryFile(Arc<Mutex<File>>),
 }
 
 impl SqlFile {
-    /// Opens a file. Anything but a regular file is read to its end at once.
+    /// Opens an SQL file. If the path is not a regular file (a pipe, for example), all its content
+    /// is read immediately.
     pub fn open(path: &Path) -> Result<Self, Failure> {
         let name = path.display().to_string();
-        let mut file = File::open(path).map_err(|error| unreadable_failure(&name, &error))?;
+        let mut file = File::open(path).map_err(|error| unreadable_file_failure(&name, &error))?;
         if file.metadata().is_ok_and(|metadata| metadata.is_file()) {
             return Ok(Self {
                 name,
-                content: SqlFileContent::Path(path.to_owned()),
+                content: SqlFileContent::OnDisk(path.to_owned()),
             });
         }
 
@@ -53,11 +54,11 @@ impl SqlFile {
         stream
             .take(MAX_BYTES_IN_MEMORY)
             .read_to_end(&mut head)
-            .map_err(|error| unreadable_failure(&name, &error))?;
+            .map_err(|error| unreadable_file_failure(&name, &error))?;
         if (head.len() as u64) < MAX_BYTES_IN_MEMORY {
             return Ok(Self {
                 name,
-                content: SqlFileContent::Memory(head.into()),
+                content: SqlFileContent::InMemory(head.into()),
             });
         }
 
@@ -70,11 +71,11 @@ impl SqlFile {
                 FailureKind::Other,
                 format!("{name} cannot be copied to a temporary file: {error}"),
             )
-            .hint("name the file with -f, or set TMPDIR to a folder with enough space")
+            .with_hint("name the file with -f, or set TMPDIR to a folder with enough space")
         })?;
         Ok(Self {
             name,
-            content: SqlFileContent::Temporary(Arc::new(Mutex::new(copy))),
+            content: SqlFileContent::InTemporaryFile(Arc::new(Mutex::new(copy))),
         })
     }
 
@@ -82,7 +83,7 @@ impl SqlFile {
     ///
     /// # Errors
     /// If a statement is malformed or requires `--write`, or if there is none.
-    pub fn check_statements(
+    pub fn validate_statements(
         &self,
         quoting: Quoting,
         allow_write: bool,
@@ -93,7 +94,7 @@ impl SqlFile {
             let statement = statement.map_err(|error| dump_error_failure(&self.name, error))?;
             summary.statement_count += 1;
             summary.byte_count += statement.text.len() as u64;
-            check_statement(statement, allow_write)?;
+            validate_statement(statement, allow_write)?;
         }
 
         summary.is_truncated_dump = reader.is_truncated();
@@ -113,7 +114,7 @@ impl SqlFile {
         let name = self.name.clone();
         let reader = self.open_reader(quoting)?;
         Ok(reader.map(move |statement| {
-            check_statement(
+            validate_statement(
                 statement.map_err(|error| dump_error_failure(&name, error))?,
                 allow_write,
             )
@@ -122,18 +123,18 @@ impl SqlFile {
 
     fn open_reader(&self, quoting: Quoting) -> Result<DumpReader, Failure> {
         let reader = match &self.content {
-            SqlFileContent::Path(path) => read_dump(path),
-            SqlFileContent::Memory(bytes) => {
+            SqlFileContent::OnDisk(path) => read_dump(path),
+            SqlFileContent::InMemory(bytes) => {
                 read_dump_stream(Box::new(Cursor::new(Arc::clone(bytes))))
             }
-            SqlFileContent::Temporary(file) => read_dump_stream(Box::new(SharedFileReader {
+            SqlFileContent::InTemporaryFile(file) => read_dump_stream(Box::new(SharedFileReader {
                 file: Arc::clone(file),
                 offset: 0,
             })),
         };
         let reader = reader.map_err(|error| dump_error_failure(&self.name, error))?;
         // Users cut single tables out of dumps.
-        Ok(reader.with_quoting(quoting).accepting_truncation())
+        Ok(reader.with_quoting(quoting).with_truncation_allowed())
     }
 }
 
@@ -153,7 +154,7 @@ impl Read for SharedFileReader {
     }
 }
 
-fn check_statement(
+fn validate_statement(
     parsed: dump::DumpStatement,
     allow_write: bool,
 ) -> Result<InputStatement, Failure> {
@@ -161,7 +162,7 @@ fn check_statement(
         mut text,
         location,
         quoting,
-        is_vertical,
+        requests_vertical_output,
         ..
     } = parsed;
     let usage_error = |what: &str| Failure::new(FailureKind::Usage, format!("{location}: {what}"));
@@ -182,7 +183,7 @@ fn check_statement(
     let statement = SplitStatement {
         text,
         line: location.line as usize,
-        is_vertical,
+        requests_vertical_output,
     };
 
     if !allow_write {
@@ -194,7 +195,7 @@ fn check_statement(
     }
 
     Ok(InputStatement {
-        displayed: statement,
+        display_form: statement,
         non_utf8_bytes,
         quoting,
         source_file: location.file,
@@ -203,7 +204,7 @@ fn check_statement(
 
 fn dump_error_failure(name: &str, error: DumpError) -> Failure {
     let message = match error {
-        DumpError::Unclosed(location) => {
+        DumpError::UnclosedStringOrComment(location) => {
             format!("{location}: a quote or a comment that begins here or later does not end")
         }
         DumpError::ClientCommand {
@@ -217,12 +218,12 @@ fn dump_error_failure(name: &str, error: DumpError) -> Failure {
         DumpError::InvalidDelimiter(location) => {
             format!("{location}: DELIMITER requires one word without backslashes, such as //")
         }
-        error => return unreadable_failure(name, &error),
+        error => return unreadable_file_failure(name, &error),
     };
     Failure::new(FailureKind::Usage, message)
 }
 
-fn unreadable_failure(name: &str, error: &dyn Display) -> Failure {
+fn unreadable_file_failure(name: &str, error: &dyn Display) -> Failure {
     Failure::new(
         FailureKind::Usage,
         format!("{name} cannot be read: {error}"),

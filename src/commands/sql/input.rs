@@ -12,9 +12,9 @@ use crate::process::Process;
 use super::file::SqlFile;
 
 /// An input with more statements than this counts as large.
-const LARGE_INPUT_STATEMENTS: u64 = 100;
+const LARGE_INPUT_STATEMENT_THRESHOLD: u64 = 100;
 /// An input with more bytes than this counts as large.
-const LARGE_INPUT_BYTES: u64 = 1 << 20;
+const LARGE_INPUT_BYTE_THRESHOLD: u64 = 1 << 20;
 
 pub enum SqlInput {
     /// The SQL texts given with `-e`. Line numbers start at 1 in each text.
@@ -22,10 +22,10 @@ pub enum SqlInput {
     File(SqlFile),
 }
 
-/// A statement of the input.
+/// One SQL statement from `-e`, a file or stdin.
 pub struct InputStatement {
     /// The statement as it is displayed: bytes that are not UTF-8 are replaced.
-    pub displayed: SplitStatement,
+    pub display_form: SplitStatement,
     /// The original bytes, if they are not valid UTF-8.
     pub non_utf8_bytes: Option<Vec<u8>>,
     pub quoting: Quoting,
@@ -38,20 +38,21 @@ impl InputStatement {
     pub fn bytes(&self) -> &[u8] {
         self.non_utf8_bytes
             .as_deref()
-            .unwrap_or(self.displayed.text.as_bytes())
+            .unwrap_or(self.display_form.text.as_bytes())
     }
 
     pub fn location(&self) -> DumpLocation {
         DumpLocation {
             file: self.source_file.clone(),
-            line: self.displayed.line as u64,
+            line: self.display_form.line as u64,
         }
     }
 }
 
 type StatementStream = Box<dyn Iterator<Item = Result<InputStatement, Failure>>>;
 
-/// The statements of a checked input, of which only the current one is in memory.
+/// The statements of a validated SQL input. They are read one at a time, so that only one is in
+/// memory.
 pub struct InputStatements {
     stream: StatementStream,
     pub has_multiple_statements: bool,
@@ -70,7 +71,7 @@ impl Iterator for InputStatements {
 pub struct InputSummary {
     pub statement_count: u64,
     pub byte_count: u64,
-    /// Whether the input contains output of mariadb-dump that lacks its end.
+    /// Whether the input contains output of mariadb-dump that was cut off before its end.
     pub is_truncated_dump: bool,
 }
 
@@ -98,15 +99,15 @@ impl SqlInput {
     ///
     /// # Errors
     /// If the input is malformed or requires `--write` under all quoting rules.
-    pub fn check(self, allow_write: bool) -> Result<CheckedInput, Failure> {
+    pub fn validate(self, allow_write: bool) -> Result<ValidatedSqlInput, Failure> {
         let mut attempts = Quoting::ALL
             .into_iter()
-            .map(|quoting| Ok((quoting, self.check_statements(quoting, allow_write)?)));
+            .map(|quoting| Ok((quoting, self.validate_statements(quoting, allow_write)?)));
         let default_attempt = attempts.next().expect("the default is the first");
         let (quoting, summary) =
             default_attempt.or_else(|failure: Failure| attempts.flatten().next().ok_or(failure))?;
 
-        Ok(CheckedInput {
+        Ok(ValidatedSqlInput {
             input: self,
             allow_write,
             quoting,
@@ -114,7 +115,7 @@ impl SqlInput {
         })
     }
 
-    fn check_statements(
+    fn validate_statements(
         &self,
         quoting: Quoting,
         allow_write: bool,
@@ -128,7 +129,7 @@ impl SqlInput {
                     ..InputSummary::default()
                 })
             }
-            Self::File(file) => file.check_statements(quoting, allow_write),
+            Self::File(file) => file.validate_statements(quoting, allow_write),
         }
     }
 
@@ -141,9 +142,9 @@ impl SqlInput {
             Self::Arguments(texts) => {
                 let statements =
                     split_and_check_statements(texts, quoting, allow_write)?.into_iter();
-                Ok(Box::new(statements.map(move |displayed| {
+                Ok(Box::new(statements.map(move |display_form| {
                     Ok(InputStatement {
-                        displayed,
+                        display_form,
                         non_utf8_bytes: None,
                         quoting,
                         source_file: None,
@@ -156,30 +157,32 @@ impl SqlInput {
 }
 
 /// SQL input that has been validated under the quoting rules in `quoting`.
-pub struct CheckedInput {
+pub struct ValidatedSqlInput {
     input: SqlInput,
     allow_write: bool,
     quoting: Quoting,
     summary: InputSummary,
 }
 
-impl CheckedInput {
-    /// Whether the input is so large that a network round trip after each statement would matter.
+impl ValidatedSqlInput {
+    /// Whether the input is large enough that waiting for each statement's reply would slow it down
+    /// noticeably.
     pub const fn is_large(&self) -> bool {
         matches!(self.input, SqlInput::File(_))
-            && (self.summary.statement_count > LARGE_INPUT_STATEMENTS
-                || self.summary.byte_count > LARGE_INPUT_BYTES)
+            && (self.summary.statement_count > LARGE_INPUT_STATEMENT_THRESHOLD
+                || self.summary.byte_count > LARGE_INPUT_BYTE_THRESHOLD)
     }
 
     pub const fn is_truncated_dump(&self) -> bool {
         self.summary.is_truncated_dump
     }
 
-    /// What the statements may change on a server, whatever its quoting rules are.
+    /// Returns what the statements may change on a server. The result holds for any quoting rules
+    /// that the server may use.
     pub fn effect(&self) -> SqlEffect {
         let only_configures_server = |item: Result<InputStatement, Failure>| {
             item.is_ok_and(|statement| {
-                is_server_local(&statement.displayed.text, statement.quoting)
+                is_server_local(&statement.display_form.text, statement.quoting)
             })
         };
         let all_only_configure = |quoting| {
@@ -190,20 +193,22 @@ impl CheckedInput {
 
         match self.allow_write {
             false => SqlEffect::ReadsOnly,
-            true if Quoting::ALL.into_iter().all(all_only_configure) => SqlEffect::ChangesServer,
+            true if Quoting::ALL.into_iter().all(all_only_configure) => {
+                SqlEffect::ChangesServerSettings
+            }
             true => SqlEffect::ChangesData,
         }
     }
 
-    /// The statements as a server with these quoting rules reads them.
+    /// Returns the statements of the input, split according to the server's quoting rules.
     ///
     /// # Errors
-    /// If, under these rules, the input is malformed or requires `--write`.
+    /// If the input is malformed or requires `--write` under these rules.
     pub fn statements(&self, quoting: Quoting) -> Result<InputStatements, Failure> {
         let summary = if quoting == self.quoting {
             self.summary
         } else {
-            self.input.check_statements(quoting, self.allow_write)?
+            self.input.validate_statements(quoting, self.allow_write)?
         };
 
         Ok(InputStatements {

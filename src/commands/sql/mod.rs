@@ -26,7 +26,7 @@ pub fn run(
     if request.output.format == OutputFormat::Name {
         return printer.print_failure(
             &Failure::new(FailureKind::Usage, "sql has no -o name")
-                .hint("table, wide, json, yaml or jsonl"),
+                .with_hint("table, wide, json, yaml or jsonl"),
         );
     }
 
@@ -38,7 +38,7 @@ pub fn run(
     let input = write_check
         .and_then(|()| SqlInput::from_args(args, process))
         .and_then(|input| match input {
-            Some(input) => input.check(args.write).map(Some),
+            Some(input) => input.validate(args.write).map(Some),
             None => shell::validate_shell_args(request, args).map(|()| None),
         });
 

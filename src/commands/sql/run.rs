@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-use super::context::{SqlContext, SqlServer};
-use super::input::{CheckedInput, InputStatement, InputStatements};
+use super::context::{ChosenServer, SqlContext};
+use super::input::{InputStatement, InputStatements, ValidatedSqlInput};
 use crate::api::permission::MayBeForbidden;
 use crate::api::sql::client::{
     ClientSession, SessionStatus, SqlSessionError, StatementOutcome, StatementOutput,
@@ -21,8 +21,8 @@ use crate::output::sql::buffered::BufferedResults;
 use crate::output::sql::{SqlOutputBuffer, SqlResultWriter};
 use crate::process::{Process, SignalListener, run_async};
 
-/// Result rows are buffered to lay out a table. If no new row arrives for this long, the buffered
-/// rows are printed.
+/// How long to wait for another result row before the buffered rows are printed. Rows are buffered
+/// to determine the column widths of a table.
 const IDLE_FLUSH_DELAY: Duration = Duration::from_millis(100);
 /// Output is written in chunks of about this many bytes.
 const OUTPUT_CHUNK_BYTES: usize = 32 << 10;
@@ -36,7 +36,7 @@ const MAX_PIPELINED_STATEMENTS: usize = 4096;
 pub fn run_on_one_server(
     request: &CommandLine,
     args: &cli::SqlArgs,
-    input: &CheckedInput,
+    input: &ValidatedSqlInput,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
@@ -65,12 +65,12 @@ pub fn run_on_one_server(
             .await;
 
         let failure = result.as_ref().err();
-        output.writer.finish(failure, &mut output.page);
+        output.writer.finish(failure, &mut output.output_buffer);
         let flush_result = output.flush();
         Ok(match (failure, flush_result) {
-            (Some(failure), _) => task_printer.fail_on_stderr(failure),
+            (Some(failure), _) => task_printer.print_failure_to_stderr_only(failure),
             (None, Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => {
-                task_printer.fail_on_stderr(&output_failure(&error))
+                task_printer.print_failure_to_stderr_only(&output_failure(&error))
             }
             (None, _) => Exit::Ok,
         })
@@ -82,7 +82,7 @@ pub fn run_on_one_server(
     }
 }
 
-/// Reads the cluster, unless an interrupt arrives first. No statement has run at this point.
+/// Connects to the cluster and reads its state, before any statement runs. Ctrl-C cancels this.
 pub async fn load_context(
     request: &CommandLine,
     args: &cli::SqlArgs,
@@ -101,11 +101,13 @@ pub async fn load_context(
     }
 }
 
-/// Prints which server was chosen, if it could have been another one.
-pub fn print_chosen_server(server: &SqlServer, printer: &mut Printer) {
+/// Prints which server was chosen to run the statements, if it could have been another one.
+pub fn print_chosen_server(server: &ChosenServer, printer: &mut Printer) {
     if matches!(
         server.role,
-        ChosenServerRole::Synced | ChosenServerRole::Replica | ChosenServerRole::Primary
+        ChosenServerRole::SyncedGaleraMember
+            | ChosenServerRole::Replica
+            | ChosenServerRole::Primary
     ) {
         printer.print_remark(&format!("on {}, {}", server.pod.name, server.role));
     }
@@ -114,18 +116,18 @@ pub fn print_chosen_server(server: &SqlServer, printer: &mut Printer) {
 /// Runs statements in a session on one server, and can kill them.
 pub struct StatementRunner<'a> {
     context: &'a SqlContext,
-    pub server: SqlServer,
+    pub server: ChosenServer,
     session: ClientSession,
     pub session_status: SessionStatus,
     /// The number of pipelined statements that finished while a kill was being carried out.
-    statements_ended_before_kill: usize,
+    statements_finished_during_kill: usize,
 }
 
 /// The destination of statement results: the terminal, or a buffer.
 pub struct ResultSink<'p> {
     pub writer: SqlResultWriter,
-    page: SqlOutputBuffer,
-    /// `None` if the results are buffered instead of printed.
+    output_buffer: SqlOutputBuffer,
+    /// The printer that shows the results. `None` if the results are buffered instead of printed.
     printer: Option<&'p mut Printer>,
 }
 
@@ -134,7 +136,7 @@ impl<'p> ResultSink<'p> {
     pub fn printing_to(printer: &'p mut Printer, pod: &str) -> Self {
         Self {
             writer: printer.sql_writer(pod),
-            page: SqlOutputBuffer::default(),
+            output_buffer: SqlOutputBuffer::default(),
             printer: Some(printer),
         }
     }
@@ -143,24 +145,24 @@ impl<'p> ResultSink<'p> {
     pub fn buffering() -> Self {
         Self {
             writer: SqlResultWriter::Buffered(BufferedResults::default()),
-            page: SqlOutputBuffer::default(),
+            output_buffer: SqlOutputBuffer::default(),
             printer: None,
         }
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.printer
-            .as_mut()
-            .map_or(Ok(()), |printer| printer.flush_sql_output(&mut self.page))
+        self.printer.as_mut().map_or(Ok(()), |printer| {
+            printer.flush_sql_output(&mut self.output_buffer)
+        })
     }
 
     fn write_output(&mut self, received: StatementOutput) -> Option<StatementOutcome> {
         let writer = &mut self.writer;
-        let page = &mut self.page;
+        let page = &mut self.output_buffer;
         match received {
             StatementOutput::Columns(columns) => writer.set_columns(columns, page),
             StatementOutput::Row(row) => writer.push_row(row, page),
-            StatementOutput::EndOfSet => writer.end_result_set(page),
+            StatementOutput::EndOfResultSet => writer.end_result_set(page),
             StatementOutput::Done(done) => {
                 writer.end_statement(&done, page);
                 return Some(done);
@@ -181,18 +183,19 @@ impl<'p> ResultSink<'p> {
 /// How a statement ended.
 pub enum StatementEnd {
     Done(StatementOutcome),
-    /// The reader of stdout is gone, so the statement was stopped.
+    /// The statement was stopped because stdout was closed, for example by `| head`.
     StdoutClosed,
 }
 
 impl<'a> StatementRunner<'a> {
-    /// Connects to the server, which must still be writable if the statements may change data.
+    /// Connects to the server. If the statements may change data, this also verifies that the
+    /// server is still writable.
     ///
     /// # Errors
     /// If the server cannot be queried, or is no longer writable.
     pub async fn open(
         context: &'a SqlContext,
-        server: SqlServer,
+        server: ChosenServer,
         args: &cli::SqlArgs,
         timeout: Duration,
     ) -> Result<Self, Failure> {
@@ -202,7 +205,7 @@ impl<'a> StatementRunner<'a> {
     /// Opens a session. With `is_pipelined`, statements are sent before earlier ones have ended.
     async fn connect(
         context: &'a SqlContext,
-        server: SqlServer,
+        server: ChosenServer,
         args: &cli::SqlArgs,
         is_pipelined: bool,
         timeout: Duration,
@@ -217,7 +220,7 @@ impl<'a> StatementRunner<'a> {
         let (session, session_status) =
             opened.map_err(|error| connect_failure(&server.pod.name, &error, &args.on))?;
 
-        if server.effect == SqlEffect::ChangesData && session_status.is_server_read_only {
+        if server.statement_effect == SqlEffect::ChangesData && session_status.is_server_read_only {
             return Err(Failure::new(
                 FailureKind::Refused,
                 format!("{} became read-only after it was checked", server.pod.name),
@@ -229,7 +232,7 @@ impl<'a> StatementRunner<'a> {
             server,
             session,
             session_status,
-            statements_ended_before_kill: 0,
+            statements_finished_during_kill: 0,
         })
     }
 
@@ -242,13 +245,13 @@ impl<'a> StatementRunner<'a> {
     ) -> Result<(), Failure> {
         let mut in_flight = VecDeque::new();
         loop {
-            self.send_ahead(&mut statements, &mut in_flight)?;
+            self.send_next_statements(&mut statements, &mut in_flight)?;
             let Some(statement) = in_flight.pop_front() else {
                 break;
             };
 
             let end = self
-                .receive_results(&statement.displayed, interrupts, output)
+                .receive_results(&statement.display_form, interrupts, output)
                 .await;
             let end = end.map_err(|failure| {
                 if self.session.is_pipelined() {
@@ -278,7 +281,7 @@ impl<'a> StatementRunner<'a> {
                 }
                 StatementEnd::StdoutClosed => {
                     let is_last = in_flight.is_empty() && statements.next().is_none();
-                    if is_last || self.server.effect == SqlEffect::ReadsOnly {
+                    if is_last || self.server.statement_effect == SqlEffect::ReadsOnly {
                         return Ok(());
                     }
                     let message = format!(
@@ -286,7 +289,7 @@ impl<'a> StatementRunner<'a> {
                         statement.location()
                     );
                     return Err(Failure::new(FailureKind::Other, message)
-                        .hint("check their effect, and send the output to a file"));
+                        .with_hint("check their effect, and send the output to a file"));
                 }
             }
         }
@@ -295,9 +298,9 @@ impl<'a> StatementRunner<'a> {
         Ok(())
     }
 
-    /// Sends the next statement. In a pipelined session, it sends as many statements as the limits
-    /// on unfinished statements allow.
-    fn send_ahead(
+    /// Sends the next statement to the server. A pipelined session sends several, up to the limits
+    /// on the number and size of unfinished statements.
+    fn send_next_statements(
         &mut self,
         statements: &mut InputStatements,
         in_flight: &mut VecDeque<InputStatement>,
@@ -355,14 +358,16 @@ impl<'a> StatementRunner<'a> {
         interrupts: &mut SignalListener,
         output: &mut ResultSink<'_>,
     ) -> Result<StatementEnd, Failure> {
-        output.writer.begin_statement(statement, &mut output.page);
+        output
+            .writer
+            .begin_statement(statement, &mut output.output_buffer);
         loop {
             let received = tokio::select! {
                 biased;
                 signal = interrupts.next_signal() => return Err(self.stop_on_interrupt(signal, interrupts).await),
                 received = self.session.next_output() => received.map_err(|why| self.connection_lost_failure(&why))?,
                 () = tokio::time::sleep(IDLE_FLUSH_DELAY) => {
-                    output.writer.flush_rows(&mut output.page);
+                    output.writer.flush_rows(&mut output.output_buffer);
                     if output.flush().is_err() {
                         return self.stop_on_closed_stdout().await;
                     }
@@ -371,7 +376,7 @@ impl<'a> StatementRunner<'a> {
             };
 
             let done = output.write_output(received);
-            if (done.is_some() || output.page.stdout.len() >= OUTPUT_CHUNK_BYTES)
+            if (done.is_some() || output.output_buffer.stdout.len() >= OUTPUT_CHUNK_BYTES)
                 && output.flush().is_err()
             {
                 return self.stop_on_closed_stdout().await;
@@ -387,13 +392,13 @@ impl<'a> StatementRunner<'a> {
                     FailureKind::Other,
                     format!("{problem}: that is too much to compare"),
                 )
-                .hint("use LIMIT, or query one server with --on POD"));
+                .with_hint("use LIMIT, or query one server with --on POD"));
             }
         }
     }
 
     /// Whether the session can run another statement.
-    pub const fn can_run_next(&self) -> bool {
+    pub const fn can_run_next_statement(&self) -> bool {
         self.session.is_idle()
     }
 
@@ -426,7 +431,7 @@ impl<'a> StatementRunner<'a> {
             biased;
             second_signal = interrupts.next_signal() => {
                 let message = format!("exited at the second {second_signal}; the statement may still run on {pod} (connection {connection_id})");
-                return Failure::new(FailureKind::Interrupted, message).hint(format!("see SHOW PROCESSLIST, or stop it with KILL QUERY {connection_id}"));
+                return Failure::new(FailureKind::Interrupted, message).with_hint(format!("see SHOW PROCESSLIST, or stop it with KILL QUERY {connection_id}"));
             }
             killed = self.kill_statement() => killed,
         };
@@ -441,7 +446,7 @@ impl<'a> StatementRunner<'a> {
         };
 
         let failure = Failure::new(FailureKind::Interrupted, message);
-        match self.statements_ended_before_kill {
+        match self.statements_finished_during_kill {
             0 => failure,
             count => failure.with_detail(&format!(
                 "before that, {count} more had ended than are shown"
@@ -449,9 +454,9 @@ impl<'a> StatementRunner<'a> {
         }
     }
 
-    /// Kills the running statement over a second connection. The statement's output is read and
-    /// discarded during the kill, because a server that is blocked on sending output would not
-    /// notice it.
+    /// Kills the running statement over a second connection. Meanwhile, the statement's output is
+    /// read and discarded. A server that is blocked on sending output would otherwise not notice
+    /// the kill.
     async fn kill_statement(&mut self) -> Result<(), SqlSessionError> {
         let SqlContext { api, login, .. } = self.context;
         let pod = &self.server.pod;
@@ -467,7 +472,7 @@ impl<'a> StatementRunner<'a> {
         };
 
         let session = &mut self.session;
-        let ended_count = &mut self.statements_ended_before_kill;
+        let ended_count = &mut self.statements_finished_during_kill;
         let draining = async {
             while let Ok(received) = session.next_output().await {
                 match received {
@@ -493,7 +498,7 @@ impl<'a> StatementRunner<'a> {
         let message = format!(
             "the connection to {pod} was lost, the statement may or may not have run to its end: {error}"
         );
-        Failure::new(FailureKind::Other, message).hint(format!(
+        Failure::new(FailureKind::Other, message).with_hint(format!(
             "check its effect before you run it again; it was connection {connection_id} of {pod}"
         ))
     }
@@ -509,11 +514,13 @@ pub fn connect_failure(pod: &str, error: &SqlSessionError, on: &ServerSelector) 
     let failure = Failure::new(kind, format!("{pod} cannot be queried: {error}"));
 
     match (error.missing_permission(), on) {
-        (Some(permission), _) => failure.hint(format!("you need the permission to {permission}")),
-        _ if error.is_timeout() => {
-            failure.hint("set a longer --pod-timeout, or see `kubectl mariadb status`")
+        (Some(permission), _) => {
+            failure.with_hint(format!("you need the permission to {permission}"))
         }
-        _ => failure.hint("see `kubectl mariadb status`"),
+        _ if error.is_timeout() => {
+            failure.with_hint("set a longer --pod-timeout, or see `kubectl mariadb status`")
+        }
+        _ => failure.with_hint("see `kubectl mariadb status`"),
     }
 }
 

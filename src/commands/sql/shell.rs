@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::context::{SqlContext, SqlServer};
+use super::context::{ChosenServer, SqlContext};
 use super::run::{ResultSink, StatementEnd, StatementRunner, load_context, print_chosen_server};
 use crate::cli::global::OutputFormat;
 use crate::cli::{self, CommandLine};
@@ -25,7 +25,7 @@ A statement ends with ; or \\g, or with \\G for one line per column. It may have
 pub fn validate_shell_args(request: &CommandLine, args: &cli::SqlArgs) -> Result<(), Failure> {
     if args.on == ServerSelector::All {
         return Err(Failure::new(FailureKind::Usage, "--on all has no prompt")
-            .hint("give the statements with -e, -f or stdin"));
+            .with_hint("give the statements with -e, -f or stdin"));
     }
     if !matches!(
         request.output.format,
@@ -33,13 +33,13 @@ pub fn validate_shell_args(request: &CommandLine, args: &cli::SqlArgs) -> Result
     ) {
         return Err(
             Failure::new(FailureKind::Usage, "the prompt prints only tables")
-                .hint("give the statements with -e, -f or stdin"),
+                .with_hint("give the statements with -e, -f or stdin"),
         );
     }
     Ok(())
 }
 
-/// Opens the shell, and stays until the user leaves.
+/// Runs the interactive SQL shell until the user quits.
 pub fn run_shell(
     request: &CommandLine,
     args: &cli::SqlArgs,
@@ -73,11 +73,12 @@ struct SqlShell<'a> {
     request: &'a CommandLine,
     args: &'a cli::SqlArgs,
     editor: LineEditor,
-    /// `None` after the connection was lost; the next statement reconnects.
+    /// Runs the statements on the server. `None` after the connection was lost, until the next
+    /// statement reconnects.
     runner: Option<StatementRunner<'a>>,
     /// The name of the pod, which is shown in the prompt.
     pod: String,
-    effect: SqlEffect,
+    statement_effect: SqlEffect,
     database: Option<String>,
     /// Lines that do not form a complete statement yet.
     pending_input: String,
@@ -98,7 +99,7 @@ impl<'a> SqlShell<'a> {
             let writable_server = context.choose_server(args, SqlEffect::ChangesData);
             writable_server.or_else(|refusal| {
                 context
-                    .choose_server(args, SqlEffect::ChangesServer)
+                    .choose_server(args, SqlEffect::ChangesServerSettings)
                     .map_err(|_| refusal)
             })?
         } else {
@@ -106,13 +107,13 @@ impl<'a> SqlShell<'a> {
         };
         print_chosen_server(&server, printer);
 
-        let effect = server.effect;
+        let statement_effect = server.statement_effect;
         let pod = server.pod.name.clone();
         let runner = StatementRunner::open(context, server, args, request.pod_timeout).await?;
 
-        let mode = match effect {
+        let mode = match statement_effect {
             SqlEffect::ReadsOnly => "read-only: --write allows changes",
-            SqlEffect::ChangesServer => {
+            SqlEffect::ChangesServerSettings => {
                 "--write: statements may change settings and replication of this server, but no data"
             }
             SqlEffect::ChangesData => "--write: statements may change data",
@@ -136,7 +137,7 @@ impl<'a> SqlShell<'a> {
             editor,
             runner: Some(runner),
             pod,
-            effect,
+            statement_effect,
             database,
             pending_input,
             delimiter: ";".to_owned(),
@@ -170,7 +171,7 @@ impl<'a> SqlShell<'a> {
         }
     }
 
-    /// Waits for a line, and notices meanwhile when the connection is lost.
+    /// Waits for the user to enter a line. A connection that is lost during the wait is reported.
     async fn read_line(&mut self, printer: &mut Printer) -> PromptInput {
         loop {
             let Some(runner) = &mut self.runner else {
@@ -215,7 +216,10 @@ impl<'a> SqlShell<'a> {
             Ok(split) => split,
             Err(problem) => {
                 self.pending_input.clear();
-                printer.fail_on_stderr(&Failure::new(FailureKind::Usage, problem.message));
+                printer.print_failure_to_stderr_only(&Failure::new(
+                    FailureKind::Usage,
+                    problem.message,
+                ));
                 return;
             }
         };
@@ -230,7 +234,7 @@ impl<'a> SqlShell<'a> {
         for statement in &split.statements {
             self.editor.add_to_history(&statement.text);
             if let Err(failure) = self.run_statement(statement, interrupts, printer).await {
-                printer.fail_on_stderr(&failure);
+                printer.print_failure_to_stderr_only(&failure);
                 return;
             }
         }
@@ -247,9 +251,9 @@ impl<'a> SqlShell<'a> {
             None => self.reconnect().await?,
         };
 
-        let allowed = match self.effect {
+        let allowed = match self.statement_effect {
             SqlEffect::ReadsOnly => ensure_only_reads(statement, runner.session_status.quoting),
-            SqlEffect::ChangesServer => {
+            SqlEffect::ChangesServerSettings => {
                 ensure_no_data_change(statement, runner.session_status.quoting)
             }
             SqlEffect::ChangesData => Ok(()),
@@ -282,7 +286,7 @@ impl<'a> SqlShell<'a> {
             Ok(StatementEnd::StdoutClosed) => {}
             Err(failure) => {
                 // After a statement was stopped, the session continues.
-                self.runner = Some(runner).filter(StatementRunner::can_run_next);
+                self.runner = Some(runner).filter(StatementRunner::can_run_next_statement);
                 return Err(failure);
             }
         }
@@ -290,10 +294,10 @@ impl<'a> SqlShell<'a> {
     }
 
     async fn reconnect(&self) -> Result<StatementRunner<'a>, Failure> {
-        let server = SqlServer {
+        let server = ChosenServer {
             pod: self.context.pod_ref(self.pod.clone()),
             role: ChosenServerRole::NamedByUser,
-            effect: self.effect,
+            statement_effect: self.statement_effect,
         };
         StatementRunner::open(self.context, server, self.args, self.request.pod_timeout).await
     }

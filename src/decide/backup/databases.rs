@@ -27,7 +27,7 @@ pub fn select_databases(
             FailureKind::NotFound,
             format!("{pod} has no database {missing}"),
         )
-        .hint(format!("its databases: {}", names.join(", "))));
+        .with_hint(format!("its databases: {}", names.join(", "))));
     }
 
     if let Some(system_database) = requested.iter().find(|name| is_builtin_database(name)) {

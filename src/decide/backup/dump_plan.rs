@@ -7,20 +7,20 @@ use crate::model::dump::quote_name;
 
 /// Engines whose tables are not part of the consistent snapshot of a dump.
 const ENGINES_WITHOUT_SNAPSHOT: [&str; 5] = ["MyISAM", "Aria", "MEMORY", "CSV", "ARCHIVE"];
-/// How many names one note lists. Backup descriptions are also stored in annotations, whose size is
-/// limited.
+/// The maximum number of names in one note about what a dump omits. The limit exists because the
+/// notes are also stored in annotations, whose size is limited.
 const MAX_LISTED_NAMES: usize = 30;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DumpPlan {
     /// Views that cannot be read, and would make the dump fail.
     pub ignored_views: Vec<QualifiedName>,
-    pub includes_history: bool,
+    pub includes_row_history: bool,
     pub event_dump_mode: EventDumpMode,
     /// The tables with FLOAT columns, each with a query that reads their values without rounding.
     /// Their rows are dumped after those of the other tables, and before all triggers.
     pub exact_float_queries: Vec<(QualifiedName, String)>,
-    pub omissions: Vec<String>,
+    pub omission_notes: Vec<String>,
 }
 
 /// Whether and when the scheduled events are written to a dump.
@@ -29,8 +29,8 @@ pub enum EventDumpMode {
     #[default]
     Omitted,
     WithTables,
-    /// The events are dumped after the table rows. A filter enables those that are disabled here
-    /// because they run on another server.
+    /// The events are dumped after the table rows. Events that are disabled only because they run
+    /// on another server are written as enabled.
     AfterRows,
 }
 
@@ -47,29 +47,29 @@ pub fn plan_dump(catalog: &DumpCatalog, is_write_free: bool) -> DumpPlan {
     let mut plan = DumpPlan::default();
 
     for folder in &catalog.non_database_folders {
-        plan.omissions
+        plan.omission_notes
             .push(format!("the folder {folder}, which is not a database"));
     }
     for view in tables_of_kind(TableKind::BrokenView) {
         let note = format!("the view {}, which cannot be read", view.name);
-        plan.omissions.push(note);
+        plan.omission_notes.push(note);
         plan.ignored_views.push(view.name.clone());
     }
 
     // mariadb-dump rejects `--dump-history` if any table is versioned by transaction.
     let mut by_transaction = tables_of_kind(TableKind::VersionedByTransaction).peekable();
     if catalog.can_dump_row_history && by_transaction.peek().is_none() {
-        plan.includes_history = tables_of_kind(TableKind::VersionedByTime).next().is_some();
+        plan.includes_row_history = tables_of_kind(TableKind::VersionedByTime).next().is_some();
     } else {
         let versioned = tables_of_kind(TableKind::VersionedByTime).chain(by_transaction);
-        plan.omissions
+        plan.omission_notes
             .extend(versioned.map(|table| format!("the history of {}", table.name)));
     }
 
     if catalog.is_event_scheduler_disabled {
         let names = format_name_list(catalog.events.iter().map(|event| event.name.to_string()));
         if let Some(names) = names {
-            plan.omissions.push(format!(
+            plan.omission_notes.push(format!(
                 "the events {names}, which cannot be read with event_scheduler=DISABLED"
             ));
         }
@@ -87,12 +87,12 @@ pub fn plan_dump(catalog: &DumpCatalog, is_write_free: bool) -> DumpPlan {
             .map(|table| {
                 (
                     table.name.clone(),
-                    exact_float_query(table, plan.includes_history),
+                    exact_float_query(table, plan.includes_row_history),
                 )
             })
             .collect();
     } else {
-        plan.omissions
+        plan.omission_notes
             .extend(omissions_with_concurrent_writes(catalog));
     }
 

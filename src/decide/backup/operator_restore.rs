@@ -32,11 +32,13 @@ pub enum OperatorRestoreError {
     #[error("{0} has not ended")]
     AlreadyRunning(String),
     #[error("the operation `{goal}` on {cluster} is not finished")]
-    UnfinishedOperation { cluster: String, goal: String },
+    OtherOperationUnfinished { cluster: String, goal: String },
     #[error("{file} cannot be restored: {source}")]
     DamagedDump { file: String, source: DumpError },
-    #[error("its Job has succeeded, but {count} of the tables were not loaded, such as {example}")]
-    TablesNotLoaded { count: usize, example: String },
+    #[error(
+        "its Job has succeeded, but {count} of the tables were not loaded, such as {example_table}"
+    )]
+    TablesNotLoaded { count: usize, example_table: String },
 }
 
 impl From<OperatorRestoreError> for Failure {
@@ -47,7 +49,7 @@ impl From<OperatorRestoreError> for Failure {
                 (FailureKind::Usage, "leave out --method operator")
             }
             E::AlreadyRunning(_) => (FailureKind::Refused, "wait for its end, or delete it"),
-            E::UnfinishedOperation { .. } => (
+            E::OtherOperationUnfinished { .. } => (
                 FailureKind::Refused,
                 "end it with `operation resume` or `operation abort`",
             ),
@@ -57,7 +59,7 @@ impl From<OperatorRestoreError> for Failure {
                 "repeat the command without --method operator",
             ),
         };
-        Self::new(kind, error.to_string()).hint(hint)
+        Self::new(kind, error.to_string()).with_hint(hint)
     }
 }
 
@@ -65,7 +67,7 @@ impl From<OperatorRestoreError> for Failure {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct DumpedTables {
     /// The database and name of each table, without system tables.
-    pub tables: BTreeSet<(String, String)>,
+    pub database_and_table_names: BTreeSet<(String, String)>,
     /// Whether the dump replaces tables of the database `mysql`, which hold accounts and grants.
     pub has_system_tables: bool,
 }
@@ -76,7 +78,7 @@ impl DumpedTables {
     /// # Errors
     /// If the dump cannot be read to its end, or is incomplete.
     pub fn scan(dump: DumpReader) -> Result<Self, DumpError> {
-        let mut tables = BTreeSet::new();
+        let mut database_and_table_names = BTreeSet::new();
         for statement in dump {
             let statement = statement?;
             let key = |object: &ObjectName| {
@@ -87,7 +89,7 @@ impl DumpedTables {
             };
             match &statement.meaning {
                 StatementMeaning::Create(it) if it.kind == ObjectKind::Table => {
-                    tables.insert(key(&it.name));
+                    database_and_table_names.insert(key(&it.name));
                 }
                 // Older dumps first create a placeholder table for a view.
                 StatementMeaning::Drop {
@@ -95,35 +97,37 @@ impl DumpedTables {
                     names,
                 } => {
                     for name in names {
-                        tables.remove(&key(name));
+                        database_and_table_names.remove(&key(name));
                     }
                 }
                 _ => {}
             }
         }
 
-        let has_system_tables = tables.iter().any(|(database, _)| database == "mysql");
-        tables.retain(|(database, _)| !is_builtin_database(database));
+        let has_system_tables = database_and_table_names
+            .iter()
+            .any(|(database, _)| database == "mysql");
+        database_and_table_names.retain(|(database, _)| !is_builtin_database(database));
         Ok(Self {
-            tables,
+            database_and_table_names,
             has_system_tables,
         })
     }
 
     /// Checks that every table of the dump is among `created`, the tables that the server has
     /// created since the restore began.
-    pub fn ensure_loaded(
+    pub fn ensure_all_tables_loaded(
         &self,
         created: &BTreeSet<(String, String)>,
     ) -> Result<(), OperatorRestoreError> {
-        let missing: Vec<_> = self.tables.difference(created).collect();
+        let missing: Vec<_> = self.database_and_table_names.difference(created).collect();
         let Some((database, table)) = missing.first() else {
             return Ok(());
         };
 
         Err(OperatorRestoreError::TablesNotLoaded {
             count: missing.len(),
-            example: format!("{database}.{table}"),
+            example_table: format!("{database}.{table}"),
         })
     }
 }

@@ -11,12 +11,12 @@ use crate::model::backup::place::{
 use crate::model::operator::{BackupKind, BackupRun, BackupRunState};
 use crate::model::secret_key::SecretKey;
 
-/// The clocks of the storage and of Kubernetes may differ by this much.
+/// The tolerated difference between the clock of the backup storage and that of Kubernetes.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_secs(2);
 
 /// The S3 settings of a backup object that refer to a key of a Secret. Each entry pairs the field
 /// with the equivalent environment variable.
-const SECRET_FIELDS: [(&str, &str); 5] = [
+const SECRET_FIELDS_AND_VARIABLES: [(&str, &str); 5] = [
     ("/accessKeyIdSecretKeyRef", "AWS_ACCESS_KEY_ID"),
     ("/secretAccessKeySecretKeyRef", "AWS_SECRET_ACCESS_KEY"),
     ("/sessionTokenSecretKeyRef", "AWS_SESSION_TOKEN"),
@@ -35,9 +35,9 @@ pub struct UnsupportedStorageError(OperatorBackupName);
 /// a user would set to reach the same bucket.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct OperatorBucketSettings {
-    pub variables: Vec<(&'static str, String)>,
-    /// Variables whose values are in Secrets.
-    pub secret_variables: Vec<(&'static str, SecretKey)>,
+    pub env_variables: Vec<(&'static str, String)>,
+    /// The environment variables whose values must be read from Secrets.
+    pub env_variables_from_secrets: Vec<(&'static str, SecretKey)>,
     pub ca_secret: Option<SecretKey>,
 }
 
@@ -94,7 +94,7 @@ pub fn storage_folder(
     ));
     let claim = claim.ok_or_else(|| UnsupportedStorageError(object.clone()))?;
     Ok(BackupLocation::Pvc(PvcPath {
-        claim: claim.to_owned(),
+        pvc_name: claim.to_owned(),
         path: None,
     }))
 }
@@ -129,8 +129,8 @@ pub fn parse_bucket_settings(spec: &Value) -> OperatorBucketSettings {
     });
 
     OperatorBucketSettings {
-        variables: variables.chain(endpoint).collect(),
-        secret_variables: SECRET_FIELDS
+        env_variables: variables.chain(endpoint).collect(),
+        env_variables_from_secrets: SECRET_FIELDS_AND_VARIABLES
             .into_iter()
             .filter_map(|(pointer, variable)| Some((variable, secret(pointer)?)))
             .collect(),
@@ -140,7 +140,7 @@ pub fn parse_bucket_settings(spec: &Value) -> OperatorBucketSettings {
 
 /// What is known about the runs of a backup object.
 pub struct BackupRunHistory<'a> {
-    pub object: &'a OperatorBackupName,
+    pub backup_object: &'a OperatorBackupName,
     pub runs: &'a [BackupRun],
     /// When the only run of an unscheduled backup object succeeded. Newer files in the same folder
     /// were therefore written by other backup objects.
@@ -175,7 +175,7 @@ impl BackupRunHistory<'_> {
     }
 
     fn matches_naming_scheme(&self, folder: &BackupLocation, name: &str) -> bool {
-        let prefix = match (folder, self.object.kind) {
+        let prefix = match (folder, self.backup_object.kind) {
             (BackupLocation::Snapshot(prefix), _) => prefix,
             (_, BackupKind::Logical) => "backup.",
             (_, BackupKind::Physical) => "physicalbackup-",

@@ -11,11 +11,11 @@ use crate::model::retention::Retention;
 /// Whether pruning keeps or deletes a backup, and why.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PruneVerdict {
-    /// Kept as the newest intact backup of its cluster.
+    /// The backup is kept because it is the newest intact backup of its cluster.
     Newest,
-    /// Kept because no newer intact backup has tables of this database.
-    LastOfDatabase(String),
-    Retained,
+    /// The backup is kept because no newer intact backup has tables of the named database.
+    NewestWithDatabase(String),
+    WithinRetention,
     /// The backup is damaged, and does not count towards the retention. It is kept only where an
     /// intact backup of the same age would be kept.
     Damaged,
@@ -36,7 +36,8 @@ pub struct BackupWithVerdict {
 pub struct PrunePlan {
     /// The backups, grouped by cluster, newest first.
     pub backups: Vec<BackupWithVerdict>,
-    /// How many files are not backups that this plugin may prune.
+    /// The number of files that pruning ignores, because they are not backups that this plugin may
+    /// delete.
     pub other_file_count: usize,
 }
 
@@ -87,7 +88,7 @@ impl PrunePlan {
         self.backups.iter().filter(|backup| {
             matches!(
                 backup.verdict,
-                PruneVerdict::Newest | PruneVerdict::LastOfDatabase(_)
+                PruneVerdict::Newest | PruneVerdict::NewestWithDatabase(_)
             ) && self
                 .deletions()
                 .any(|deleted| deleted.cluster == backup.cluster)
@@ -127,7 +128,7 @@ fn decide_prune_verdicts(
         };
         let databases = backup.contents.databases.iter();
         let uncovered: Vec<&String> = databases
-            .filter(|it| it.tables > 0 && !covered_databases.contains(&it.name))
+            .filter(|it| it.table_count > 0 && !covered_databases.contains(&it.name))
             .map(|database| &database.name)
             .collect();
         let is_intact = looks_intact(file, backup) && !damaged.contains(&file.name);
@@ -136,8 +137,8 @@ fn decide_prune_verdicts(
             None if !is_retained => PruneVerdict::Delete,
             _ if !is_intact => PruneVerdict::Damaged,
             _ if newer_intact_count == 0 => PruneVerdict::Newest,
-            Some(&database) => PruneVerdict::LastOfDatabase(database.clone()),
-            None => PruneVerdict::Retained,
+            Some(&database) => PruneVerdict::NewestWithDatabase(database.clone()),
+            None => PruneVerdict::WithinRetention,
         };
         if is_intact {
             newer_intact_count += 1;

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::backup::catalog::{Grantee, GranteeRelation, QualifiedName};
+use crate::model::backup::catalog::{Grantee, GranteeProperty, QualifiedName};
 use crate::model::database_name::is_builtin_database;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::dump_plan::format_name_list;
 
-/// The users that the server, its images and packages, or a temporary server create.
+/// The names of the built-in database users. They are created by MariaDB itself, by its images and
+/// packages, or for a temporary server.
 const BUILT_IN_USERS: [&str; 7] = [
     "",
     "PUBLIC",
@@ -63,7 +64,7 @@ pub fn managed_users(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<String> {
 
 /// Selects the accounts of a server that belong in a dump of certain databases.
 pub struct AccountSelection<'a> {
-    pub relations: &'a [(Grantee, GranteeRelation)],
+    pub grantee_relations: &'a [(Grantee, GranteeProperty)],
     pub databases: &'a [String],
     pub managed_users: &'a [String],
 }
@@ -71,7 +72,7 @@ pub struct AccountSelection<'a> {
 impl AccountSelection<'_> {
     #[must_use]
     pub fn select_grantees(&self, scope: AccountScope) -> BTreeSet<Grantee> {
-        let existing = self.grantees_with(|relation| *relation == GranteeRelation::Exists);
+        let existing = self.grantees_with_relation(|relation| *relation == GranteeProperty::Exists);
         let mut chosen = match scope {
             AccountScope::None => BTreeSet::new(),
             AccountScope::All => existing.clone(),
@@ -81,8 +82,11 @@ impl AccountSelection<'_> {
         chosen
     }
 
-    fn grantees_with(&self, is_wanted: impl Fn(&GranteeRelation) -> bool) -> BTreeSet<Grantee> {
-        self.relations
+    fn grantees_with_relation(
+        &self,
+        is_wanted: impl Fn(&GranteeProperty) -> bool,
+    ) -> BTreeSet<Grantee> {
+        self.grantee_relations
             .iter()
             .filter(|(grantee, relation)| is_wanted(relation) && !self.is_built_in(grantee))
             .map(|(grantee, _)| grantee.clone())
@@ -95,17 +99,17 @@ impl AccountSelection<'_> {
             || self.managed_users.contains(&grantee.user)
     }
 
-    fn concerns_databases(&self, relation: &GranteeRelation) -> bool {
+    fn concerns_dumped_databases(&self, relation: &GranteeProperty) -> bool {
         match relation {
-            GranteeRelation::GlobalAccess => true,
-            GranteeRelation::DatabaseAccess(pattern) => self
+            GranteeProperty::GlobalAccess => true,
+            GranteeProperty::DatabaseAccess(pattern) => self
                 .databases
                 .iter()
                 .any(|name| matches_like_pattern(name, pattern)),
-            GranteeRelation::TableAccess(QualifiedName { database, .. })
-            | GranteeRelation::RoutineAccess(QualifiedName { database, .. })
-            | GranteeRelation::DefinerIn(database) => self.databases.contains(database),
-            GranteeRelation::Exists | GranteeRelation::HasRole(_) => false,
+            GranteeProperty::TableAccess(QualifiedName { database, .. })
+            | GranteeProperty::RoutineAccess(QualifiedName { database, .. })
+            | GranteeProperty::DefinerInDatabase(database) => self.databases.contains(database),
+            GranteeProperty::Exists | GranteeProperty::HasRole(_) => false,
         }
     }
 
@@ -115,16 +119,17 @@ impl AccountSelection<'_> {
             host: String::new(),
         };
         let memberships: Vec<(Grantee, Grantee)> = self
-            .relations
+            .grantee_relations
             .iter()
             .filter_map(|(member, relation)| match relation {
-                GranteeRelation::HasRole(name) if !self.is_built_in(member) => {
+                GranteeProperty::HasRole(name) if !self.is_built_in(member) => {
                     Some((member.clone(), role(name)))
                 }
                 _ => None,
             })
             .collect();
-        let mut chosen = self.grantees_with(|relation| self.concerns_databases(relation));
+        let mut chosen =
+            self.grantees_with_relation(|relation| self.concerns_dumped_databases(relation));
 
         // First add the accounts that have access through a role. Then add all their other roles,
         // without which their grants cannot be loaded.
@@ -143,7 +148,7 @@ impl AccountSelection<'_> {
     /// grants that it leaves out. `definitions` is the output of SHOW CREATE USER and SHOW GRANTS
     /// for them. `tables` are the tables and views of the dump.
     #[must_use]
-    pub fn build_statements(
+    pub fn build_sql_and_notes(
         &self,
         grantees: &BTreeSet<Grantee>,
         definitions: &[String],
@@ -194,12 +199,12 @@ impl AccountSelection<'_> {
         grantees: &BTreeSet<Grantee>,
         tables: &BTreeSet<QualifiedName>,
     ) -> BTreeSet<QualifiedName> {
-        self.relations
+        self.grantee_relations
             .iter()
             .filter(|(grantee, _)| grantees.contains(grantee))
             .filter_map(|(_, relation)| match relation {
-                GranteeRelation::TableAccess(table) if !tables.contains(table) => Some(table),
-                GranteeRelation::RoutineAccess(it) if !self.databases.contains(&it.database) => {
+                GranteeProperty::TableAccess(table) if !tables.contains(table) => Some(table),
+                GranteeProperty::RoutineAccess(it) if !self.databases.contains(&it.database) => {
                     Some(it)
                 }
                 _ => None,
@@ -210,8 +215,8 @@ impl AccountSelection<'_> {
     }
 
     fn has_public_grants(&self) -> bool {
-        self.relations.iter().any(|(grantee, relation)| {
-            grantee.user == "PUBLIC" && self.concerns_databases(relation)
+        self.grantee_relations.iter().any(|(grantee, relation)| {
+            grantee.user == "PUBLIC" && self.concerns_dumped_databases(relation)
         })
     }
 }

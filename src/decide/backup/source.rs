@@ -32,7 +32,7 @@ pub fn choose_backup_source(
 
     let replica = choose_server(snapshot, &ServerSelector::Replica, SqlEffect::ReadsOnly)
         .ok()
-        .and_then(|_| most_current_full_replica(snapshot));
+        .and_then(|_| least_lagging_full_replica(snapshot));
     let choice = match replica {
         Some(replica_choice) => replica_choice,
         None => choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)?,
@@ -44,13 +44,13 @@ pub fn choose_backup_source(
         .filter(|_| Topology::from_snapshot(snapshot) == Topology::Galera);
     Ok(last_synced.map_or(choice, |ordinal| ServerChoice {
         ordinal,
-        role: ChosenServerRole::Synced,
+        role: ChosenServerRole::SyncedGaleraMember,
     }))
 }
 
 /// Returns the most up-to-date replica among those that replicate every row. Replicas that filter
 /// or skip rows are excluded, because their GTID position does not show what they lack.
-fn most_current_full_replica(snapshot: &Snapshot) -> Option<ServerChoice> {
+fn least_lagging_full_replica(snapshot: &Snapshot) -> Option<ServerChoice> {
     let lag = |server: &Server| {
         server
             .channels
@@ -62,9 +62,9 @@ fn most_current_full_replica(snapshot: &Snapshot) -> Option<ServerChoice> {
     let servers = snapshot
         .members
         .iter()
-        .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)));
+        .filter_map(|(ordinal, member)| Some((*ordinal, member.server.as_result().ok()?)));
     let full_replicas = servers.filter(|(_, server)| {
-        server.is_full_replica() && server.channels.iter().all(ReplicationChannel::is_running)
+        server.replicates_all_rows() && server.channels.iter().all(ReplicationChannel::is_running)
     });
     let (ordinal, _) = full_replicas.min_by_key(|(ordinal, server)| (lag(server), *ordinal))?;
     Some(ServerChoice {
@@ -91,7 +91,7 @@ pub fn catch_up_target(snapshot: &Snapshot, ordinal: Ordinal) -> CatchUpTarget {
     let server = snapshot
         .members
         .get(&ordinal)
-        .and_then(|member| member.server.known().ok());
+        .and_then(|member| member.server.as_result().ok());
     match Topology::from_snapshot(snapshot) {
         Topology::Galera => CatchUpTarget::GaleraCommits,
         Topology::Replication {
@@ -104,9 +104,9 @@ pub fn catch_up_target(snapshot: &Snapshot, ordinal: Ordinal) -> CatchUpTarget {
             let primary = snapshot
                 .members
                 .get(&primary)
-                .and_then(|member| member.server.known().ok());
+                .and_then(|member| member.server.as_result().ok());
             let position = primary
-                .map(|server| server.gtid.binlog_pos.clone())
+                .map(|server| server.gtid_variables.binlog_pos.clone())
                 .filter(|position| !position.is_empty());
             position.map_or(CatchUpTarget::Nothing, CatchUpTarget::PrimaryPosition)
         }

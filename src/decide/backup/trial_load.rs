@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::backup::catalog::QualifiedName;
 use crate::model::database_name::{is_builtin_database, is_database_name};
-use crate::model::dump::inventory::SYSTEM_TABLES;
+use crate::model::dump::inventory::ROUTINE_AND_ACCOUNT_TABLES;
 use crate::model::dump::meaning::{
     AssignedVariable, Assignment, ObjectKind, ObjectName, StatementMeaning,
 };
@@ -24,7 +24,7 @@ const ANY_SQL_ERROR: &str = "SQLEXCEPTION";
 /// The start of the statement with which mariadb-dump sets the time zone of a scheduled event.
 const EVENT_TIME_ZONE_PREFIX: &[u8] = b"/*!50003 SET time_zone ";
 
-/// A view of the dump, which the temporary server may have rejected.
+/// A view that a dump creates. The temporary server that loaded the dump may have rejected it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DumpedView {
     pub name: QualifiedName,
@@ -41,9 +41,10 @@ pub struct TemporaryServerDumpTranslator {
     current_database: Option<String>,
     existing_databases: BTreeSet<String>,
     dropped_databases: BTreeSet<String>,
-    versioned_tables: BTreeMap<QualifiedName, RowEndColumn>,
-    views: BTreeMap<QualifiedName, String>,
-    /// Whether objects were loaded into the default database.
+    row_end_column_by_table: BTreeMap<QualifiedName, RowEndColumn>,
+    view_definitions: BTreeMap<QualifiedName, String>,
+    /// Whether the dump has created or changed an object without naming a database, so that the
+    /// object went into the default database.
     pub uses_default_database: bool,
 }
 
@@ -61,7 +62,7 @@ impl TemporaryServerDumpTranslator {
     /// reject table definitions that an older server accepted.
     pub fn prologue() -> impl Iterator<Item = OutgoingStatement> + Send {
         let plugins = ["auth_ed25519", "auth_parsec"].map(|plugin| {
-            ignoring_errors(ANY_SQL_ERROR, format!("INSTALL SONAME '{plugin}'").into())
+            wrap_to_ignore_errors(ANY_SQL_ERROR, format!("INSTALL SONAME '{plugin}'").into())
         });
         [OutgoingStatement::from(
             "SET SESSION innodb_strict_mode = OFF".to_owned(),
@@ -79,10 +80,12 @@ impl TemporaryServerDumpTranslator {
 
     /// The views that the dump has created so far.
     pub fn views(&self) -> impl Iterator<Item = DumpedView> {
-        self.views.iter().map(|(name, definition)| DumpedView {
-            name: name.clone(),
-            definition: definition.clone(),
-        })
+        self.view_definitions
+            .iter()
+            .map(|(name, definition)| DumpedView {
+                name: name.clone(),
+                definition: definition.clone(),
+            })
     }
 
     /// Whether the dump drops each of its databases before creating it. Such a dump contains all
@@ -99,7 +102,7 @@ impl TemporaryServerDumpTranslator {
             StatementMeaning::Nothing | StatementMeaning::Administration => Vec::new(),
             StatementMeaning::Set(assignments) => translate_settings(statement, &assignments),
             StatementMeaning::ChangeAccounts { .. } => {
-                vec![ignoring_errors(ANY_SQL_ERROR, statement.into())]
+                vec![wrap_to_ignore_errors(ANY_SQL_ERROR, statement.into())]
             }
             StatementMeaning::Use(name) if is_system_database(&name) => Vec::new(),
             StatementMeaning::Use(name) => self.select_database(&name),
@@ -122,8 +125,9 @@ impl TemporaryServerDumpTranslator {
                 self.dropped_databases.insert(name.clone());
                 self.current_database.take_if(|current| *current == name);
                 self.existing_databases.remove(&name);
-                self.views.retain(|view, _| view.database != name);
-                vec![ignoring_errors("1008", statement.into())]
+                self.view_definitions
+                    .retain(|view, _| view.database != name);
+                vec![wrap_to_ignore_errors("1008", statement.into())]
             }
             StatementMeaning::Create(creation) => self.translate_object(statement, &creation.name),
             StatementMeaning::Drop { names, .. } if !names.is_empty() => {
@@ -162,23 +166,26 @@ impl TemporaryServerDumpTranslator {
         match &statement.meaning {
             StatementMeaning::Create(creation) if creation.kind == ObjectKind::View => {
                 let definition = String::from_utf8_lossy(&statement.text).into_owned();
-                self.views.insert(name, definition);
-                translated.push(ignoring_errors(MISSING_OBJECT_ERRORS, statement.into()));
+                self.view_definitions.insert(name, definition);
+                translated.push(wrap_to_ignore_errors(
+                    MISSING_OBJECT_ERRORS,
+                    statement.into(),
+                ));
                 return translated;
             }
             StatementMeaning::Create(creation) if creation.kind == ObjectKind::Table => {
                 let row_end = RowEndColumn::from_create_table(&statement);
                 if let Some(column) = row_end {
-                    self.versioned_tables.insert(name, column);
+                    self.row_end_column_by_table.insert(name, column);
                 }
             }
             StatementMeaning::Drop {
                 kind: ObjectKind::View,
                 ..
-            } => drop(self.views.remove(&name)),
+            } => drop(self.view_definitions.remove(&name)),
             StatementMeaning::ChangeRows { .. } => {
-                if let Some(row_end) = self.versioned_tables.get(&name) {
-                    row_end.rewrite_current_rows(
+                if let Some(row_end) = self.row_end_column_by_table.get(&name) {
+                    row_end.rewrite_max_row_end_values(
                         &mut statement,
                         object,
                         self.has_extended_timestamps,
@@ -213,8 +220,8 @@ impl TemporaryServerDumpTranslator {
     }
 }
 
-/// Whether `name` is not a user database: either a system database, or a plain folder of the data
-/// directory that an earlier release dumped as a database.
+/// Whether `name` is a system database. A plain folder of the data directory also counts as one,
+/// because an earlier release dumped such folders as databases.
 fn is_system_database(name: &str) -> bool {
     is_builtin_database(name) || !is_database_name(name)
 }
@@ -237,7 +244,7 @@ fn translate_settings(
         .filter(|_| statement.text.starts_with(EVENT_TIME_ZONE_PREFIX))
         .and_then(|assignment| assignment.value_tokens(&statement).next())
         .filter(|zone| zone.bytes.starts_with(b"'"))
-        .map(|zone| define_missing_zone(&String::from_utf8_lossy(zone.bytes)));
+        .map(|zone| define_missing_time_zone(&String::from_utf8_lossy(zone.bytes)));
 
     match event_zone {
         Some(zone_definition) => vec![zone_definition, statement.into()],
@@ -250,7 +257,7 @@ fn translate_settings(
 ///
 /// The zone gets the offset of UTC. That is harmless: no event runs on a temporary server, and an
 /// event's times are stored and printed in the same zone.
-fn define_missing_zone(literal: &str) -> OutgoingStatement {
+fn define_missing_time_zone(literal: &str) -> OutgoingStatement {
     OutgoingStatement::from(format!(
         "IF {literal} NOT IN (SELECT Name FROM mysql.time_zone_name) THEN \
          INSERT INTO mysql.time_zone (Use_leap_seconds) VALUES ('N'); \
@@ -268,20 +275,20 @@ fn translate_account_rows(
 ) -> Option<OutgoingStatement> {
     let is_insert =
         statement.text.starts_with(b"INSERT ") || statement.text.starts_with(b"REPLACE ");
-    let has_accounts =
-        statement.database_of(table) == "mysql" && SYSTEM_TABLES.contains(&table.name.as_str());
+    let has_accounts = statement.database_of(table) == "mysql"
+        && ROUTINE_AND_ACCOUNT_TABLES.contains(&table.name.as_str());
     (is_insert && has_accounts).then(|| {
         let head = format!("INSERT IGNORE INTO mysql.{}", table.name);
         let insert = OutgoingStatement {
             text: [head.as_bytes(), &statement.text[table.span.end..]].concat(),
             location: Some(statement.location.clone()),
         };
-        ignoring_errors(ANY_SQL_ERROR, insert)
+        wrap_to_ignore_errors(ANY_SQL_ERROR, insert)
     })
 }
 
 /// Wraps `statement` so that it ignores the given errors.
-fn ignoring_errors(errors: &str, statement: OutgoingStatement) -> OutgoingStatement {
+fn wrap_to_ignore_errors(errors: &str, statement: OutgoingStatement) -> OutgoingStatement {
     let head = format!("BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR {errors} BEGIN END; ");
     OutgoingStatement {
         text: [head.as_bytes(), &statement.text, b"\n; END"].concat(),

@@ -26,57 +26,59 @@ pub struct ElectionCandidate {
     /// The `safe_to_bootstrap` flag as Galera reads it: true if `grastate.dat` is missing, false if
     /// only the line is missing. The election uses it only as a hint.
     pub safe_to_bootstrap: bool,
-    /// Position recovery in a helper pod was tried.
-    pub was_recovery_tried: bool,
-    /// Whether the files were read, and no server runs on them.
+    /// Whether a helper pod has tried to recover the member's Galera position with
+    /// `--wsrep-recover`.
+    pub was_position_recovery_tried: bool,
+    /// Whether the member's data directory was read while no server was running on it.
     pub was_read_while_stopped: bool,
     /// The data that would be lost by bootstrapping from this member. Empty if nothing would be
     /// lost, or if the member cannot be elected.
-    pub losses: Vec<CandidateLoss>,
+    pub data_lost_if_elected: Vec<BootstrapDataLoss>,
 }
 
 /// What is known about the Galera position of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReportedPosition {
-    Known(SourcedPosition),
-    /// Position recovery shows that this directory never had a position.
-    None,
-    /// The position is unknown, for this reason.
+    Known(GaleraPositionWithOrigin),
+    /// The data directory never had a Galera position, as `--wsrep-recover` has shown.
+    NeverHadPosition,
+    /// The Galera position of the data directory is unknown. The text says why.
     Unknown(String),
 }
 
 /// A Galera position (state UUID and seqno), and where it was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SourcedPosition {
+pub struct GaleraPositionWithOrigin {
     pub uuid: Uuid,
     pub seqno: u64,
-    pub source: PositionSource,
+    pub origin: GaleraPositionOrigin,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PositionSource {
+pub enum GaleraPositionOrigin {
     /// The position was reported by the running server.
-    Sql,
-    /// `grastate.dat` after a graceful shutdown.
+    RunningServer,
+    /// The position was read from `grastate.dat` after a graceful shutdown.
     Grastate,
-    /// `--wsrep-recover` in a helper pod.
-    Recovery,
-    /// The position was read from the server log of the last start, which recovered it.
-    StartLog,
+    /// The position was found by running `--wsrep-recover` in a helper pod.
+    WsrepRecover,
+    /// The position was read from the log of the last server start, which recovered it.
+    StartupLog,
 }
 
 /// Whether a data directory may be bootstrapped from.
 #[derive(Clone, Debug, PartialEq)]
 pub enum BootstrapEligibility {
-    /// The directory is complete: nothing in its files rules it out.
-    Complete,
+    /// The cluster may be bootstrapped from this data directory: nothing in its files rules that
+    /// out.
+    Eligible,
     /// The directory is never chosen, whatever its position is (safety A3).
     Disqualified(Vec<Disqualification>),
     /// The files of the directory could not be read.
-    Unread(Why),
+    FilesUnreadable(Why),
 }
 
-/// Why a data directory is never chosen.
+/// Why a data directory must not be used to bootstrap the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Disqualification {
     /// A state transfer into the directory was interrupted, and left these marker files.
@@ -97,38 +99,41 @@ pub enum Disqualification {
 
 /// Data that is lost if the cluster is bootstrapped from a particular member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CandidateLoss {
-    /// The write sets `first_seqno..=last_seqno`, which only `members` have. Fewer transactions may
-    /// be lost than that, because membership changes also use seqnos.
+pub enum BootstrapDataLoss {
+    /// The write sets `first_seqno..=last_seqno` are lost, because only `members` have them. Some
+    /// of these seqnos may be membership changes rather than transactions.
     WriteSets {
         members: BTreeSet<Ordinal>,
         first_seqno: u64,
         last_seqno: u64,
     },
-    /// All data that these members have under another state UUID.
+    /// All data that `members` have under the state UUID `uuid` is lost, because the bootstrap node
+    /// has another state UUID.
     OtherStateUuid {
         uuid: Uuid,
         members: BTreeSet<Ordinal>,
     },
-    /// An unknown amount of data that only `members` may have, because their positions are unknown.
+    /// An unknown amount of data may be lost, because the Galera positions of `members` are
+    /// unknown.
     Unknown { members: BTreeSet<Ordinal> },
 }
 
 impl ElectionCandidate {
     /// The Galera position of this member if it is known, even if the member cannot be elected.
     #[must_use]
-    pub const fn known_position(&self) -> Option<SourcedPosition> {
+    pub const fn known_position(&self) -> Option<GaleraPositionWithOrigin> {
         match self.position {
             ReportedPosition::Known(position) => Some(position),
-            ReportedPosition::None | ReportedPosition::Unknown(_) => None,
+            ReportedPosition::NeverHadPosition | ReportedPosition::Unknown(_) => None,
         }
     }
 
-    /// The position, if this candidate may be chosen.
+    /// Returns the candidate's Galera position, or `None` if it is unknown or the candidate is not
+    /// eligible as the bootstrap node.
     #[must_use]
-    pub fn electable_position(&self) -> Option<SourcedPosition> {
+    pub fn electable_position(&self) -> Option<GaleraPositionWithOrigin> {
         self.known_position()
-            .filter(|_| self.eligibility == BootstrapEligibility::Complete)
+            .filter(|_| self.eligibility == BootstrapEligibility::Eligible)
     }
 
     /// Whether the data directory may contain committed rows that other members lack. This is false
@@ -153,19 +158,21 @@ impl ElectionCandidate {
     pub fn may_have_unknown_data(&self) -> bool {
         self.may_have_unique_data()
             && match (&self.eligibility, &self.position) {
-                (BootstrapEligibility::Unread(_), _) | (_, ReportedPosition::Unknown(_)) => true,
+                (BootstrapEligibility::FilesUnreadable(_), _)
+                | (_, ReportedPosition::Unknown(_)) => true,
                 // `grastate.dat` has a state UUID, but the database has none.
-                (_, ReportedPosition::None) => !self.state_uuids.is_empty(),
+                (_, ReportedPosition::NeverHadPosition) => !self.state_uuids.is_empty(),
                 (_, ReportedPosition::Known(_)) => false,
             }
     }
 }
 
-/// What is known of one data directory and its server.
+/// What the bootstrap election knows about one member: the state of its server and of its data
+/// directory.
 pub(super) struct ElectionMemberState<'a> {
     /// The result of querying the server, or `None` if the election uses only files.
     pub server: Option<&'a Fact<Server>>,
-    pub files: Result<&'a DataDirState, &'a Why>,
+    pub datadir_state: Result<&'a DataDirState, &'a Why>,
     pub availability: ServerAvailability<'a>,
 }
 
@@ -176,32 +183,34 @@ pub(super) fn build_candidate(
     participant: &ElectionMemberState<'_>,
     recovered: Option<&RecoveredPosition>,
 ) -> ElectionCandidate {
-    let server = participant.server.and_then(|server| server.known().ok());
+    let server = participant
+        .server
+        .and_then(|server| server.as_result().ok());
     let galera = server.and_then(|server| server.galera.as_ref());
     let datadir_problem = participant
-        .files
+        .datadir_state
         .ok()
-        .and_then(|disk| check_datadir_on_volume(layout, disk));
+        .and_then(|disk| datadir_outside_volume_error(layout, disk));
     let disk = match &datadir_problem {
         Some(why) => Err(why),
-        None => participant.files,
+        None => participant.datadir_state,
     };
 
     let reasons = disk.map(disqualifications).unwrap_or_default();
     let runs_without_galera = server.is_some() && galera.is_none();
     let eligibility = match disk {
-        Err(why) => BootstrapEligibility::Unread(why.clone()),
+        Err(why) => BootstrapEligibility::FilesUnreadable(why.clone()),
         Ok(_) if runs_without_galera => BootstrapEligibility::Disqualified(
             [reasons, vec![Disqualification::WithoutGalera]].concat(),
         ),
         Ok(_) if !reasons.is_empty() => BootstrapEligibility::Disqualified(reasons),
-        Ok(_) => BootstrapEligibility::Complete,
+        Ok(_) => BootstrapEligibility::Eligible,
     };
 
     let position = if runs_without_galera {
         ReportedPosition::Unknown("its server runs with Galera switched off".to_owned())
     } else {
-        best_position(disk.ok(), galera, participant.availability, recovered)
+        most_reliable_position(disk.ok(), galera, participant.availability, recovered)
     };
 
     let file_uuid = disk
@@ -209,7 +218,7 @@ pub(super) fn build_candidate(
         .and_then(|disk| disk.grastate.parsed())
         .map(|state| state.uuid);
     let recovered_uuid = recovered
-        .and_then(|recovered| recovered.position.known().ok())
+        .and_then(|recovered| recovered.position.as_result().ok())
         .map(|found| found.uuid);
     let server_uuid = galera.map(|galera| galera.status.local_state_uuid);
     let state_uuids = [file_uuid, recovered_uuid, server_uuid]
@@ -218,11 +227,11 @@ pub(super) fn build_candidate(
         .filter(|uuid| !uuid.is_nil())
         .collect();
 
-    let was_recovery_tried =
-        recovered.is_some_and(|recovered| recovered.recovered_by == RecoveredBy::Helper);
+    let was_position_recovery_tried =
+        recovered.is_some_and(|recovered| recovered.recovered_by == RecoveredBy::HelperPod);
     let safe_to_bootstrap = disk.is_ok_and(is_safe_to_bootstrap);
     let was_read_while_stopped = participant
-        .files
+        .datadir_state
         .is_ok_and(|disk| disk.process == ServerProcess::NotRunning);
 
     ElectionCandidate {
@@ -231,8 +240,8 @@ pub(super) fn build_candidate(
         state_uuids,
         eligibility,
         safe_to_bootstrap,
-        was_recovery_tried,
-        losses: Vec::new(),
+        was_position_recovery_tried,
+        data_lost_if_elected: Vec::new(),
     }
 }
 
@@ -241,7 +250,7 @@ pub(super) fn build_candidate(
 ///
 /// The path of a stopped server comes from its configuration files, and may be wrong. It would then
 /// point to an empty directory of the image, and the election would ignore the member's real data.
-fn check_datadir_on_volume(layout: &PodLayout, disk: &DataDirState) -> Option<Why> {
+fn datadir_outside_volume_error(layout: &PodLayout, disk: &DataDirState) -> Option<Why> {
     let is_on_mount = layout
         .mounts
         .iter()
@@ -258,7 +267,7 @@ fn check_datadir_on_volume(layout: &PodLayout, disk: &DataDirState) -> Option<Wh
 /// Returns the member's Galera position from the best available source. In order of preference: the
 /// running server, a position recovery by this command, `grastate.dat` after a graceful shutdown,
 /// and the log of the last start.
-fn best_position(
+fn most_reliable_position(
     disk: Option<&DataDirState>,
     galera: Option<&GaleraState>,
     availability: ServerAvailability<'_>,
@@ -270,10 +279,10 @@ fn best_position(
     if let Some((uuid, seqno)) =
         status.and_then(|status| Some((status.local_state_uuid, status.last_committed?)))
     {
-        return ReportedPosition::Known(SourcedPosition {
+        return ReportedPosition::Known(GaleraPositionWithOrigin {
             uuid,
             seqno,
-            source: PositionSource::Sql,
+            origin: GaleraPositionOrigin::RunningServer,
         });
     }
     if galera.is_some() {
@@ -281,23 +290,25 @@ fn best_position(
     }
 
     let helper_recovery =
-        recovered.filter(|recovered| recovered.recovered_by == RecoveredBy::Helper);
+        recovered.filter(|recovered| recovered.recovered_by == RecoveredBy::HelperPod);
     if let Some(recovered) = helper_recovery {
-        return position_from_recovery(recovered, PositionSource::Recovery);
+        return position_from_recovery(recovered, GaleraPositionOrigin::WsrepRecover);
     }
 
     let Some(disk) = disk else {
         return ReportedPosition::Unknown("its files could not be read".to_owned());
     };
     if let Some((uuid, seqno)) = graceful_shutdown_position(disk) {
-        return ReportedPosition::Known(SourcedPosition {
+        return ReportedPosition::Known(GaleraPositionWithOrigin {
             uuid,
             seqno,
-            source: PositionSource::Grastate,
+            origin: GaleraPositionOrigin::Grastate,
         });
     }
 
-    match recovered.map(|recovered| position_from_recovery(recovered, PositionSource::StartLog)) {
+    match recovered
+        .map(|recovered| position_from_recovery(recovered, GaleraPositionOrigin::StartupLog))
+    {
         Some(logged_position @ ReportedPosition::Known(_)) => logged_position,
         _ => ReportedPosition::Unknown(explain_unknown_position(disk, availability)),
     }
@@ -305,17 +316,17 @@ fn best_position(
 
 fn position_from_recovery(
     recovered: &RecoveredPosition,
-    source: PositionSource,
+    origin: GaleraPositionOrigin,
 ) -> ReportedPosition {
     match &recovered.position {
         Fact::Unknown(why) => ReportedPosition::Unknown(why.to_string()),
         Fact::Known(found) => match (found.uuid_and_seqno(), found.seqno) {
-            (Some((uuid, seqno)), _) => ReportedPosition::Known(SourcedPosition {
+            (Some((uuid, seqno)), _) => ReportedPosition::Known(GaleraPositionWithOrigin {
                 uuid,
                 seqno,
-                source,
+                origin,
             }),
-            (None, None) => ReportedPosition::None,
+            (None, None) => ReportedPosition::NeverHadPosition,
             (None, Some(_)) => ReportedPosition::Unknown(
                 "its data has a zero UUID, so its position cannot be compared".to_owned(),
             ),
@@ -361,7 +372,7 @@ fn disqualifications(disk: &DataDirState) -> Vec<Disqualification> {
     let mut reasons = Vec::new();
     // Older journals contain marks that a donor leaves, too.
     let marks: Vec<String> = disk
-        .transfer_markers
+        .sst_marker_files
         .iter()
         .filter(|mark| *mark != "wsrep_sst.pid")
         .cloned()
@@ -370,12 +381,12 @@ fn disqualifications(disk: &DataDirState) -> Vec<Disqualification> {
         reasons.push(Disqualification::InterruptedTransfer(marks));
     }
 
-    if !disk.is_initialised {
+    if !disk.has_mysql_schema {
         reasons.push(Disqualification::NoDatabase);
     }
     match &disk.grastate {
         StateFile::Empty => reasons.push(Disqualification::EmptyGrastate),
-        StateFile::Absent if disk.is_initialised => reasons.push(Disqualification::NoGrastate),
+        StateFile::Absent if disk.has_mysql_schema => reasons.push(Disqualification::NoGrastate),
         StateFile::Malformed { problem, .. } => {
             reasons.push(Disqualification::DamagedGrastate(problem.clone()));
         }
@@ -398,10 +409,10 @@ fn is_safe_to_bootstrap(disk: &DataDirState) -> bool {
 pub(super) fn losses_if_chosen(
     chosen: Ordinal,
     candidates: &BTreeMap<Ordinal, ElectionCandidate>,
-) -> Vec<CandidateLoss> {
+) -> Vec<BootstrapDataLoss> {
     let Some(own) = candidates
         .get(&chosen)
-        .filter(|own| own.eligibility == BootstrapEligibility::Complete)
+        .filter(|own| own.eligibility == BootstrapEligibility::Eligible)
     else {
         return Vec::new();
     };
@@ -421,7 +432,7 @@ pub(super) fn losses_if_chosen(
     losses.extend(
         erased
             .into_iter()
-            .map(|(uuid, members)| CandidateLoss::OtherStateUuid { uuid, members }),
+            .map(|(uuid, members)| BootstrapDataLoss::OtherStateUuid { uuid, members }),
     );
 
     if let Some(own_position) = own.known_position() {
@@ -433,7 +444,7 @@ pub(super) fn losses_if_chosen(
             .map(|(ordinal, other)| (ordinal, other.seqno))
             .collect();
         if let Some(last_seqno) = ahead.values().copied().max() {
-            losses.push(CandidateLoss::WriteSets {
+            losses.push(BootstrapDataLoss::WriteSets {
                 members: ahead.into_keys().collect(),
                 first_seqno: own_position.seqno + 1,
                 last_seqno,
@@ -448,7 +459,7 @@ pub(super) fn losses_if_chosen(
     });
     let members: BTreeSet<Ordinal> = unknown.map(|(ordinal, _)| *ordinal).collect();
     if !members.is_empty() {
-        losses.push(CandidateLoss::Unknown { members });
+        losses.push(BootstrapDataLoss::Unknown { members });
     }
 
     losses

@@ -29,7 +29,8 @@ pub fn election_exit_code(outcome: &ElectionOutcome) -> Exit {
     };
     let lacks_permission = |reason: &NoElectionReason| match reason {
         NoElectionReason::VolumesUnknown(why) => matches!(why, Why::Forbidden(_)),
-        NoElectionReason::MayBePrimary(whys) | NoElectionReason::FilesUnread(whys) => {
+        NoElectionReason::UnresponsiveMembersMayBePrimary(whys)
+        | NoElectionReason::DataDirsUnreadable(whys) => {
             whys.values().any(|why| matches!(why, Why::Forbidden(_)))
         }
         _ => false,

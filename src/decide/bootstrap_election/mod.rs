@@ -27,8 +27,8 @@ use candidate::{ElectionMemberState, ElectionMemberStates};
 use outside::ExternalMemberConflict;
 
 pub use candidate::{
-    BootstrapEligibility, CandidateLoss, Disqualification, ElectionCandidate, PositionSource,
-    ReportedPosition, SourcedPosition,
+    BootstrapDataLoss, BootstrapEligibility, Disqualification, ElectionCandidate,
+    GaleraPositionOrigin, GaleraPositionWithOrigin, ReportedPosition,
 };
 pub use exit::election_exit_code;
 pub use operator::OperatorBootstrapChoice;
@@ -48,11 +48,11 @@ pub enum ElectionOutcome {
     /// These members form a primary component. The others join them, and a bootstrap would create a
     /// second cluster (safety A1).
     NotNeeded { primary_members: BTreeSet<Ordinal> },
-    /// Bootstrapping from `ordinal` loses nothing that is known. The members in `tied` are at the
-    /// same position.
+    /// The member `ordinal` is elected, because bootstrapping from it loses no known data. The
+    /// `tied_members` are at the same position.
     Elected {
         ordinal: Ordinal,
-        tied: BTreeSet<Ordinal>,
+        tied_members: BTreeSet<Ordinal>,
     },
     /// No member may be elected, for these reasons.
     Refused(Vec<NoElectionReason>),
@@ -61,27 +61,28 @@ pub enum ElectionOutcome {
 /// Why no member may be elected as the bootstrap node.
 #[derive(Clone, Debug, PartialEq)]
 pub enum NoElectionReason {
-    /// It is not known which volumes exist.
+    /// The PVCs of the cluster could not be listed, so a member with later data might be
+    /// overlooked.
     VolumesUnknown(Why),
     /// The servers of these members run, or may run, but do not respond. They may form a primary
     /// component.
-    MayBePrimary(BTreeMap<Ordinal, Why>),
+    UnresponsiveMembersMayBePrimary(BTreeMap<Ordinal, Why>),
     /// The data directories of these members could not be read.
-    FilesUnread(BTreeMap<Ordinal, Why>),
+    DataDirsUnreadable(BTreeMap<Ordinal, Why>),
     /// The members have different state UUIDs, so their seqnos cannot be compared. A bootstrap
     /// would erase the data under all other UUIDs.
     SeveralStateUuids(BTreeMap<Uuid, BTreeSet<Ordinal>>),
     /// The files of these members do not contain their positions.
     PositionUnknown(BTreeSet<Ordinal>),
-    /// The members in `ordinals` are not electable, yet they are ahead of `best`, the most advanced
-    /// electable member. Electing `best` would lose the write sets `first_seqno..=last_seqno`.
+    /// The members in `ordinals` are not electable, but are ahead of the most advanced electable
+    /// member. Electing that member would lose the write sets `first_seqno..=last_seqno`.
     UnelectableMembersAhead {
         ordinals: BTreeSet<Ordinal>,
-        best: Ordinal,
+        best_electable_member: Ordinal,
         first_seqno: u64,
         last_seqno: u64,
     },
-    /// No data directory is complete.
+    /// No member has a complete data directory from which the cluster could be bootstrapped.
     NoCompleteDirectory,
     /// Members outside of the StatefulSet may be Primary, or have later data.
     MembersOutsideStatefulSet(Vec<ExternalMemberConflict>),
@@ -99,7 +100,7 @@ pub fn elect_bootstrap_node(
             *ordinal,
             ElectionMemberState {
                 server: Some(&member.server),
-                files: member.files.known(),
+                datadir_state: member.data_dir.as_result(),
                 availability: server_availability(snapshot, *ordinal),
             },
         )
@@ -147,12 +148,12 @@ pub fn elect_from_files(
         .iter()
         .map(|(ordinal, disk)| (*ordinal, Ok(disk)))
         .chain(unread.iter().map(|(ordinal, why)| (*ordinal, Err(why))));
-    let participants = directories.map(|(ordinal, files)| {
+    let participants = directories.map(|(ordinal, datadir_state)| {
         (
             ordinal,
             ElectionMemberState {
                 server: None,
-                files,
+                datadir_state,
                 availability: ServerAvailability::Down,
             },
         )
@@ -165,7 +166,7 @@ fn elect_among(
     participants: &ElectionMemberStates<'_>,
     recovered: &BTreeMap<Ordinal, RecoveredPosition>,
 ) -> Election {
-    let layout = &snapshot.objects.stateful_set.layout;
+    let layout = &snapshot.objects.stateful_set.pod_layout;
     let mut candidates: BTreeMap<Ordinal, ElectionCandidate> = participants
         .iter()
         .map(|(ordinal, participant)| {
@@ -179,17 +180,17 @@ fn elect_among(
     if were_killed_during_ddl(snapshot, participants, &candidates) {
         candidates
             .values_mut()
-            .for_each(|candidate| candidate.eligibility = BootstrapEligibility::Complete);
+            .for_each(|candidate| candidate.eligibility = BootstrapEligibility::Eligible);
     }
 
-    let losses: BTreeMap<Ordinal, Vec<CandidateLoss>> = candidates
+    let losses: BTreeMap<Ordinal, Vec<BootstrapDataLoss>> = candidates
         .keys()
         .map(|ordinal| (*ordinal, candidate::losses_if_chosen(*ordinal, &candidates)))
         .collect();
     for (ordinal, losses) in losses {
         candidates
             .entry(ordinal)
-            .and_modify(|candidate| candidate.losses = losses);
+            .and_modify(|candidate| candidate.data_lost_if_elected = losses);
     }
 
     let outcome = decide_outcome(snapshot, participants, &candidates);
@@ -204,8 +205,8 @@ fn elect_among(
 /// Whether all members were killed while they executed a DDL statement.
 ///
 /// Galera keeps a zero UUID in `grastate.dat` during DDL (seen on 11.8). A zero UUID can also mark
-/// data that a state transfer left incomplete, but a transfer needs an intact donor. So if every
-/// member has a zero UUID, the cause is DDL.
+/// data that must not be trusted, but such data comes by a state transfer from another member. So
+/// if every member has a zero UUID and still has its `gvwstate.dat`, the cause is DDL.
 fn were_killed_during_ddl(
     snapshot: &Snapshot,
     participants: &ElectionMemberStates<'_>,
@@ -219,7 +220,7 @@ fn were_killed_during_ddl(
     // leaves it.
     let was_killed = |participant: &ElectionMemberState<'_>| {
         participant
-            .files
+            .datadir_state
             .is_ok_and(|disk| disk.gvwstate != StateFile::Absent)
     };
     let has_all_members = snapshot
@@ -271,7 +272,7 @@ fn decide_outcome(
     }
     ElectionOutcome::Elected {
         ordinal,
-        tied: most_advanced
+        tied_members: most_advanced
             .into_iter()
             .filter(|tied| *tied != ordinal)
             .collect(),
@@ -286,7 +287,7 @@ fn election_obstacles(
     candidates: &BTreeMap<Ordinal, ElectionCandidate>,
 ) -> Vec<NoElectionReason> {
     let mut reasons = Vec::new();
-    if let Err(why) = snapshot.objects.claims.known() {
+    if let Err(why) = snapshot.objects.claims.as_result() {
         reasons.push(NoElectionReason::VolumesUnknown(why.clone()));
     }
 
@@ -299,17 +300,19 @@ fn election_obstacles(
             )
         })
         .filter_map(|(ordinal, participant)| {
-            Some((*ordinal, participant.server?.known().err()?.clone()))
+            Some((*ordinal, participant.server?.as_result().err()?.clone()))
         })
         .collect();
     if !unresponsive.is_empty() {
-        reasons.push(NoElectionReason::MayBePrimary(unresponsive));
+        reasons.push(NoElectionReason::UnresponsiveMembersMayBePrimary(
+            unresponsive,
+        ));
     }
 
-    let unread = unread_candidates(candidates);
-    let all_read = unread.is_empty() && snapshot.objects.claims.known().is_ok();
+    let unread = unreadable_candidates(candidates);
+    let all_read = unread.is_empty() && snapshot.objects.claims.as_result().is_ok();
     if !unread.is_empty() {
-        reasons.push(NoElectionReason::FilesUnread(unread));
+        reasons.push(NoElectionReason::DataDirsUnreadable(unread));
     }
 
     let mut histories: BTreeMap<Uuid, BTreeSet<Ordinal>> = BTreeMap::new();
@@ -325,7 +328,7 @@ fn election_obstacles(
     if all_read
         && candidates
             .values()
-            .all(|candidate| candidate.eligibility != BootstrapEligibility::Complete)
+            .all(|candidate| candidate.eligibility != BootstrapEligibility::Eligible)
     {
         reasons.push(NoElectionReason::NoCompleteDirectory);
         return reasons;
@@ -335,7 +338,10 @@ fn election_obstacles(
         .iter()
         .filter(|(_, candidate)| {
             candidate.may_have_unknown_data()
-                && !matches!(candidate.eligibility, BootstrapEligibility::Unread(_))
+                && !matches!(
+                    candidate.eligibility,
+                    BootstrapEligibility::FilesUnreadable(_)
+                )
         })
         .map(|(ordinal, _)| *ordinal)
         .collect();
@@ -346,9 +352,11 @@ fn election_obstacles(
     reasons
 }
 
-fn unread_candidates(candidates: &BTreeMap<Ordinal, ElectionCandidate>) -> BTreeMap<Ordinal, Why> {
+fn unreadable_candidates(
+    candidates: &BTreeMap<Ordinal, ElectionCandidate>,
+) -> BTreeMap<Ordinal, Why> {
     let why = |candidate: &ElectionCandidate| match &candidate.eligibility {
-        BootstrapEligibility::Unread(why) => Some(why.clone()),
+        BootstrapEligibility::FilesUnreadable(why) => Some(why.clone()),
         _ => None,
     };
     candidates
@@ -359,7 +367,7 @@ fn unread_candidates(candidates: &BTreeMap<Ordinal, ElectionCandidate>) -> BTree
 
 fn find_unelectable_members_ahead(
     candidates: &BTreeMap<Ordinal, ElectionCandidate>,
-    best: Ordinal,
+    best_electable_member: Ordinal,
     seqno: u64,
 ) -> Option<NoElectionReason> {
     let ahead: BTreeMap<Ordinal, u64> = candidates
@@ -372,7 +380,7 @@ fn find_unelectable_members_ahead(
     let last_seqno = ahead.values().copied().max()?;
     Some(NoElectionReason::UnelectableMembersAhead {
         ordinals: ahead.into_keys().collect(),
-        best,
+        best_electable_member,
         first_seqno: seqno + 1,
         last_seqno,
     })
@@ -383,7 +391,7 @@ fn find_unelectable_members_ahead(
 fn tie_break_key(ordinal: Ordinal, candidate: &ElectionCandidate) -> (bool, bool, Ordinal) {
     let is_graceful = candidate
         .known_position()
-        .is_some_and(|position| position.source == PositionSource::Grastate);
+        .is_some_and(|position| position.origin == GaleraPositionOrigin::Grastate);
     (!is_graceful, !candidate.safe_to_bootstrap, ordinal)
 }
 
@@ -391,7 +399,7 @@ impl Election {
     /// Members whose files could not be read, and why.
     #[must_use]
     pub fn unread_members(&self) -> BTreeMap<Ordinal, Why> {
-        unread_candidates(&self.candidates)
+        unreadable_candidates(&self.candidates)
     }
 
     /// Whether the state files of every member were read, or are known not to exist. Position
@@ -404,7 +412,7 @@ impl Election {
     /// The members on which `--wsrep-recover` still has to run to find their position. Running
     /// servers, incomplete SSTs and empty directories are excluded (safety A4).
     #[must_use]
-    pub fn members_needing_recovery(&self) -> BTreeSet<Ordinal> {
+    pub fn members_needing_position_recovery(&self) -> BTreeSet<Ordinal> {
         let ElectionOutcome::Refused(reasons) = &self.outcome else {
             return BTreeSet::new();
         };
@@ -415,7 +423,7 @@ impl Election {
         });
         let can_try = |ordinal: &&Ordinal| {
             self.candidates[*ordinal].was_read_while_stopped
-                && !self.candidates[*ordinal].was_recovery_tried
+                && !self.candidates[*ordinal].was_position_recovery_tried
         };
         unknown_positions
             .into_iter()

@@ -33,7 +33,7 @@ pub(super) fn predict_operator_choice(
     let forced = snapshot
         .objects
         .manager
-        .operator_view()
+        .mariadb_object()
         .and_then(|view| view.spec.force_bootstrap_pod.as_deref());
     if let Some(ordinal) = forced.and_then(|pod| Ordinal::from_pod_name(&snapshot.target.name, pod))
     {
@@ -43,7 +43,7 @@ pub(super) fn predict_operator_choice(
     let states: BTreeMap<Ordinal, &Grastate> = participants
         .iter()
         .filter_map(|(ordinal, participant)| {
-            Some((*ordinal, participant.files.ok()?.grastate.parsed()?))
+            Some((*ordinal, participant.datadir_state.ok()?.grastate.parsed()?))
         })
         .collect();
     if let Some((ordinal, _)) = states
@@ -56,8 +56,8 @@ pub(super) fn predict_operator_choice(
     let recovered_position = |ordinal: &Ordinal| {
         let recovered = recovered
             .get(ordinal)
-            .filter(|recovered| recovered.recovered_by == RecoveredBy::Helper)?;
-        recovered.position.known().ok()
+            .filter(|recovered| recovered.recovered_by == RecoveredBy::HelperPod)?;
+        recovered.position.as_result().ok()
     };
     let seqno_of = |ordinal: &Ordinal| {
         states

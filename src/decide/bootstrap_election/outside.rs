@@ -10,12 +10,12 @@ use crate::model::galera::GaleraComponents;
 use crate::model::gvwstate::is_same_server;
 use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
-use crate::model::outside::{ExternalMemberVolume, OtherStatefulSet, OutsideRecord};
+use crate::model::outside::{ExternalMemberVolume, ExternalMembersRecord, OtherStatefulSet};
 use crate::model::snapshot::Snapshot;
 
 use super::{
     BootstrapEligibility, Disqualification, Election, ElectionCandidate, ElectionOutcome,
-    PositionSource, ReportedPosition,
+    GaleraPositionOrigin, ReportedPosition,
 };
 
 /// The placeholder name for a member whose existence is known only from the state files of the
@@ -40,11 +40,11 @@ pub enum LastPrimaryComponent {
     /// The files of every member of the last primary component were read. No later primary
     /// component can have formed, because it would have needed one of these members.
     AllMembersRead,
-    /// The `gvwstate.dat` of `ordinal` lists more members than were found in the StatefulSet.
-    /// `surplus` is the difference.
+    /// The `gvwstate.dat` of the member `ordinal` lists more members than were found in the
+    /// StatefulSet.
     HasUnknownMembers {
         ordinal: Ordinal,
-        surplus: usize,
+        unknown_member_count: usize,
     },
     /// All members of the StatefulSet shut down gracefully. When the last one, `ordinal`, stopped,
     /// some other member was still in the cluster.
@@ -60,14 +60,15 @@ pub struct ExternalMemberConflict {
     pub member: String,
     /// The index of the member's StatefulSet in the snapshot's list of other StatefulSets
     /// (`other_stateful_sets`), if its StatefulSet is known.
-    pub set_index: Option<usize>,
+    pub stateful_set_index: Option<usize>,
     pub kind: ExternalMemberConflictKind,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExternalMemberConflictKind {
     /// The member is in a primary component. `can_join` is true if that component has all data of
-    /// this StatefulSet.
+    /// this StatefulSet, and the bootstrap node was not the only member of its last primary
+    /// component.
     Primary { can_join: bool },
     /// The member's server may be running, but cannot be queried.
     MayBePrimary,
@@ -76,8 +77,8 @@ pub enum ExternalMemberConflictKind {
     /// The member is stopped, and its data has diverged from the bootstrap node. Either its state
     /// UUID differs, or one of the two was in a primary component without the other.
     Diverged { state_uuid: Uuid, seqno: u64 },
-    /// The member's position is unknown. The text says either why the position could not be read,
-    /// or what shows that this member exists.
+    /// The member's Galera position is unknown. The text gives the reason, or the evidence that
+    /// this member exists.
     PositionUnknown(String),
 }
 
@@ -85,8 +86,8 @@ pub enum ExternalMemberConflictKind {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExternalMemberAssessment {
     pub conflicts: Vec<ExternalMemberConflict>,
-    /// The seqno of each member, by name, whose data the bootstrap node also has.
-    pub members_behind: BTreeMap<String, u64>,
+    /// The members whose data the bootstrap node also has. Maps each member's name to its seqno.
+    pub seqnos_of_members_behind: BTreeMap<String, u64>,
     /// Members that had left before the last primary component. Their unknown positions do not
     /// prevent a bootstrap.
     pub former_members: Vec<String>,
@@ -145,7 +146,8 @@ fn infer_last_component(
     };
     let has_only_read_members = |disk: &DataDirState| {
         let view = disk.gvwstate.parsed();
-        disk.was_sole_member() || view.is_some_and(|view| view.members.keys().all(is_read))
+        disk.was_sole_member()
+            || view.is_some_and(|view| view.segments_by_member.keys().all(is_read))
     };
     if most_advanced
         .iter()
@@ -155,11 +157,14 @@ fn infer_last_component(
     }
 
     for (ordinal, disk) in &most_advanced {
-        let listed = disk.gvwstate.parsed().map_or(0, |view| view.members.len());
+        let listed = disk
+            .gvwstate
+            .parsed()
+            .map_or(0, |view| view.segments_by_member.len());
         if listed > election.candidates.len() {
             return LastPrimaryComponent::HasUnknownMembers {
                 ordinal: *ordinal,
-                surplus: listed - election.candidates.len(),
+                unknown_member_count: listed - election.candidates.len(),
             };
         }
     }
@@ -167,7 +172,7 @@ fn infer_last_component(
     // Members that are terminated at the same moment have equal seqnos, and none of them is marked.
     let has_left_gracefully = |candidate: &ElectionCandidate| {
         let position = candidate.electable_position();
-        position.is_some_and(|position| position.source == PositionSource::Grastate)
+        position.is_some_and(|position| position.origin == GaleraPositionOrigin::Grastate)
     };
     match most_advanced[..] {
         [(ordinal, _)]
@@ -192,12 +197,12 @@ pub fn compare_external_members_with_elected_node(
 
     let members = snapshot.members.iter();
     let files = members
-        .filter_map(|(ordinal, member)| Some((*ordinal, member.files.known().ok()?.clone())))
+        .filter_map(|(ordinal, member)| Some((*ordinal, member.data_dir.as_result().ok()?.clone())))
         .collect();
     let was_scaled_to_zero = snapshot.objects.stateful_set.replicas == 0;
     BootstrapNodeState::from_candidate(ordinal, election, &files, was_scaled_to_zero)
         .map(|bootstrap_data| {
-            assess_external_members(snapshot, &OutsideRecord::default(), &bootstrap_data)
+            assess_external_members(snapshot, &ExternalMembersRecord::default(), &bootstrap_data)
         })
         .unwrap_or_default()
 }
@@ -207,7 +212,7 @@ pub fn compare_external_members_with_elected_node(
 #[must_use]
 pub fn assess_external_members(
     snapshot: &Snapshot,
-    record: &OutsideRecord,
+    record: &ExternalMembersRecord,
     bootstrap_data: &BootstrapNodeState,
 ) -> ExternalMemberAssessment {
     let mut assessment = ExternalMemberAssessment::default();
@@ -221,12 +226,17 @@ pub fn assess_external_members(
     {
         for ordinal in set.snapshot.members.keys() {
             let member = set.member_name(*ordinal, &snapshot.target);
-            let volume = record.volumes.get(&member).filter(|_| !set.has_pods());
-            match compare_member(set, *ordinal, volume, bootstrap_data) {
+            let volume = record
+                .volumes_by_member
+                .get(&member)
+                .filter(|_| !set.has_pods());
+            match compare_external_member(set, *ordinal, volume, bootstrap_data) {
                 ExternalMemberComparison::Unrelated => continue,
                 ExternalMemberComparison::WithoutData => {}
                 ExternalMemberComparison::Behind(seqno) => {
-                    assessment.members_behind.insert(member.clone(), seqno);
+                    assessment
+                        .seqnos_of_members_behind
+                        .insert(member.clone(), seqno);
                 }
                 ExternalMemberComparison::Conflict(kind) => {
                     assessment.add_conflict(bootstrap_data, &member, Some(index), kind);
@@ -258,15 +268,14 @@ pub fn assess_external_members(
             .arbitrator_count
             .max(record.arbitrator_count);
     let evidence = match bootstrap_data.last_component {
-        LastPrimaryComponent::HasUnknownMembers { ordinal, surplus }
-            if surplus > explained_count =>
-        {
-            Some(format!(
-                "gvwstate.dat of {} lists {} more than could be read",
-                snapshot.pod_name(ordinal),
-                surplus - explained_count
-            ))
-        }
+        LastPrimaryComponent::HasUnknownMembers {
+            ordinal,
+            unknown_member_count,
+        } if unknown_member_count > explained_count => Some(format!(
+            "gvwstate.dat of {} lists {} more than could be read",
+            snapshot.pod_name(ordinal),
+            unknown_member_count - explained_count
+        )),
         LastPrimaryComponent::OtherMemberStoppedLater { ordinal } if explained_count == 0 => {
             Some(format!(
                 "all members shut down gracefully, {} last, and none has safe_to_bootstrap: 1, so \
@@ -293,7 +302,7 @@ impl ExternalMemberAssessment {
         &mut self,
         bootstrap_data: &BootstrapNodeState,
         member: &str,
-        set_index: Option<usize>,
+        stateful_set_index: Option<usize>,
         kind: ExternalMemberConflictKind,
     ) {
         let member = member.to_owned();
@@ -304,7 +313,7 @@ impl ExternalMemberAssessment {
         } else {
             self.conflicts.push(ExternalMemberConflict {
                 member,
-                set_index,
+                stateful_set_index,
                 kind,
             });
         }
@@ -332,7 +341,7 @@ enum ExternalMemberComparison {
     Conflict(ExternalMemberConflictKind),
 }
 
-fn compare_member(
+fn compare_external_member(
     set: &OtherStatefulSet,
     ordinal: Ordinal,
     volume: Option<&ExternalMemberVolume>,
@@ -340,7 +349,7 @@ fn compare_member(
 ) -> ExternalMemberComparison {
     let status = galera_state_of(&set.snapshot, ordinal).map(|galera| &galera.status);
     let state_uuid = match volume {
-        Some(ExternalMemberVolume::AtPosition { state_uuid, .. }) => Some(*state_uuid),
+        Some(ExternalMemberVolume::HasGaleraPosition { state_uuid, .. }) => Some(*state_uuid),
         _ => status.map(|status| status.cluster_state_uuid),
     };
     if set.is_membership_presumed
@@ -373,7 +382,7 @@ fn compare_member(
             ExternalMemberConflictKind::PositionUnknown(why.clone())
         }
         Some(ExternalMemberVolume::WithoutData) => return ExternalMemberComparison::WithoutData,
-        Some(&ExternalMemberVolume::AtPosition {
+        Some(&ExternalMemberVolume::HasGaleraPosition {
             state_uuid,
             seqno,
             was_sole_member,
@@ -447,10 +456,10 @@ impl ElectionCandidate {
         let lacks_galera = matches!(&self.eligibility, BootstrapEligibility::Disqualified(bars) if bars.contains(&Disqualification::NoGrastate));
         match (&self.eligibility, &self.position) {
             _ if !self.may_have_unique_data() || lacks_galera => ExternalMemberVolume::WithoutData,
-            (BootstrapEligibility::Unread(why), _) => {
+            (BootstrapEligibility::FilesUnreadable(why), _) => {
                 ExternalMemberVolume::PositionUnknown(why.to_string())
             }
-            (_, ReportedPosition::Known(position)) => ExternalMemberVolume::AtPosition {
+            (_, ReportedPosition::Known(position)) => ExternalMemberVolume::HasGaleraPosition {
                 state_uuid: position.uuid,
                 seqno: position.seqno,
                 was_sole_member: disk.is_some_and(DataDirState::was_sole_member),
@@ -458,10 +467,10 @@ impl ElectionCandidate {
             (_, ReportedPosition::Unknown(why)) => {
                 ExternalMemberVolume::PositionUnknown(why.clone())
             }
-            (_, ReportedPosition::None) if self.may_have_unknown_data() => {
+            (_, ReportedPosition::NeverHadPosition) if self.may_have_unknown_data() => {
                 ExternalMemberVolume::PositionUnknown("its database has no position".to_owned())
             }
-            (_, ReportedPosition::None) => ExternalMemberVolume::WithoutData,
+            (_, ReportedPosition::NeverHadPosition) => ExternalMemberVolume::WithoutData,
         }
     }
 }

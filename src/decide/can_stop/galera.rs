@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::galera::{Component, OtherMemberKind, donor_ordinals, is_ist_possible};
+use crate::model::galera::{Component, UnconfirmedMemberKind, donor_ordinals, is_ist_possible};
 use crate::model::names::Ordinal;
 use crate::model::position::GaleraPosition;
 use crate::model::server::GaleraState;
@@ -11,34 +11,36 @@ use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::WsrepStatus;
 
 use super::{
-    LeaveMode, ServerAvailability, StopContext, StopDecision, StopReason, StopScope, ToleratedLoad,
-    server_availability,
+    MemberShutdownMode, PodStopRequest, ServerAvailability, StopContext, StopDecision, StopReason,
+    ToleratedLoad, server_availability,
 };
 
 /// The longest receive queue, in write sets, that is tolerated in a quiet cluster. It allows for
 /// the transactions that clients commit at the same moment.
-const QUIET_QUEUE_LIMIT: u64 = 4;
+const MAX_RECEIVE_QUEUE_WHEN_IDLE: u64 = 4;
 /// The longest receive queue, in write sets, that is tolerated under full load.
 ///
 /// The value is based on measurements. With three members and the default `gcs.fc_limit`, flow
 /// control pauses writes at 28 queued write sets. About thirty samples under full load mostly
 /// showed a handful or none; a few showed 27 or 28, and one showed 137.
-const BURST_QUEUE_LIMIT: u64 = 64;
+const MAX_RECEIVE_QUEUE_UNDER_LOAD: u64 = 64;
 
 /// A fake ordinal for the quorum calculation. It carries the combined votes of all members that
 /// could not be queried.
-const UNQUERIED_MEMBERS_PLACEHOLDER: Ordinal = Ordinal(u32::MAX);
+const ORDINAL_FOR_UNQUERIED_MEMBERS: Ordinal = Ordinal(u32::MAX);
 
-pub(super) fn add_galera_reasons(context: &StopContext, decision: &mut StopDecision) {
+pub(super) fn add_galera_stop_reasons(context: &StopContext, decision: &mut StopDecision) {
     let primaries: Vec<&Component> = context.components.primary_components().collect();
     let component = match primaries[..] {
         [component] => component,
         [] => {
-            decision.cluster_reasons.push(no_primary_reason(context));
+            decision
+                .cluster_reasons
+                .push(reason_without_primary_component(context));
             return;
         }
         _ => {
-            decision.cluster_reasons.push(StopReason::against(
+            decision.cluster_reasons.push(StopReason::blocker(
                 "members report different primary components: check `status` first",
             ));
             return;
@@ -47,10 +49,10 @@ pub(super) fn add_galera_reasons(context: &StopContext, decision: &mut StopDecis
 
     decision
         .cluster_reasons
-        .extend(check_component_stable(context, component));
+        .extend(unstable_component_reasons(context, component));
     decision
         .cluster_reasons
-        .extend(check_unresponsive_members(context));
+        .extend(unresponsive_member_reasons(context));
 
     let stopping_members: BTreeSet<Ordinal> = context
         .running_ordinals
@@ -67,7 +69,7 @@ pub(super) fn add_galera_reasons(context: &StopContext, decision: &mut StopDecis
             "{} would stop at the same time: never stop two members at once, whatever the quorum",
             names.join(" and ")
         );
-        decision.cluster_reasons.push(StopReason::against(text));
+        decision.cluster_reasons.push(StopReason::blocker(text));
     }
 
     decision
@@ -101,7 +103,7 @@ pub(super) fn add_galera_reasons(context: &StopContext, decision: &mut StopDecis
     }
 }
 
-fn no_primary_reason(context: &StopContext) -> StopReason {
+fn reason_without_primary_component(context: &StopContext) -> StopReason {
     let has_unqueried_member = context.snapshot.members.keys().any(|ordinal| {
         matches!(
             server_availability(context.snapshot, *ordinal),
@@ -110,11 +112,11 @@ fn no_primary_reason(context: &StopContext) -> StopReason {
     });
 
     if has_unqueried_member {
-        StopReason::unknown(
+        StopReason::missing_information(
             "no member that responds is in a primary component, and not all could be queried",
         )
     } else {
-        StopReason::against(
+        StopReason::blocker(
             "there is no primary component: keep every copy until there is one again",
         )
     }
@@ -123,17 +125,17 @@ fn no_primary_reason(context: &StopContext) -> StopReason {
 fn is_in_component(component: &Component, ordinal: Ordinal) -> bool {
     component.ordinals.contains(&ordinal)
         || component
-            .other_members
+            .unconfirmed_members
             .iter()
-            .any(|other| other.kind == OtherMemberKind::Unresponsive(ordinal))
+            .any(|other| other.kind == UnconfirmedMemberKind::Unresponsive(ordinal))
 }
 
 /// Returns reasons against stopping a pod if the Galera component has a zero state UUID, or is
 /// negotiating its membership.
-fn check_component_stable(context: &StopContext, component: &Component) -> Vec<StopReason> {
+fn unstable_component_reasons(context: &StopContext, component: &Component) -> Vec<StopReason> {
     let mut reasons = Vec::new();
     if component.state_uuid.is_nil() {
-        reasons.push(StopReason::against(
+        reasons.push(StopReason::blocker(
             "the cluster has a zero UUID: the data of its members was never compared",
         ));
     }
@@ -145,7 +147,7 @@ fn check_component_stable(context: &StopContext, component: &Component) -> Vec<S
         let state = status.evs_state.as_deref().unwrap_or("unknown");
         if state != "OPERATIONAL" {
             let name = context.pod_name(*ordinal);
-            reasons.push(StopReason::against(format!(
+            reasons.push(StopReason::blocker(format!(
                 "membership is being negotiated (wsrep_evs_state {state} on {name})"
             )));
         }
@@ -156,14 +158,14 @@ fn check_component_stable(context: &StopContext, component: &Component) -> Vec<S
 
 /// Returns a reason for each member whose server hangs or could not be queried. Such a member may
 /// be in any state, so a stop cannot be called safe.
-fn check_unresponsive_members(context: &StopContext) -> Vec<StopReason> {
+fn unresponsive_member_reasons(context: &StopContext) -> Vec<StopReason> {
     let reason_for = |ordinal: &Ordinal| {
         let name = context.pod_name(*ordinal);
         match server_availability(context.snapshot, *ordinal) {
-            ServerAvailability::Unknown(why) => Some(StopReason::unknown(format!(
+            ServerAvailability::Unknown(why) => Some(StopReason::missing_information(format!(
                 "{name} could not be queried: {why}"
             ))),
-            ServerAvailability::Hung => Some(StopReason::against(format!(
+            ServerAvailability::Hung => Some(StopReason::blocker(format!(
                 "the server of {name} hangs: the cluster is about to lose it"
             ))),
             _ => None,
@@ -177,8 +179,9 @@ fn check_unresponsive_members(context: &StopContext) -> Vec<StopReason> {
         .collect()
 }
 
-/// Checks that the remaining members keep a strict majority, even if a stopping member is killed
-/// instead of shutting down gracefully.
+/// Returns a reason against stopping the members if the others would not keep a strict majority.
+/// Unless the shutdown mode is `Graceful`, the majority must hold even if a stopping member is
+/// killed.
 fn check_quorum(
     context: &StopContext,
     component: &Component,
@@ -188,18 +191,18 @@ fn check_quorum(
         return None;
     }
     let Some(quorum) = component.quorum(context.snapshot) else {
-        return Some(StopReason::unknown(
+        return Some(StopReason::missing_information(
             "no member reports the weight of the component (wsrep_cluster_weight)",
         ));
     };
 
     let total = quorum.total_weight();
     let mut lost_members = stopping_members.clone();
-    let survives = match context.scope.leave_mode {
-        LeaveMode::PossiblyAbrupt | LeaveMode::Restart => {
+    let survives = match context.scope.shutdown_mode {
+        MemberShutdownMode::PossiblyAbrupt | MemberShutdownMode::Restart => {
             quorum.survives_loss(lost_members.iter().copied())
         }
-        LeaveMode::Graceful => {
+        MemberShutdownMode::Graceful => {
             component.member_uuids.len() > stopping_members.len()
                 && stopping_members
                     .iter()
@@ -208,7 +211,7 @@ fn check_quorum(
     };
 
     if !survives {
-        return Some(StopReason::against(
+        return Some(StopReason::blocker(
             if component.member_uuids.len() == stopping_members.len() {
                 "no other member is in the primary component: clients would have no server"
                     .to_owned()
@@ -220,21 +223,22 @@ fn check_quorum(
         ));
     }
 
-    lost_members.insert(UNQUERIED_MEMBERS_PLACEHOLDER);
-    if context.scope.leave_mode == LeaveMode::Graceful || quorum.survives_loss(lost_members) {
+    lost_members.insert(ORDINAL_FOR_UNQUERIED_MEMBERS);
+    if context.scope.shutdown_mode == MemberShutdownMode::Graceful
+        || quorum.survives_loss(lost_members)
+    {
         return None;
     }
 
     // A member that does not respond may not vote: for some seconds a view still counts members
     // that have died.
     let unresponsive: Vec<Ordinal> = component
-        .other_members
+        .unconfirmed_members
         .iter()
         .filter_map(|other| match other.kind {
-            OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::InOtherView(ordinal) => {
-                Some(ordinal)
-            }
-            OtherMemberKind::Arbitrator | OtherMemberKind::External => None,
+            UnconfirmedMemberKind::Unresponsive(ordinal)
+            | UnconfirmedMemberKind::InOtherView(ordinal) => Some(ordinal),
+            UnconfirmedMemberKind::Arbitrator | UnconfirmedMemberKind::External => None,
         })
         .collect();
     if let Some(first) = unresponsive.first() {
@@ -249,28 +253,28 @@ fn check_quorum(
             context.pod_name(*first)
         );
         return Some(if all_unqueried {
-            StopReason::unknown(text)
+            StopReason::missing_information(text)
         } else {
-            StopReason::against(text)
+            StopReason::blocker(text)
         });
     }
 
-    let has_outside_voter = component.other_members.iter().any(|other| {
+    let has_outside_voter = component.unconfirmed_members.iter().any(|other| {
         matches!(
             other.kind,
-            OtherMemberKind::Arbitrator | OtherMemberKind::External
+            UnconfirmedMemberKind::Arbitrator | UnconfirmedMemberKind::External
         )
     });
-    if context.scope.includes_nodes && has_outside_voter {
-        return Some(StopReason::unknown(
+    if context.scope.stops_nodes_too && has_outside_voter {
+        return Some(StopReason::missing_information(
             "an arbitrator outside of this StatefulSet has a vote: if it runs on the same node, the majority is lost",
         ));
     }
     None
 }
 
-/// Checks that the remaining members are all present, Synced and not behind, and that one of them
-/// can be a donor.
+/// Checks that the remaining Galera members are all present, Synced and not behind, and that one of
+/// them can be a donor. Returns the reasons that affect the stop.
 fn check_remaining_members(
     context: &StopContext,
     component: &Component,
@@ -299,13 +303,13 @@ fn check_remaining_members(
                 .stateful_set
                 .includes_ordinal(ordinal)
         {
-            reasons.push(StopReason::against(
+            reasons.push(StopReason::blocker(
                 match server_availability(context.snapshot, ordinal) {
                     ServerAvailability::Responding => format!(
                         "{name} is not Synced ({})",
-                        state_comment(context.snapshot, ordinal)
+                        wsrep_state_comment(context.snapshot, ordinal)
                     ),
-                    // `check_unresponsive_members` reports it.
+                    // `unresponsive_member_reasons` reports it.
                     ServerAvailability::Unknown(_) | ServerAvailability::Hung => continue,
                     ServerAvailability::NotAcceptingSql => format!("{name} accepts no statements"),
                     ServerAvailability::Down => format!("{name} is already down"),
@@ -316,7 +320,7 @@ fn check_remaining_members(
             .pod(ordinal)
             .is_some_and(|pod| pod.deletion_timestamp.is_some())
         {
-            reasons.push(StopReason::against(format!(
+            reasons.push(StopReason::blocker(format!(
                 "{name} is already being stopped"
             )));
         }
@@ -324,15 +328,15 @@ fn check_remaining_members(
 
     if !has_donor
         && component
-            .other_members
+            .unconfirmed_members
             .iter()
-            .any(|other| other.kind == OtherMemberKind::External)
+            .any(|other| other.kind == UnconfirmedMemberKind::External)
     {
-        reasons.push(StopReason::unknown(
+        reasons.push(StopReason::missing_information(
             "the other members are outside of this StatefulSet: check that one of them is Synced",
         ));
     } else if !has_donor {
-        reasons.push(StopReason::against(
+        reasons.push(StopReason::blocker(
             "no other member is Synced: this is the last good copy that clients can use",
         ));
     }
@@ -355,18 +359,18 @@ fn check_apply_queue(
     let name = context.pod_name(ordinal);
 
     let tolerated_queue = match context.scope.tolerated_load {
-        ToleratedLoad::Quiet => QUIET_QUEUE_LIMIT,
-        ToleratedLoad::Burst => BURST_QUEUE_LIMIT,
+        ToleratedLoad::NearlyIdle => MAX_RECEIVE_QUEUE_WHEN_IDLE,
+        ToleratedLoad::FullLoad => MAX_RECEIVE_QUEUE_UNDER_LOAD,
         ToleratedLoad::Any => return None,
     };
-    if status.flow_control.is_active && context.scope.tolerated_load == ToleratedLoad::Quiet {
-        return Some(StopReason::against(format!(
+    if status.flow_control.is_active && context.scope.tolerated_load == ToleratedLoad::NearlyIdle {
+        return Some(StopReason::blocker(format!(
             "writes are paused by flow control ({name})"
         )));
     }
 
     (status.recv_queue > (limit / 100).max(tolerated_queue)).then(|| {
-        StopReason::against(format!(
+        StopReason::blocker(format!(
             "{name} is behind in applying ({} write sets wait; flow control limit {limit})",
             status.recv_queue
         ))
@@ -376,14 +380,14 @@ fn check_apply_queue(
 /// A reason against the stop if the member is the donor or joiner of a state transfer.
 fn check_state_transfer(context: &StopContext, ordinal: Ordinal) -> Option<StopReason> {
     if donor_ordinals(context.snapshot).contains(&ordinal) {
-        return Some(StopReason::against(
+        return Some(StopReason::blocker(
             "it is a donor: the member that receives its data would have to start again",
         ));
     }
 
     let transfer_marker = || {
-        let files = context.member(ordinal)?.files.known().ok()?;
-        files.transfer_markers.first().filter(|_| {
+        let files = context.member(ordinal)?.data_dir.as_result().ok()?;
+        files.sst_marker_files.first().filter(|_| {
             server_availability(context.snapshot, ordinal) == ServerAvailability::NotAcceptingSql
         })
     };
@@ -393,7 +397,7 @@ fn check_state_transfer(context: &StopContext, ordinal: Ordinal) -> Option<StopR
         .contains(&ordinal)
         || transfer_marker().is_some()
     {
-        return Some(StopReason::against(
+        return Some(StopReason::blocker(
             "it is a joiner: its copy would remain incomplete",
         ));
     }
@@ -405,7 +409,7 @@ fn check_state_transfer(context: &StopContext, ordinal: Ordinal) -> Option<StopR
 pub(super) fn rejoin_notes(
     first: &Snapshot,
     second: &Snapshot,
-    scope: &StopScope,
+    scope: &PodStopRequest,
 ) -> Vec<StopReason> {
     let note_for = |ordinal: &Ordinal| {
         let name = second.pod_name(*ordinal);
@@ -465,7 +469,7 @@ pub(super) fn rejoin_notes(
     scope.ordinals.iter().filter_map(note_for).collect()
 }
 
-fn state_comment(snapshot: &Snapshot, ordinal: Ordinal) -> &str {
+fn wsrep_state_comment(snapshot: &Snapshot, ordinal: Ordinal) -> &str {
     wsrep_status(snapshot, ordinal).map_or("no Galera", |status| status.state_comment.as_str())
 }
 
@@ -474,7 +478,7 @@ fn galera_state(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&GaleraState> {
         .members
         .get(&ordinal)?
         .server
-        .known()
+        .as_result()
         .ok()?
         .galera
         .as_ref()

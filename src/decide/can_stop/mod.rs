@@ -24,18 +24,18 @@ use super::stability::compare_snapshots;
 
 /// The pods of one cluster that are to be stopped, and the conditions of the stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StopScope {
+pub struct PodStopRequest {
     pub ordinals: BTreeSet<Ordinal>,
-    /// Whether the nodes of the pods stop too. Volumes on local disks are then unavailable, and
-    /// lost if the node does not return.
-    pub includes_nodes: bool,
+    /// Whether the Kubernetes nodes of the pods are shut down too. Volumes on local disks are then
+    /// unavailable, and lost if the node does not return.
+    pub stops_nodes_too: bool,
     pub tolerated_load: ToleratedLoad,
-    pub leave_mode: LeaveMode,
+    pub shutdown_mode: MemberShutdownMode,
 }
 
-/// How a member leaves its group.
+/// How a member is expected to shut down when its pod is stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LeaveMode {
+pub enum MemberShutdownMode {
     /// The member may be killed without a graceful shutdown, so the others must keep the majority
     /// even then.
     PossiblyAbrupt,
@@ -47,23 +47,23 @@ pub enum LeaveMode {
     Restart,
 }
 
-/// How much load the remaining members may have when a pod is stopped (safety D7). This choice
-/// cannot lose committed rows, because a queued write set has already reached the member.
+/// How many write sets may be queued on the remaining members when a pod is stopped (safety D7). No
+/// choice risks committed rows, because a queued write set has already reached its member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ToleratedLoad {
     /// Almost no write sets may be queued. Use this if the stop can be postponed.
-    Quiet,
+    NearlyIdle,
     /// As many write sets may be queued as is normal under full load.
-    Burst,
+    FullLoad,
     /// Any load is accepted. Use this if the stop can no longer be postponed.
     Any,
 }
 
-/// The PodDisruptionBudgets and local volumes of the pods to stop. They only add notes, and never
-/// change whether a stop is safe.
+/// The PodDisruptionBudgets and local volumes of the pods to stop. If they cannot be read, that
+/// only adds a note to the decision.
 #[derive(Clone, Debug, PartialEq)]
-pub struct OptionalPodInfo {
-    pub budgets: Fact<Vec<DisruptionBudget>>,
+pub struct PodBudgetsAndVolumes {
+    pub disruption_budgets: Fact<Vec<DisruptionBudget>>,
     /// The local volumes behind the PVCs of the pods that are to stop.
     pub local_volumes: Fact<Vec<LocalVolume>>,
 }
@@ -73,7 +73,7 @@ pub struct OptionalPodInfo {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "Answer"))]
-pub enum StopAnswer {
+pub enum CanStopAnswer {
     Yes,
     /// Information that is required for the answer could not be read.
     Unknown,
@@ -86,7 +86,7 @@ pub enum StopAnswer {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "Weight"))]
-pub enum StopReasonKind {
+pub enum StopReasonSeverity {
     /// The reason is only information, and does not affect the answer.
     Note,
     /// Information that is required to allow the stop could not be read.
@@ -94,34 +94,34 @@ pub enum StopReasonKind {
     MissingInformation,
     /// The reason makes the stop unsafe.
     #[serde(rename = "against")]
-    ForbidsStop,
+    Blocker,
 }
 
 /// One sentence about whether a pod can be stopped, and how it affects the answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StopReason {
-    pub kind: StopReasonKind,
+    pub severity: StopReasonSeverity,
     pub text: String,
 }
 
 impl StopReason {
-    fn against(text: impl Into<String>) -> Self {
+    fn blocker(text: impl Into<String>) -> Self {
         Self {
-            kind: StopReasonKind::ForbidsStop,
+            severity: StopReasonSeverity::Blocker,
             text: text.into(),
         }
     }
 
-    fn unknown(text: impl Into<String>) -> Self {
+    fn missing_information(text: impl Into<String>) -> Self {
         Self {
-            kind: StopReasonKind::MissingInformation,
+            severity: StopReasonSeverity::MissingInformation,
             text: text.into(),
         }
     }
 
     fn note(text: impl Into<String>) -> Self {
         Self {
-            kind: StopReasonKind::Note,
+            severity: StopReasonSeverity::Note,
             text: text.into(),
         }
     }
@@ -140,7 +140,7 @@ impl StopDecision {
     /// The overall answer: yes only if no reason is against the stop and every required fact is
     /// known.
     #[must_use]
-    pub fn answer(&self) -> StopAnswer {
+    pub fn answer(&self) -> CanStopAnswer {
         answer_from_reasons(
             self.cluster_reasons
                 .iter()
@@ -150,7 +150,7 @@ impl StopDecision {
 
     /// The answer for one pod, from its own reasons and those of the whole cluster.
     #[must_use]
-    pub fn answer_for_pod(&self, ordinal: Ordinal) -> StopAnswer {
+    pub fn answer_for_pod(&self, ordinal: Ordinal) -> CanStopAnswer {
         answer_from_reasons(
             self.cluster_reasons
                 .iter()
@@ -159,21 +159,21 @@ impl StopDecision {
     }
 }
 
-fn answer_from_reasons<'a>(reasons: impl Iterator<Item = &'a StopReason>) -> StopAnswer {
-    match reasons.map(|reason| reason.kind).max() {
-        Some(StopReasonKind::ForbidsStop) => StopAnswer::No,
-        Some(StopReasonKind::MissingInformation) => StopAnswer::Unknown,
-        Some(StopReasonKind::Note) | None => StopAnswer::Yes,
+fn answer_from_reasons<'a>(reasons: impl Iterator<Item = &'a StopReason>) -> CanStopAnswer {
+    match reasons.map(|reason| reason.severity).max() {
+        Some(StopReasonSeverity::Blocker) => CanStopAnswer::No,
+        Some(StopReasonSeverity::MissingInformation) => CanStopAnswer::Unknown,
+        Some(StopReasonSeverity::Note) | None => CanStopAnswer::Yes,
     }
 }
 
 /// Decides from one snapshot whether the pods can be stopped. Do not act on a yes before
-/// [`can_stop_confirmed`] has confirmed it with a second snapshot.
+/// [`decide_stop_from_two_snapshots`] has confirmed it.
 #[must_use]
 pub fn decide_stop(
     snapshot: &Snapshot,
-    scope: &StopScope,
-    pod_context: &OptionalPodInfo,
+    scope: &PodStopRequest,
+    pod_context: &PodBudgetsAndVolumes,
 ) -> StopDecision {
     let context = StopContext::new(snapshot, scope);
     let mut decision = StopDecision {
@@ -190,31 +190,33 @@ pub fn decide_stop(
             reasons.push(StopReason::note(
                 "it is already down: stopping it changes nothing",
             ));
-            reasons.extend(check_terminating_claim(snapshot, *ordinal));
+            reasons.extend(check_pvc_being_deleted(snapshot, *ordinal));
         }
         return decision;
     }
 
     decision.cluster_reasons.extend(check_rollout(snapshot));
     match &context.topology {
-        Topology::Galera => galera::add_galera_reasons(&context, &mut decision),
+        Topology::Galera => galera::add_galera_stop_reasons(&context, &mut decision),
         Topology::Replication { primary } => {
-            replication::add_replication_reasons(&context, primary, &mut decision);
+            replication::add_replication_stop_reasons(&context, primary, &mut decision);
         }
-        Topology::Single => {
-            decision.cluster_reasons.push(StopReason::against(
+        Topology::SingleServer => {
+            decision.cluster_reasons.push(StopReason::blocker(
                 "it is the only server: while it is down, clients cannot connect",
             ));
         }
-        Topology::Independent => {
-            decision.cluster_reasons.push(StopReason::against(
+        Topology::IndependentServers => {
+            decision.cluster_reasons.push(StopReason::blocker(
                 "the servers do not replicate: no other server has the data of this one",
             ));
         }
         Topology::Unknown { .. } => {
-            decision.cluster_reasons.push(StopReason::unknown(
-                "too few servers respond to tell what kind of cluster this is",
-            ));
+            decision
+                .cluster_reasons
+                .push(StopReason::missing_information(
+                    "too few servers respond to tell what kind of cluster this is",
+                ));
         }
     }
 
@@ -228,7 +230,7 @@ pub fn decide_stop(
             reasons.extend(check_bootstrap_settings(snapshot, *ordinal));
             reasons.extend(check_disruption_budgets(snapshot, *ordinal, pod_context));
         }
-        reasons.extend(check_terminating_claim(snapshot, *ordinal));
+        reasons.extend(check_pvc_being_deleted(snapshot, *ordinal));
     }
 
     decision
@@ -237,15 +239,15 @@ pub fn decide_stop(
 /// Decides whether the pods can be stopped, from two snapshots taken at least eight seconds apart
 /// (safety G1, D7). Both must allow the stop, and the cluster must not have changed between them.
 #[must_use]
-pub fn can_stop_confirmed(
+pub fn decide_stop_from_two_snapshots(
     first: &Snapshot,
     second: &Snapshot,
-    scope: &StopScope,
-    pod_context: &OptionalPodInfo,
+    scope: &PodStopRequest,
+    pod_context: &PodBudgetsAndVolumes,
 ) -> StopDecision {
     let mut decision = decide_stop(second, scope, pod_context);
     let first_decision = decide_stop(first, scope, pod_context);
-    let is_against = |reason: &StopReason| reason.kind == StopReasonKind::ForbidsStop;
+    let is_against = |reason: &StopReason| reason.severity == StopReasonSeverity::Blocker;
     decision.cluster_reasons.extend(
         first_decision
             .cluster_reasons
@@ -255,14 +257,16 @@ pub fn can_stop_confirmed(
     );
 
     let comparison = compare_snapshots(first, second);
-    decision
-        .cluster_reasons
-        .extend(comparison.short_interval_message.map(StopReason::unknown));
+    decision.cluster_reasons.extend(
+        comparison
+            .short_interval_message
+            .map(StopReason::missing_information),
+    );
     decision.cluster_reasons.extend(
         comparison
             .changes
             .into_iter()
-            .map(|change| StopReason::against(format!("the cluster is changing: {change}"))),
+            .map(|change| StopReason::blocker(format!("the cluster is changing: {change}"))),
     );
     decision
         .cluster_reasons
@@ -279,7 +283,7 @@ pub fn can_stop_confirmed(
 /// values derived from them.
 struct StopContext<'a> {
     snapshot: &'a Snapshot,
-    scope: &'a StopScope,
+    scope: &'a PodStopRequest,
     topology: Topology,
     components: GaleraComponents,
     /// The pods to stop in which a server runs, or may run.
@@ -287,7 +291,7 @@ struct StopContext<'a> {
 }
 
 impl<'a> StopContext<'a> {
-    fn new(snapshot: &'a Snapshot, scope: &'a StopScope) -> Self {
+    fn new(snapshot: &'a Snapshot, scope: &'a PodStopRequest) -> Self {
         let running_ordinals = scope
             .ordinals
             .iter()
@@ -334,10 +338,10 @@ impl<'a> StopContext<'a> {
 fn check_rollout(snapshot: &Snapshot) -> Option<StopReason> {
     let set = &snapshot.objects.stateful_set;
     if set.deletion_timestamp.is_some() {
-        return Some(StopReason::against("the StatefulSet is being deleted"));
+        return Some(StopReason::blocker("the StatefulSet is being deleted"));
     }
     if set.observed_generation < set.generation {
-        return Some(StopReason::against(
+        return Some(StopReason::blocker(
             "the StatefulSet controller has not processed the last change yet",
         ));
     }
@@ -360,7 +364,7 @@ fn check_rollout(snapshot: &Snapshot) -> Option<StopReason> {
         .filter_map(pod_if_outdated)
         .collect();
     (!outdated_pods.is_empty()).then(|| {
-        StopReason::against(format!(
+        StopReason::blocker(format!(
             "a rollout is in progress, and will restart {}",
             outdated_pods.join(", ")
         ))
@@ -372,12 +376,12 @@ fn check_rollout(snapshot: &Snapshot) -> Option<StopReason> {
 fn check_storage(
     context: &StopContext,
     ordinal: Ordinal,
-    pod_context: &OptionalPodInfo,
+    pod_context: &PodBudgetsAndVolumes,
 ) -> Vec<StopReason> {
     let snapshot = context.snapshot;
     let mut reasons = Vec::new();
     if let Some(folder) = snapshot.folder_lost_with_pod(ordinal) {
-        reasons.push(StopReason::against(format!(
+        reasons.push(StopReason::blocker(format!(
             "its {} is on {}",
             folder.contents, folder.medium
         )));
@@ -390,7 +394,7 @@ fn check_storage(
     let claims = snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .into_iter()
         .flatten()
         .filter(|claim| pod.claim_names.contains(&claim.name));
@@ -405,8 +409,8 @@ fn check_storage(
             let node = pod.node.as_deref().unwrap_or("its node");
             reasons.extend(local.map(|volume| {
                 let name = &volume.name;
-                let kind = &volume.kind;
-                StopReason::note(if context.scope.includes_nodes {
+                let kind = &volume.source_type;
+                StopReason::note(if context.scope.stops_nodes_too {
                     format!("its volume {name} ({kind}) is on {node}: if the node does not return, this copy is lost")
                 } else {
                     format!("its volume {name} ({kind}) is on {node}: the pod can run only there")
@@ -421,7 +425,7 @@ fn check_storage(
     let cordoned = snapshot
         .objects
         .nodes
-        .known()
+        .as_result()
         .into_iter()
         .flatten()
         .find(|node| Some(&node.name) == pod.node.as_ref() && node.is_cordoned);
@@ -436,34 +440,34 @@ fn check_storage(
 
 /// A reason against the stop if a PVC of the pod would be deleted as soon as the pod stops (safety
 /// B11).
-fn check_terminating_claim(snapshot: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
+fn check_pvc_being_deleted(snapshot: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
     let pod = snapshot.members.get(&ordinal)?.pod.as_ref()?;
-    let claims = snapshot.objects.claims.known().ok()?;
+    let claims = snapshot.objects.claims.as_result().ok()?;
     let terminating = claims.iter().find(|claim| {
         pod.claim_names.contains(&claim.name) && claim.deletion_timestamp.is_some()
     })?;
-    Some(StopReason::against(format!(
+    Some(StopReason::blocker(format!(
         "its PVC {} is being deleted: the data is deleted when the pod stops",
         terminating.name
     )))
 }
 
-/// A reason against the stop if a setting makes the next start of this pod bootstrap a cluster of
-/// its own.
+/// Returns a reason against stopping the pod if a setting would make it bootstrap a separate
+/// cluster at its next start.
 fn check_bootstrap_settings(snapshot: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
-    let files = snapshot.members.get(&ordinal)?.files.known().ok();
+    let files = snapshot.members.get(&ordinal)?.data_dir.as_result().ok();
     // A flag of the running server was chosen by its start script for that start only. Files and
     // the pod template decide the next start.
     let is_persistent = |switch: &&String| !switch.starts_with("flag ");
     let pod_switches = files
         .into_iter()
-        .flat_map(|disk| &disk.bootstrap_switches)
+        .flat_map(|disk| &disk.bootstrap_settings)
         .filter(is_persistent);
     let switch = pod_switches
-        .chain(&snapshot.objects.stateful_set.layout.bootstrap_switches)
+        .chain(&snapshot.objects.stateful_set.pod_layout.bootstrap_settings)
         .next()?;
 
-    Some(StopReason::against(format!(
+    Some(StopReason::blocker(format!(
         "its next start would bootstrap a cluster of its own ({switch})"
     )))
 }
@@ -471,10 +475,10 @@ fn check_bootstrap_settings(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Sto
 fn check_disruption_budgets(
     snapshot: &Snapshot,
     ordinal: Ordinal,
-    pod_context: &OptionalPodInfo,
+    pod_context: &PodBudgetsAndVolumes,
 ) -> Vec<StopReason> {
     let name = snapshot.pod_name(ordinal);
-    let budgets = match &pod_context.budgets {
+    let budgets = match &pod_context.disruption_budgets {
         Fact::Known(budgets) => budgets,
         Fact::Unknown(why) => {
             return vec![StopReason::note(format!(
@@ -486,21 +490,23 @@ fn check_disruption_budgets(
     let matching_budgets: Vec<&DisruptionBudget> = budgets
         .iter()
         .filter(|budget| {
-            budget.namespace == snapshot.target.namespace && budget.pods.contains(&name)
+            budget.namespace == snapshot.target.namespace && budget.covered_pods.contains(&name)
         })
         .collect();
-    let budget_reason =
-        |budget: &&DisruptionBudget| match (budget.is_current, budget.disruptions_allowed) {
-            (true, 0) => Some(StopReason::against(format!(
-                "PodDisruptionBudget {} allows no disruption now",
-                budget.name
-            ))),
-            (true, _) => None,
-            (false, _) => Some(StopReason::note(format!(
-                "? PodDisruptionBudget {} was changed and has not been evaluated yet",
-                budget.name
-            ))),
-        };
+    let budget_reason = |budget: &&DisruptionBudget| match (
+        budget.is_status_up_to_date,
+        budget.disruptions_allowed,
+    ) {
+        (true, 0) => Some(StopReason::blocker(format!(
+            "PodDisruptionBudget {} allows no disruption now",
+            budget.name
+        ))),
+        (true, _) => None,
+        (false, _) => Some(StopReason::note(format!(
+            "? PodDisruptionBudget {} was changed and has not been evaluated yet",
+            budget.name
+        ))),
+    };
 
     if matching_budgets.is_empty() {
         return vec![StopReason::note(
@@ -513,7 +519,7 @@ fn check_disruption_budgets(
             .iter()
             .map(|budget| budget.name.as_str())
             .collect();
-        reasons.push(StopReason::against(format!(
+        reasons.push(StopReason::blocker(format!(
         "several PodDisruptionBudgets select it ({}): Kubernetes does not evict such a pod, and a drain fails",
         names.join(", ")
     )));

@@ -11,13 +11,14 @@ use crate::model::server::Server;
 use crate::model::topology::ReplicationPrimary;
 
 use super::{
-    LeaveMode, ServerAvailability, StopContext, StopDecision, StopReason, server_availability,
+    MemberShutdownMode, ServerAvailability, StopContext, StopDecision, StopReason,
+    server_availability,
 };
 
 const MAY_BE_PRIMARY_MESSAGE: &str =
     "it accepts writes and replicates from no other server: it may be a primary itself";
 
-pub(super) fn add_replication_reasons(
+pub(super) fn add_replication_stop_reasons(
     context: &StopContext,
     primary: &ReplicationPrimary,
     decision: &mut StopDecision,
@@ -31,16 +32,18 @@ pub(super) fn add_replication_reasons(
             None
         }
         ReplicationPrimary::Ambiguous(_) | ReplicationPrimary::Unidentified => {
-            decision.cluster_reasons.push(StopReason::unknown(
-                "it is unknown which server is the primary",
-            ));
+            decision
+                .cluster_reasons
+                .push(StopReason::missing_information(
+                    "it is unknown which server is the primary",
+                ));
             for ordinal in &context.running_ordinals {
                 let reasons = decision.pod_reasons.entry(*ordinal).or_default();
                 reasons.extend(check_dependent_replicas(context, *ordinal));
                 if responding_server(context.snapshot, *ordinal)
                     .is_some_and(|own_server| !own_server.read_only && !is_replicating(own_server))
                 {
-                    reasons.push(StopReason::against(MAY_BE_PRIMARY_MESSAGE));
+                    reasons.push(StopReason::blocker(MAY_BE_PRIMARY_MESSAGE));
                 }
             }
             return;
@@ -50,7 +53,7 @@ pub(super) fn add_replication_reasons(
     let unqueried =
         context.snapshot.members.keys().filter_map(|ordinal| {
             match server_availability(context.snapshot, *ordinal) {
-                ServerAvailability::Unknown(why) => Some(StopReason::unknown(format!(
+                ServerAvailability::Unknown(why) => Some(StopReason::missing_information(format!(
                     "{} could not be queried: {why}",
                     context.pod_name(*ordinal)
                 ))),
@@ -62,7 +65,7 @@ pub(super) fn add_replication_reasons(
     // A replica that never has all rows does not count as a second copy.
     let is_copy = |ordinal: &Ordinal| {
         responding_server(context.snapshot, *ordinal)
-            .is_none_or(|server| server.channels.is_empty() || server.is_full_replica())
+            .is_none_or(|server| server.channels.is_empty() || server.replicates_all_rows())
     };
     let other_copies: Vec<Ordinal> = context
         .remaining_members()
@@ -94,7 +97,7 @@ pub(super) fn add_replication_reasons(
     for ordinal in &context.running_ordinals {
         let reasons = decision.pod_reasons.entry(*ordinal).or_default();
         if Some(*ordinal) == primary {
-            reasons.push(StopReason::against(
+            reasons.push(StopReason::blocker(
                 "it is the primary: make another server the primary first (`kubectl mariadb switchover`)",
             ));
             continue;
@@ -102,7 +105,7 @@ pub(super) fn add_replication_reasons(
 
         reasons.extend(check_dependent_replicas(context, *ordinal));
         if let Some(primary) = down_primary {
-            reasons.push(StopReason::against(format!(
+            reasons.push(StopReason::blocker(format!(
                 "the primary {} does not run: this may be the newest copy",
                 context.pod_name(primary)
             )));
@@ -113,7 +116,7 @@ pub(super) fn add_replication_reasons(
             reasons.push(if own_server.is_some_and(is_replicating) {
                 StopReason::note("it is writable: writes of clients there reach no other server, and fail while it is down")
             } else {
-                StopReason::against(MAY_BE_PRIMARY_MESSAGE)
+                StopReason::blocker(MAY_BE_PRIMARY_MESSAGE)
             });
         }
 
@@ -123,12 +126,12 @@ pub(super) fn add_replication_reasons(
             other_copies.is_empty(),
         ) {
             (true, 0, false) => {
-                reasons.push(StopReason::against(
+                reasons.push(StopReason::blocker(
                     "no other replica replicates from the primary: without this one, the primary has the only good copy",
                 ));
             }
-            (true, 0, true) if context.scope.includes_nodes && stopping_replica_count > 1 => {
-                reasons.push(StopReason::against(
+            (true, 0, true) if context.scope.stops_nodes_too && stopping_replica_count > 1 => {
+                reasons.push(StopReason::blocker(
                     "all replicas would stop: without them, the primary has the only copy",
                 ));
             }
@@ -143,8 +146,8 @@ pub(super) fn add_replication_reasons(
     }
 }
 
-/// Returns the reasons that concern the replicas of the server `ordinal` if it is stopped, whether
-/// they are in this StatefulSet or elsewhere.
+/// Returns the notes and the reasons against stopping the server `ordinal` that come from its
+/// replicas. Replicas outside of this StatefulSet count too.
 fn check_dependent_replicas(context: &StopContext, ordinal: Ordinal) -> Vec<StopReason> {
     let replicates_from_it = |other: Ordinal, server: &Server| {
         server.channels.iter().any(|channel| {
@@ -165,11 +168,13 @@ fn check_dependent_replicas(context: &StopContext, ordinal: Ordinal) -> Vec<Stop
             "replicate"
         };
         let text = format!("{} {verb} from it", names.join(" and "));
-        reasons.push(if context.scope.leave_mode == LeaveMode::Restart {
-            StopReason::note(text)
-        } else {
-            StopReason::against(text)
-        });
+        reasons.push(
+            if context.scope.shutdown_mode == MemberShutdownMode::Restart {
+                StopReason::note(text)
+            } else {
+                StopReason::blocker(text)
+            },
+        );
     }
 
     let outside_message = match external_replica_count(context.snapshot, ordinal) {
@@ -186,7 +191,7 @@ fn check_dependent_replicas(context: &StopContext, ordinal: Ordinal) -> Vec<Stop
         reasons.push(if is_replica {
             StopReason::note(text)
         } else {
-            StopReason::against(text)
+            StopReason::blocker(text)
         });
     }
     reasons

@@ -13,33 +13,33 @@ use crate::model::testing::{
 };
 use crate::model::wsrep::LocalState;
 
-fn scope_of(ordinals: &[u32]) -> StopScope {
-    StopScope {
+fn scope_of(ordinals: &[u32]) -> PodStopRequest {
+    PodStopRequest {
         ordinals: ordinals.iter().copied().map(Ordinal).collect(),
-        includes_nodes: false,
-        tolerated_load: ToleratedLoad::Quiet,
-        leave_mode: LeaveMode::PossiblyAbrupt,
+        stops_nodes_too: false,
+        tolerated_load: ToleratedLoad::NearlyIdle,
+        shutdown_mode: MemberShutdownMode::PossiblyAbrupt,
     }
 }
 
-fn empty_context() -> OptionalPodInfo {
-    OptionalPodInfo {
-        budgets: Fact::Known(Vec::new()),
+fn empty_context() -> PodBudgetsAndVolumes {
+    PodBudgetsAndVolumes {
+        disruption_budgets: Fact::Known(Vec::new()),
         local_volumes: Fact::Known(Vec::new()),
     }
 }
 
-fn context_with_budget(disruptions_allowed: u32) -> OptionalPodInfo {
-    let pods = (0..3).map(|ordinal| format!("db-{ordinal}")).collect();
+fn context_with_budget(disruptions_allowed: u32) -> PodBudgetsAndVolumes {
+    let covered_pods = (0..3).map(|ordinal| format!("db-{ordinal}")).collect();
     let budget = DisruptionBudget {
         name: "db".into(),
         namespace: "shop".into(),
         disruptions_allowed,
-        is_current: true,
-        pods,
+        is_status_up_to_date: true,
+        covered_pods,
     };
-    OptionalPodInfo {
-        budgets: Fact::Known(vec![budget]),
+    PodBudgetsAndVolumes {
+        disruption_budgets: Fact::Known(vec![budget]),
         ..empty_context()
     }
 }
@@ -47,29 +47,29 @@ fn context_with_budget(disruptions_allowed: u32) -> OptionalPodInfo {
 /// The answer, and the reasons that led to it in one line.
 fn answer_and_reasons(
     snapshot: &Snapshot,
-    scope: &StopScope,
-    pod_context: &OptionalPodInfo,
-) -> (StopAnswer, String) {
+    scope: &PodStopRequest,
+    pod_context: &PodBudgetsAndVolumes,
+) -> (CanStopAnswer, String) {
     let decision = decide_stop(snapshot, scope, pod_context);
     let weight = match decision.answer() {
-        StopAnswer::Yes => StopReasonKind::Note,
-        StopAnswer::Unknown => StopReasonKind::MissingInformation,
-        StopAnswer::No => StopReasonKind::ForbidsStop,
+        CanStopAnswer::Yes => StopReasonSeverity::Note,
+        CanStopAnswer::Unknown => StopReasonSeverity::MissingInformation,
+        CanStopAnswer::No => StopReasonSeverity::Blocker,
     };
     let all = decision
         .cluster_reasons
         .iter()
         .chain(decision.pod_reasons.values().flatten());
     let texts: Vec<&str> = all
-        .filter(|reason| reason.kind == weight)
+        .filter(|reason| reason.severity == weight)
         .map(|reason| reason.text.as_str())
         .collect();
     (decision.answer(), texts.join("; "))
 }
 
-fn refusal_text(snapshot: &Snapshot, scope: &StopScope) -> String {
+fn refusal_text(snapshot: &Snapshot, scope: &PodStopRequest) -> String {
     let (answer, text) = answer_and_reasons(snapshot, scope, &empty_context());
-    assert_eq!(answer, StopAnswer::No, "{text}");
+    assert_eq!(answer, CanStopAnswer::No, "{text}");
     text
 }
 
@@ -85,7 +85,7 @@ fn remove_pod(snapshot: &mut Snapshot, ordinal: u32) {
     member.pod = None;
     let why = Why::NotRunning(format!("there is no pod db-{ordinal}"));
     member.server = Fact::Unknown(why.clone());
-    member.files = Fact::Unknown(why);
+    member.data_dir = Fact::Unknown(why);
 }
 
 /// Removes the pod of a member, and the member from the views of the others.
@@ -94,7 +94,9 @@ fn leave_cluster(snapshot: &mut Snapshot, ordinal: u32) {
     remove_pod(snapshot, ordinal);
     for other in (0..3).filter(|other| *other != ordinal) {
         let galera = galera_state_mut(snapshot, other);
-        galera.view.retain(|member| Some(member.uuid) != gone);
+        galera
+            .last_primary_view_members
+            .retain(|member| Some(member.uuid) != gone);
         galera.status.cluster_weight = Some(2);
         galera.status.cluster_size = 2;
         galera.status.incoming_addresses.truncate(2);
@@ -105,7 +107,7 @@ fn leave_cluster(snapshot: &mut Snapshot, ordinal: u32) {
 fn one_member_of_three_may_stop() {
     let (answer, text) =
         answer_and_reasons(&healthy_galera(), &scope_of(&[1]), &context_with_budget(1));
-    assert_eq!((answer, text.as_str()), (StopAnswer::Yes, ""));
+    assert_eq!((answer, text.as_str()), (CanStopAnswer::Yes, ""));
     assert_eq!(
         answer_and_reasons(
             &healthy_replication(),
@@ -113,7 +115,7 @@ fn one_member_of_three_may_stop() {
             &context_with_budget(1)
         )
         .0,
-        StopAnswer::Yes
+        CanStopAnswer::Yes
     );
 }
 
@@ -165,7 +167,7 @@ fn galera_is_refused_for_each_reason() {
         (
             |snapshot| {
                 member_files_mut(snapshot, 1)
-                    .bootstrap_switches
+                    .bootstrap_settings
                     .push("file x".into());
             },
             &[1],
@@ -207,12 +209,12 @@ fn storage_rollouts_and_budgets_can_forbid_a_stop() {
     let cases: [(Change, &str); 4] = [
         (
             |snapshot| {
-                snapshot.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir;
+                snapshot.objects.stateful_set.pod_layout.mounts[0].source = VolumeSource::EmptyDir;
             },
             "on volume data (emptyDir), which is deleted together with the pod",
         ),
         (
-            |snapshot| snapshot.objects.stateful_set.layout.mounts.clear(),
+            |snapshot| snapshot.objects.stateful_set.pod_layout.mounts.clear(),
             "on no volume",
         ),
         (
@@ -242,7 +244,7 @@ fn storage_rollouts_and_budgets_can_forbid_a_stop() {
     assert_eq!(
         (answer, text.as_str()),
         (
-            StopAnswer::No,
+            CanStopAnswer::No,
             "PodDisruptionBudget db allows no disruption now"
         )
     );
@@ -253,19 +255,19 @@ fn a_missing_fact_prevents_a_yes_unless_it_is_optional() {
     let mut snapshot = healthy_galera();
     make_unresponsive(&mut snapshot, 2);
     let (answer, text) = answer_and_reasons(&snapshot, &scope_of(&[1]), &empty_context());
-    assert_eq!(answer, StopAnswer::Unknown);
+    assert_eq!(answer, CanStopAnswer::Unknown);
     assert!(
         text.starts_with("db-2 could not be queried: no response within 3s; without it, the majority depends on db-2"),
         "{text}"
     );
 
     let why = || Why::Forbidden("list poddisruptionbudgets.policy in namespace shop".into());
-    let pod_context = OptionalPodInfo {
-        budgets: Fact::Unknown(why()),
+    let pod_context = PodBudgetsAndVolumes {
+        disruption_budgets: Fact::Unknown(why()),
         local_volumes: Fact::Unknown(why()),
     };
     let (answer, text) = answer_and_reasons(&healthy_galera(), &scope_of(&[1]), &pod_context);
-    assert_eq!(answer, StopAnswer::Yes);
+    assert_eq!(answer, CanStopAnswer::Yes);
     assert!(
         text.contains("? whether a PodDisruptionBudget allows it: you may not list"),
         "{text}"
@@ -280,7 +282,7 @@ fn a_member_that_is_already_down_may_stop() {
     assert_eq!(
         (answer, text.as_str()),
         (
-            StopAnswer::Yes,
+            CanStopAnswer::Yes,
             "it is already down: stopping it changes nothing"
         )
     );
@@ -298,7 +300,7 @@ fn a_member_that_was_desynced_by_hand_may_stop_while_the_others_are_synced() {
     galera_state_mut(&mut snapshot, 1).desync = true;
     assert_eq!(
         answer_and_reasons(&snapshot, &scope_of(&[1]), &empty_context()).0,
-        StopAnswer::Yes
+        CanStopAnswer::Yes
     );
 }
 
@@ -313,13 +315,13 @@ fn replication_keeps_its_primary_and_its_sources() {
         refusal_text(&chain, &scope_of(&[1])),
         "db-2 replicates from it"
     );
-    let restart = StopScope {
-        leave_mode: LeaveMode::Restart,
+    let restart = PodStopRequest {
+        shutdown_mode: MemberShutdownMode::Restart,
         ..scope_of(&[1])
     };
     assert_eq!(
         answer_and_reasons(&chain, &restart, &empty_context()).0,
-        StopAnswer::Yes
+        CanStopAnswer::Yes
     );
 
     let mut last = healthy_replication();
@@ -330,7 +332,7 @@ fn replication_keeps_its_primary_and_its_sources() {
     );
     assert_eq!(
         answer_and_reasons(&last, &scope_of(&[2]), &empty_context()).0,
-        StopAnswer::Yes
+        CanStopAnswer::Yes
     );
     assert!(refusal_text(&single_server_snapshot(), &scope_of(&[0])).contains("the only server"));
 }
@@ -359,7 +361,7 @@ fn a_primary_may_never_stop_however_its_replicas_reach_it() {
     }
 
     let mut alone = single_server_snapshot();
-    server_report_mut(&mut alone, 0).replicas_connected = 1;
+    server_report_mut(&mut alone, 0).connected_replica_count = 1;
     assert!(refusal_text(&alone, &scope_of(&[0])).starts_with("it is the primary"));
     assert!(
         refusal_text(&ring_of_three_servers(), &scope_of(&[1])).contains("db-2 replicates from it")
@@ -372,7 +374,7 @@ fn a_writable_replica_may_stop() {
     server_report_mut(&mut snapshot, 1).read_only = false;
     assert_eq!(
         answer_and_reasons(&snapshot, &scope_of(&[1]), &empty_context()).0,
-        StopAnswer::Yes
+        CanStopAnswer::Yes
     );
 }
 
@@ -380,18 +382,18 @@ fn a_writable_replica_may_stop() {
 fn a_local_volume_is_reported_and_may_be_lost_with_its_node() {
     let local_volumes = Fact::Known(vec![LocalVolume {
         name: "pv-1".into(),
-        kind: "local".into(),
+        source_type: "local".into(),
         nodes: Vec::new(),
     }]);
-    let pod_context = OptionalPodInfo {
+    let pod_context = PodBudgetsAndVolumes {
         local_volumes,
         ..context_with_budget(1)
     };
     let (_, pod) = answer_and_reasons(&healthy_galera(), &scope_of(&[1]), &pod_context);
     let (_, node) = answer_and_reasons(
         &healthy_galera(),
-        &StopScope {
-            includes_nodes: true,
+        &PodStopRequest {
+            stops_nodes_too: true,
             ..scope_of(&[1])
         },
         &pod_context,
@@ -417,8 +419,9 @@ fn a_yes_requires_two_checks_without_a_change() {
         galera_state_mut(&mut second, ordinal).status.last_committed = Some(13);
     }
 
-    let decision = can_stop_confirmed(&first, &second, &scope_of(&[1]), &context_with_budget(1));
-    assert_eq!(decision.answer(), StopAnswer::Yes);
+    let decision =
+        decide_stop_from_two_snapshots(&first, &second, &scope_of(&[1]), &context_with_budget(1));
+    assert_eq!(decision.answer(), CanStopAnswer::Yes);
     let notes: Vec<&str> = decision
         .cluster_reasons
         .iter()
@@ -434,7 +437,8 @@ fn a_yes_requires_two_checks_without_a_change() {
 
     // Queried last while clients write, it reports a later position than the donors did.
     galera_state_mut(&mut second, 1).status.last_committed = Some(15);
-    let late = can_stop_confirmed(&first, &second, &scope_of(&[1]), &context_with_budget(1));
+    let late =
+        decide_stop_from_two_snapshots(&first, &second, &scope_of(&[1]), &context_with_budget(1));
     assert!(
         late.cluster_reasons
             .iter()
@@ -443,22 +447,25 @@ fn a_yes_requires_two_checks_without_a_change() {
     );
 
     assert_eq!(
-        can_stop_confirmed(&first, &first, &scope_of(&[1]), &context_with_budget(1)).answer(),
-        StopAnswer::Unknown
+        decide_stop_from_two_snapshots(&first, &first, &scope_of(&[1]), &context_with_budget(1))
+            .answer(),
+        CanStopAnswer::Unknown
     );
 
     galera_state_mut(&mut second, 0).status.conf_id = Some(9);
     assert_eq!(
-        can_stop_confirmed(&first, &second, &scope_of(&[1]), &context_with_budget(1)).answer(),
-        StopAnswer::No
+        decide_stop_from_two_snapshots(&first, &second, &scope_of(&[1]), &context_with_budget(1))
+            .answer(),
+        CanStopAnswer::No
     );
 
     let mut busy = first;
     galera_state_mut(&mut busy, 0).status.recv_queue = 100;
     galera_state_mut(&mut second, 0).status.conf_id = Some(3);
     assert_eq!(
-        can_stop_confirmed(&busy, &second, &scope_of(&[1]), &context_with_budget(1)).answer(),
-        StopAnswer::No
+        decide_stop_from_two_snapshots(&busy, &second, &scope_of(&[1]), &context_with_budget(1))
+            .answer(),
+        CanStopAnswer::No
     );
 }
 
@@ -476,7 +483,7 @@ fn any_cluster_and_stop() -> impl Strategy<Value = (Snapshot, BTreeSet<u32>)> {
             for (ordinal, (_, member_weight)) in (0..).zip(&members) {
                 let galera = galera_state_mut(&mut snapshot, ordinal);
                 galera
-                    .options
+                    .provider_options
                     .insert("pc.weight".into(), member_weight.to_string());
                 galera.status.cluster_weight = Some(weight);
             }
@@ -503,19 +510,19 @@ fn any_cluster_and_stop() -> impl Strategy<Value = (Snapshot, BTreeSet<u32>)> {
 fn a_past_bootstrap_flag_does_not_forbid_a_stop() {
     let mut snapshot = healthy_galera();
     member_files_mut(&mut snapshot, 0)
-        .bootstrap_switches
+        .bootstrap_settings
         .push("flag --wsrep-new-cluster of the running server".into());
     assert_eq!(
         decide_stop(&snapshot, &scope_of(&[0]), &empty_context()).answer(),
-        StopAnswer::Yes
+        CanStopAnswer::Yes
     );
 }
 
 proptest! {
     #[test]
-    fn after_a_yes_the_others_have_the_majority_and_a_synced_donor((snapshot, scope) in any_cluster_and_stop(), includes_nodes: bool) {
-        let scope = StopScope { ordinals: scope.into_iter().map(Ordinal).collect(), includes_nodes, tolerated_load: ToleratedLoad::Quiet, leave_mode: LeaveMode::PossiblyAbrupt };
-        if decide_stop(&snapshot, &scope, &empty_context()).answer() == StopAnswer::Yes {
+    fn after_a_yes_the_others_have_the_majority_and_a_synced_donor((snapshot, scope) in any_cluster_and_stop(), stops_nodes_too: bool) {
+        let scope = PodStopRequest { ordinals: scope.into_iter().map(Ordinal).collect(), stops_nodes_too, tolerated_load: ToleratedLoad::NearlyIdle, shutdown_mode: MemberShutdownMode::PossiblyAbrupt };
+        if decide_stop(&snapshot, &scope, &empty_context()).answer() == CanStopAnswer::Yes {
             let groups = GaleraComponents::from_snapshot(&snapshot);
             let primaries: Vec<_> = groups.primary_components().collect();
             let running: Vec<Ordinal> =
@@ -528,13 +535,13 @@ proptest! {
             let quorum = primaries[0].quorum(&snapshot).unwrap();
             let known: Vec<u32> = (0..3)
                 .filter(|ordinal| !scope.ordinals.contains(&Ordinal(*ordinal)))
-                .filter_map(|ordinal| snapshot.members[&Ordinal(ordinal)].server.known().ok()?.galera.as_ref())
-                .map(|galera| galera.options["pc.weight"].parse().unwrap())
+                .filter_map(|ordinal| snapshot.members[&Ordinal(ordinal)].server.as_result().ok()?.galera.as_ref())
+                .map(|galera| galera.provider_options["pc.weight"].parse().unwrap())
                 .collect();
             // Strictly more than half of all votes respond and stay.
             prop_assert!(2 * known.iter().sum::<u32>() > quorum.total_weight(), "{:?} of {}", known, quorum.total_weight());
             let synced = (0..3).filter(|ordinal| !scope.ordinals.contains(&Ordinal(*ordinal))).any(|ordinal| {
-                let server = snapshot.members[&Ordinal(ordinal)].server.known().ok();
+                let server = snapshot.members[&Ordinal(ordinal)].server.as_result().ok();
                 server.and_then(|server| server.galera.as_ref()).is_some_and(|galera| galera.status.local_state == LocalState::Synced)
             });
             prop_assert!(synced);

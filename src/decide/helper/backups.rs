@@ -6,7 +6,7 @@ use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::quantity::Quantity;
 
-use super::containers::small_container;
+use super::containers::container_with_small_limits;
 use super::manifest::remove_service_account_token;
 use super::variables::array_items;
 use super::{Helper, HelperBuilder, HelperKind, PodTemplateError};
@@ -17,14 +17,14 @@ const IDLE_SCRIPT: &str = include_str!("stand.sh");
 
 /// Where the PVC with backups is mounted.
 pub const BACKUPS_MOUNT_PATH: &str = "/kubectl-mariadb/backups";
-/// Where a temporary server has its files.
+/// The directory in a helper pod that holds the files of a temporary server.
 pub const TEMPORARY_SERVER_PATH: &str = "/kubectl-mariadb/server";
 /// The account of a temporary server. The scripts read it from `MARIADB_ROOT_USER`.
 const TEMPORARY_SERVER_ACCOUNT: &str = "kubectl-mariadb";
 
 /// Prefixes of the server options that must match the data files. A temporary server inherits these
 /// options from the cluster.
-const DATA_OPTION_PREFIXES: [&str; 9] = [
+const INHERITED_SERVER_OPTION_PREFIXES: [&str; 9] = [
     "--relay",
     "--character",
     "--collation",
@@ -95,8 +95,8 @@ impl HelperBuilder<'_> {
             !is_writable,
         )?;
 
-        helper.claims = vec![(claim.to_owned(), is_writable)];
-        self.with_server_limits(helper)
+        helper.pvc_names_and_writability = vec![(claim.to_owned(), is_writable)];
+        self.with_server_resource_limits(helper)
     }
 
     /// Builds a helper that mounts the data directory of the member `ordinal`, and the PVC `claim`
@@ -124,8 +124,10 @@ impl HelperBuilder<'_> {
             list.ok_or(PodTemplateError::NoVolumes)?.push(entry);
         }
 
-        helper.claims.push((claim.to_owned(), true));
-        self.with_server_limits(helper)
+        helper
+            .pvc_names_and_writability
+            .push((claim.to_owned(), true));
+        self.with_server_resource_limits(helper)
     }
 
     /// Builds a helper that runs a temporary server. `claim` is the PVC with the backup. `image`
@@ -150,7 +152,7 @@ impl HelperBuilder<'_> {
         let mut mounts = vec![json!({"name": "server", "mountPath": TEMPORARY_SERVER_PATH})];
 
         // A server needs the keys of an encrypted database.
-        for (mount, volume) in self.configuration_mounts() {
+        for (mount, volume) in self.configuration_mounts_and_volumes() {
             let mut volume = volume.clone();
             remove_service_account_token(&mut volume);
             mounts.push(mount.clone());
@@ -174,7 +176,9 @@ impl HelperBuilder<'_> {
             false,
         )?;
         if let Some(claim) = claim {
-            helper.claims.push((claim.to_owned(), false));
+            helper
+                .pvc_names_and_writability
+                .push((claim.to_owned(), false));
         }
 
         let database = self.database_container()?;
@@ -184,19 +188,19 @@ impl HelperBuilder<'_> {
             .flat_map(str::split_whitespace);
         let options: Vec<&str> = words
             .filter(|word| {
-                DATA_OPTION_PREFIXES
+                INHERITED_SERVER_OPTION_PREFIXES
                     .iter()
                     .any(|start| word.starts_with(start))
             })
             .collect();
         helper.job_manifest["spec"]["template"]["spec"]["containers"][0]["env"] = json!([{"name": "MARIADB_ROOT_USER", "value": TEMPORARY_SERVER_ACCOUNT}, {"name": "SERVER_OPTIONS", "value": options.join("\n")}]);
 
-        self.with_server_limits(helper)
+        self.with_server_resource_limits(helper)
     }
 
     /// Gives a helper the resource limits of the database container instead of the small defaults.
     /// Also removes the helper's priority class, so that it cannot preempt other pods.
-    fn with_server_limits(&self, mut helper: Helper) -> Result<Helper, PodTemplateError> {
+    fn with_server_resource_limits(&self, mut helper: Helper) -> Result<Helper, PodTemplateError> {
         let spec = &mut helper.job_manifest["spec"]["template"]["spec"];
         let limits = &self.database_container()?["resources"]["limits"];
         spec["containers"][0]["resources"] = json!({"requests": {"cpu": "10m", "memory": "32Mi"}});
@@ -222,7 +226,7 @@ impl HelperBuilder<'_> {
         let database = self.database_container()?;
         let image = image.map_or_else(|| self.member_image(database, None), str::to_owned);
         let command = idle_command();
-        let container = small_container(
+        let container = container_with_small_limits(
             database,
             &image,
             &command,

@@ -22,10 +22,11 @@ const NEVER_READY_GATE: &str = "kubectl-mariadb/traffic";
 /// The label that marks a bootstrap pod. Its value is the name of the StatefulSet.
 pub const BOOTSTRAP_POD_LABEL: &str = "kubectl-mariadb/bootstrap";
 
-/// Builds the bootstrap pod from the pod template, with the same containers, the host name by which
-/// the other members find it, and the volumes of its ordinal. No StatefulSet adopts it, and its
-/// containers are not restarted. With `holds_traffic`, it is never Ready. `server_option` is passed
-/// to its server.
+/// Builds the temporary pod that bootstraps the cluster from the volumes of the member `ordinal`.
+///
+/// The pod has the containers of the pod template, and the member's host name, by which the other
+/// members find it. No StatefulSet adopts it, and its containers are not restarted. If
+/// `holds_traffic` is set, it never becomes Ready. `server_option` is passed to its server.
 pub fn build_bootstrap_pod(
     set: &StatefulSet,
     template: &Value,
@@ -42,8 +43,9 @@ pub fn build_bootstrap_pod(
     )
 }
 
-/// Like [`build_bootstrap_pod`], but with the volumes of `ordinal` and the host name and labels of
-/// `host`.
+/// Builds a temporary pod that bootstraps the cluster from the volumes of the member `ordinal`,
+/// under the host name and labels of the member `host`. See [`build_bootstrap_pod`] for the other
+/// parameters.
 pub fn build_bootstrap_pod_with_host_name(
     set: &StatefulSet,
     template: &Value,
@@ -108,12 +110,12 @@ pub fn build_bootstrap_pod_with_host_name(
 }
 
 fn bootstrap_pod_volumes(set: &StatefulSet, spec: &Value, pod_name: &str) -> Vec<Value> {
-    let claims = set.claim_templates.iter();
+    let claims = set.claim_template_names.iter();
     let claims =
         claims.map(|template| json!({"name": template, "persistentVolumeClaim": {"claimName": format!("{template}-{pod_name}")}}));
 
     let is_claim = |volume: &&Value| {
-        set.claim_templates
+        set.claim_template_names
             .iter()
             .any(|template| volume["name"] == template.as_str())
     };

@@ -2,16 +2,16 @@
 
 use serde_json::{Value, json};
 
-use super::manifest::HELPER_CONTAINER;
+use super::manifest::HELPER_CONTAINER_NAME;
 use super::variables::array_items;
 
 /// The script that runs `--wsrep-recover` with the server options of the StatefulSet. It first
 /// checks the data directory, which may have changed after the plugin read it.
-const RECOVER_SCRIPT: &str = concat!(include_str!("folders.sh"), include_str!("recover.sh"));
+const WSREP_RECOVER_SCRIPT: &str = concat!(include_str!("folders.sh"), include_str!("recover.sh"));
 
 /// Builds a container with small resource limits and the security context of the database
 /// container.
-pub(super) fn small_container(
+pub(super) fn container_with_small_limits(
     database_container: &Value,
     image: &str,
     command: &Value,
@@ -25,7 +25,7 @@ pub(super) fn small_container(
     };
 
     let mut container = json!({
-        "name": HELPER_CONTAINER, "image": image, "imagePullPolicy": "IfNotPresent",
+        "name": HELPER_CONTAINER_NAME, "image": image, "imagePullPolicy": "IfNotPresent",
         "command": command,
         "volumeMounts": mounts.into_iter().map(with_access_mode).collect::<Vec<_>>(),
         "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"cpu": "500m", "memory": "128Mi"}},
@@ -37,10 +37,14 @@ pub(super) fn small_container(
     container
 }
 
-pub(super) fn recovery_container(database_container: &Value, image: &str, datadir: &str) -> Value {
+pub(super) fn wsrep_recover_container(
+    database_container: &Value,
+    image: &str,
+    datadir: &str,
+) -> Value {
     let mut container = json!({
-        "name": HELPER_CONTAINER, "image": image, "imagePullPolicy": "IfNotPresent",
-        "command": ["sh", "-c", RECOVER_SCRIPT, "recover", datadir],
+        "name": HELPER_CONTAINER_NAME, "image": image, "imagePullPolicy": "IfNotPresent",
+        "command": ["sh", "-c", WSREP_RECOVER_SCRIPT, "recover", datadir],
     });
     for field in [
         "env",

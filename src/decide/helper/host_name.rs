@@ -15,11 +15,11 @@ impl Helper {
     pub fn with_host_name_of_first_pod(&self, snapshot: &Snapshot) -> Option<Self> {
         // `ordinals.start` may be shifted by an earlier bootstrap of the same recovery.
         let set = &snapshot.objects.stateful_set;
-        let claims = snapshot.objects.claims.known().into_iter().flatten();
+        let claims = snapshot.objects.claims.as_result().into_iter().flatten();
         let first: Ordinal = claims
             .filter_map(|claim| set.ordinal_of_claim(&claim.name))
             .min()?;
-        if first == self.ordinal || set.layout.has_subpath_per_pod {
+        if first == self.ordinal || set.pod_layout.has_subpath_per_pod {
             return None;
         }
 
@@ -30,8 +30,9 @@ impl Helper {
         spec["hostname"] = json!(first_name);
 
         for kind in ["containers", "initContainers"] {
-            let containers = elements_mut(spec, kind);
-            let variables = containers.flat_map(|container| elements_mut(container, "env"));
+            let containers = array_field_items_mut(spec, kind);
+            let variables =
+                containers.flat_map(|container| array_field_items_mut(container, "env"));
             for variable in variables.filter(|variable| variable["value"] == own_name) {
                 variable["value"] = json!(first_name);
             }
@@ -41,7 +42,7 @@ impl Helper {
     }
 }
 
-fn elements_mut<'a>(
+fn array_field_items_mut<'a>(
     object: &'a mut Value,
     field: &str,
 ) -> impl Iterator<Item = &'a mut Value> + use<'a> {

@@ -8,7 +8,7 @@ use super::refusal::find_script_refusal;
 /// Why the log of a helper pod does not show the expected result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HelperLogError {
-    /// Holds the reason that the script printed.
+    /// The helper's script gave up. The text is the reason that it printed.
     #[error("{0}")]
     ScriptRefused(String),
     #[error("no MariaDB server in the image prints its version; last output: {last_line}")]
@@ -16,16 +16,16 @@ pub enum HelperLogError {
     #[error(transparent)]
     InvalidVersion(#[from] InvalidVersion),
     #[error("the log of the helper pod does not say that it was written")]
-    GvwstateUnconfirmed,
-    /// Holds the reason that the script printed.
+    GvwstateWriteUnconfirmed,
+    /// The helper's script refused to write `grastate.dat`. The text is the reason that it printed.
     #[error("it was refused: {0}")]
-    GrastateRefused(String),
+    GrastateWriteRefused(String),
     #[error(
         "it is unknown whether grastate.dat was written: the log of the helper pod does not say so"
     )]
-    GrastateUnconfirmed,
-    #[error("grastate.dat now says `{reported}`")]
-    GrastateDiffers { reported: String },
+    GrastateWriteUnconfirmed,
+    #[error("grastate.dat now says `{reported_contents}`")]
+    GrastateDiffers { reported_contents: String },
     #[error("its helper pod did not finish; last output: {last_line}")]
     CopyUnfinished { last_line: String },
 }
@@ -52,7 +52,7 @@ pub fn confirm_gvwstate_written(log: &str) -> Result<(), HelperLogError> {
     }
 
     Err(find_script_refusal(log).map_or(
-        HelperLogError::GvwstateUnconfirmed,
+        HelperLogError::GvwstateWriteUnconfirmed,
         HelperLogError::ScriptRefused,
     ))
 }
@@ -73,7 +73,7 @@ pub fn confirm_grastate_written(log: &str, change: &GrastateChange) -> Result<()
     const RESULT_PREFIX: &str = "kubectl-mariadb: grastate.dat: ";
 
     if let Some(why) = find_script_refusal(log) {
-        return Err(HelperLogError::GrastateRefused(why));
+        return Err(HelperLogError::GrastateWriteRefused(why));
     }
 
     let Some((_, reported)) = log
@@ -81,7 +81,7 @@ pub fn confirm_grastate_written(log: &str, change: &GrastateChange) -> Result<()
         .rev()
         .find_map(|line| line.split_once(RESULT_PREFIX))
     else {
-        return Err(HelperLogError::GrastateUnconfirmed);
+        return Err(HelperLogError::GrastateWriteUnconfirmed);
     };
 
     let expected = change.after.as_ref().map(|state| {
@@ -100,14 +100,14 @@ pub fn confirm_grastate_written(log: &str, change: &GrastateChange) -> Result<()
         Ok(())
     } else {
         Err(HelperLogError::GrastateDiffers {
-            reported: reported.to_owned(),
+            reported_contents: reported.to_owned(),
         })
     }
 }
 
-/// Checks in the log of a helper that it has finished receiving, installing or deleting a copy of
-/// another server's data.
-pub fn confirm_seed_finished(log: &str) -> Result<(), HelperLogError> {
+/// Checks that a helper's log reports success. The helper has received, installed or deleted a copy
+/// of another server's data.
+pub fn confirm_copy_task_finished(log: &str) -> Result<(), HelperLogError> {
     if let Some(why) = find_script_refusal(log) {
         return Err(HelperLogError::ScriptRefused(why));
     }
@@ -124,7 +124,8 @@ pub fn confirm_seed_finished(log: &str) -> Result<(), HelperLogError> {
     })
 }
 
-/// The last line of a log that is not blank, or `nothing`.
+/// Returns the last line of a log that is not blank, or the word `nothing` if there is no such
+/// line.
 fn last_output_line(log: &str) -> String {
     let last_line = log.lines().map(str::trim).rfind(|line| !line.is_empty());
     last_line.unwrap_or("nothing").to_owned()

@@ -7,12 +7,12 @@ use crate::model::grastate::Grastate;
 use crate::model::kubernetes::{ControllerRef, Pod, StatefulSet};
 use crate::model::names::Ordinal;
 
-use super::containers::{recovery_container, small_container};
+use super::containers::{container_with_small_limits, wsrep_recover_container};
 use super::variables::{array_items, copy_sub_path_variables, push_item, set_pod_name_variables};
 use super::{GrastateChange, Helper, HelperKind, PodTemplateError};
 
 /// The name of the main container of a helper pod.
-pub const HELPER_CONTAINER: &str = "helper";
+pub const HELPER_CONTAINER_NAME: &str = "helper";
 /// The label of every helper pod and Job, with the helper's kind as its value. No Service,
 /// PodDisruptionBudget or StatefulSet selects by it.
 pub const HELPER_LABEL: &str = "kubectl-mariadb/helper";
@@ -24,7 +24,7 @@ const FINISHED_JOB_TTL_SECONDS: u64 = 60;
 
 /// How much of a StatefulSet's name is used in helper names. Job names are limited to 63
 /// characters, and their pods get five more.
-const MAX_SET_NAME_LENGTH: usize = 40;
+const MAX_STATEFUL_SET_NAME_LENGTH: usize = 40;
 
 /// The name of the `emptyDir` volume that init containers get instead of the data volume.
 pub(super) const SCRATCH_VOLUME: &str = "kubectl-mariadb-scratch";
@@ -61,7 +61,7 @@ pub(super) fn helper_job(name: &str, kind: HelperKind, spec: &Value) -> Value {
             "parallelism": 1, "completions": 1, "backoffLimit": 0,
             // This also covers a pod that is never scheduled: the pod's own deadline starts only on
             // a node.
-            "activeDeadlineSeconds": kind.lifetime().as_secs(),
+            "activeDeadlineSeconds": kind.max_lifetime().as_secs(),
             "ttlSecondsAfterFinished": FINISHED_JOB_TTL_SECONDS,
             "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": spec},
         },
@@ -99,7 +99,7 @@ impl HelperBuilder<'_> {
                 kind,
                 pod,
                 &image,
-                recovery_container(database, &image, datadir),
+                wsrep_recover_container(database, &image, datadir),
                 &init_containers,
             );
         }
@@ -109,13 +109,13 @@ impl HelperBuilder<'_> {
             "-c",
             SLEEP_SCRIPT,
             "sh",
-            kind.lifetime().as_secs().to_string()
+            kind.max_lifetime().as_secs().to_string()
         ]);
-        let container = small_container(
+        let container = container_with_small_limits(
             database,
             &image,
             &command,
-            self.claim_mounts(ordinal, kind, database),
+            self.pvc_mounts(ordinal, kind, database),
             true,
         );
 
@@ -172,14 +172,14 @@ impl HelperBuilder<'_> {
             RESET_POSITION_SCRIPT,
             "reset",
             datadir,
-            Grastate::distrusted().to_string()
+            Grastate::forcing_sst().to_string()
         ]);
         self.data_writing_helper(ordinal, HelperKind::ResetPosition, pod, datadir, &command)
     }
 
     /// Builds a helper that starts `image` without the volumes of the cluster. `provider` is the
     /// path of the Galera library that the image must contain.
-    pub fn check_image_helper(
+    pub fn image_test_helper(
         &self,
         image: &str,
         provider: Option<&str>,
@@ -187,7 +187,7 @@ impl HelperBuilder<'_> {
         let database = self.database_container()?;
         let kind = HelperKind::CheckImage;
         let ordinal = Ordinal(self.set.start_ordinal);
-        let mut container = small_container(
+        let mut container = container_with_small_limits(
             database,
             image,
             &json!([
@@ -218,7 +218,7 @@ impl HelperBuilder<'_> {
         spec: &Value,
     ) -> Helper {
         let mut spec = spec.clone();
-        spec["activeDeadlineSeconds"] = json!(kind.lifetime().as_secs());
+        spec["activeDeadlineSeconds"] = json!(kind.max_lifetime().as_secs());
 
         let name = helper_name(&self.set.name, ordinal, kind);
         let containers =
@@ -235,8 +235,8 @@ impl HelperBuilder<'_> {
             name,
             ordinal,
             kind,
-            claims: Vec::new(),
-            node: None,
+            pvc_names_and_writability: Vec::new(),
+            required_node: None,
             mount_paths: Vec::new(),
             image,
             container_names,
@@ -261,24 +261,24 @@ impl HelperBuilder<'_> {
                 .is_some_and(|path| is_inside_folder(datadir, path))
         };
         let data = self
-            .claim_mounts(ordinal, kind, database)
+            .pvc_mounts(ordinal, kind, database)
             .into_iter()
             .filter(holds_datadir);
 
         // The keys of an encrypted database are needed to prepare a copy of it.
         let keys = self
-            .configuration_mounts()
+            .configuration_mounts_and_volumes()
             .into_iter()
             .filter(|_| kind == HelperKind::ReceiveCopy)
             .map(|(mount, _)| mount);
         let mounts = data.chain(keys).collect();
 
-        let container = small_container(database, &image, command, mounts, false);
+        let container = container_with_small_limits(database, &image, command, mounts, false);
         self.assemble_helper(ordinal, kind, pod, &image, container, &[])
     }
 
     pub(in crate::decide) fn database_container(&self) -> Result<&Value, PodTemplateError> {
-        let name = self.set.layout.server_container.as_str();
+        let name = self.set.pod_layout.server_container.as_str();
         let database = array_items(&self.pod_template["spec"]["containers"])
             .find(|container| container["name"] == name);
         database.ok_or_else(|| PodTemplateError::MissingContainer(name.to_owned()))
@@ -286,7 +286,7 @@ impl HelperBuilder<'_> {
 
     /// The mounts of the database container that come from ConfigMaps, Secrets or projected
     /// volumes, each with its volume. They hold configuration, certificates and keys.
-    pub(super) fn configuration_mounts(&self) -> Vec<(&Value, &Value)> {
+    pub(super) fn configuration_mounts_and_volumes(&self) -> Vec<(&Value, &Value)> {
         let is_configuration = |volume: &&Value| {
             ["configMap", "secret", "projected"]
                 .iter()
@@ -313,7 +313,7 @@ impl HelperBuilder<'_> {
     }
 
     /// Mounts of the database container that are on PVCs.
-    fn claim_mounts<'a>(
+    fn pvc_mounts<'a>(
         &self,
         ordinal: Ordinal,
         kind: HelperKind,
@@ -357,7 +357,7 @@ impl HelperBuilder<'_> {
             })
             .collect();
 
-        let pvc_mounts = self.claim_mounts(ordinal, kind, database);
+        let pvc_mounts = self.pvc_mounts(ordinal, kind, database);
         let mount_paths: Vec<String> = pvc_mounts
             .iter()
             .filter_map(|mount| mount["mountPath"].as_str())
@@ -390,7 +390,7 @@ impl HelperBuilder<'_> {
                 volume,
             ))
         });
-        let claims = claims
+        let pvc_names_and_writability = claims
             .map(|(claim, volume)| (claim.to_owned(), can_write_volume(&container, volume)))
             .collect();
 
@@ -406,18 +406,18 @@ impl HelperBuilder<'_> {
         spec["containers"] = json!([container]);
         spec["initContainers"] = json!(init_containers);
         spec["volumes"] = json!(volumes);
-        spec["activeDeadlineSeconds"] = json!(kind.lifetime().as_secs());
+        spec["activeDeadlineSeconds"] = json!(kind.max_lifetime().as_secs());
 
         let name = helper_name(&self.set.name, ordinal, kind);
-        let node = pod.and_then(|pod| pod.node.clone());
+        let required_node = pod.and_then(|pod| pod.node.clone());
         let image = image.to_owned();
         Ok(Helper {
             job_manifest: self.job_owned_by_stateful_set(&name, kind, &spec),
             name,
             ordinal,
             kind,
-            claims,
-            node,
+            pvc_names_and_writability,
+            required_node,
             mount_paths,
             image,
             container_names,
@@ -427,14 +427,15 @@ impl HelperBuilder<'_> {
     fn job_owned_by_stateful_set(&self, name: &str, kind: HelperKind, spec: &Value) -> Value {
         let mut spec = spec.clone();
         // A trial start must fail where the start of a member would.
-        if kind != HelperKind::TrialStart {
+        if kind != HelperKind::TestBootstrapOption {
             add_temporary_folder(&mut spec);
         }
 
         let mut job = helper_job(name, kind, &spec);
         for metadata in ["/metadata", "/spec/template/metadata"] {
             if let Some(metadata) = job.pointer_mut(metadata) {
-                metadata["labels"][STATEFUL_SET_LABEL] = json!(truncate_set_name(&self.set.name));
+                metadata["labels"][STATEFUL_SET_LABEL] =
+                    json!(truncate_stateful_set_name(&self.set.name));
                 metadata["annotations"]["kubectl-mariadb/stateful-set"] = json!(self.set.name);
             }
         }
@@ -497,7 +498,7 @@ impl HelperBuilder<'_> {
         let container = pod.and_then(|pod| {
             pod.containers
                 .iter()
-                .find(|container| container.name == self.set.layout.server_container)
+                .find(|container| container.name == self.set.pod_layout.server_container)
         });
         let id =
             container.map(|container| container.image_id.trim_start_matches("docker-pullable://"));
@@ -517,7 +518,7 @@ impl HelperBuilder<'_> {
     /// The volumes of the pod with this ordinal. PVCs are read-only for an `Inspect` helper.
     fn member_volumes(&self, ordinal: Ordinal, kind: HelperKind) -> Vec<Value> {
         let read_only = kind == HelperKind::Inspect;
-        let from_claim_templates = self.set.claim_templates.iter().map(|template| {
+        let from_claim_templates = self.set.claim_template_names.iter().map(|template| {
             let claim = format!("{template}-{}", ordinal.pod_name(&self.set.name));
             json!({"name": template, "persistentVolumeClaim": {"claimName": claim, "readOnly": read_only}})
         });
@@ -525,7 +526,7 @@ impl HelperBuilder<'_> {
         let is_not_claim_template = |volume: &&Value| {
             !self
                 .set
-                .claim_templates
+                .claim_template_names
                 .iter()
                 .any(|template| volume["name"] == template.as_str())
         };
@@ -546,8 +547,9 @@ impl HelperBuilder<'_> {
     /// Returns the init containers that a helper needs: those that prepare files for the database
     /// container in an `emptyDir`, such as a rendered configuration. They cannot write to any PVC.
     ///
-    /// Their `data` volume is replaced by an empty directory. Many init containers change the owner
-    /// of that volume, and this lets them succeed without touching the real data.
+    /// `data` is the name of the data volume, which is replaced by an empty directory for them.
+    /// Many init containers change the owner of the data volume, and can thus succeed without
+    /// touching the real data.
     pub(super) fn required_init_containers(
         &self,
         database: &Value,
@@ -583,7 +585,7 @@ impl HelperBuilder<'_> {
                 let mut container = container.clone();
                 let is_claim_template = |name: &Value| {
                     self.set
-                        .claim_templates
+                        .claim_template_names
                         .iter()
                         .any(|template| name == template.as_str())
                 };
@@ -685,7 +687,7 @@ pub(super) fn is_claim_volume(volume: &Value) -> bool {
 fn helper_name(set: &str, ordinal: Ordinal, kind: HelperKind) -> String {
     format!(
         "{}-{}",
-        ordinal.pod_name(truncate_set_name(set)),
+        ordinal.pod_name(truncate_stateful_set_name(set)),
         kind.name()
     )
 }
@@ -693,14 +695,14 @@ fn helper_name(set: &str, ordinal: Ordinal, kind: HelperKind) -> String {
 /// The label selector for all helper pods of a StatefulSet.
 #[must_use]
 pub fn helper_selector(set: &str) -> String {
-    format!("{STATEFUL_SET_LABEL}={}", truncate_set_name(set))
+    format!("{STATEFUL_SET_LABEL}={}", truncate_stateful_set_name(set))
 }
 
-fn truncate_set_name(set: &str) -> &str {
+fn truncate_stateful_set_name(set: &str) -> &str {
     let end = set
         .char_indices()
         .map(|(at, _)| at)
-        .nth(MAX_SET_NAME_LENGTH)
+        .nth(MAX_STATEFUL_SET_NAME_LENGTH)
         .unwrap_or(set.len());
     set[..end].trim_end_matches(['-', '.'])
 }

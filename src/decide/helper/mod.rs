@@ -31,16 +31,16 @@ pub use backups::{
     requested_claim_size,
 };
 pub use log::{
-    HelperLogError, confirm_grastate_written, confirm_gvwstate_written, confirm_seed_finished,
+    HelperLogError, confirm_copy_task_finished, confirm_grastate_written, confirm_gvwstate_written,
     missing_galera_library, parse_server_version,
 };
 pub use manifest::{
-    HELPER_CONTAINER, HELPER_LABEL, HelperBuilder, STATEFUL_SET_LABEL, helper_selector,
+    HELPER_CONTAINER_NAME, HELPER_LABEL, HelperBuilder, STATEFUL_SET_LABEL, helper_selector,
     metadata_without_sidecars,
 };
 pub use plan::{
-    HelperPlan, exclusive_mount_conflict, ordinals_needing_helper, plan_inspections,
-    plan_inspections_of_ordinals, plan_recoveries,
+    HelperPlan, exclusive_mount_conflict, ordinals_needing_helper, plan_file_reading_helpers,
+    plan_position_recovery_helpers, plan_reading_helpers_for_ordinals,
 };
 pub use seeder::ReseedTask;
 pub use standalone::standalone_storage_helpers;
@@ -54,7 +54,7 @@ pub const SHARED_SHELL_FUNCTIONS: &str = include_str!("folders.sh");
 /// What a helper pod is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum HelperKind {
-    /// Reads files; every volume is mounted read-only.
+    /// The helper reads a member's files. Every volume is mounted read-only.
     Inspect,
     /// Runs `mariadbd --wsrep-recover`, which writes to the data directory.
     RecoverPosition,
@@ -66,13 +66,13 @@ pub enum HelperKind {
     CheckImage,
     /// Receives a copy of another server's data.
     ReceiveCopy,
-    /// Replaces a member's old data by the copy that a `ReceiveCopy` helper stored beside it, or
-    /// deletes that copy.
+    /// The helper replaces a member's old data by a copy of another server's data, or deletes that
+    /// copy. A `ReceiveCopy` helper has stored the copy on the volume before.
     InstallCopy,
     /// Tests whether a bootstrap option would reach the server, by starting the database container
     /// once without its data.
-    TrialStart,
-    /// Mounts a PVC with backups.
+    TestBootstrapOption,
+    /// The helper mounts a PVC with backups, so that they can be read or written.
     BackupStorage,
     /// Runs a temporary server on a backup.
     TemporaryServer,
@@ -89,7 +89,7 @@ impl HelperKind {
             Self::CheckImage => "try",
             Self::ReceiveCopy => "seed",
             Self::InstallCopy => "place",
-            Self::TrialStart => "trial",
+            Self::TestBootstrapOption => "trial",
             Self::BackupStorage => "store",
             Self::TemporaryServer => "drill",
         }
@@ -98,11 +98,12 @@ impl HelperKind {
     /// The maximum lifetime of a helper pod. Kubernetes ends the pod after this time, even if the
     /// plugin has crashed.
     #[must_use]
-    pub const fn lifetime(self) -> Duration {
+    pub const fn max_lifetime(self) -> Duration {
         match self {
-            Self::Inspect | Self::WriteStateFile | Self::ResetPosition | Self::TrialStart => {
-                Duration::from_secs(120)
-            }
+            Self::Inspect
+            | Self::WriteStateFile
+            | Self::ResetPosition
+            | Self::TestBootstrapOption => Duration::from_secs(120),
             // Its image may have to be pulled first.
             Self::CheckImage => Duration::from_secs(300),
             // Deleting a terabyte of files.
@@ -135,7 +136,7 @@ impl GrastateChange {
     pub fn reset() -> Self {
         Self {
             before: None,
-            after: Some(Grastate::distrusted()),
+            after: Some(Grastate::forcing_sst()),
         }
     }
 
@@ -153,14 +154,15 @@ impl GrastateChange {
 /// terminates and removes it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Helper {
-    /// The name of the Job. Its pod has this name and five more characters.
+    /// The name of the helper's Job. Kubernetes appends five random characters to it to name the
+    /// pod.
     pub name: String,
     pub ordinal: Ordinal,
     pub kind: HelperKind,
     /// The PVCs that the helper mounts, each with whether it may write to it.
-    pub claims: Vec<(String, bool)>,
+    pub pvc_names_and_writability: Vec<(String, bool)>,
     /// The node that the helper must run on, because the volume is in use there.
-    pub node: Option<String>,
+    pub required_node: Option<String>,
     /// The mount paths of the database container that are on the helper's PVCs.
     pub mount_paths: Vec<String>,
     /// The image of the helper container.
@@ -185,7 +187,7 @@ impl Helper {
 
 /// A change by an admission controller that makes a helper pod unsafe to run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum HarmfulAdmission {
+pub enum UnsafePodMutation {
     #[error(
         "an admission controller adds the container {0} to the helper pod, which would then never \
          end"
@@ -198,7 +200,7 @@ pub enum HarmfulAdmission {
 /// Checks that admission controllers have not made a helper pod unsafe (safety C3). `stored` is the
 /// pod as the API server returned it. It must have no injected container, which would keep it
 /// running, and no writable volume that should be read-only.
-pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> Result<(), HarmfulAdmission> {
+pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> Result<(), UnsafePodMutation> {
     let spec_items = |field: &str| stored["spec"][field].as_array().into_iter().flatten();
 
     // An init container ends before the helper begins, unless it is a native sidecar.
@@ -209,7 +211,7 @@ pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> Result<(), Harmful
         .filter_map(|container| container["name"].as_str())
         .find(|name| !helper.container_names.iter().any(|own| own == name));
     if let Some(name) = injected {
-        return Err(HarmfulAdmission::InjectedContainer(name.to_owned()));
+        return Err(UnsafePodMutation::InjectedContainer(name.to_owned()));
     }
 
     let is_read_only = |volume: &Value| {
@@ -217,7 +219,7 @@ pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> Result<(), Harmful
         claim.is_null() || claim["readOnly"] == true
     };
     if helper.kind == HelperKind::Inspect && !spec_items("volumes").all(is_read_only) {
-        return Err(HarmfulAdmission::WritableVolume);
+        return Err(UnsafePodMutation::WritableVolume);
     }
 
     Ok(())

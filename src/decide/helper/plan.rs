@@ -13,8 +13,8 @@ use super::{Helper, HelperBuilder, HelperKind};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct HelperPlan {
     pub helpers: Vec<Helper>,
-    /// The ordinals that require a helper but cannot have one, each with the reason.
-    pub obstacles: BTreeMap<Ordinal, String>,
+    /// The members for which a required helper pod cannot be created, each with the reason.
+    pub obstacle_by_member: BTreeMap<Ordinal, String>,
 }
 
 /// The ordinals whose files only a helper pod can read, because they have no pod or their container
@@ -23,14 +23,14 @@ pub fn ordinals_needing_helper(snapshot: &Snapshot) -> impl Iterator<Item = Ordi
     let unread = snapshot
         .members
         .iter()
-        .filter(|(_, member)| matches!(member.files, Fact::Unknown(Why::NotRunning(_))));
+        .filter(|(_, member)| matches!(member.data_dir, Fact::Unknown(Why::NotRunning(_))));
     unread.map(|(ordinal, _)| *ordinal)
 }
 
 /// Plans a read-only helper pod for each member whose files cannot be read in its own pod.
 /// `claim_nodes` maps a PVC to the only node that can mount it, if known.
 #[must_use]
-pub fn plan_inspections(
+pub fn plan_file_reading_helpers(
     snapshot: &Snapshot,
     builder: HelperBuilder<'_>,
     claim_nodes: &BTreeMap<String, Node>,
@@ -47,7 +47,7 @@ pub fn plan_inspections(
 /// Plans a read-only helper pod for the volume of each of `ordinals`. These may include ordinals
 /// that the StatefulSet no longer has.
 #[must_use]
-pub fn plan_inspections_of_ordinals(
+pub fn plan_reading_helpers_for_ordinals(
     snapshot: &Snapshot,
     builder: HelperBuilder<'_>,
     ordinals: &[Ordinal],
@@ -65,7 +65,7 @@ pub fn plan_inspections_of_ordinals(
 /// Plans a helper pod that recovers the Galera position for each of `ordinals`. The snapshot must
 /// already contain the files of these members.
 #[must_use]
-pub fn plan_recoveries(
+pub fn plan_position_recovery_helpers(
     snapshot: &Snapshot,
     builder: HelperBuilder<'_>,
     ordinals: &BTreeSet<Ordinal>,
@@ -90,11 +90,11 @@ fn plan_helpers(
     for ordinal in ordinals {
         let member = snapshot.members.get(&ordinal);
         let datadir = member
-            .and_then(|member| member.files.known().ok())
+            .and_then(|member| member.data_dir.as_result().ok())
             .map(|disk| disk.datadir.as_str());
         let pod = member.and_then(|member| member.pod.as_ref());
 
-        let helper = match helper_obstacle(snapshot, ordinal, member, kind, claim_nodes) {
+        let helper = match why_helper_cannot_run(snapshot, ordinal, member, kind, claim_nodes) {
             Some(reason) => Err(reason),
             None => builder
                 .volume_helper(ordinal, kind, pod, datadir)
@@ -102,7 +102,7 @@ fn plan_helpers(
         };
         match helper {
             Ok(helper) => plan.helpers.push(helper),
-            Err(why) => drop(plan.obstacles.insert(ordinal, why)),
+            Err(why) => drop(plan.obstacle_by_member.insert(ordinal, why)),
         }
     }
 
@@ -120,7 +120,7 @@ pub fn exclusive_mount_conflict(snapshot: &Snapshot, ordinal: Ordinal) -> Option
     }
 
     let own_claims: Vec<String> = snapshot.objects.stateful_set.claim_names(ordinal).collect();
-    let mut claims = snapshot.objects.claims.known().ok()?.iter();
+    let mut claims = snapshot.objects.claims.as_result().ok()?.iter();
     let claim =
         claims.find(|claim| own_claims.contains(&claim.name) && claim.is_read_write_once_pod())?;
     Some(format!(
@@ -129,7 +129,7 @@ pub fn exclusive_mount_conflict(snapshot: &Snapshot, ordinal: Ordinal) -> Option
     ))
 }
 
-fn helper_obstacle(
+fn why_helper_cannot_run(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     member: Option<&Member>,
@@ -150,7 +150,7 @@ fn helper_obstacle(
         return Some(why);
     }
 
-    let claims = snapshot.objects.claims.known().ok()?;
+    let claims = snapshot.objects.claims.as_result().ok()?;
     for name in snapshot.objects.stateful_set.claim_names(ordinal) {
         match claims.iter().find(|claim| claim.name == name) {
             None => return Some(format!("there is no PVC {name}")),
@@ -162,7 +162,7 @@ fn helper_obstacle(
 
         if let Some((node, problem)) = claim_nodes
             .get(&name)
-            .and_then(|node| Some((&node.name, node_problem(&node.ready)?)))
+            .and_then(|node| Some((&node.name, node_problem(&node.readiness)?)))
         {
             return Some(format!(
                 "the volume of {name} is on node {node}, which {problem}"
@@ -171,10 +171,10 @@ fn helper_obstacle(
     }
 
     let node = member?.pod.as_ref()?.node.as_ref()?;
-    let nodes = snapshot.objects.nodes.known().ok()?;
+    let nodes = snapshot.objects.nodes.as_result().ok()?;
     match nodes.iter().find(|known| known.name == *node) {
         Some(known) => {
-            node_problem(&known.ready).map(|problem| format!("its node {node} {problem}"))
+            node_problem(&known.readiness).map(|problem| format!("its node {node} {problem}"))
         }
         None => Some(format!("its node {node} does not exist any more")),
     }

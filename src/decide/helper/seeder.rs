@@ -9,9 +9,9 @@ use super::{Helper, HelperBuilder, HelperKind, PodTemplateError};
 
 /// The script that receives a physical copy of another server's data, prepares it, and moves it
 /// into place when it is complete.
-const SEED_SCRIPT: &str = concat!(include_str!("folders.sh"), include_str!("seed.sh"));
+const DATA_COPY_SCRIPT: &str = concat!(include_str!("folders.sh"), include_str!("seed.sh"));
 
-/// A step that a helper pod performs to replace a replica's data by a copy from another server.
+/// One task of a helper pod in replacing a replica's data by a copy from another server.
 /// `operation_id` identifies the operation that the copy belongs to.
 #[derive(Clone, Copy, Debug)]
 pub enum ReseedTask<'a> {
@@ -20,16 +20,20 @@ pub enum ReseedTask<'a> {
         operation_id: &'a str,
         is_donor_primary: bool,
     },
-    /// Replaces the old data by the copy.
+    /// The helper replaces the replica's old data by the copy that it has received.
     Install { operation_id: &'a str },
-    /// Deletes the copy.
+    /// The helper deletes the received copy, and keeps the replica's old data.
     Discard,
 }
 
 impl HelperBuilder<'_> {
     /// Builds a helper that fills the data directory of a new member with a copy from another
     /// server.
-    pub fn seed_helper(&self, ordinal: Ordinal, datadir: &str) -> Result<Helper, PodTemplateError> {
+    pub fn new_member_seeding_helper(
+        &self,
+        ordinal: Ordinal,
+        datadir: &str,
+    ) -> Result<Helper, PodTemplateError> {
         let mut helper = self.copy_receiving_helper(ordinal, None, datadir, &["new"])?;
 
         // The new volume is created where this pod runs, and the member must be able to run there,
@@ -70,7 +74,7 @@ impl HelperBuilder<'_> {
                 &json!([
                     "sh",
                     "-c",
-                    SEED_SCRIPT,
+                    DATA_COPY_SCRIPT,
                     "seed",
                     datadir,
                     "place",
@@ -82,7 +86,7 @@ impl HelperBuilder<'_> {
                 HelperKind::InstallCopy,
                 pod,
                 datadir,
-                &json!(["sh", "-c", SEED_SCRIPT, "seed", datadir, "discard"]),
+                &json!(["sh", "-c", DATA_COPY_SCRIPT, "seed", datadir, "discard"]),
             ),
         }
     }
@@ -94,7 +98,7 @@ impl HelperBuilder<'_> {
         datadir: &str,
         task: &[&str],
     ) -> Result<Helper, PodTemplateError> {
-        let command = [&["sh", "-c", SEED_SCRIPT, "seed", datadir], task].concat();
+        let command = [&["sh", "-c", DATA_COPY_SCRIPT, "seed", datadir], task].concat();
         let mut helper = self.data_writing_helper(
             ordinal,
             HelperKind::ReceiveCopy,

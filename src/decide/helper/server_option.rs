@@ -39,17 +39,18 @@ impl ServerOption {
     }
 }
 
-/// The annotation of the pod that contains the text of `my.cnf`.
-const CONFIG_ANNOTATION: &str = "kubectl-mariadb/my.cnf";
-const CONFIG_VOLUME: &str = "kubectl-mariadb-option";
-const CONFIG_MOUNT_PATH: &str = "/kubectl-mariadb";
-/// The server reads `my.cnf` in the directory named by the first of these variables that is set.
-const HOME_VARIABLES: [&str; 2] = ["MARIADB_HOME", "MYSQL_HOME"];
+/// The pod annotation that holds the text of the injected `my.cnf`.
+const INJECTED_CONFIG_ANNOTATION: &str = "kubectl-mariadb/my.cnf";
+const INJECTED_CONFIG_VOLUME: &str = "kubectl-mariadb-option";
+const INJECTED_CONFIG_MOUNT_PATH: &str = "/kubectl-mariadb";
+/// The environment variables that name a directory in which the server looks for `my.cnf`. The
+/// first one that is set is used.
+const MARIADB_HOME_VARIABLES: [&str; 2] = ["MARIADB_HOME", "MYSQL_HOME"];
 /// The environment variable that makes a Bitnami image bootstrap, if set to `yes`. These images
 /// ignore an injected `my.cnf`, because their server reads only one configuration file.
 const BITNAMI_BOOTSTRAP_VARIABLE: &str = "MARIADB_GALERA_CLUSTER_BOOTSTRAP";
-/// With one of these options, a server ignores the injected `my.cnf`.
-const DEFAULTS_OVERRIDE_OPTIONS: [&str; 2] = ["--defaults-file", "--no-defaults"];
+/// The command-line options that make a server ignore the `my.cnf` that the plugin injects.
+const OPTIONS_IGNORING_INJECTED_CONFIG: [&str; 2] = ["--defaults-file", "--no-defaults"];
 /// Programs that pass their arguments to the server, or are the server.
 const ARGUMENT_FORWARDING_PROGRAMS: [&str; 5] = [
     "docker-entrypoint.sh",
@@ -69,7 +70,7 @@ pub fn inject_server_option(
     spec: &mut Value,
     option: ServerOption,
 ) -> Result<(), PodTemplateError> {
-    let name = set.layout.server_container.as_str();
+    let name = set.pod_layout.server_container.as_str();
     let containers = spec["containers"].as_array_mut();
     let database = containers
         .into_iter()
@@ -77,8 +78,8 @@ pub fn inject_server_option(
         .find(|container| container["name"] == name);
     let database = database.ok_or_else(|| PodTemplateError::MissingContainer(name.to_owned()))?;
 
-    if set.layout.chart.is_some() {
-        set_variable(
+    if set.pod_layout.chart.is_some() {
+        set_env_variable(
             database,
             BITNAMI_BOOTSTRAP_VARIABLE,
             if option == ServerOption::Bootstrap {
@@ -103,23 +104,23 @@ pub fn inject_server_option(
     let include_line = configured_mariadb_home(database)?.map_or_else(String::new, |home| {
         format!("!include {}/my.cnf\n", home.trim_end_matches('/'))
     });
-    for home in HOME_VARIABLES {
-        set_variable(database, home, CONFIG_MOUNT_PATH);
+    for home in MARIADB_HOME_VARIABLES {
+        set_env_variable(database, home, INJECTED_CONFIG_MOUNT_PATH);
     }
     push_item(
         &mut database["volumeMounts"],
-        json!({"name": CONFIG_VOLUME, "mountPath": CONFIG_MOUNT_PATH, "readOnly": true}),
+        json!({"name": INJECTED_CONFIG_VOLUME, "mountPath": INJECTED_CONFIG_MOUNT_PATH, "readOnly": true}),
     );
 
-    annotations[CONFIG_ANNOTATION] = json!(format!(
+    annotations[INJECTED_CONFIG_ANNOTATION] = json!(format!(
         "{include_line}[galera]\n{}\n",
         option.as_config_line()
     ));
-    let field = format!("metadata.annotations['{CONFIG_ANNOTATION}']");
+    let field = format!("metadata.annotations['{INJECTED_CONFIG_ANNOTATION}']");
     let file = json!({"path": "my.cnf", "fieldRef": {"fieldPath": field}});
     push_item(
         &mut spec["volumes"],
-        json!({"name": CONFIG_VOLUME, "downwardAPI": {"items": [file]}}),
+        json!({"name": INJECTED_CONFIG_VOLUME, "downwardAPI": {"items": [file]}}),
     );
 
     Ok(())
@@ -129,7 +130,7 @@ pub fn inject_server_option(
 /// any. The server reads a `my.cnf` there.
 fn configured_mariadb_home(database: &Value) -> Result<Option<&str>, PodTemplateError> {
     let variables = || database["env"].as_array().into_iter().flatten();
-    let Some(variable) = HOME_VARIABLES
+    let Some(variable) = MARIADB_HOME_VARIABLES
         .iter()
         .find_map(|home| variables().find(|variable| variable["name"] == *home))
     else {
@@ -141,7 +142,7 @@ fn configured_mariadb_home(database: &Value) -> Result<Option<&str>, PodTemplate
         .filter(|value| !value.contains("$("))
     {
         Some(home) => Ok(Some(home).filter(|home| !home.is_empty())),
-        None => Err(PodTemplateError::IndirectHomeVariable {
+        None => Err(PodTemplateError::MariadbHomeNotLiteral {
             variable: variable["name"].as_str().unwrap_or_default().to_owned(),
         }),
     }
@@ -152,7 +153,7 @@ fn overrides_defaults_file(database: &Value) -> bool {
         .into_iter()
         .flat_map(|field| database[field].as_array().into_iter().flatten());
     words.filter_map(Value::as_str).any(|word| {
-        DEFAULTS_OVERRIDE_OPTIONS
+        OPTIONS_IGNORING_INJECTED_CONFIG
             .iter()
             .any(|option| word.contains(option))
     })
@@ -172,17 +173,17 @@ fn add_argument(database: &mut Value, argument: &str) -> Result<(), PodTemplateE
     Ok(())
 }
 
-fn set_variable(container: &mut Value, name: &str, value: &str) {
+fn set_env_variable(container: &mut Value, name: &str, value: &str) {
     if let Some(variables) = container["env"].as_array_mut() {
         variables.retain(|variable| variable["name"] != name);
     }
     push_item(&mut container["env"], json!({"name": name, "value": value}));
 }
 
-/// The result of a trial start according to its log. `None` if the log does not show yet whether
-/// the option reached the server.
+/// Reads from the log of a test pod whether the injected test option reached the server. Returns
+/// `None` if the log does not show that yet.
 #[must_use]
-pub fn trial_result_from_log(log: &str) -> Option<BootstrapTestResult> {
+pub fn parse_bootstrap_test_log(log: &str) -> Option<BootstrapTestResult> {
     let names_trial_value =
         |line: &str| line.contains("rror while setting value 'kubectl-mariadb-trial'");
     if log.lines().any(names_trial_value) {

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use crate::model::names::Ordinal;
 
 use super::backups::{backup_volume_and_mount, idle_command};
-use super::containers::small_container;
-use super::manifest::{HELPER_CONTAINER, helper_job};
+use super::containers::container_with_small_limits;
+use super::manifest::{HELPER_CONTAINER_NAME, helper_job};
 use super::{Helper, HelperKind};
 
 /// The UID of the user `mysql` in the official image.
@@ -38,8 +38,8 @@ pub fn standalone_storage_helpers(
             "automountServiceAccountToken": false,
             "enableServiceLinks": false,
             "terminationGracePeriodSeconds": 5,
-            "activeDeadlineSeconds": kind.lifetime().as_secs(),
-            "containers": [small_container(&container_template, image, &idle_command(), vec![&mount], !is_writable)],
+            "activeDeadlineSeconds": kind.max_lifetime().as_secs(),
+            "containers": [container_with_small_limits(&container_template, image, &idle_command(), vec![&mount], !is_writable)],
             "volumes": [volume],
         });
 
@@ -48,11 +48,11 @@ pub fn standalone_storage_helpers(
             name,
             ordinal: Ordinal(0),
             kind,
-            claims: vec![(claim.to_owned(), is_writable)],
-            node: None,
+            pvc_names_and_writability: vec![(claim.to_owned(), is_writable)],
+            required_node: None,
             mount_paths: Vec::new(),
             image: image.to_owned(),
-            container_names: vec![HELPER_CONTAINER.to_owned()],
+            container_names: vec![HELPER_CONTAINER_NAME.to_owned()],
         }
     })
 }

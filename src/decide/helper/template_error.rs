@@ -13,12 +13,13 @@ pub enum PodTemplateError {
     DataNotOnPvc,
     #[error("its data directory was not found, and recovery would use another one")]
     UnknownDatadir,
-    /// `MARIADB_HOME` or `MYSQL_HOME` has no literal value.
+    /// `MARIADB_HOME` or `MYSQL_HOME` is set in the pod template, but not to a literal value, so
+    /// the directory that it names is unknown.
     #[error(
         "the pod template takes \"{variable}\" from elsewhere, so the bootstrap switch cannot be \
          added to it"
     )]
-    IndirectHomeVariable { variable: String },
+    MariadbHomeNotLiteral { variable: String },
     #[error(
         "the database container starts {program}, which may not pass the bootstrap switch to the \
          server; with --defaults-file or --no-defaults the server does not read it from another \

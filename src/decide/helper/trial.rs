@@ -9,9 +9,9 @@ use crate::decide::helper::bootstrap_pod;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 
-use super::containers::small_container;
+use super::containers::container_with_small_limits;
 use super::manifest::{
-    HELPER_CONTAINER, SCRATCH_VOLUME, data_volume_name, is_claim_volume,
+    HELPER_CONTAINER_NAME, SCRATCH_VOLUME, data_volume_name, is_claim_volume,
     remove_service_account_token,
 };
 use super::server_option::ServerOption;
@@ -36,7 +36,8 @@ pub enum BootstrapTestResult {
     Inconclusive(String),
     /// An init container of the test pod failed. It may need something that only a real member pod
     /// has.
-    InitFailed(String),
+    #[serde(rename = "initFailed")]
+    InitContainerFailed(String),
 }
 
 /// The script that makes an empty volume look like the data directory of a stopped member. The
@@ -75,7 +76,7 @@ impl HelperBuilder<'_> {
             false,
             ServerOption::InvalidTestValue,
         )?;
-        let name = self.set.layout.server_container.as_str();
+        let name = self.set.pod_layout.server_container.as_str();
         let database = array_items(&bootstrap_pod["spec"]["containers"])
             .find(|container| container["name"] == name);
         let mut database = database
@@ -94,7 +95,8 @@ impl HelperBuilder<'_> {
         let mounts = array_items(&database["volumeMounts"])
             .filter(|mount| Some(&mount["name"]) == data.as_ref())
             .collect();
-        let mut prepare_container = small_container(&database, &image, &prepare, mounts, false);
+        let mut prepare_container =
+            container_with_small_limits(&database, &image, &prepare, mounts, false);
         prepare_container["name"] = json!("prepare");
         copy_sub_path_variables(&mut prepare_container, &database, &member_pod_name);
         init_containers.insert(0, prepare_container);
@@ -102,7 +104,7 @@ impl HelperBuilder<'_> {
         if let Some(fields) = database.as_object_mut() {
             fields.retain(|field, _| !OMITTED_CONTAINER_FIELDS.contains(&field.as_str()));
         }
-        database["name"] = json!(HELPER_CONTAINER);
+        database["name"] = json!(HELPER_CONTAINER_NAME);
         database["image"] = json!(image);
         database["imagePullPolicy"] = json!("IfNotPresent");
         database["resources"] = json!({"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"cpu": "1", "memory": "512Mi"}});
@@ -113,7 +115,7 @@ impl HelperBuilder<'_> {
             .map(|volume| bootstrap_test_volume(volume, data.as_ref()));
         spec["volumes"] = volumes.chain([scratch]).collect();
         for container in init_containers.iter_mut().chain([&mut database]) {
-            protect_shared_mounts(container, &spec["volumes"], data.as_ref());
+            make_shared_mounts_read_only(container, &spec["volumes"], data.as_ref());
         }
         (spec["containers"], spec["initContainers"]) = (json!([database]), json!(init_containers));
 
@@ -138,8 +140,9 @@ impl HelperBuilder<'_> {
                 json!([{"ip": "127.0.0.1", "hostnames": names.collect::<Vec<_>>()}]);
         }
 
-        let mut helper = self.helper_from_spec(ordinal, HelperKind::TrialStart, &image, &spec);
-        helper.node = pod.and_then(|pod| pod.node.clone());
+        let mut helper =
+            self.helper_from_spec(ordinal, HelperKind::TestBootstrapOption, &image, &spec);
+        helper.required_node = pod.and_then(|pod| pod.node.clone());
         if let (Some(helper_annotations), Some(annotations)) = (
             helper.job_manifest["spec"]["template"]["metadata"]["annotations"].as_object_mut(),
             bootstrap_pod["metadata"]["annotations"].as_object_mut(),
@@ -185,7 +188,7 @@ fn bootstrap_test_volume(volume: &Value, data: Option<&Value>) -> Value {
 }
 
 /// Makes the mounts of PVCs and `hostPath` volumes read-only, because other pods use them.
-fn protect_shared_mounts(container: &mut Value, volumes: &Value, data: Option<&Value>) {
+fn make_shared_mounts_read_only(container: &mut Value, volumes: &Value, data: Option<&Value>) {
     let is_shared = |name: &Value| {
         data != Some(name)
             && array_items(volumes).any(|volume| {

@@ -59,7 +59,7 @@ fn referenced_variables(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// The elements of a list in a manifest, which may be missing.
+/// Iterates over a JSON array of a manifest. A missing array counts as empty.
 pub fn array_items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }

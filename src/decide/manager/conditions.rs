@@ -3,9 +3,9 @@
 use crate::model::operator::{Condition, MariaDbObject};
 use crate::model::snapshot::Snapshot;
 
-/// The conditions of the `MariaDB` object that are False while a task of the operator is running or
-/// has failed. An absent condition is fine: its task never had to run.
-const REPLICATION_IDLE_CONDITIONS: [&str; 6] = [
+/// The conditions of the `MariaDB` object that show whether the operator is idle. Each is False
+/// while its task is running or has failed. An absent condition is fine: its task never had to run.
+const REPLICATION_OPERATOR_TASK_CONDITIONS: [&str; 6] = [
     "Initialized",
     "BackupRestored",
     "BinlogsReplayed",
@@ -36,7 +36,10 @@ pub fn scale_blockers(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<String> 
         _ => {}
     }
 
-    blockers.extend(unmet_conditions(view, &REPLICATION_IDLE_CONDITIONS));
+    blockers.extend(unmet_conditions(
+        view,
+        &REPLICATION_OPERATOR_TASK_CONDITIONS,
+    ));
     blockers.extend(
         ["Updated", "ReplicationConfigured"]
             .into_iter()
@@ -51,7 +54,7 @@ pub fn operator_busy_reasons(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<S
     let mut reasons = scale_blockers(snapshot, view);
     reasons.extend(unmet_conditions(view, &["ScaledOut"]));
     reasons.extend(describe_condition_unless_true(view, "Ready"));
-    if let Some(initial_index) = view.status.scale_out_from {
+    if let Some(initial_index) = view.status.scale_out_initial_index {
         reasons.push(format!(
             "status.scaleOutInitialIndex of MariaDB {}: {}",
             view.name, initial_index.0

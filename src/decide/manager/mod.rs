@@ -20,16 +20,16 @@ fn owning_operator(snapshot: &Snapshot) -> Option<&OperatorObjects> {
         .filter(|operator| operator.owns_stateful_set)
 }
 
-/// Spec and status of the `MariaDB` object that owns the StatefulSet. `None`: there is none, or it
-/// could not be read.
+/// Returns the spec and status of the `MariaDB` object that owns the StatefulSet, or `None` if
+/// there is no such object or it could not be read.
 pub fn mariadb_object(snapshot: &Snapshot) -> Option<&MariaDbObject> {
-    owning_operator(snapshot)?.view.known().ok()
+    owning_operator(snapshot)?.mariadb_object.as_result().ok()
 }
 
 /// Whether mariadb-operator manages the replication roles: `read_only`, the sources of replicas and
 /// the selectors of Services. If not, the plugin has to set them.
 #[must_use]
-pub fn operator_manages_roles(snapshot: &Snapshot) -> bool {
+pub fn operator_manages_replication_roles(snapshot: &Snapshot) -> bool {
     mariadb_object(snapshot).is_some()
 }
 
@@ -43,18 +43,18 @@ pub fn operator_manages_role_labels(snapshot: &Snapshot) -> bool {
 /// support a bootstrap, and the operator restores `replicas` afterwards.
 #[must_use]
 pub fn operator_handles_bootstrap(snapshot: &Snapshot) -> bool {
-    snapshot.objects.manager.operator_view().is_some()
+    snapshot.objects.manager.mariadb_object().is_some()
 }
 
-/// The current settings that limit what mariadb-operator may do. `None`: no `MariaDB` object was
-/// read.
+/// Returns the settings that currently limit what mariadb-operator may do, or `None` if no
+/// `MariaDB` object was read.
 #[must_use]
 pub fn operator_settings(snapshot: &Snapshot) -> Option<OperatorControls> {
     snapshot
         .objects
         .manager
-        .operator_view()
-        .map(OperatorControls::from_view)
+        .mariadb_object()
+        .map(OperatorControls::from_mariadb_object)
 }
 
 /// The number of members in the `MariaDB` object, which is known even while the StatefulSet is
@@ -66,11 +66,12 @@ pub fn declared_member_count(snapshot: &Snapshot) -> Option<u32> {
 
 /// The topology in the `MariaDB` object, which is known even while no server responds.
 #[must_use]
-pub fn declared_mode(snapshot: &Snapshot) -> Option<ClusterMode> {
+pub fn declared_cluster_mode(snapshot: &Snapshot) -> Option<ClusterMode> {
     mariadb_object(snapshot).map(|view| view.spec.mode)
 }
 
-/// The field in which the user sets how long a server may take to shut down.
+/// Returns the name of the manifest field in which the user sets how long a server may take to shut
+/// down.
 #[must_use]
 pub fn grace_period_field(snapshot: &Snapshot) -> String {
     match mariadb_object(snapshot) {
@@ -99,16 +100,19 @@ pub fn primary_cluster_of_standby(snapshot: &Snapshot) -> Option<&str> {
 /// The `PointInTimeRecovery` object with which mariadb-operator archives the binary logs.
 #[must_use]
 pub fn point_in_time_recovery_name(snapshot: &Snapshot) -> Option<&str> {
-    mariadb_object(snapshot)?.spec.binary_log_archive.as_deref()
+    mariadb_object(snapshot)?
+        .spec
+        .point_in_time_recovery_ref
+        .as_deref()
 }
 
 /// Whether an operator owns the StatefulSet, and its object was read.
-pub fn is_operator_readable(snapshot: &Snapshot) -> bool {
+pub fn is_mariadb_object_readable(snapshot: &Snapshot) -> bool {
     mariadb_object(snapshot).is_some()
 }
 
 /// Whether an operator owns the StatefulSet, and its object cannot be read now.
-pub fn is_operator_unreadable(snapshot: &Snapshot) -> bool {
+pub fn is_mariadb_object_unreadable(snapshot: &Snapshot) -> bool {
     snapshot
         .objects
         .stateful_set

@@ -31,7 +31,7 @@ pub fn operator_rebuild_refusal(
         let change = r#"{"spec":{"replication":{"replica":{"recovery":{"enabled":true}}}}}"#;
         let patch = format!(
             "patch mariadbs.{} {} --type=merge -p {change}",
-            view.group.name(),
+            view.api_group.name(),
             view.name
         );
         let summary = format!("mariadb-operator creates new volumes for replicas of {name} itself");
@@ -60,7 +60,7 @@ pub fn operator_rebuild_refusal(
         );
         let mut refusal = refuse(summary)
             .with_evidence([read_only_hint])
-            .suggest_plugin(&format!("suspend {name}"));
+            .suggest_plugin_command(&format!("suspend {name}"));
         refusal.suggested_commands.push(NextCommand::sql_write(
             name,
             &primary_pod,
@@ -68,8 +68,8 @@ pub fn operator_rebuild_refusal(
         ));
         return Some(
             refusal
-                .suggest_plugin(&format!("rebuild {pod}"))
-                .suggest_plugin(&format!("unsuspend {name}")),
+                .suggest_plugin_command(&format!("rebuild {pod}"))
+                .suggest_plugin_command(&format!("unsuspend {name}")),
         );
     }
 
@@ -84,7 +84,7 @@ pub fn operator_rebuild_refusal(
             ),
             revision,
         )
-    } else if view.spec.recovers_replicas {
+    } else if view.spec.is_replica_recovery_enabled {
         let setting = format!(
             "spec.replication.replica.recovery.enabled of MariaDB {}: true",
             view.name
@@ -101,10 +101,10 @@ pub fn operator_rebuild_refusal(
 
     let refusal = refuse(summary)
         .with_evidence([because])
-        .suggest_plugin(&format!("suspend {name}"));
+        .suggest_plugin_command(&format!("suspend {name}"));
     Some(
         refusal
-            .suggest_plugin(&format!("rebuild {pod}"))
-            .suggest_plugin(&format!("unsuspend {name}")),
+            .suggest_plugin_command(&format!("rebuild {pod}"))
+            .suggest_plugin_command(&format!("unsuspend {name}")),
     )
 }

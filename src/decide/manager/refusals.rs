@@ -14,7 +14,8 @@ use crate::model::snapshot::Snapshot;
 use super::{mariadb_object, owning_operator};
 
 /// Refuses to scale a cluster if mariadb-operator would not scale it one member at a time (safety
-/// F5). Replication clusters are allowed: see [`crate::decide::operation::operator::scale`].
+/// F5). A replication cluster may be scaled to two or more servers: see
+/// [`crate::decide::operation::operator::scale`].
 ///
 /// The refusal suggests patching the `MariaDB` object, because its scale subresource would skip the
 /// operator's checks (F4a).
@@ -46,8 +47,8 @@ pub fn operator_scale_refusal(
     let refusal = Refusal::new(&rules::OPERATOR_SCALES, summary).with_evidence([because]);
     let refusal = refusal.with_evidence(scale_obstacles(snapshot, view, current, replicas));
 
-    let Some((replicas, is_even)) = replicas_to_request(view, current, replicas) else {
-        return Some(refusal.suggest_plugin(&format!("status {name}")));
+    let Some((replicas, is_even)) = replicas_and_allow_even_flag(view, current, replicas) else {
+        return Some(refusal.suggest_plugin_command(&format!("status {name}")));
     };
     let allow_even_field = if is_even {
         ",\"replicasAllowEvenNumber\":true"
@@ -57,14 +58,14 @@ pub fn operator_scale_refusal(
     let patch = format!("{{\"spec\":{{\"replicas\":{replicas}{allow_even_field}}}}}");
     Some(refusal.suggest_kubectl(&format!(
         "patch mariadbs.{} {} --type=merge -p {patch}",
-        view.group.name(),
+        view.api_group.name(),
         view.name
     )))
 }
 
 /// Returns the value for `spec.replicas` of the `MariaDB` object, and whether
 /// `replicasAllowEvenNumber` must be set with it. `None` if the operator would refuse the change.
-fn replicas_to_request(
+fn replicas_and_allow_even_flag(
     view: &MariaDbObject,
     current: OrdinalRange,
     replicas: u32,
@@ -117,7 +118,7 @@ fn scale_obstacles(
     let stale_claims = snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .into_iter()
         .flatten()
         .filter(|claim| {
@@ -150,16 +151,16 @@ pub fn operator_failover_refusal(snapshot: &Snapshot, from: Ordinal) -> Option<R
         let summary = format!(
             "mariadb-operator is suspended for {name}: it would replace {pod} as the primary otherwise"
         );
-        return Some(refuse(summary).suggest_plugin(&format!("unsuspend {name}")));
+        return Some(refuse(summary).suggest_plugin_command(&format!("unsuspend {name}")));
     }
 
     if view.spec.auto_failover == Some(true) {
         let summary =
             format!("mariadb-operator replaces {pod} as the primary by itself (autoFailover)");
-        return Some(refuse(summary).suggest_plugin(&format!("status {name} --watch")));
+        return Some(refuse(summary).suggest_plugin_command(&format!("status {name} --watch")));
     }
 
-    let group = view.group.name();
+    let group = view.api_group.name();
     let change = r#"{"spec":{"replication":{"primary":{"autoFailover":true}}}}"#;
     let summary = format!(
         "only mariadb-operator can replace {pod} as the primary, and autoFailover is not enabled"
@@ -184,7 +185,7 @@ pub fn owner_refusal(goal: Goal, snapshot: &Snapshot) -> Option<Refusal> {
         .objects
         .manager
         .operator()
-        .map(|operator| (&operator.view, operator.owns_stateful_set))
+        .map(|operator| (&operator.mariadb_object, operator.owns_stateful_set))
     {
         Some((Fact::Known(view), true)) => view.deletion_timestamp.map(|at| {
             let summary = format!("MariaDB {owner} is being deleted, and {name} with it");
@@ -215,7 +216,7 @@ pub fn volume_expansion_refusal(snapshot: &Snapshot, size: &Quantity) -> Option<
     let name = &snapshot.target.name;
     if let Some(operator) = owning_operator(snapshot) {
         let object = &operator.name;
-        let group = operator.group.name();
+        let group = operator.api_group.name();
         let summary = format!(
             "the size of the volumes of {name} is set in MariaDB {object}: mariadb-operator expands them"
         );
@@ -254,10 +255,15 @@ pub fn volume_prune_refusal(snapshot: &Snapshot) -> Result<Option<Refusal>, Why>
 
     let name = &snapshot.target.name;
     let replicas = snapshot.objects.stateful_set.replicas;
-    let desired = operator.view.known().map_err(Clone::clone)?.spec.replicas;
+    let desired = operator
+        .mariadb_object
+        .as_result()
+        .map_err(Clone::clone)?
+        .spec
+        .replicas;
     Ok((desired > replicas).then(|| {
         let summary = format!("mariadb-operator is to run {desired} members of {name}, but the StatefulSet has {replicas}");
         let because = format!("spec.replicas of MariaDB {}: {desired}", operator.name);
-        Refusal::new(&DESIRED_MEMBERS_NOT_RUNNING, summary).with_evidence([because]).suggest_plugin(&format!("status {name}"))
+        Refusal::new(&DESIRED_MEMBERS_NOT_RUNNING, summary).with_evidence([because]).suggest_plugin_command(&format!("status {name}"))
     }))
 }

@@ -30,7 +30,7 @@ pub fn scale_out_backup<'a>(
         |backup: &&OperatorBackup| backup.kind == BackupKind::Physical && backup.name == name;
     Ok(operator
         .backups
-        .known()
+        .as_result()
         .map_err(Clone::clone)?
         .iter()
         .find(is_scale_out_backup))
@@ -49,13 +49,14 @@ pub fn scale_out_backup_claim<'a>(
     Ok(snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .map_err(Clone::clone)?
         .iter()
         .find(|claim| claim.name == name))
 }
 
-/// The refusal if the operator has no backup from which it could create the data of a replica.
+/// Returns a refusal if mariadb-operator has no backup template from which it could create the data
+/// of a new replica.
 #[must_use]
 pub fn missing_backup_template_refusal(
     snapshot: &Snapshot,
@@ -72,6 +73,6 @@ pub fn missing_backup_template_refusal(
         );
         Refusal::new(&rules::NO_TEMPLATE, summary)
             .with_evidence([because])
-            .suggest_plugin("explain MDB776")
+            .suggest_plugin_command("explain MDB776")
     })
 }

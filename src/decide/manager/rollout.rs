@@ -13,11 +13,11 @@ use crate::model::snapshot::Snapshot;
 use super::{mariadb_object, owning_operator};
 
 /// The only update strategy of the operator that respects a partition (observed with 25.10.4).
-const PARTITIONED_STRATEGY: &str = "RollingUpdate";
+const PARTITION_AWARE_UPDATE_STRATEGY: &str = "RollingUpdate";
 
 impl RolloutSettings {
-    /// The current image and partition. `None`: the update strategy is `OnDelete`, which has no
-    /// partition.
+    /// Reads the current image and partition from a snapshot. Returns `None` if the update strategy
+    /// is `OnDelete`, which has no partition.
     #[must_use]
     pub fn from_snapshot(snapshot: &Snapshot) -> Option<Self> {
         let set = &snapshot.objects.stateful_set;
@@ -26,11 +26,11 @@ impl RolloutSettings {
                 .spec
                 .image
                 .clone()
-                .unwrap_or_else(|| set.layout.image.clone());
+                .unwrap_or_else(|| set.pod_layout.image.clone());
             return Some(Self {
                 image,
                 partition: view.spec.partition.unwrap_or(0),
-                operator_strategy: Some(operator_update_strategy(view).to_owned()),
+                operator_update_strategy: Some(operator_update_strategy(view).to_owned()),
             });
         }
 
@@ -38,9 +38,9 @@ impl RolloutSettings {
             return None;
         };
         Some(Self {
-            image: set.layout.image.clone(),
+            image: set.pod_layout.image.clone(),
             partition,
-            operator_strategy: None,
+            operator_update_strategy: None,
         })
     }
 
@@ -48,21 +48,21 @@ impl RolloutSettings {
     /// index unchanged.
     #[must_use]
     pub fn with_partition(&self, partition: u32) -> Self {
-        let operator_strategy = self
-            .operator_strategy
+        let operator_update_strategy = self
+            .operator_update_strategy
             .as_ref()
-            .map(|_| PARTITIONED_STRATEGY.to_owned());
+            .map(|_| PARTITION_AWARE_UPDATE_STRATEGY.to_owned());
         Self {
             image: self.image.clone(),
             partition,
-            operator_strategy,
+            operator_update_strategy,
         }
     }
 
     #[must_use]
     pub fn describe(&self) -> String {
         let strategy = self
-            .operator_strategy
+            .operator_update_strategy
             .as_ref()
             .map_or_else(String::new, |strategy| {
                 format!(", updateStrategy {strategy}")
@@ -88,14 +88,14 @@ pub fn unapplied_rollout_change(snapshot: &Snapshot) -> Option<String> {
     let view = mariadb_object(snapshot)?;
     let desired = RolloutSettings::from_snapshot(snapshot)?;
     let set = &snapshot.objects.stateful_set;
-    let is_partition_applied = match (&desired.operator_strategy, set.update_strategy) {
+    let is_partition_applied = match (&desired.operator_update_strategy, set.update_strategy) {
         (Some(strategy), UpdateStrategy::RollingUpdate { partition }) => {
-            strategy == PARTITIONED_STRATEGY && partition == desired.partition
+            strategy == PARTITION_AWARE_UPDATE_STRATEGY && partition == desired.partition
         }
-        (Some(strategy), UpdateStrategy::OnDelete) => strategy != PARTITIONED_STRATEGY,
+        (Some(strategy), UpdateStrategy::OnDelete) => strategy != PARTITION_AWARE_UPDATE_STRATEGY,
         (None, _) => true,
     };
-    let is_applied = set.layout.image == desired.image && is_partition_applied;
+    let is_applied = set.pod_layout.image == desired.image && is_partition_applied;
 
     (!is_applied).then(|| {
         format!(
@@ -105,10 +105,11 @@ pub fn unapplied_rollout_change(snapshot: &Snapshot) -> Option<String> {
     })
 }
 
-/// Returns the current image and partition.
+/// Checks that a rolling update would stop at the StatefulSet's partition, and returns the current
+/// image and partition.
 ///
 /// # Errors
-/// Kubernetes or the operator would not respect a partition, or would replace several pods at once.
+/// If Kubernetes or the operator would ignore a partition, or would replace several pods at once.
 pub fn ensure_partition_is_respected(snapshot: &Snapshot) -> Result<RolloutSettings, Refusal> {
     let set = &snapshot.objects.stateful_set;
     let name = &set.name;
@@ -145,7 +146,7 @@ pub fn ensure_partition_is_respected(snapshot: &Snapshot) -> Result<RolloutSetti
                 );
                 refusal
                     .with_evidence([advice])
-                    .suggest_plugin(&format!("can-stop {}", pod.name))
+                    .suggest_plugin_command(&format!("can-stop {}", pod.name))
                     .suggest_kubectl(&format!("delete pod {}", pod.name))
             }
             None => {
@@ -181,7 +182,8 @@ fn operator_rollout_refusal(snapshot: &Snapshot, view: &MariaDbObject) -> Option
     if view.spec.is_suspended {
         let summary =
             format!("mariadb-operator is suspended for {name}: it would not apply the image");
-        return refuse(summary).map(|refusal| refusal.suggest_plugin(&format!("unsuspend {name}")));
+        return refuse(summary)
+            .map(|refusal| refusal.suggest_plugin_command(&format!("unsuspend {name}")));
     }
 
     if operator_update_strategy(view) == "Never" {
@@ -193,7 +195,7 @@ fn operator_rollout_refusal(snapshot: &Snapshot, view: &MariaDbObject) -> Option
         .map(|refusal| {
             refusal.with_evidence([because]).suggest_kubectl(&format!(
                 "patch mariadbs.{} {} --type merge -p {change}",
-                view.group.name(),
+                view.api_group.name(),
                 view.name
             ))
         });
@@ -236,7 +238,7 @@ pub fn backup_status_note(snapshot: &Snapshot) -> String {
         );
     };
 
-    match operator.backups.known() {
+    match operator.backups.as_result() {
         Err(why) => format!("The backups of {name} could not be read: {why}"),
         Ok(backups) => {
             let newest = backups
@@ -264,11 +266,12 @@ pub fn backup_status_note(snapshot: &Snapshot) -> String {
 pub struct RolloutSettings {
     /// The image of the database container in the pod template.
     pub image: String,
-    /// Pods with an ordinal below `ordinals.start + partition` keep their revision.
+    /// The partition of the rolling update. Pods with an ordinal below `ordinals.start + partition`
+    /// keep their revision.
     pub partition: u32,
-    /// `spec.updateStrategy.type` of the `MariaDB` object. `None`: no operator manages the
-    /// StatefulSet.
+    /// The value of `spec.updateStrategy.type` in the `MariaDB` object, or `None` if no operator
+    /// manages the StatefulSet.
     #[serde(default)]
     #[serde(rename = "strategy")]
-    pub operator_strategy: Option<String>,
+    pub operator_update_strategy: Option<String>,
 }

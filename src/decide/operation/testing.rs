@@ -21,7 +21,7 @@ use super::rebuild::GaleraRebuild;
 use super::rebuild::replica::ReplicaRebuild;
 use super::restore::in_place::InPlaceRestore;
 use super::rolling::upgrade;
-use super::scale::Scale;
+use super::scale::ScaleProcedure;
 use super::switchover::failover;
 use super::switchover::{Switchover, SwitchoverRequest};
 use super::{rebuild, scale};
@@ -29,11 +29,11 @@ use crate::decide::goal::Goal;
 
 /// A StatefulSet that no other controller changes.
 pub const NO_OTHER_CONTROLLERS: OtherControllers = OtherControllers {
-    gitops: None,
+    gitops_owner: None,
     is_gitops_paused: false,
     helm_release: None,
     horizontal_autoscalers: Fact::Known(Vec::new()),
-    vertical_autoscalers: Fact::Unknown(Why::NotAsked),
+    vertical_autoscalers: Fact::Unknown(Why::NotRequested),
 };
 
 /// The journal's state of an operation that has just begun.
@@ -73,7 +73,7 @@ macro_rules! task {
 impl NewOperation {
     task!(rebuild, Task::Rebuild, GaleraRebuild);
     task!(renewed, Task::RebuildReplica, ReplicaRebuild);
-    task!(scale, Task::Scale, Scale);
+    task!(scale, Task::Scale, ScaleProcedure);
     task!(switchover, Task::Switchover, Switchover);
     task!(restoring, Task::InPlaceRestore, InPlaceRestore);
 
@@ -93,7 +93,7 @@ impl NewOperation {
     /// Makes this recovery a `galera bootstrap` of the chosen member.
     pub fn choose(&mut self, choice: BootstrapChoice) {
         self.goal = Goal::Bootstrap;
-        self.bootstrap().recovery.choice = Some(choice);
+        self.bootstrap().recovery.bootstrap_choice = Some(choice);
     }
 
     pub fn decide_next(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
@@ -104,8 +104,8 @@ impl NewOperation {
         Operation {
             goal: self.goal,
             is_aborting: false,
-            holder: None,
-            heartbeat: 0,
+            lock_holder: None,
+            heartbeat_counter: 0,
             is_stop_requested: false,
             started_at: noon(),
             lock_renewed_at: noon(),
@@ -125,7 +125,7 @@ pub fn default_intent(goal: Goal) -> Intent {
         Goal::Start => Intent::Start,
         Goal::Recover => Intent::Recover(chosen_bootstrap_node::RecoveryRequest::default()),
         Goal::Bootstrap => Intent::Recover(chosen_bootstrap_node::RecoveryRequest {
-            choice: Some(BootstrapChoice {
+            bootstrap_choice: Some(BootstrapChoice {
                 ordinal,
                 accepted_loss: None,
             }),
@@ -138,8 +138,8 @@ pub fn default_intent(goal: Goal) -> Intent {
         }),
         Goal::Scale => Intent::Scale(scale::ScaleRequest {
             replicas: 2,
-            expected_replicas: None,
-            existing_volumes: scale::ExistingVolumePolicy::Refuse,
+            expected_current_replicas: None,
+            existing_volume_policy: scale::ExistingVolumePolicy::Refuse,
             accepted_loss: None,
         }),
         Goal::Suspend => Intent::Suspend,

@@ -6,20 +6,20 @@ use crate::model::kubernetes::{ContainerState, NodeReady, Pod};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-/// What proves that a server is dead.
+/// Evidence that a member's server is certainly not running.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DeathProof {
+pub enum ServerDownProof {
     /// The kubelet of a Ready node reports that the container has ended.
     ContainerEnded { container: String, exit_code: i32 },
     /// The node of the pod no longer exists.
     NodeGone(String),
     /// The node has the out-of-service taint, which says that it is powered off.
-    OutOfService(String),
+    NodeOutOfService(String),
 }
 
 /// The proof that the server of a member does not run, if there is any.
 #[must_use]
-pub fn find_death_proof(snapshot: &Snapshot, ordinal: Ordinal) -> Option<DeathProof> {
+pub fn find_server_down_proof(snapshot: &Snapshot, ordinal: Ordinal) -> Option<ServerDownProof> {
     let member = snapshot.members.get(&ordinal)?;
     let pod = member.pod.as_ref()?;
     let node_name = pod
@@ -27,23 +27,23 @@ pub fn find_death_proof(snapshot: &Snapshot, ordinal: Ordinal) -> Option<DeathPr
         .as_ref()
         .or_else(|| node_of_local_volume(snapshot, pod))?;
 
-    let nodes = snapshot.objects.nodes.known().ok()?;
+    let nodes = snapshot.objects.nodes.as_result().ok()?;
     let Some(node) = nodes.iter().find(|node| node.name == *node_name) else {
-        return Some(DeathProof::NodeGone(node_name.clone()));
+        return Some(ServerDownProof::NodeGone(node_name.clone()));
     };
     if node.is_out_of_service() {
-        return Some(DeathProof::OutOfService(node_name.clone()));
+        return Some(ServerDownProof::NodeOutOfService(node_name.clone()));
     }
 
     let container =
-        database_container(snapshot, member).filter(|_| node.ready == NodeReady::Yes)?;
+        database_container(snapshot, member).filter(|_| node.readiness == NodeReady::Yes)?;
     let end = match &container.state {
         ContainerState::Terminated(end) => end,
         ContainerState::Waiting { .. } => container.last_termination.as_ref()?,
         ContainerState::Running { .. } | ContainerState::Unreported => return None,
     };
 
-    Some(DeathProof::ContainerEnded {
+    Some(ServerDownProof::ContainerEnded {
         container: container.name.clone(),
         exit_code: end.exit_code,
     })
@@ -52,15 +52,15 @@ pub fn find_death_proof(snapshot: &Snapshot, ordinal: Ordinal) -> Option<DeathPr
 /// The node that holds the local volume of `pod`. Any earlier pod of the same name must have run on
 /// that node.
 fn node_of_local_volume<'a>(snapshot: &'a Snapshot, pod: &Pod) -> Option<&'a String> {
-    let claims = snapshot.objects.claims.known().ok()?;
+    let claims = snapshot.objects.claims.as_result().ok()?;
     claims
         .iter()
-        .find(|claim| pod.claim_names.contains(&claim.name) && claim.is_local == Some(true))?
+        .find(|claim| pod.claim_names.contains(&claim.name) && claim.is_node_local == Some(true))?
         .selected_node
         .as_ref()
 }
 
-impl std::fmt::Display for DeathProof {
+impl std::fmt::Display for ServerDownProof {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::ContainerEnded {
@@ -73,7 +73,7 @@ impl std::fmt::Display for DeathProof {
                 )
             }
             Self::NodeGone(node) => write!(f, "its node {node} no longer exists"),
-            Self::OutOfService(node) => write!(f, "its node {node} is marked out of service"),
+            Self::NodeOutOfService(node) => write!(f, "its node {node} is marked out of service"),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use crate::decide::bootstrap_election::{
-    Election, ElectionCandidate, SourcedPosition, elect_from_files,
+    Election, ElectionCandidate, GaleraPositionWithOrigin, elect_from_files,
 };
 use crate::decide::helper::GrastateChange;
 use crate::model::disk::{DataDirState, StateFile};
@@ -32,7 +32,7 @@ pub fn elect_among_stopped_members(
 /// seqnos may stand for different write sets (safety A9).
 #[must_use]
 pub fn possibly_diverged_members(
-    bootstrap_node: SourcedPosition,
+    bootstrap_node: GaleraPositionWithOrigin,
     election: &Election,
     files: &BTreeMap<Ordinal, DataDirState>,
 ) -> BTreeSet<Ordinal> {
@@ -54,14 +54,14 @@ pub fn possibly_diverged_members(
 
 /// Plans the changes to each member's `grastate.dat` before the bootstrap node starts (safety A5).
 ///
-/// Each member with the bootstrap node's state UUID gets its recovered position. The cluster thus
-/// keeps its state UUID, and the members join without an SST.
+/// Each electable member with the bootstrap node's state UUID gets its recovered position. The
+/// cluster thus keeps its state UUID, and the members join without an SST.
 ///
-/// A member's position is erased instead, which forces an SST, in two cases: the user chose a
-/// bootstrap node that is behind it, or it may have been Primary without the bootstrap node.
+/// Two kinds of member have their position erased instead, which forces an SST. One is ahead of a
+/// bootstrap node that the user chose. The other may have been Primary without the bootstrap node.
 ///
-/// Files that are already correct stay unchanged. So do files of joiners with a zero UUID: their
-/// server was killed during DDL, which may have left its tables in another state.
+/// Files that are already correct stay unchanged. The file of a joiner with a zero UUID also stays
+/// unchanged: its server was killed during DDL, which may have left its tables in another state.
 #[must_use]
 pub fn plan_grastate_changes(
     bootstrap_node: Ordinal,

@@ -24,7 +24,7 @@ use super::finding::{Finding, Severity};
 use super::rules::{galera, kubernetes};
 use super::verdict::compute_verdict;
 
-pub use death::find_death_proof;
+pub use death::find_server_down_proof;
 pub use files::{elect_among_stopped_members, plan_grastate_changes, possibly_diverged_members};
 
 /// How long to wait for members to find each other again, which takes seconds.
@@ -41,7 +41,7 @@ pub enum RecoveryStrategy {
     /// how long.
     ///
     /// If `bootstrap_after_timeout` is set, the cluster must be bootstrapped once the timeout has
-    /// passed. The set holds the members that run without a quorum.
+    /// passed. Its value lists the members that run without a quorum.
     Wait {
         reason: String,
         timeout: Duration,
@@ -49,12 +49,13 @@ pub enum RecoveryStrategy {
     },
     /// The cluster serves clients, but these members cannot rejoin by themselves. Each needs an
     /// SST.
-    Rebuild(BTreeMap<Ordinal, String>),
-    /// No primary component exists or will form by itself, so one member must bootstrap the cluster
-    /// from its files. `running_members` are the members that run without a quorum.
+    RebuildMembers(BTreeMap<Ordinal, String>),
+    /// One member must bootstrap the cluster from its files, because no primary component exists or
+    /// will form by itself.
     ///
-    /// They are not promoted with `pc.bootstrap` (safety A9). The members that are down may have
-    /// been a majority with later writes, and only their files show that.
+    /// `running_members` run without a quorum, but are not promoted with `pc.bootstrap` (safety
+    /// A9). The members that are down may have been a majority with later writes, and only their
+    /// files show that.
     Bootstrap { running_members: BTreeSet<Ordinal> },
     /// No automatic recovery would be correct, because of this finding.
     Refused(Box<Finding>),
@@ -62,7 +63,7 @@ pub enum RecoveryStrategy {
 
 /// The codes of the findings that forbid an automatic recovery, such as a split brain. A person
 /// must decide which data to keep in these cases.
-const BLOCKING_CODES: &[&str] = &[
+const FINDING_CODES_FORBIDDING_RECOVERY: &[&str] = &[
     galera::SPLIT_BRAIN.code,
     galera::TWO_CLUSTERS.code,
     galera::ZERO_UUID.code,
@@ -75,8 +76,9 @@ const BLOCKING_CODES: &[&str] = &[
     kubernetes::SCALED_TO_ZERO.code,
 ];
 
-/// Findings about one member of a running cluster that only an SST solves.
-const NEEDS_SST_CODES: &[&str] = &[
+/// The codes of the findings that only an SST of the affected member resolves, in a cluster that is
+/// still running.
+const FINDING_CODES_REQUIRING_SST: &[&str] = &[
     galera::DISCONNECTED.code,
     galera::INCONSISTENT.code,
     galera::STATE_DIFFERS.code,
@@ -84,12 +86,14 @@ const NEEDS_SST_CODES: &[&str] = &[
     galera::GVWSTATE_BROKEN.code,
 ];
 
-/// Findings about a running server that never rejoins by itself.
-const NEVER_REJOINS_CODES: &[&str] = &[galera::DISCONNECTED.code, galera::INCONSISTENT.code];
+/// The codes of the findings that say that a running server will never rejoin the cluster by
+/// itself.
+const FINDING_CODES_PREVENTING_REJOIN: &[&str] =
+    &[galera::DISCONNECTED.code, galera::INCONSISTENT.code];
 
 /// The codes of the findings that a recovery can ignore, because they go away by themselves or do
 /// not affect it.
-const TRANSIENT_CODES: &[&str] = &[
+const IGNORABLE_FINDING_CODES: &[&str] = &[
     galera::PARTITIONED.code,
     galera::JOINING.code,
     galera::DONOR.code,
@@ -112,7 +116,7 @@ pub fn choose_recovery_strategy(snapshot: &Snapshot) -> RecoveryStrategy {
     let findings = compute_verdict(snapshot).findings;
     if let Some(blocking) = findings
         .iter()
-        .find(|finding| BLOCKING_CODES.contains(&finding.rule.code))
+        .find(|finding| FINDING_CODES_FORBIDDING_RECOVERY.contains(&finding.rule.code))
     {
         return RecoveryStrategy::Refused(Box::new(blocking.clone()));
     }
@@ -156,8 +160,8 @@ pub fn choose_recovery_strategy(snapshot: &Snapshot) -> RecoveryStrategy {
     }
 }
 
-/// Servers that may run although they do not respond: they may be the primary component (safety
-/// A1).
+/// Returns the members whose servers do not respond, but may still be running. They may form the
+/// primary component (safety A1).
 fn unresponsive_members(snapshot: &Snapshot) -> impl Iterator<Item = Ordinal> + '_ {
     let ordinals = snapshot.members.keys().copied();
     ordinals.filter(|ordinal| {
@@ -200,18 +204,18 @@ fn strategy_with_primary_component(snapshot: &Snapshot, findings: &[Finding]) ->
         .filter_map(|(ordinal, pod)| {
             Some((
                 *ordinal,
-                find_pod_finding(findings, pod, has_code_in(NEEDS_SST_CODES))?
+                find_pod_finding(findings, pod, has_code_in(FINDING_CODES_REQUIRING_SST))?
                     .summary
                     .clone(),
             ))
         })
         .collect();
     if !to_rebuild.is_empty() {
-        return RecoveryStrategy::Rebuild(to_rebuild);
+        return RecoveryStrategy::RebuildMembers(to_rebuild);
     }
 
     let is_lasting_error = |finding: &Finding| {
-        finding.rule.severity == Severity::Error && !has_code_in(TRANSIENT_CODES)(finding)
+        finding.rule.severity == Severity::Error && !has_code_in(IGNORABLE_FINDING_CODES)(finding)
     };
     if let Some(blocking) = not_synced
         .iter()
@@ -221,7 +225,7 @@ fn strategy_with_primary_component(snapshot: &Snapshot, findings: &[Finding]) ->
     }
 
     let summaries = not_synced.iter().map(|(_, pod)| {
-        match find_pod_finding(findings, pod, has_code_in(TRANSIENT_CODES)) {
+        match find_pod_finding(findings, pod, has_code_in(IGNORABLE_FINDING_CODES)) {
             Some(finding) => finding.summary.clone(),
             None => format!("{pod} is not Synced yet"),
         }
@@ -253,7 +257,7 @@ fn is_synced(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     let server = snapshot
         .members
         .get(&ordinal)
-        .and_then(|member| member.server.known().ok());
+        .and_then(|member| member.server.as_result().ok());
     server
         .and_then(|server| server.galera.as_ref())
         .is_some_and(|galera| galera.status.is_serving())
@@ -286,8 +290,9 @@ fn refuse_for_unresponsive_members(
     RecoveryStrategy::Refused(Box::new(finding))
 }
 
-/// Chooses the recovery if it is certain that no server accepts SQL. It bootstraps if all members
-/// have stopped, and waits if the cluster is starting for the first time.
+/// Chooses how to recover a cluster if it is certain that no server accepts SQL. The strategy is to
+/// bootstrap if all members have stopped, and to wait if the cluster is starting for the first
+/// time.
 fn strategy_when_all_down(findings: &[Finding]) -> RecoveryStrategy {
     let all_down_codes = [
         galera::ALL_DOWN.code,
@@ -317,7 +322,7 @@ fn strategy_when_all_down(findings: &[Finding]) -> RecoveryStrategy {
 /// Whether the pod `ordinal` is missing because the StatefulSet (`OrderedReady`) waits for a lower
 /// pod to become Ready. Waiting will not bring such a pod back. Its volume shows whether a server
 /// still runs on it.
-fn is_blocked_by_lower_pod(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+fn is_waiting_for_lower_ordinal(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     let pod_of = |ordinal: &Ordinal| snapshot.members.get(ordinal)?.pod.as_ref();
     let mut lower = snapshot.members.keys().filter(|other| **other < ordinal);
 
@@ -345,12 +350,12 @@ fn strategy_without_quorum(
     let dead: BTreeSet<Ordinal> = missing
         .iter()
         .copied()
-        .filter(|ordinal| find_death_proof(snapshot, *ordinal).is_some())
+        .filter(|ordinal| find_server_down_proof(snapshot, *ordinal).is_some())
         .collect();
 
     // The only member has no others to wait for.
     let is_alone = component.ordinals.len() == 1
-        && component.other_members.is_empty()
+        && component.unconfirmed_members.is_empty()
         && snapshot.objects.stateful_set.replicas == 1;
     if groups.components.len() == 1
         && dead.len() == missing.len()
@@ -366,7 +371,7 @@ fn strategy_without_quorum(
         find_pod_finding(
             findings,
             &snapshot.pod_name(ordinal),
-            has_code_in(NEVER_REJOINS_CODES),
+            has_code_in(FINDING_CODES_PREVENTING_REJOIN),
         )
         .is_some()
     };
@@ -374,7 +379,7 @@ fn strategy_without_quorum(
         dead.contains(ordinal)
             || server_availability(snapshot, *ordinal) == ServerAvailability::NotAcceptingSql
             || has_left(*ordinal)
-            || is_blocked_by_lower_pod(snapshot, *ordinal)
+            || is_waiting_for_lower_ordinal(snapshot, *ordinal)
     };
     let bootstrap_after_timeout = missing.iter().all(is_known_not_primary).then(|| {
         groups

@@ -24,7 +24,7 @@ use crate::model::testing::{
     recorded_galera, server_report_mut, split_brain_galera, zero_uuid_galera,
 };
 
-use super::death::DeathProof;
+use super::death::ServerDownProof;
 use super::*;
 
 const STATE_UUID: Uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
@@ -32,7 +32,7 @@ const STATE_UUID: Uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
 /// A data directory after a clean stop at `seqno`, or after a kill if that is `None`.
 fn data_directory(seqno: Option<u64>) -> DataDirState {
     let snapshot = healthy_galera();
-    let Fact::Known(mut disk) = snapshot.members[&Ordinal(0)].files.clone() else {
+    let Fact::Known(mut disk) = snapshot.members[&Ordinal(0)].data_dir.clone() else {
         panic!("files")
     };
     let state = Grastate {
@@ -56,7 +56,7 @@ fn recovered_at(seqno: u64) -> RecoveredPosition {
         gtid: None,
     };
     RecoveredPosition {
-        recovered_by: RecoveredBy::Helper,
+        recovered_by: RecoveredBy::HelperPod,
         position: Fact::Known(position),
     }
 }
@@ -68,7 +68,7 @@ fn all_members_keep_the_state_uuid_and_their_recovered_positions() {
         .map(|ordinal| (Ordinal(ordinal), data_directory(None)))
         .collect();
     let unrecovered = elect_among_stopped_members(&snapshot, &files, &BTreeMap::new());
-    assert_eq!(unrecovered.members_needing_recovery().len(), 3);
+    assert_eq!(unrecovered.members_needing_position_recovery().len(), 3);
     assert_eq!(
         plan_grastate_changes(Ordinal(1), &unrecovered, &files),
         BTreeMap::new(),
@@ -222,7 +222,7 @@ fn a_member_that_was_primary_apart_from_the_bootstrap_node_takes_an_sst() {
         view_uuid: Uuid::from_u128(7),
         view_number: 3,
         is_bootstrap_view: true,
-        members: (0..members)
+        segments_by_member: (0..members)
             .map(|member| (Uuid::from_u128(7 + u128::from(member)), 0))
             .collect(),
     };
@@ -244,7 +244,7 @@ fn untrusted_directories_are_not_written_to() {
     let mut files: BTreeMap<Ordinal, DataDirState> = [(0, 58), (1, 57), (2, 56)]
         .map(|(ordinal, seqno)| (Ordinal(ordinal), data_directory(Some(seqno))))
         .into();
-    files.get_mut(&Ordinal(2)).unwrap().transfer_markers = vec!["sst_in_progress".to_owned()];
+    files.get_mut(&Ordinal(2)).unwrap().sst_marker_files = vec!["sst_in_progress".to_owned()];
     files.get_mut(&Ordinal(1)).unwrap().grastate = StateFile::Empty;
     let positions: BTreeMap<Ordinal, RecoveredPosition> = [(1, 58), (2, 58)]
         .map(|(ordinal, seqno)| (Ordinal(ordinal), recovered_at(seqno)))
@@ -302,7 +302,7 @@ fn terminate_container(snapshot: &mut Snapshot, ordinal: u32) {
     };
     member.pod.as_mut().unwrap().containers[0].state = ContainerState::Terminated(end);
     member.server = Fact::Unknown(Why::NotRunning("the container has ended".to_owned()));
-    member.files = Fact::Unknown(Why::NotRunning("the container has ended".to_owned()));
+    member.data_dir = Fact::Unknown(Why::NotRunning("the container has ended".to_owned()));
 }
 
 #[test]
@@ -339,7 +339,7 @@ fn a_member_that_can_return_by_itself_is_waited_for() {
 fn a_member_that_has_left_for_good_needs_an_sst() {
     let mut snapshot = healthy_galera();
     make_disconnected(&mut snapshot, 2);
-    let RecoveryStrategy::Rebuild(members) = choose_recovery_strategy(&snapshot) else {
+    let RecoveryStrategy::RebuildMembers(members) = choose_recovery_strategy(&snapshot) else {
         panic!("{:?}", choose_recovery_strategy(&snapshot))
     };
     assert_eq!(members.keys().copied().collect::<Vec<_>>(), [Ordinal(2)]);
@@ -347,7 +347,7 @@ fn a_member_that_has_left_for_good_needs_an_sst() {
     let mut snapshot = healthy_galera();
     make_inconsistent(&mut snapshot, 1);
     assert!(
-        matches!(choose_recovery_strategy(&snapshot), RecoveryStrategy::Rebuild(members) if members[&Ordinal(1)].contains("voted out"))
+        matches!(choose_recovery_strategy(&snapshot), RecoveryStrategy::RebuildMembers(members) if members[&Ordinal(1)].contains("voted out"))
     );
 }
 
@@ -423,7 +423,7 @@ fn a_component_without_quorum_is_bootstrapped_only_if_the_others_are_proven_dead
     let Fact::Known(nodes) = &mut unresponsive.objects.nodes else {
         panic!("nodes")
     };
-    nodes[1].ready = NodeReady::Unresponsive { since: None };
+    nodes[1].readiness = NodeReady::Unresponsive { since: None };
     assert!(
         wait_reason(&unresponsive).contains("when db-1 is back"),
         "a node that does not respond may run (F1): {}",
@@ -438,11 +438,11 @@ fn a_component_without_quorum_is_bootstrapped_only_if_the_others_are_proven_dead
     assert_eq!(
         (
             choose_recovery_strategy(&gone),
-            find_death_proof(&gone, Ordinal(1))
+            find_server_down_proof(&gone, Ordinal(1))
         ),
         (
             bootstrap_route(&[2]),
-            Some(DeathProof::NodeGone("node-1".to_owned()))
+            Some(ServerDownProof::NodeGone("node-1".to_owned()))
         )
     );
 
@@ -456,33 +456,33 @@ fn a_component_without_quorum_is_bootstrapped_only_if_the_others_are_proven_dead
         .as_mut()
         .unwrap();
     (pod.node, pod.claim_names) = (None, vec!["data-db-1".to_owned()]);
-    assert_eq!(find_death_proof(&pending, Ordinal(1)), None);
+    assert_eq!(find_server_down_proof(&pending, Ordinal(1)), None);
     let Fact::Known(claims) = &mut pending.objects.claims else {
         panic!("claims")
     };
-    (claims[1].name, claims[1].is_local) = ("data-db-1".to_owned(), Some(true));
+    (claims[1].name, claims[1].is_node_local) = ("data-db-1".to_owned(), Some(true));
     claims[1].selected_node = Some("node-1".to_owned());
     assert_eq!(
-        find_death_proof(&pending, Ordinal(1)),
-        find_death_proof(&gone, Ordinal(1))
+        find_server_down_proof(&pending, Ordinal(1)),
+        find_server_down_proof(&gone, Ordinal(1))
     );
 
     let mut marked = alone();
     let Fact::Known(nodes) = &mut marked.objects.nodes else {
         panic!("nodes")
     };
-    nodes[1].ready = NodeReady::Unresponsive { since: None };
+    nodes[1].readiness = NodeReady::Unresponsive { since: None };
     nodes[1]
         .taints
         .push("node.kubernetes.io/out-of-service=nodeshutdown:NoExecute".to_owned());
     assert_eq!(
         (
             choose_recovery_strategy(&marked),
-            find_death_proof(&marked, Ordinal(1))
+            find_server_down_proof(&marked, Ordinal(1))
         ),
         (
             bootstrap_route(&[2]),
-            Some(DeathProof::OutOfService("node-1".to_owned()))
+            Some(ServerDownProof::NodeOutOfService("node-1".to_owned()))
         )
     );
 
@@ -617,7 +617,7 @@ fn a_bootstrap_is_never_the_route_beside_a_server_that_is_or_may_be_primary() {
             }
             RecoveryStrategy::NotNeeded => assert_eq!(states, [0; 3]),
             RecoveryStrategy::Wait { reason, .. } => assert!(!reason.is_empty(), "{states:?}"),
-            RecoveryStrategy::Rebuild(members) => assert!(!members.is_empty()),
+            RecoveryStrategy::RebuildMembers(members) => assert!(!members.is_empty()),
             RecoveryStrategy::Refused(finding) => assert!(!finding.summary.is_empty()),
         }
     }
@@ -645,8 +645,8 @@ fn a_cluster_that_recovers_during_the_stop_continues_to_run() {
     let mut recovery = NewOperation::recovery(&snapshot);
     assert_eq!(next_steps(&snapshot, &recovery), []);
 
-    let stopped_range = recovery.original_range.with_replicas(0);
-    recovery.expected_ranges.push(stopped_range);
+    let stopped_range = recovery.original_ordinal_range.with_replicas(0);
+    recovery.expected_ordinal_ranges.push(stopped_range);
     let mut stopped = snapshot.clone();
     stopped.objects.stateful_set.replicas = 0;
     assert_eq!(
@@ -654,7 +654,7 @@ fn a_cluster_that_recovers_during_the_stop_continues_to_run() {
         [("let every pod run".to_owned(), true)]
     );
 
-    recovery.was_when_scaled_delete = true;
+    recovery.was_pvc_retention_delete = true;
     assert_eq!(
         next_steps(&snapshot, &recovery),
         [("restore whenScaled".to_owned(), true)]

@@ -11,13 +11,13 @@ impl Refusal {
     pub fn next_commands(&self, name: &str) -> Vec<NextCommand> {
         let mut commands = self.suggested_commands.clone();
         if commands.iter().all(NextCommand::is_explain) {
-            commands.insert(0, default_command(self.rule, name));
+            commands.insert(0, default_suggested_command(self.rule, name));
         }
         commands
     }
 }
 
-fn default_command(rule: &Rule, name: &str) -> NextCommand {
+fn default_suggested_command(rule: &Rule, name: &str) -> NextCommand {
     match *rule {
         operations::TEMPLATE_BOOTSTRAPS
         | operations::KILLED_AT_STOP

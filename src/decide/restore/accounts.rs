@@ -1,6 +1,6 @@
 //! Creates the accounts of a dump that the cluster lacks. Existing accounts are never changed.
 
-use crate::model::dump::inventory::{AccountForm, DumpInventory};
+use crate::model::dump::inventory::{DumpInventory, DumpedAccountFormat};
 use crate::model::dump::meaning::{Account, StatementMeaning};
 use crate::model::dump::tokens::decode_text;
 use crate::model::dump::{DumpStatement, quote_name, quote_qualified_name};
@@ -13,17 +13,20 @@ use super::rewrite::StatementRewrite;
 /// each with the first account that it names.
 #[must_use]
 pub fn account_statements(job: &RestoreJob, inventory: &DumpInventory) -> Vec<(Account, String)> {
-    let statements = inventory.definitions.iter().filter_map(|(statement, _)| {
-        let StatementMeaning::ChangeAccounts { accounts, .. } = &statement.meaning else {
-            return None;
-        };
-        let is_wanted = accounts
-            .iter()
-            .all(|subject| job.accounts.contains(subject))
-            && !statement.tokens().accept(&["DROP"]);
-        let subject = accounts.first().filter(|_| is_wanted)?;
-        Some((subject.clone(), with_target_database(statement, job)))
-    });
+    let statements = inventory
+        .non_row_statements
+        .iter()
+        .filter_map(|(statement, _)| {
+            let StatementMeaning::ChangeAccounts { accounts, .. } = &statement.meaning else {
+                return None;
+            };
+            let is_wanted = accounts
+                .iter()
+                .all(|subject| job.accounts_to_create.contains(subject))
+                && !statement.tokens().consume_if_next(&["DROP"]);
+            let subject = accounts.first().filter(|_| is_wanted)?;
+            Some((subject.clone(), with_target_database(statement, job)))
+        });
     statements.collect()
 }
 
@@ -31,14 +34,14 @@ pub fn account_statements(job: &RestoreJob, inventory: &DumpInventory) -> Vec<(A
 fn with_target_database(statement: &DumpStatement, job: &RestoreJob) -> String {
     let mut tokens = statement.tokens();
     tokens.skip_past(&["ON"]);
-    tokens.accept_any(&["TABLE", "PROCEDURE", "FUNCTION"]);
+    tokens.consume_if_one_of(&["TABLE", "PROCEDURE", "FUNCTION"]);
 
     let mut rewrite = StatementRewrite::new(statement);
     if let Some(name) = tokens.next()
         && let Some(database) = job.scope.find_database(&name.unquoted().replace('\\', ""))
-        && database.name_in_dump != database.target
+        && database.name_in_dump != database.name_on_cluster
     {
-        rewrite = rewrite.replace(name.span(), quote_name(&database.target));
+        rewrite = rewrite.replace(name.span(), quote_name(&database.name_on_cluster));
     }
 
     decode_text(&rewrite.finish().text)
@@ -59,17 +62,19 @@ pub fn system_rows_query(
 ) -> Option<String> {
     let (key, values): (&str, Vec<String>) = if table == "proc" {
         let databases = job.scope.databases.iter();
-        let whole_databases =
-            databases.filter(|it| it.selected_tables.is_empty() && it.name_in_dump == it.target);
+        let whole_databases = databases
+            .filter(|it| it.selected_tables.is_empty() && it.name_in_dump == it.name_on_cluster);
         (
             "db",
-            whole_databases.map(|it| quote_string(&it.target)).collect(),
+            whole_databases
+                .map(|it| quote_string(&it.name_on_cluster))
+                .collect(),
         )
     } else {
         let rows = job
-            .accounts
+            .accounts_to_create
             .iter()
-            .filter(|it| inventory.accounts.get(it) == Some(&AccountForm::Row));
+            .filter(|it| inventory.accounts.get(it) == Some(&DumpedAccountFormat::GlobalPrivRow));
         (
             "(User, Host)",
             rows.map(|it| format!("({}, {})", quote_string(&it.user), quote_string(&it.host)))

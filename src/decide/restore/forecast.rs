@@ -29,7 +29,7 @@ pub fn predict_dump_inventory(
     }
 
     let mut inventory = DumpInventory {
-        is_predicted: true,
+        has_only_database_names: true,
         ..DumpInventory::default()
     };
     for name in names {
@@ -39,12 +39,12 @@ pub fn predict_dump_inventory(
             ..DumpedDatabase::default()
         };
         for (_, table) in selection
-            .tables
+            .database_and_table_names
             .iter()
             .filter(|(database, _)| database == name)
         {
             let object = database.objects.entry(ObjectKey::table(table)).or_default();
-            object.is_replaced = true;
+            object.replaces_existing_object = true;
             object.is_created = true;
         }
         inventory.databases.insert(name.to_owned(), database);

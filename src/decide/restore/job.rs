@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::model::backup::BackupFileInfo;
-use crate::model::dump::inventory::{AccountForm, DumpInventory, DumpedObject};
+use crate::model::dump::inventory::{DumpInventory, DumpedAccountFormat, DumpedObject};
 use crate::model::dump::meaning::{Account, ObjectKind};
 use crate::model::dump::{DumpLocation, DumpReadOptions};
 use crate::model::names::Ordinal;
@@ -17,13 +17,13 @@ use super::scope::{RestoreScope, RestoreSelection};
 use super::survey::PreRestoreState;
 
 /// The largest possible value of `max_allowed_packet`.
-const MAX_PACKET_LIMIT: usize = 1 << 30;
+const LARGEST_MAX_ALLOWED_PACKET: usize = 1 << 30;
 /// The bytes to add to the required `max_allowed_packet`, because rewriting database names can make
 /// a statement longer.
 const PACKET_HEADROOM: usize = 64 << 10;
 /// The server variable that allows creating functions that are unsafe for the binary log. It is
 /// needed on replicas too, because they check it when they apply `CREATE FUNCTION`.
-const TRUST_FUNCTIONS_VARIABLE: &str = "log_bin_trust_function_creators";
+const TRUST_FUNCTION_CREATORS_VARIABLE: &str = "log_bin_trust_function_creators";
 /// The storage engines whose tables Galera does not replicate by default.
 const UNREPLICATED_ENGINES: [&str; 2] = ["myisam", "aria"];
 
@@ -37,8 +37,9 @@ pub struct RestoreJob {
     pub dump: BackupFileInfo,
     pub read_options: DumpReadOptions,
     pub scope: RestoreScope,
-    /// The accounts of the file that the restore creates.
-    pub accounts: BTreeSet<Account>,
+    /// The accounts from the dump that the restore creates.
+    #[serde(rename = "accounts")]
+    pub accounts_to_create: BTreeSet<Account>,
     /// Whether missing accounts or routines are copied from the dump's tables of the `mysql`
     /// database.
     pub copies_system_tables: bool,
@@ -53,7 +54,8 @@ pub struct RestoreJob {
     pub inventory: Option<Arc<DumpInventory>>,
 }
 
-/// A global variable that a restore changes temporarily on one server. The values are SQL.
+/// A global variable that a restore changes temporarily on one server. Both values are written as
+/// SQL expressions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TemporarySetting {
@@ -92,7 +94,7 @@ pub struct RestoreInputs {
     pub dump: BackupFileInfo,
     pub read_options: DumpReadOptions,
     pub inventory: Arc<DumpInventory>,
-    pub survey: PreRestoreState,
+    pub pre_restore_state: PreRestoreState,
     pub selection: RestoreSelection,
     pub scope: RestoreScope,
 }
@@ -103,23 +105,25 @@ impl RestoreJob {
     pub fn new(situation: &RestoreInputs, snapshot: &Snapshot, server: Ordinal) -> Self {
         let RestoreInputs {
             inventory,
-            survey,
+            pre_restore_state,
             selection,
             scope,
             ..
         } = situation;
 
-        let creates_accounts = selection.creates_accounts || !survey.has_tables;
+        let creates_accounts = selection.creates_accounts || !pre_restore_state.has_tables;
         let missing_accounts = inventory.accounts.iter().filter(|(account, form)| {
-            creates_accounts && **form != AccountForm::ForeignRow && !survey.has_account(account)
+            creates_accounts
+                && **form != DumpedAccountFormat::LegacyUserTableRow
+                && !pre_restore_state.has_account(account)
         });
         let has_account_rows = missing_accounts
             .clone()
-            .any(|(_, form)| *form == AccountForm::Row);
+            .any(|(_, form)| *form == DumpedAccountFormat::GlobalPrivRow);
         let version = snapshot
             .members
             .get(&server)
-            .and_then(|member| member.server.known().ok())
+            .and_then(|member| member.server.as_result().ok())
             .map(|server| &server.version);
 
         let mut job = Self {
@@ -127,7 +131,7 @@ impl RestoreJob {
             dump: situation.dump.clone(),
             read_options: situation.read_options.clone(),
             scope: scope.clone(),
-            accounts: missing_accounts
+            accounts_to_create: missing_accounts
                 .map(|(account, _)| account.clone())
                 .collect(),
             copies_system_tables: has_account_rows || inventory.has_routine_rows,
@@ -135,7 +139,7 @@ impl RestoreJob {
             temporary_settings: Vec::new(),
             inventory: Some(Arc::clone(inventory)),
         };
-        job.temporary_settings = job.required_settings(inventory, survey, server);
+        job.temporary_settings = job.required_settings(inventory, pre_restore_state, server);
 
         job
     }
@@ -146,10 +150,11 @@ impl RestoreJob {
     pub fn needs_trust_function_creators(&self) -> bool {
         self.temporary_settings
             .iter()
-            .any(|setting| setting.name == TRUST_FUNCTIONS_VARIABLE)
+            .any(|setting| setting.name == TRUST_FUNCTION_CREATORS_VARIABLE)
     }
 
-    /// The selected objects of the file, in all databases.
+    /// Returns the objects of the dump that the user has selected for the restore, in all
+    /// databases.
     fn selected_objects<'a>(
         &'a self,
         inventory: &'a DumpInventory,
@@ -162,15 +167,18 @@ impl RestoreJob {
         })
     }
 
-    /// Returns the total size of the statements that fill staged tables.
+    /// Returns the total size in bytes of the dump's statements that insert rows into the staging
+    /// databases.
     #[must_use]
-    pub fn staged_bytes(&self, inventory: &DumpInventory) -> u64 {
+    pub fn bytes_to_stage(&self, inventory: &DumpInventory) -> u64 {
         let staged = self.scope.databases.iter().flat_map(|database| {
             database
                 .selected_objects(inventory)
                 .filter(|(key, _)| !database.kept_objects.contains(key))
         });
-        staged.map(|(_, object)| object.rows.insert_bytes).sum()
+        staged
+            .map(|(_, object)| object.table_details.insert_bytes)
+            .sum()
     }
 
     /// Whether the dump inserts rows into existing tables without replacing those tables.
@@ -179,7 +187,7 @@ impl RestoreJob {
         self.scope
             .databases
             .iter()
-            .any(|it| it.appended_tables(inventory).next().is_some())
+            .any(|it| it.tables_to_append_to(inventory).next().is_some())
     }
 
     fn required_settings(
@@ -190,22 +198,25 @@ impl RestoreJob {
     ) -> Vec<TemporarySetting> {
         // An abort creates the replaced functions again.
         let replaces_untrusted = self.scope.databases.iter().any(|database| {
-            survey.databases.get(&database.target).is_some_and(|live| {
-                database
-                    .objects_to_replace_or_drop(inventory, live)
-                    .iter()
-                    .any(|key| live[key].needs_trust_function_creators)
-            })
+            survey
+                .databases
+                .get(&database.name_on_cluster)
+                .is_some_and(|live| {
+                    database
+                        .objects_to_replace_or_drop(inventory, live)
+                        .iter()
+                        .any(|key| live[key].needs_trust_function_creators)
+                })
         });
         let needs_trust = replaces_untrusted
             || self
                 .selected_objects(inventory)
-                .any(|it| it.needs_trusted_creators);
+                .any(|it| it.needs_trust_function_creators);
         let has_unreplicated_rows = self.copies_system_tables
             || self.selected_objects(inventory).any(|object| {
                 // A file may also set the default engine, or fill a table that it does not define.
-                let engine = object.rows.engine.as_deref();
-                object.rows.insert_bytes > 0
+                let engine = object.table_details.engine.as_deref();
+                object.table_details.insert_bytes > 0
                     && engine.is_none_or(|it| UNREPLICATED_ENGINES.contains(&it))
             });
 
@@ -220,7 +231,11 @@ impl RestoreJob {
                 });
             };
             if needs_trust && settings.rejects_unsafe_functions {
-                require(TRUST_FUNCTIONS_VARIABLE, "OFF".to_owned(), "ON".to_owned());
+                require(
+                    TRUST_FUNCTION_CREATORS_VARIABLE,
+                    "OFF".to_owned(),
+                    "ON".to_owned(),
+                );
             }
             if *ordinal != server {
                 continue;
@@ -229,7 +244,7 @@ impl RestoreJob {
                 require(
                     "max_allowed_packet",
                     settings.max_allowed_packet.to_string(),
-                    MAX_PACKET_LIMIT.to_string(),
+                    LARGEST_MAX_ALLOWED_PACKET.to_string(),
                 );
             }
             if let Some(mode) = settings
@@ -261,10 +276,10 @@ impl RestoreInputs {
         let has_filters = snapshot
             .members
             .values()
-            .filter_map(|member| member.server.known().ok())
+            .filter_map(|member| member.server.as_result().ok())
             .flat_map(|server| &server.channels)
             .any(|channel| !channel.filters.is_empty());
-        if has_filters || self.survey.filters_binary_log {
+        if has_filters || self.pre_restore_state.has_binlog_database_filter {
             return Some(StagingObstacle::ReplicationFilters);
         }
 
@@ -275,20 +290,22 @@ impl RestoreInputs {
             .all(|it| !it.selected_tables.is_empty());
         let unconfined = self
             .inventory
-            .first_unredirectable_statement
+            .first_statement_with_unknown_target
             .clone()
             .filter(|_| !is_tables_only);
         unconfined
             .map(StagingObstacle::StatementMayChangeAnyDatabase)
-            .or_else(|| self.find_change_to_live_data())
+            .or_else(|| self.find_statement_preventing_staging())
             .or_else(|| find_member_without_space(snapshot, required_bytes))
     }
 
-    fn find_change_to_live_data(&self) -> Option<StagingObstacle> {
+    fn find_statement_preventing_staging(&self) -> Option<StagingObstacle> {
         self.scope.databases.iter().find_map(|database| {
             let dumped = &self.inventory.databases[&database.name_in_dump];
-            if database.is_replaced && dumped.is_dropped && !dumped.is_created {
-                return Some(StagingObstacle::DropsDatabase(database.target.clone()));
+            if database.is_replaced_entirely && dumped.is_dropped && !dumped.is_created {
+                return Some(StagingObstacle::DropsDatabase(
+                    database.name_on_cluster.clone(),
+                ));
             }
 
             // Without a copy of a table, only rows that were added in a transaction can be
@@ -298,10 +315,10 @@ impl RestoreInputs {
                 .iter()
                 .filter(|key| key.kind == ObjectKind::Table);
             let changed = tables.find(|key| {
-                let rows = &dumped.objects[key].rows;
+                let rows = &dumped.objects[key].table_details;
                 let is_innodb = self
-                    .survey
-                    .find_object(&database.target, key)
+                    .pre_restore_state
+                    .find_object(&database.name_on_cluster, key)
                     .is_some_and(|it| it.is_innodb);
                 let has_trigger = dumped
                     .objects
@@ -311,7 +328,7 @@ impl RestoreInputs {
             })?;
             Some(StagingObstacle::ModifiesExistingTable(format!(
                 "{}.{}",
-                database.target, changed.name
+                database.name_on_cluster, changed.name
             )))
         })
     }
@@ -321,17 +338,17 @@ impl RestoreInputs {
 /// in its binary log.
 fn find_member_without_space(snapshot: &Snapshot, table_bytes: u64) -> Option<StagingObstacle> {
     snapshot.expected_members().find_map(|(ordinal, member)| {
-        let space = &member.files.known().ok()?.space;
+        let space = &member.data_dir.as_result().ok()?.disk_space;
         let has_binlog = member
             .server
-            .known()
+            .as_result()
             .is_ok_and(|server| server.binlog.is_enabled);
         let required = table_bytes * if has_binlog { 2 } else { 1 };
 
-        (space.total > 0 && space.available < required).then(|| {
+        (space.total_bytes > 0 && space.available_bytes < required).then(|| {
             StagingObstacle::InsufficientSpace {
                 pod: snapshot.pod_name(ordinal),
-                available: ByteSize(space.available),
+                available: ByteSize(space.available_bytes),
                 required: ByteSize(required),
             }
         })

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::dump::inventory::{AccountForm, ObjectKey};
+use crate::model::dump::inventory::{DumpedAccountFormat, ObjectKey};
 use crate::model::dump::meaning::{Account, ObjectKind, StatementMeaning};
 use crate::model::dump::tokens::decode_text;
 
@@ -11,12 +11,13 @@ use super::rewrite::is_server_setting;
 use super::scope::RestoredDatabase;
 use super::survey::LiveDatabaseObjects;
 
-/// The maximum number of names in one list of the restore plan, and of databases that the plan
-/// describes.
+/// The maximum length of a list of names in the restore plan. It also limits how many databases the
+/// plan describes.
 const MAX_LISTED_NAMES: usize = 12;
 
 impl RestoreInputs {
-    /// Returns one sentence for each database, followed by those about accounts and settings.
+    /// Returns the sentences that describe the restore to the user: one for each database, then
+    /// those about accounts and settings.
     #[must_use]
     pub fn plan_notes(&self, job: &RestoreJob) -> Vec<String> {
         let databases = &self.scope.databases;
@@ -29,7 +30,10 @@ impl RestoreInputs {
             .get(MAX_LISTED_NAMES..)
             .filter(|more| !more.is_empty())
         {
-            let replaced = more.iter().filter(|it| it.is_replaced && it.exists).count();
+            let replaced = more
+                .iter()
+                .filter(|it| it.is_replaced_entirely && it.exists_on_cluster)
+                .count();
             notes.push(format!(
                 "Of {} more databases, {replaced} are replaced as a whole.",
                 more.len()
@@ -43,7 +47,7 @@ impl RestoreInputs {
             .iter()
             .map(|it| it.name.as_str())
             .collect();
-        notes.extend(list_sentence(
+        notes.extend(format_sentence_with_list(
             "Changed for the time of the restore",
             settings,
         ));
@@ -62,19 +66,19 @@ impl RestoreInputs {
     fn objects_to_replace_or_drop(&self, database: &RestoredDatabase) -> BTreeSet<ObjectKey> {
         let empty = LiveDatabaseObjects::new();
         let live = self
-            .survey
+            .pre_restore_state
             .databases
-            .get(&database.target)
+            .get(&database.name_on_cluster)
             .unwrap_or(&empty);
         database.objects_to_replace_or_drop(&self.inventory, live)
     }
 
     fn describe_database(&self, database: &RestoredDatabase) -> String {
-        let mut subject = database.target.clone();
-        if database.name_in_dump != database.target {
+        let mut subject = database.name_on_cluster.clone();
+        if database.name_in_dump != database.name_on_cluster {
             subject = format!("{subject} ({} in the backup)", database.name_in_dump);
         }
-        if self.inventory.is_predicted && database.is_replaced {
+        if self.inventory.has_only_database_names && database.is_replaced_entirely {
             return format!(
                 "The restore replaces {subject} as a whole, and drops there what the backup lacks."
             );
@@ -99,7 +103,7 @@ impl RestoreInputs {
                 "changes",
                 format_list(
                     database
-                        .appended_tables(&self.inventory)
+                        .tables_to_append_to(&self.inventory)
                         .map(describe_object),
                 ),
             ),
@@ -109,7 +113,7 @@ impl RestoreInputs {
             .filter_map(|(verb, objects)| Some(format!("{verb} {}", objects?)))
             .collect();
 
-        let extent = match (database.exists, database.is_replaced) {
+        let extent = match (database.exists_on_cluster, database.is_replaced_entirely) {
             (false, _) => "is new",
             (true, true) => "is replaced as a whole",
             (true, false) => "keeps all else",
@@ -125,19 +129,20 @@ impl RestoreInputs {
 
     fn account_notes(&self, job: &RestoreJob) -> Vec<String> {
         let is_missing = |account: &Account| {
-            !self.survey.has_account(account) && !job.accounts.contains(account)
+            !self.pre_restore_state.has_account(account)
+                && !job.accounts_to_create.contains(account)
         };
         let missing_accounts = |is_foreign: bool| {
             let accounts = self.inventory.accounts.iter();
             let accounts = accounts.filter(move |(it, form)| {
-                is_missing(it) && (**form == AccountForm::ForeignRow) == is_foreign
+                is_missing(it) && (**form == DumpedAccountFormat::LegacyUserTableRow) == is_foreign
             });
             accounts.map(|(account, _)| account)
         };
 
         let definers: BTreeSet<&Account> = self
             .inventory
-            .definitions
+            .non_row_statements
             .iter()
             .filter_map(|(statement, _)| match &statement.meaning {
                 StatementMeaning::Create(creation) => {
@@ -146,7 +151,7 @@ impl RestoreInputs {
                         .find_database(statement.database_of(&creation.name))?;
                     let key = ObjectKey::new(creation.kind, &creation.name.name);
                     creation
-                        .definer
+                        .definer_and_clause_span
                         .as_ref()
                         .filter(|_| database.replaces_object(&key, &self.inventory))
                 }
@@ -158,23 +163,23 @@ impl RestoreInputs {
             .scope
             .databases
             .iter()
-            .any(|it| it.name_in_dump != it.target);
+            .any(|it| it.name_in_dump != it.name_on_cluster);
 
         [
-            list_sentence("Accounts that are created", &job.accounts),
-            list_sentence(
+            format_sentence_with_list("Accounts that are created", &job.accounts_to_create),
+            format_sentence_with_list(
                 "Missing accounts, which --accounts would create",
                 missing_accounts(false),
             ),
-            list_sentence(
+            format_sentence_with_list(
                 "Missing accounts of another server version, to be created by hand",
                 missing_accounts(true),
             ),
-            list_sentence(
+            format_sentence_with_list(
                 "Missing definers, without which their views and programs fail",
                 definers.iter().filter(|definer| is_missing(definer)),
             ),
-            list_sentence(
+            format_sentence_with_list(
                 "Definers whose views and programs work only with privileges on the new name",
                 definers
                     .iter()
@@ -188,7 +193,7 @@ impl RestoreInputs {
 
     fn skipped_statements_note(&self) -> Option<String> {
         let mut skipped = BTreeSet::new();
-        for (statement, _) in &self.inventory.definitions {
+        for (statement, _) in &self.inventory.non_row_statements {
             match &statement.meaning {
                 StatementMeaning::Administration => {
                     let words: Vec<_> = statement
@@ -209,14 +214,15 @@ impl RestoreInputs {
             }
         }
 
-        list_sentence(
+        format_sentence_with_list(
             "Skipped, because it would change the server or its replication",
             skipped,
         )
     }
 }
 
-/// Names a table by its name alone, and any other object with its kind.
+/// Formats a database object for a message. A table is shown by its name alone, and any other
+/// object with its kind.
 fn describe_object(key: &ObjectKey) -> String {
     match key.kind {
         ObjectKind::Table => key.name.clone(),
@@ -224,7 +230,7 @@ fn describe_object(key: &ObjectKey) -> String {
     }
 }
 
-fn list_sentence(
+fn format_sentence_with_list(
     beginning: &str,
     items: impl IntoIterator<Item = impl ToString>,
 ) -> Option<String> {

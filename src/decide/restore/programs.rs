@@ -17,7 +17,7 @@ use super::survey::PreRestoreState;
 pub use super::rewrite::RestoreDestination;
 
 /// The session variables that a server stores with each view, routine, trigger or event.
-const PROGRAM_SESSION_SETTINGS: [&str; 4] = [
+const STORED_PROGRAM_SESSION_VARIABLES: [&str; 4] = [
     "sql_mode",
     "time_zone",
     "character_set_client",
@@ -25,55 +25,58 @@ const PROGRAM_SESSION_SETTINGS: [&str; 4] = [
 ];
 
 /// The statements that create the views, routines, triggers and events of a dump. All must run in
-/// one session. `preparation` runs before the restored tables are swapped in, to keep the swap
-/// short.
-pub struct ProgramScript {
-    /// Statements that replay the dump's `SET` statements, and save in user variables the settings
-    /// that each view, routine, trigger or event needs.
-    pub preparation: Vec<OutgoingStatement>,
-    pub triggers: Vec<OutgoingStatement>,
-    pub other_programs: Vec<OutgoingStatement>,
+/// one session. `preparation_statements` run before the restored tables are swapped in, to keep the
+/// swap short.
+pub struct StoredProgramScript {
+    /// The statements that run first. They replay the dump's `SET` statements, and copy the session
+    /// settings of each view, routine, trigger or event into user variables.
+    pub preparation_statements: Vec<OutgoingStatement>,
+    pub trigger_statements: Vec<OutgoingStatement>,
+    pub view_routine_event_statements: Vec<OutgoingStatement>,
 }
 
 /// The last definition of a view, routine, trigger or event in the dump.
 struct DumpedProgram<'a> {
     statement: &'a DumpStatement,
-    creation: &'a CreateStatement,
+    parsed_create_statement: &'a CreateStatement,
     database: &'a RestoredDatabase,
     /// The index of this definition in the dump. It makes the names of the user variables that hold
     /// its session settings unique.
-    position: usize,
+    index_in_dump: usize,
     /// The last `ALTER DATABASE` before this definition in the dump. It is needed because a routine
     /// keeps the collation that its database had when the routine was created.
-    database_options: Option<&'a DumpStatement>,
+    preceding_alter_database: Option<&'a DumpStatement>,
 }
 
-impl ProgramScript {
-    /// Builds the script for either the staging or the live databases, as `side` selects. `survey`
-    /// lists the objects that already exist on the cluster.
+impl StoredProgramScript {
+    /// Builds the script for either the staging or the live databases, as `destination` selects.
+    /// `survey` lists the objects that already exist on the cluster.
     #[must_use]
     pub fn new(
         scope: &RestoreScope,
         inventory: &DumpInventory,
         survey: &PreRestoreState,
-        side: RestoreDestination,
+        destination: RestoreDestination,
     ) -> Self {
         let names = DatabaseNameMap {
             scope,
             inventory,
-            side,
+            destination,
         };
-        let mut preparation = vec![OutgoingStatement::from(LOAD_SESSION_SETUP_SQL.to_owned())];
+        let mut preparation_statements =
+            vec![OutgoingStatement::from(LOAD_SESSION_SETUP_SQL.to_owned())];
         let mut programs = BTreeMap::new();
         let mut options: BTreeMap<&str, &DumpStatement> = BTreeMap::new();
 
-        for (position, (statement, _)) in inventory.definitions.iter().enumerate() {
+        for (index_in_dump, (statement, _)) in inventory.non_row_statements.iter().enumerate() {
             match &statement.meaning {
                 StatementMeaning::Set(assignments)
-                    if !statement.tokens().any(|it| it.is("SELECT")) =>
+                    if !statement
+                        .tokens()
+                        .any(|it| it.is_keyword_or_symbol("SELECT")) =>
                 {
                     let fixed_settings = ["autocommit", "lock_wait_timeout"];
-                    preparation.push(
+                    preparation_statements.push(
                         StatementRewrite::new(statement)
                             .neutralise_server_settings(assignments, &fixed_settings)
                             .finish(),
@@ -82,9 +85,14 @@ impl ProgramScript {
                 StatementMeaning::AlterDatabase { name, .. } => {
                     options.insert(name.as_deref().unwrap_or(&statement.database), statement);
                 }
-                StatementMeaning::Create(creation) if creation.kind != ObjectKind::Table => {
-                    let source = statement.database_of(&creation.name);
-                    let key = ObjectKey::new(creation.kind, &creation.name.name);
+                StatementMeaning::Create(parsed_create_statement)
+                    if parsed_create_statement.kind != ObjectKind::Table =>
+                {
+                    let source = statement.database_of(&parsed_create_statement.name);
+                    let key = ObjectKey::new(
+                        parsed_create_statement.kind,
+                        &parsed_create_statement.name.name,
+                    );
                     let is_created = inventory
                         .object(source, &key)
                         .is_some_and(|it| it.is_created);
@@ -94,12 +102,12 @@ impl ProgramScript {
                     if let Some(database) = database.filter(|_| is_created) {
                         let program = DumpedProgram {
                             statement,
-                            creation,
+                            parsed_create_statement,
                             database,
-                            position,
-                            database_options: options.get(source).copied(),
+                            index_in_dump,
+                            preceding_alter_database: options.get(source).copied(),
                         };
-                        preparation.push(program.save_settings_statement());
+                        preparation_statements.push(program.save_settings_statement());
                         programs.insert((source, key), program);
                     }
                 }
@@ -109,16 +117,16 @@ impl ProgramScript {
 
         // Most files have many settings for their tables, and no programs.
         if programs.is_empty() {
-            preparation.truncate(1);
+            preparation_statements.truncate(1);
         }
         let mut programs = sort_for_creation(programs.into_values().collect());
-        if side == RestoreDestination::Staging {
-            programs = without_dependents_of_live_objects(programs, inventory, survey);
+        if destination == RestoreDestination::Staging {
+            programs = keep_programs_creatable_in_staging(programs, inventory, survey);
         }
 
         let (triggers, other_programs): (Vec<_>, Vec<_>) = programs
             .iter()
-            .partition(|program| program.creation.kind == ObjectKind::Trigger);
+            .partition(|program| program.parsed_create_statement.kind == ObjectKind::Trigger);
         let creation_script = |programs: Vec<&DumpedProgram<'_>>| {
             let scripts = programs.into_iter().map(|program| {
                 program.create_statements(
@@ -130,26 +138,26 @@ impl ProgramScript {
         };
 
         Self {
-            preparation,
-            triggers: creation_script(triggers),
-            other_programs: creation_script(other_programs),
+            preparation_statements,
+            trigger_statements: creation_script(triggers),
+            view_routine_event_statements: creation_script(other_programs),
         }
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.triggers.is_empty() && self.other_programs.is_empty()
+        self.trigger_statements.is_empty() && self.view_routine_event_statements.is_empty()
     }
 }
 
 impl DumpedProgram<'_> {
-    fn user_variable(&self, setting: &str) -> String {
-        format!("@kubectl_mariadb_{}_{setting}", self.position)
+    fn user_variable_for_setting(&self, setting: &str) -> String {
+        format!("@kubectl_mariadb_{}_{setting}", self.index_in_dump)
     }
 
     fn save_settings_statement(&self) -> OutgoingStatement {
-        let assignments = PROGRAM_SESSION_SETTINGS
-            .map(|setting| format!("{} = @@{setting}", self.user_variable(setting)));
+        let assignments = STORED_PROGRAM_SESSION_VARIABLES
+            .map(|setting| format!("{} = @@{setting}", self.user_variable_for_setting(setting)));
         format!("SET {}", assignments.join(", ")).into()
     }
 
@@ -162,14 +170,14 @@ impl DumpedProgram<'_> {
     ) -> Vec<OutgoingStatement> {
         let Self {
             statement,
-            creation,
+            parsed_create_statement,
             ..
         } = self;
         let Some(database) = names.map_database(&self.database.name_in_dump) else {
             return Vec::new();
         };
 
-        let own_options = self.database_options.filter(|own| {
+        let own_options = self.preceding_alter_database.filter(|own| {
             self.database.selected_tables.is_empty()
                 && final_options.is_some_and(|last| last.text != own.text)
         });
@@ -185,8 +193,8 @@ impl DumpedProgram<'_> {
             _ => None,
         };
 
-        let context = PROGRAM_SESSION_SETTINGS
-            .map(|setting| format!("{setting} = {}", self.user_variable(setting)));
+        let context = STORED_PROGRAM_SESSION_VARIABLES
+            .map(|setting| format!("{setting} = {}", self.user_variable_for_setting(setting)));
         let mut script = vec![OutgoingStatement::from(format!(
             "SET {}",
             context.join(", ")
@@ -200,22 +208,22 @@ impl DumpedProgram<'_> {
             script.push(alteration);
         }
 
-        let mut rewrite = StatementRewrite::new(statement).translate_names(names);
-        if names.side == RestoreDestination::Staging {
-            rewrite = rewrite.remove_definer(creation);
+        let mut rewrite = StatementRewrite::new(statement).map_database_names(names);
+        if names.destination == RestoreDestination::Staging {
+            rewrite = rewrite.remove_definer(parsed_create_statement);
         }
-        rewrite = match creation.kind {
+        rewrite = match parsed_create_statement.kind {
             // The server would store `OR REPLACE` as a part of the trigger's definition.
             ObjectKind::Trigger => {
-                let name = quote_qualified_name(&database, &creation.name.name);
+                let name = quote_qualified_name(&database, &parsed_create_statement.name.name);
                 script.extend(with_utf8_charset(format!("DROP TRIGGER IF EXISTS {name}")));
                 rewrite
             }
-            ObjectKind::Event if names.side == RestoreDestination::Staging => rewrite
-                .disable_event(creation)
-                .with_or_replace_clause(creation),
+            ObjectKind::Event if names.destination == RestoreDestination::Staging => rewrite
+                .disable_event(parsed_create_statement)
+                .with_or_replace_clause(parsed_create_statement),
             // Unlike DROP and CREATE, this keeps the grants of a routine.
-            _ => rewrite.with_or_replace_clause(creation),
+            _ => rewrite.with_or_replace_clause(parsed_create_statement),
         };
         script.push(rewrite.finish());
         if let Some(alteration) = own_options.and(final_options).and_then(alter) {
@@ -225,13 +233,13 @@ impl DumpedProgram<'_> {
         script
     }
 
-    fn mentioned_names(&self) -> BTreeSet<String> {
-        mentioned_names(self.statement.tokens())
+    fn identifiers_in_definition(&self) -> BTreeSet<String> {
+        lowercase_identifiers(self.statement.tokens())
     }
 }
 
 /// Returns every identifier of a definition, in lower case.
-pub(super) fn mentioned_names(tokens: Tokens<'_>) -> BTreeSet<String> {
+pub(super) fn lowercase_identifiers(tokens: Tokens<'_>) -> BTreeSet<String> {
     tokens
         .filter(|token| token.is_identifier())
         .map(|token| token.unquoted().to_lowercase())
@@ -241,17 +249,21 @@ pub(super) fn mentioned_names(tokens: Tokens<'_>) -> BTreeSet<String> {
 /// Sorts programs for creation: routines, then views, then triggers and events; each kind in the
 /// order of the dump.
 fn sort_for_creation(mut programs: Vec<DumpedProgram<'_>>) -> Vec<DumpedProgram<'_>> {
-    programs.sort_by_key(|program| (program.creation.kind, program.position));
+    programs.sort_by_key(|program| (program.parsed_create_statement.kind, program.index_in_dump));
     sort_views_by_dependency(programs, |program| {
-        (program.creation.kind == ObjectKind::View)
-            .then(|| ViewReferences::new(&program.creation.name.name, program.statement.tokens()))
+        (program.parsed_create_statement.kind == ObjectKind::View).then(|| {
+            ViewReferences::new(
+                &program.parsed_create_statement.name.name,
+                program.statement.tokens(),
+            )
+        })
     })
 }
 
 /// The name of a view, and the names of the tables and views that it may read.
 pub(super) struct ViewReferences {
     name: String,
-    sources: BTreeSet<String>,
+    referenced_names: BTreeSet<String>,
 }
 
 impl ViewReferences {
@@ -259,14 +271,14 @@ impl ViewReferences {
     /// an opening parenthesis there. Columns are rarely mistaken for views, because a dump always
     /// qualifies a column with its table.
     pub(super) fn new(name: &str, mut tokens: Tokens<'_>) -> Self {
-        let mut sources = BTreeSet::new();
+        let mut referenced_names = BTreeSet::new();
         tokens.skip_past(&["FROM"]);
         loop {
-            while tokens.accept(&["("]) {}
+            while tokens.consume_if_next(&["("]) {}
             if let Some(source) =
                 crate::model::dump::meaning::ObjectName::parse(&mut tokens.clone())
             {
-                sources.insert(source.name.to_lowercase());
+                referenced_names.insert(source.name.to_lowercase());
             }
             if tokens
                 .skip_past(&["FROM", "JOIN", "STRAIGHT_JOIN", ","])
@@ -278,7 +290,7 @@ impl ViewReferences {
 
         Self {
             name: name.to_lowercase(),
-            sources,
+            referenced_names,
         }
     }
 }
@@ -306,7 +318,7 @@ pub(super) fn sort_views_by_dependency<T>(
             order.push(index);
         } else if !std::mem::replace(&mut is_visited[index], true) {
             stack.push((index, true));
-            let sources = views[index].iter().flat_map(|view| &view.sources);
+            let sources = views[index].iter().flat_map(|view| &view.referenced_names);
             let indexes = sources
                 .filter_map(|source| by_name.get(source.as_str()))
                 .flatten();
@@ -323,7 +335,7 @@ pub(super) fn sort_views_by_dependency<T>(
 
 /// Removes the views and triggers that cannot be created in a staging database, because they depend
 /// on an object that exists only in the live database.
-fn without_dependents_of_live_objects<'a>(
+fn keep_programs_creatable_in_staging<'a>(
     programs: Vec<DumpedProgram<'a>>,
     inventory: &DumpInventory,
     survey: &PreRestoreState,
@@ -331,28 +343,38 @@ fn without_dependents_of_live_objects<'a>(
     let mut outside_names: BTreeSet<String> = BTreeSet::new();
     let databases: BTreeMap<&str, &RestoredDatabase> = programs
         .iter()
-        .map(|it| (it.database.target.as_str(), it.database))
+        .map(|it| (it.database.name_on_cluster.as_str(), it.database))
         .collect();
     for database in databases
         .into_values()
-        .filter(|database| !database.is_replaced)
+        .filter(|database| !database.is_replaced_entirely)
     {
-        let live = survey.databases.get(&database.target).into_iter().flatten();
+        let live = survey
+            .databases
+            .get(&database.name_on_cluster)
+            .into_iter()
+            .flatten();
         let staying = live.filter(|(key, _)| !database.replaces_object(key, inventory));
         outside_names.extend(staying.map(|(key, _)| key.name.to_lowercase()));
     }
 
-    let mut can_be_tested = |program: &DumpedProgram<'_>| match &program.creation.trigger_table {
-        Some(table) => program
-            .database
-            .replaces_object(&ObjectKey::table(&table.name), inventory),
-        None if program.creation.kind != ObjectKind::View => true,
-        None if program.mentioned_names().is_disjoint(&outside_names) => true,
-        None => {
-            outside_names.insert(program.creation.name.name.to_lowercase());
-            false
-        }
-    };
+    let mut can_be_tested =
+        |program: &DumpedProgram<'_>| match &program.parsed_create_statement.trigger_table {
+            Some(table) => program
+                .database
+                .replaces_object(&ObjectKey::table(&table.name), inventory),
+            None if program.parsed_create_statement.kind != ObjectKind::View => true,
+            None if program
+                .identifiers_in_definition()
+                .is_disjoint(&outside_names) =>
+            {
+                true
+            }
+            None => {
+                outside_names.insert(program.parsed_create_statement.name.name.to_lowercase());
+                false
+            }
+        };
     programs
         .into_iter()
         .filter(|program| can_be_tested(program))

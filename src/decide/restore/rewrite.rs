@@ -11,8 +11,8 @@ use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name, with_utf8
 
 use super::scope::RestoreScope;
 
-/// Session settings that would keep the data from reaching other servers, or that belong to another
-/// topology.
+/// The replication-related session variables that a dump must not set. They would keep the restored
+/// data from reaching other servers, or belong to another topology.
 const REPLICATION_SETTINGS: [&str; 9] = [
     "sql_log_bin",
     "wsrep_on",
@@ -32,12 +32,12 @@ pub enum RestoreDestination {
     Live,
 }
 
-/// Translates the names of the file's databases to those on the cluster.
+/// Maps the database names in a dump to the names of the databases into which they are loaded.
 #[derive(Clone, Copy)]
 pub(super) struct DatabaseNameMap<'a> {
     pub scope: &'a RestoreScope,
     pub inventory: &'a DumpInventory,
-    pub side: RestoreDestination,
+    pub destination: RestoreDestination,
 }
 
 impl DatabaseNameMap<'_> {
@@ -45,9 +45,9 @@ impl DatabaseNameMap<'_> {
     /// `None` if that database is not restored.
     pub(super) fn map_database(&self, source: &str) -> Option<String> {
         let database = self.scope.find_database(source)?;
-        Some(match self.side {
+        Some(match self.destination {
             RestoreDestination::Staging => self.scope.staging_database_name(database),
-            RestoreDestination::Live => database.target.clone(),
+            RestoreDestination::Live => database.name_on_cluster.clone(),
         })
     }
 
@@ -74,7 +74,7 @@ impl DatabaseNameMap<'_> {
             return self.map_database(source);
         }
         keys.any(|key| database.kept_objects.contains(&key))
-            .then(|| database.target.clone())
+            .then(|| database.name_on_cluster.clone())
     }
 }
 
@@ -97,14 +97,20 @@ impl<'a> StatementRewrite<'a> {
         self
     }
 
-    /// Translates the database in every `database.object`.
-    pub(super) fn translate_names(self, names: DatabaseNameMap<'_>) -> Self {
+    /// Rewrites every qualified name `database.object` in the statement to use the database into
+    /// which the object is loaded.
+    pub(super) fn map_database_names(self, names: DatabaseNameMap<'_>) -> Self {
         let end = self.statement.text.len();
-        self.translate_names_before(end, names)
+        self.map_database_names_before(end, names)
     }
 
-    /// Translates the database in every `database.object` that ends before the offset `end`.
-    pub(super) fn translate_names_before(mut self, end: usize, names: DatabaseNameMap<'_>) -> Self {
+    /// Rewrites the qualified names `database.object` that end before the byte offset `end`, to use
+    /// the database into which each object is loaded.
+    pub(super) fn map_database_names_before(
+        mut self,
+        end: usize,
+        names: DatabaseNameMap<'_>,
+    ) -> Self {
         let tokens: Vec<Token<'_>> = self
             .statement
             .tokens()
@@ -115,8 +121,8 @@ impl<'a> StatementRewrite<'a> {
             let [database, dot, object] = window else {
                 continue;
             };
-            let is_inner_part = index > 0 && tokens[index - 1].is_any(&[".", "@"]);
-            if is_inner_part || !database.is_identifier() || !dot.is(".") {
+            let is_inner_part = index > 0 && tokens[index - 1].is_one_of(&[".", "@"]);
+            if is_inner_part || !database.is_identifier() || !dot.is_keyword_or_symbol(".") {
                 continue;
             }
 
@@ -131,9 +137,9 @@ impl<'a> StatementRewrite<'a> {
         self
     }
 
-    /// Adds the name of the live database to references to parent tables and sequences that the
-    /// restore does not replace. Otherwise a table in a staging database would not find them.
-    pub(super) fn qualify_live_references(
+    /// Makes a table definition refer to the live database for parent tables and sequences that the
+    /// restore does not replace. A table in a staging database would otherwise not find them.
+    pub(super) fn qualify_references_to_live_objects(
         mut self,
         table: &ObjectName,
         names: DatabaseNameMap<'_>,
@@ -146,10 +152,11 @@ impl<'a> StatementRewrite<'a> {
         let mut tokens = self.statement.tokens();
         let mut previous_end = 0;
         while let Some(token) = tokens.next() {
-            let precedes_table = token.is("REFERENCES")
-                || (token.is("LIKE") && previous_end == table.span.end)
-                || (token.is("NEXTVAL") && tokens.accept(&["("]))
-                || (token.is("NEXT") && tokens.accept(&["VALUE", "FOR"]));
+            let precedes_table = token.is_keyword_or_symbol("REFERENCES")
+                || (token.is_keyword_or_symbol("LIKE") && previous_end == table.span.end)
+                || (token.is_keyword_or_symbol("NEXTVAL") && tokens.consume_if_next(&["("]))
+                || (token.is_keyword_or_symbol("NEXT")
+                    && tokens.consume_if_next(&["VALUE", "FOR"]));
             previous_end = token.end();
             if !precedes_table {
                 continue;
@@ -162,8 +169,10 @@ impl<'a> StatementRewrite<'a> {
             let key = ObjectKey::table(&self.statement.normalize_name(&other.name));
             if !database.replaces_object(&key, names.inventory) {
                 let start = other.span.start;
-                self.edits
-                    .push((start..start, format!("{}.", quote_name(&database.target))));
+                self.edits.push((
+                    start..start,
+                    format!("{}.", quote_name(&database.name_on_cluster)),
+                ));
             }
         }
 
@@ -177,10 +186,10 @@ impl<'a> StatementRewrite<'a> {
             .tokens()
             .take_while(|it| it.start < creation.name.span.start);
         for token in head {
-            if token.is("CREATE") && !creation.or_replace {
+            if token.is_keyword_or_symbol("CREATE") && !creation.or_replace {
                 self.edits
                     .push((token.end()..token.end(), " OR REPLACE".to_owned()));
-            } else if creation.if_not_exists && token.is_any(&["IF", "NOT", "EXISTS"]) {
+            } else if creation.if_not_exists && token.is_one_of(&["IF", "NOT", "EXISTS"]) {
                 self.edits.push((token.span(), String::new()));
             }
         }
@@ -190,7 +199,7 @@ impl<'a> StatementRewrite<'a> {
 
     /// Removes the DEFINER clause, because the definer has no privileges on a staging database.
     pub(super) fn remove_definer(self, creation: &CreateStatement) -> Self {
-        match &creation.definer {
+        match &creation.definer_and_clause_span {
             Some((_, span)) => self.replace(span.clone(), ""),
             None => self,
         }
@@ -201,8 +210,12 @@ impl<'a> StatementRewrite<'a> {
         let mut tokens = self.statement.tokens();
         tokens.find(|token| token.end() == creation.name.span.end);
         match tokens.skip_past(&["ENABLE", "DISABLE", "COMMENT", "DO"]) {
-            Some(word) if word.is("ENABLE") => self.replace(word.span(), "DISABLE"),
-            Some(word) if !word.is("DISABLE") => self.replace(word.start..word.start, "DISABLE "),
+            Some(word) if word.is_keyword_or_symbol("ENABLE") => {
+                self.replace(word.span(), "DISABLE")
+            }
+            Some(word) if !word.is_keyword_or_symbol("DISABLE") => {
+                self.replace(word.start..word.start, "DISABLE ")
+            }
             _ => self,
         }
     }

@@ -6,20 +6,22 @@ use crate::model::dump::meaning::StatementMeaning;
 use crate::model::dump::{DumpStatement, quote_name};
 
 use super::scope::RestoreScope;
-use super::swap::{DatabaseSwapRecord, recreate_program_scripts, with_quoted_target_names};
+use super::swap::{
+    DatabaseSwapRecord, replace_temporary_names_in_sql, scripts_to_recreate_programs,
+};
 
 pub const SAVED_DUMP_HEADER: &[u8] =
     b"-- MariaDB dump of tables that kubectl mariadb has taken out of use\n";
 const SAVED_DUMP_TRAILER: &[u8] = b"-- Dump completed\n";
 const PROGRAM_DELIMITER: &str = "$$end$$";
 
-/// Rewrites a dump of a restore's scratch databases, so that loading it puts the tables into the
-/// databases with the original names.
+/// Rewrites a dump of the temporary databases that a restore has created. Loading the result puts
+/// the tables into the databases with the original names.
 pub struct ScratchDumpTranslator {
     scope: RestoreScope,
     swap_records: Vec<DatabaseSwapRecord>,
     /// The databases that were already created in the output. A dump may switch back to a database.
-    opened_databases: BTreeSet<String>,
+    created_databases: BTreeSet<String>,
 }
 
 impl ScratchDumpTranslator {
@@ -30,38 +32,40 @@ impl ScratchDumpTranslator {
         Self {
             scope,
             swap_records,
-            opened_databases: BTreeSet::new(),
+            created_databases: BTreeSet::new(),
         }
     }
 
     /// Returns the output text for one statement of the dump of the scratch databases.
     pub fn translate(&mut self, statement: DumpStatement) -> Vec<u8> {
         let mut text = match &statement.meaning {
-            StatementMeaning::Use(scratch) => return self.open_database(scratch).into_bytes(),
+            StatementMeaning::Use(scratch) => {
+                return self.create_and_use_statements(scratch).into_bytes();
+            }
             StatementMeaning::CreateDatabase { .. }
             | StatementMeaning::DropDatabase(_)
             | StatementMeaning::ChangeAccounts { .. } => return Vec::new(),
             StatementMeaning::ChangeRows { .. } => statement.text,
-            _ => with_quoted_target_names(&self.scope, &statement.text),
+            _ => replace_temporary_names_in_sql(&self.scope, &statement.text),
         };
         text.extend(b";\n");
         text
     }
 
-    fn open_database(&mut self, scratch: &str) -> String {
-        let target = self.scope.with_target_names(scratch);
+    fn create_and_use_statements(&mut self, scratch: &str) -> String {
+        let target = self.scope.replace_temporary_database_names(scratch);
         let record = self
             .swap_records
             .iter()
-            .find(|record| record.database.target == target);
+            .find(|record| record.database.name_on_cluster == target);
         let name = quote_name(&target);
 
-        if !self.opened_databases.insert(target) {
+        if !self.created_databases.insert(target) {
             return format!("USE {name};\n");
         }
 
         let drop_statement = match record {
-            Some(record) if record.database.is_replaced => {
+            Some(record) if record.database.is_replaced_entirely => {
                 format!("DROP DATABASE IF EXISTS {name};\n")
             }
             _ => String::new(),
@@ -86,10 +90,10 @@ impl ScratchDumpTranslator {
         };
         let is_readable = |database: &str, key: &_| {
             !programs().any(|(record, it)| {
-                it.is_broken_view && record.database.target == database && it.key == *key
+                it.is_broken_view && record.database.name_on_cluster == database && it.key == *key
             })
         };
-        for sql in recreate_program_scripts(&self.swap_records, is_readable).concat() {
+        for sql in scripts_to_recreate_programs(&self.swap_records, is_readable).concat() {
             text.extend(sql.text);
             text.extend(format!("\n{PROGRAM_DELIMITER}\n").bytes());
         }
@@ -98,7 +102,7 @@ impl ScratchDumpTranslator {
         for (record, view) in programs().filter(|(_, program)| program.is_broken_view) {
             let comment = format!(
                 "a view of {} that could not be read: {}",
-                record.database.target, view.definition
+                record.database.name_on_cluster, view.definition
             );
             text.extend(format!("-- {}\n", comment.replace(['\n', '\r'], " ")).bytes());
         }

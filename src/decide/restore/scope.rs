@@ -14,9 +14,10 @@ use super::survey::{LiveDatabaseObjects, PreRestoreState};
 /// The parts of a dump that the user wants to restore, and how.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RestoreSelection {
-    /// The databases to restore. If this and `tables` are both empty, everything is restored.
+    /// The databases to restore. If this and `database_and_table_names` are both empty, everything
+    /// is restored.
     pub databases: Vec<String>,
-    pub tables: Vec<(String, String)>,
+    pub database_and_table_names: Vec<(String, String)>,
     pub target_database: Option<String>,
     /// Whether objects that the dump does not contain are dropped from its databases.
     pub replaces_databases: bool,
@@ -37,7 +38,10 @@ impl RestoreSelection {
     /// The databases that `-D` and `--table` name.
     #[must_use]
     pub fn named_databases(&self) -> Vec<&str> {
-        let of_tables = self.tables.iter().map(|(database, _)| database);
+        let of_tables = self
+            .database_and_table_names
+            .iter()
+            .map(|(database, _)| database);
         let names: BTreeSet<&String> = self.databases.iter().chain(of_tables).collect();
         names.into_iter().map(String::as_str).collect()
     }
@@ -49,7 +53,7 @@ impl RestoreSelection {
         for name in &self.databases {
             words.push(format!(" -D {name}"));
         }
-        for (database, table) in &self.tables {
+        for (database, table) in &self.database_and_table_names {
             words.push(format!(" --table {database}.{table}"));
         }
         if let Some(name) = &self.target_database {
@@ -70,8 +74,8 @@ impl RestoreSelection {
     pub fn into_lower_case(self) -> Self {
         Self {
             databases: self.databases.iter().map(|it| it.to_lowercase()).collect(),
-            tables: self
-                .tables
+            database_and_table_names: self
+                .database_and_table_names
                 .iter()
                 .map(|(database, table)| (database.to_lowercase(), table.to_lowercase()))
                 .collect(),
@@ -87,8 +91,11 @@ pub enum RestoreSelectionError {
     NoDatabase,
     #[error("it contains no database of users")]
     NoUserDatabase,
-    #[error("it has no database {wanted}, only {present}")]
-    UnknownDatabase { wanted: String, present: String },
+    #[error("it has no database {requested_name}, only {databases_in_dump}")]
+    UnknownDatabase {
+        requested_name: String,
+        databases_in_dump: String,
+    },
     #[error("it has no table {0}.{1}")]
     UnknownTable(String, String),
     #[error("it contains {0}, and --into takes one database: choose it with -D")]
@@ -108,7 +115,8 @@ pub struct RestoreScope {
     pub control_database: String,
     pub databases: Vec<RestoredDatabase>,
     /// Whether the whole dump is restored, with nothing selected or renamed.
-    pub is_whole_file: bool,
+    #[serde(rename = "isWholeFile")]
+    pub is_whole_dump: bool,
 }
 
 /// One database of a dump, and how it is restored.
@@ -119,16 +127,20 @@ pub struct RestoredDatabase {
     #[serde(rename = "source")]
     pub name_in_dump: String,
     /// The name of the database on the cluster.
-    pub target: String,
-    /// The number that ends the names of the temporary databases that the restore uses for this
+    #[serde(rename = "target")]
+    pub name_on_cluster: String,
+    /// The numeric suffix in the names of the temporary databases that the restore creates for this
     /// database.
     #[serde(rename = "number")]
-    scratch_number: usize,
+    temporary_name_suffix: usize,
     /// Whether the cluster already has the database.
-    pub exists: bool,
+    #[serde(rename = "exists")]
+    pub exists_on_cluster: bool,
     /// Whether everything in the database is replaced or dropped.
-    pub is_replaced: bool,
-    /// The only tables and views that are restored. If this is empty, all objects are.
+    #[serde(rename = "isReplaced")]
+    pub is_replaced_entirely: bool,
+    /// The tables and views that the user has selected. If the set is empty, all objects of the
+    /// database are restored.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "tables")]
     pub selected_tables: BTreeSet<String>,
@@ -151,7 +163,7 @@ impl RestoreScope {
         inventory: &DumpInventory,
         survey: &PreRestoreState,
     ) -> Result<Self, RestoreSelectionError> {
-        let sources = select_source_databases(selection, inventory, survey)?;
+        let sources = select_dump_databases(selection, inventory, survey)?;
         let new_name = selection.target_database.as_ref().filter(|into| {
             !(inventory.uses_default_database && selection.default_database() == *into)
         });
@@ -174,7 +186,7 @@ impl RestoreScope {
         Ok(Self {
             control_database: format!("{SCRATCH_DATABASE_PREFIX}{id}"),
             databases: databases.collect::<Result<_, _>>()?,
-            is_whole_file: new_name.is_none() && selection.named_databases().is_empty(),
+            is_whole_dump: new_name.is_none() && selection.named_databases().is_empty(),
         })
     }
 
@@ -190,20 +202,26 @@ impl RestoreScope {
     /// Returns the name of the staging database, which holds the dump's tables before the swap.
     #[must_use]
     pub fn staging_database_name(&self, database: &RestoredDatabase) -> String {
-        format!("{}_new{}_", self.control_database, database.scratch_number)
+        format!(
+            "{}_new{}_",
+            self.control_database, database.temporary_name_suffix
+        )
     }
 
     /// Returns the name of the temporary database to which the old tables are moved when the
     /// restored ones replace them.
     #[must_use]
     pub fn replaced_tables_database_name(&self, database: &RestoredDatabase) -> String {
-        format!("{}_old{}_", self.control_database, database.scratch_number)
+        format!(
+            "{}_old{}_",
+            self.control_database, database.temporary_name_suffix
+        )
     }
 
     /// Replaces the names of scratch databases in `text`, such as a server message, with the names
     /// that the user knows.
     #[must_use]
-    pub fn with_target_names(&self, text: &str) -> String {
+    pub fn replace_temporary_database_names(&self, text: &str) -> String {
         if !text.contains(&self.control_database) {
             return text.to_owned();
         }
@@ -211,23 +229,30 @@ impl RestoreScope {
         self.databases
             .iter()
             .fold(text.to_owned(), |text, database| {
-                text.replace(&self.staging_database_name(database), &database.target)
-                    .replace(
-                        &self.replaced_tables_database_name(database),
-                        &database.target,
-                    )
+                text.replace(
+                    &self.staging_database_name(database),
+                    &database.name_on_cluster,
+                )
+                .replace(
+                    &self.replaced_tables_database_name(database),
+                    &database.name_on_cluster,
+                )
             })
     }
 
     /// Lists the target databases for use in a sentence.
     #[must_use]
-    pub fn target_names(&self) -> String {
-        let names: Vec<&str> = self.databases.iter().map(|it| it.target.as_str()).collect();
+    pub fn format_target_database_names(&self) -> String {
+        let names: Vec<&str> = self
+            .databases
+            .iter()
+            .map(|it| it.name_on_cluster.as_str())
+            .collect();
         join_database_names(&names)
     }
 }
 
-fn select_source_databases<'a>(
+fn select_dump_databases<'a>(
     selection: &'a RestoreSelection,
     inventory: &'a DumpInventory,
     survey: &PreRestoreState,
@@ -249,8 +274,8 @@ fn select_source_databases<'a>(
     let named = selection.named_databases();
     match named.iter().find(|name| !present.contains(name)) {
         Some(wanted) => Err(RestoreSelectionError::UnknownDatabase {
-            wanted: (*wanted).to_owned(),
-            present: join_database_names(&present),
+            requested_name: (*wanted).to_owned(),
+            databases_in_dump: join_database_names(&present),
         }),
         None if named.is_empty() => Ok(present),
         None => Ok(named),
@@ -259,7 +284,7 @@ fn select_source_databases<'a>(
 
 impl RestoredDatabase {
     fn new(
-        scratch_number: usize,
+        temporary_name_suffix: usize,
         (source, target): (&str, &str),
         selection: &RestoreSelection,
         inventory: &DumpInventory,
@@ -268,7 +293,7 @@ impl RestoredDatabase {
         let dumped = &inventory.databases[source];
         let is_whole = selection.databases.iter().any(|name| name == source);
         let selected_tables: BTreeSet<String> = selection
-            .tables
+            .database_and_table_names
             .iter()
             .filter(|(database, _)| database == source && !is_whole)
             .map(|(_, table)| table.clone())
@@ -286,10 +311,10 @@ impl RestoredDatabase {
 
         let mut database = Self {
             name_in_dump: source.to_owned(),
-            target: target.to_owned(),
-            scratch_number,
-            exists: survey.databases.contains_key(target),
-            is_replaced: selected_tables.is_empty()
+            name_on_cluster: target.to_owned(),
+            temporary_name_suffix,
+            exists_on_cluster: survey.databases.contains_key(target),
+            is_replaced_entirely: selected_tables.is_empty()
                 && (dumped.is_dropped || selection.replaces_databases),
             selected_tables,
             kept_objects: BTreeSet::new(),
@@ -298,14 +323,18 @@ impl RestoredDatabase {
         let replaces_created = dumped.is_dropped || !database.selected_tables.is_empty();
         database.kept_objects = database
             .selected_objects(inventory)
-            .filter(|(_, object)| !(object.is_replaced || object.is_created && replaces_created))
-            .filter(|(key, _)| !database.is_replaced && survey.find_object(target, key).is_some())
+            .filter(|(_, object)| {
+                !(object.replaces_existing_object || object.is_created && replaces_created)
+            })
+            .filter(|(key, _)| {
+                !database.is_replaced_entirely && survey.find_object(target, key).is_some()
+            })
             .map(|(key, _)| key.clone())
             .collect();
         Ok(database)
     }
 
-    /// Whether the user has selected this object of the file.
+    /// Whether the user has selected this object of the dump for the restore.
     #[must_use]
     pub fn is_selected(&self, key: &ObjectKey, object: &DumpedObject) -> bool {
         self.selected_tables.is_empty()
@@ -358,7 +387,7 @@ impl RestoredDatabase {
         let incoming = self.objects_to_create(inventory);
         let is_outgoing = |key: &ObjectKey| {
             let has_its_name = |kind| incoming.contains(&ObjectKey::new(kind, &key.name));
-            self.is_replaced
+            self.is_replaced_entirely
                 || self.replaces_object(key, inventory)
                 || match key.kind {
                     ObjectKind::Table => has_its_name(ObjectKind::View),
@@ -377,17 +406,18 @@ impl RestoredDatabase {
     }
 
     /// Returns the tables of the cluster to which the dump adds rows.
-    pub fn appended_tables<'a>(
+    pub fn tables_to_append_to<'a>(
         &'a self,
         inventory: &'a DumpInventory,
     ) -> impl Iterator<Item = &'a ObjectKey> {
         self.kept_objects.iter().filter(|key| {
             let object = inventory.object(&self.name_in_dump, key);
-            object.is_some_and(|object| object.rows.insert_bytes > 0)
+            object.is_some_and(|object| object.table_details.insert_bytes > 0)
         })
     }
 
-    /// Whether `key` is a table that is only a placeholder for a view until that is created.
+    /// Whether `key` is a placeholder table, which the dump creates in place of a view and later
+    /// replaces by that view.
     #[must_use]
     pub fn is_view_placeholder(&self, key: &ObjectKey, inventory: &DumpInventory) -> bool {
         let dumped = inventory.databases.get(&self.name_in_dump);

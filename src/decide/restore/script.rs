@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::model::dump::inventory::{
-    DumpInventory, DumpedObject, ObjectKey, SYSTEM_TABLES, is_user_database,
+    DumpInventory, DumpedObject, ObjectKey, ROUTINE_AND_ACCOUNT_TABLES, is_user_database,
 };
 use crate::model::dump::meaning::{
     CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
@@ -25,27 +25,31 @@ pub(super) const LOAD_SESSION_SETUP_SQL: &str = "SET SESSION innodb_strict_mode 
 
 /// How many bytes are loaded into a staging database per transaction. This avoids a flush for every
 /// row, and stays far below the size limit of a Galera write set.
-const TRANSACTION_BYTES: usize = 8 << 20;
-/// A dump is loaded with about one parallel session for each this many bytes of rows.
+const BYTES_PER_TRANSACTION: usize = 8 << 20;
+/// The number of bytes of row data that justifies one more parallel SQL session when a dump is
+/// loaded.
 const BYTES_PER_SESSION: u64 = 8 << 20;
 const MAX_PARALLEL_SESSIONS: u64 = 4;
 
 /// The part of a dump's statements that one SQL session runs during a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LoadTask {
-    /// All statements for the staged tables, in the order of the dump.
+    /// The session runs all statements that create and fill the tables of the staging databases, in
+    /// the order of the dump.
     AllInOrder,
-    /// The definitions that precede the rows of each staged table.
+    /// The session runs, for each staged table, the definitions that come before its rows in the
+    /// dump.
     DefinitionsBeforeRows,
-    /// The rows of the dump are split into `parts` equal parts, and this session loads the one with
-    /// the index `part`.
-    Rows { part: u64, parts: u64 },
-    /// The definitions that follow the rows, such as indexes.
+    /// The session inserts one share of the rows. The rows of the dump are split into `part_count`
+    /// equal shares.
+    Rows { part_index: u64, part_count: u64 },
+    /// The session runs the definitions that come after the rows in the dump, such as indexes.
     DefinitionsAfterRows,
     /// The rows that the dump adds to existing tables. They are inserted in one transaction, which
     /// is left uncommitted.
-    Append,
-    /// Everything that is selected, in the order of the dump, directly on the live databases.
+    AppendToExistingTables,
+    /// The session runs all selected statements directly on the live databases, in the order of the
+    /// dump.
     InPlace,
 }
 
@@ -53,13 +57,20 @@ impl LoadTask {
     /// Returns the tasks that fill the staging databases, grouped into rounds. The tasks of one
     /// round run in parallel.
     #[must_use]
-    pub fn staging_rounds(job: &RestoreJob, inventory: &DumpInventory) -> Vec<Vec<Self>> {
-        let parts = (job.staged_bytes(inventory) / BYTES_PER_SESSION).min(MAX_PARALLEL_SESSIONS);
-        if inventory.depends_on_load_order || parts < 2 {
+    pub fn parallel_staging_task_groups(
+        job: &RestoreJob,
+        inventory: &DumpInventory,
+    ) -> Vec<Vec<Self>> {
+        let part_count =
+            (job.bytes_to_stage(inventory) / BYTES_PER_SESSION).min(MAX_PARALLEL_SESSIONS);
+        if inventory.depends_on_load_order || part_count < 2 {
             return vec![vec![Self::AllInOrder]];
         }
 
-        let rows = (0..parts).map(|part| Self::Rows { part, parts });
+        let rows = (0..part_count).map(|part_index| Self::Rows {
+            part_index,
+            part_count,
+        });
         vec![
             vec![Self::DefinitionsBeforeRows],
             rows.collect(),
@@ -68,7 +79,7 @@ impl LoadTask {
     }
 
     /// Whether this task loads rows, and so must read the dump file. Other tasks need only
-    /// [`DumpInventory::definitions`].
+    /// [`DumpInventory::non_row_statements`].
     #[must_use]
     pub const fn reads_rows(self) -> bool {
         !matches!(
@@ -79,7 +90,7 @@ impl LoadTask {
 
     const fn destination(self) -> RestoreDestination {
         match self {
-            Self::Append | Self::InPlace => RestoreDestination::Live,
+            Self::AppendToExistingTables | Self::InPlace => RestoreDestination::Live,
             _ => RestoreDestination::Staging,
         }
     }
@@ -94,18 +105,18 @@ pub struct LoadTaskTranslator {
     current_database: Option<String>,
     created_databases: Vec<String>,
     uncommitted_bytes: usize,
-    staged_bytes: u64,
+    total_bytes_to_stage: u64,
     row_bytes_seen: u64,
     /// For each table whose rows cannot be split between parallel sessions, the index of the
     /// session that loads them. The key is the database and table name.
-    part_by_table: BTreeMap<(String, String), u64>,
+    session_index_by_table: BTreeMap<(String, String), u64>,
 }
 
 impl LoadTaskTranslator {
     #[must_use]
     pub fn new(job: &RestoreJob, inventory: &Arc<DumpInventory>, task: LoadTask) -> Self {
         Self {
-            staged_bytes: job.staged_bytes(inventory),
+            total_bytes_to_stage: job.bytes_to_stage(inventory),
             job: job.clone(),
             inventory: Arc::clone(inventory),
             task,
@@ -113,7 +124,7 @@ impl LoadTaskTranslator {
             created_databases: Vec::new(),
             uncommitted_bytes: 0,
             row_bytes_seen: 0,
-            part_by_table: BTreeMap::new(),
+            session_index_by_table: BTreeMap::new(),
         }
     }
 
@@ -145,7 +156,7 @@ impl LoadTaskTranslator {
     #[must_use]
     pub fn translate_definitions(mut self) -> Vec<OutgoingStatement> {
         let mut script = self.opening_statements();
-        for (statement, follows_rows) in &Arc::clone(&self.inventory).definitions {
+        for (statement, follows_rows) in &Arc::clone(&self.inventory).non_row_statements {
             script.extend(self.translate_statement(statement, *follows_rows));
         }
         if let Some(commit) = self.closing_statement() {
@@ -156,7 +167,7 @@ impl LoadTaskTranslator {
 
     fn opening_statements(&self) -> Vec<OutgoingStatement> {
         let mut script = vec![OutgoingStatement::from(LOAD_SESSION_SETUP_SQL.to_owned())];
-        let settings = self.disabled_settings().iter();
+        let settings = self.disabled_session_variables().iter();
         script.extend(
             settings.map(|name| OutgoingStatement::from(format!("SET SESSION {name} = 0"))),
         );
@@ -164,14 +175,16 @@ impl LoadTaskTranslator {
     }
 
     fn closing_statement(&self) -> Option<OutgoingStatement> {
-        (self.task != LoadTask::Append).then(|| "COMMIT".to_owned().into())
+        (self.task != LoadTask::AppendToExistingTables).then(|| "COMMIT".to_owned().into())
     }
 
     /// Returns the session variables that are kept at 0, whatever the dump sets.
-    fn disabled_settings(&self) -> &'static [&'static str] {
+    fn disabled_session_variables(&self) -> &'static [&'static str] {
         match self.task {
             LoadTask::InPlace => &[],
-            _ if self.task == LoadTask::Append || self.inventory.depends_on_load_order => {
+            _ if self.task == LoadTask::AppendToExistingTables
+                || self.inventory.depends_on_load_order =>
+            {
                 &["autocommit"]
             }
             // A row may arrive before the one that it refers to.
@@ -179,11 +192,11 @@ impl LoadTaskTranslator {
         }
     }
 
-    fn name_map(&self) -> DatabaseNameMap<'_> {
+    fn database_name_map(&self) -> DatabaseNameMap<'_> {
         DatabaseNameMap {
             scope: &self.job.scope,
             inventory: &self.inventory,
-            side: self.task.destination(),
+            destination: self.task.destination(),
         }
     }
 
@@ -196,14 +209,18 @@ impl LoadTaskTranslator {
             LoadTask::AllInOrder | LoadTask::InPlace => true,
             LoadTask::DefinitionsBeforeRows => !follows_rows,
             LoadTask::DefinitionsAfterRows => follows_rows,
-            LoadTask::Rows { .. } | LoadTask::Append => false,
+            LoadTask::Rows { .. } | LoadTask::AppendToExistingTables => false,
         };
 
         let translated = match &statement.meaning {
             StatementMeaning::Set(assignments) => {
                 let rewrite = StatementRewrite::new(statement)
-                    .neutralise_server_settings(assignments, self.disabled_settings());
-                vec![rewrite.translate_names(self.name_map()).finish()]
+                    .neutralise_server_settings(assignments, self.disabled_session_variables());
+                vec![
+                    rewrite
+                        .map_database_names(self.database_name_map())
+                        .finish(),
+                ]
             }
             StatementMeaning::ChangeRows { table, change } => {
                 self.translate_rows(statement, table, *change)
@@ -212,9 +229,11 @@ impl LoadTaskTranslator {
             StatementMeaning::CreateDatabase { .. }
             | StatementMeaning::AlterDatabase { .. }
             | StatementMeaning::DropDatabase(_) => {
-                return self.translate_database(statement);
+                return self.translate_database_statement(statement);
             }
-            StatementMeaning::Create(creation) => self.translate_creation(statement, creation),
+            StatementMeaning::Create(creation) => {
+                self.translate_create_statement(statement, creation)
+            }
             StatementMeaning::Drop { kind, names } => names
                 .iter()
                 .flat_map(|name| self.translate_drop(statement, *kind, name))
@@ -227,7 +246,7 @@ impl LoadTaskTranslator {
                 vec![self.rewrite_table(statement, table).finish()]
             }
             StatementMeaning::TransactionControl
-                if self.task == LoadTask::InPlace && self.job.scope.is_whole_file =>
+                if self.task == LoadTask::InPlace && self.job.scope.is_whole_dump =>
             {
                 // The dump may lock system tables.
                 if is_user_database(&statement.database) {
@@ -241,7 +260,7 @@ impl LoadTaskTranslator {
             {
                 vec![
                     StatementRewrite::new(statement)
-                        .translate_names(self.name_map())
+                        .map_database_names(self.database_name_map())
                         .finish(),
                 ]
             }
@@ -249,7 +268,7 @@ impl LoadTaskTranslator {
         };
 
         let is_session_setting = matches!(statement.meaning, StatementMeaning::Set(_))
-            && !statement.tokens().any(|it| it.is("FROM"));
+            && !statement.tokens().any(|it| it.is_keyword_or_symbol("FROM"));
         if translated.is_empty() || is_session_setting {
             return translated;
         }
@@ -263,13 +282,13 @@ impl LoadTaskTranslator {
     fn runs_unclassified_statement(&self, statement: &DumpStatement) -> bool {
         let is_selected = match self.job.scope.find_database(&statement.database) {
             Some(database) => database.selected_tables.is_empty(),
-            None => statement.database.is_empty() && self.job.scope.is_whole_file,
+            None => statement.database.is_empty() && self.job.scope.is_whole_dump,
         };
         is_selected && (self.task == LoadTask::InPlace || self.inventory.depends_on_load_order)
     }
 
     fn switch_database(&mut self, statement: &DumpStatement) -> Vec<OutgoingStatement> {
-        let wanted = match self.name_map().map_database(&statement.database) {
+        let wanted = match self.database_name_map().map_database(&statement.database) {
             None if self.task.destination() == RestoreDestination::Staging => {
                 Some(self.job.scope.control_database.clone())
             }
@@ -283,7 +302,8 @@ impl LoadTaskTranslator {
         }
     }
 
-    /// Returns what the dump contains of an object, if this session creates and fills that object.
+    /// Returns the dump's inventory entry for an object, or `None` if this session does not create
+    /// or fill that object.
     fn object_to_load(
         &self,
         statement: &DumpStatement,
@@ -297,7 +317,7 @@ impl LoadTaskTranslator {
 
         let is_loaded = match self.task {
             LoadTask::InPlace => database.is_selected(&key, object),
-            LoadTask::Append => database.kept_objects.contains(&key),
+            LoadTask::AppendToExistingTables => database.kept_objects.contains(&key),
             _ if !database.replaces_object(&key, &self.inventory) => false,
             _ => match kind {
                 ObjectKind::Table => !database.is_view_placeholder(&key, &self.inventory),
@@ -314,12 +334,13 @@ impl LoadTaskTranslator {
         is_loaded.then_some(object)
     }
 
-    /// Whether `table` is a system table that is copied to the control database.
+    /// Whether `table` is a system table of the dump that is copied into the temporary database
+    /// that holds the restore's state.
     fn is_staged_system_table(&self, statement: &DumpStatement, table: &ObjectName) -> bool {
         self.job.copies_system_tables
-            && self.task != LoadTask::Append
+            && self.task != LoadTask::AppendToExistingTables
             && statement.database_of(table) == "mysql"
-            && SYSTEM_TABLES.contains(&table.name.as_str())
+            && ROUTINE_AND_ACCOUNT_TABLES.contains(&table.name.as_str())
     }
 
     fn rewrite_system_table(
@@ -338,14 +359,19 @@ impl LoadTaskTranslator {
         statement: &'a DumpStatement,
         table: &ObjectName,
     ) -> StatementRewrite<'a> {
-        let rewrite = StatementRewrite::new(statement).translate_names(self.name_map());
+        let rewrite = StatementRewrite::new(statement).map_database_names(self.database_name_map());
         match self.task.destination() {
-            RestoreDestination::Staging => rewrite.qualify_live_references(table, self.name_map()),
+            RestoreDestination::Staging => {
+                rewrite.qualify_references_to_live_objects(table, self.database_name_map())
+            }
             RestoreDestination::Live => rewrite,
         }
     }
 
-    fn translate_database(&mut self, statement: &DumpStatement) -> Vec<OutgoingStatement> {
+    fn translate_database_statement(
+        &mut self,
+        statement: &DumpStatement,
+    ) -> Vec<OutgoingStatement> {
         let source: &str = match &statement.meaning {
             StatementMeaning::CreateDatabase { name, .. }
             | StatementMeaning::DropDatabase(name)
@@ -356,7 +382,7 @@ impl LoadTaskTranslator {
         };
         let (Some(database), Some(name)) = (
             self.job.scope.find_database(source),
-            self.name_map().map_database(source),
+            self.database_name_map().map_database(source),
         ) else {
             return Vec::new();
         };
@@ -371,7 +397,7 @@ impl LoadTaskTranslator {
                     .created_databases
                     .iter()
                     .any(|created| created == source);
-                if !is_first || (database.exists && !database.is_replaced) {
+                if !is_first || (database.exists_on_cluster && !database.is_replaced_entirely) {
                     self.created_databases.push(source.to_owned());
                     return Vec::new();
                 }
@@ -401,7 +427,7 @@ impl LoadTaskTranslator {
         }
     }
 
-    fn translate_creation(
+    fn translate_create_statement(
         &self,
         statement: &DumpStatement,
         creation: &CreateStatement,
@@ -421,10 +447,10 @@ impl LoadTaskTranslator {
         let rewrite = match (creation.kind, self.task.destination()) {
             (ObjectKind::Table, _) => self.rewrite_table(statement, &creation.name),
             (_, RestoreDestination::Staging) => StatementRewrite::new(statement)
-                .translate_names(self.name_map())
+                .map_database_names(self.database_name_map())
                 .remove_definer(creation),
             (_, RestoreDestination::Live) => {
-                StatementRewrite::new(statement).translate_names(self.name_map())
+                StatementRewrite::new(statement).map_database_names(self.database_name_map())
             }
         };
 
@@ -454,9 +480,10 @@ impl LoadTaskTranslator {
         kind: ObjectKind,
         name: &ObjectName,
     ) -> Vec<OutgoingStatement> {
-        let database = self
-            .object_to_load(statement, kind, name)
-            .and_then(|_| self.name_map().map_database(statement.database_of(name)));
+        let database = self.object_to_load(statement, kind, name).and_then(|_| {
+            self.database_name_map()
+                .map_database(statement.database_of(name))
+        });
         let Some(database) = database else {
             return Vec::new();
         };
@@ -481,7 +508,7 @@ impl LoadTaskTranslator {
         if self.is_staged_system_table(statement, table) {
             let is_first_part = matches!(
                 self.task,
-                LoadTask::AllInOrder | LoadTask::InPlace | LoadTask::Rows { part: 0, .. }
+                LoadTask::AllInOrder | LoadTask::InPlace | LoadTask::Rows { part_index: 0, .. }
             );
             let is_wanted = is_first_part && change != RowChange::SwitchKeys;
             if !is_wanted {
@@ -494,14 +521,16 @@ impl LoadTaskTranslator {
             return Vec::new();
         };
 
-        let rows = &object.rows;
+        let rows = &object.table_details;
         let is_innodb = rows.engine.as_deref() == Some("innodb");
         // `ALTER TABLE … DISABLE KEYS` would commit the transaction, and InnoDB ignores it.
-        if change == RowChange::SwitchKeys && (is_innodb || self.task == LoadTask::Append) {
+        if change == RowChange::SwitchKeys
+            && (is_innodb || self.task == LoadTask::AppendToExistingTables)
+        {
             return Vec::new();
         }
 
-        let row_end = rows.row_end.clone();
+        let row_end = rows.row_end_column.clone();
         let can_split = self.inventory.is_from_mariadb_dump
             && is_innodb
             && rows.has_primary_key
@@ -516,18 +545,18 @@ impl LoadTaskTranslator {
         };
         let adapted = row_end.map(|column| {
             let mut insert = statement.clone();
-            column.rewrite_current_rows(&mut insert, table, self.job.has_extended_timestamps);
+            column.rewrite_max_row_end_values(&mut insert, table, self.job.has_extended_timestamps);
             insert
         });
         let rewrite = StatementRewrite::new(adapted.as_ref().unwrap_or(statement));
         let mut script = vec![
             rewrite
-                .translate_names_before(names_end, self.name_map())
+                .map_database_names_before(names_end, self.database_name_map())
                 .finish(),
         ];
 
         self.uncommitted_bytes += statement.text.len();
-        if self.uncommitted_bytes >= TRANSACTION_BYTES
+        if self.uncommitted_bytes >= BYTES_PER_TRANSACTION
             && self.task.destination() == RestoreDestination::Staging
         {
             self.uncommitted_bytes = 0;
@@ -545,18 +574,27 @@ impl LoadTaskTranslator {
         table: &ObjectName,
         can_split: bool,
     ) -> bool {
-        let LoadTask::Rows { part, parts } = self.task else {
+        let LoadTask::Rows {
+            part_index,
+            part_count,
+        } = self.task
+        else {
             return true;
         };
 
-        let part_by_position =
-            (self.row_bytes_seen * parts / self.staged_bytes.max(1)).min(parts - 1);
+        let part_by_position = (self.row_bytes_seen * part_count
+            / self.total_bytes_to_stage.max(1))
+        .min(part_count - 1);
         self.row_bytes_seen += statement.text.len() as u64;
         if can_split {
-            return part_by_position == part;
+            return part_by_position == part_index;
         }
 
         let key = (statement.database_of(table).to_owned(), table.name.clone());
-        *self.part_by_table.entry(key).or_insert(part_by_position) == part
+        *self
+            .session_index_by_table
+            .entry(key)
+            .or_insert(part_by_position)
+            == part_index
     }
 }

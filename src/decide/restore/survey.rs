@@ -9,8 +9,8 @@ use crate::model::names::Ordinal;
 /// The databases, accounts and settings of a cluster before a restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PreRestoreState {
-    /// The user databases on the server that a dump is loaded into. Objects are listed only for
-    /// those that may be restored.
+    /// The user databases that already exist on the server into which the dump is loaded. Objects
+    /// are listed only for the databases that the restore may change.
     pub databases: BTreeMap<String, LiveDatabaseObjects>,
     /// Whether any user database has a table.
     pub has_tables: bool,
@@ -18,18 +18,19 @@ pub struct PreRestoreState {
     pub non_database_folders: Vec<String>,
     pub accounts: BTreeSet<Account>,
     /// Whether the server's binary log filters databases by name.
-    pub filters_binary_log: bool,
+    pub has_binlog_database_filter: bool,
     /// The settings of every server that responds.
     pub server_settings: BTreeMap<Ordinal, RestoreServerSettings>,
 }
 
-pub type LiveDatabaseObjects = BTreeMap<ObjectKey, LiveObject>;
+pub type LiveDatabaseObjects = BTreeMap<ObjectKey, ExistingDatabaseObject>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LiveObject {
-    /// For a trigger: its table.
+pub struct ExistingDatabaseObject {
+    /// The table that the trigger belongs to, or `None` if the object is not a trigger.
     pub trigger_table: Option<String>,
-    /// For a trigger: its position among the triggers for the same event.
+    /// The position of the trigger among the triggers for the same event. It has no meaning for
+    /// other objects.
     pub trigger_order: u32,
     pub is_innodb: bool,
     /// Whether this is a function that can be recreated only with
@@ -62,7 +63,7 @@ impl PreRestoreState {
     }
 
     #[must_use]
-    pub fn find_object(&self, database: &str, key: &ObjectKey) -> Option<&LiveObject> {
+    pub fn find_object(&self, database: &str, key: &ObjectKey) -> Option<&ExistingDatabaseObject> {
         self.databases.get(database)?.get(key)
     }
 }

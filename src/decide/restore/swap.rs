@@ -19,23 +19,24 @@ use super::scope::{RestoreScope, RestoredDatabase};
 use super::survey::LiveDatabaseObjects;
 
 /// Sets a short lock timeout for the `RENAME TABLE` that swaps in the restored tables. While that
-/// statement waits for a lock, it blocks all writers.
+/// statement waits for a lock, clients that write to those tables queue behind it.
 const SHORT_LOCK_WAIT_SQL: &str = "SET SESSION lock_wait_timeout = 1, foreign_key_checks = 0";
 /// Sets a longer lock timeout for creating views, routines, triggers and events after the tables
 /// are swapped. Waiting does less harm than leaving one of them missing.
 const LONG_LOCK_WAIT_SQL: &str = "SET SESSION lock_wait_timeout = 60";
 
-/// How far a restore has progressed on a server. The state is stored as the name of a marker table.
-/// That table is renamed in the same statement as the restored tables, so it is correct even after
-/// a crash or a failover.
+/// How far a restore has progressed on a server.
+///
+/// The progress is stored as the name of a marker table. One statement renames both the marker and
+/// the restored tables, so the marker is correct even after a crash or a failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RestoreMarker {
+pub enum RestoreProgressMarker {
     Staged,
     Swapped,
     Reverted,
 }
 
-impl RestoreMarker {
+impl RestoreProgressMarker {
     pub const ALL: [Self; 3] = [Self::Staged, Self::Swapped, Self::Reverted];
 
     #[must_use]
@@ -117,7 +118,8 @@ impl StoredProgram {
     }
 }
 
-/// Sorts programs so that each can be created after those before it.
+/// Sorts views, routines, triggers and events into an order in which they can be created, with
+/// dependencies first.
 #[must_use]
 pub fn sort_for_creation<T>(
     mut programs: Vec<T>,
@@ -133,18 +135,18 @@ pub fn sort_for_creation<T>(
     })
 }
 
-/// The table renames and drops in one database that either put the restored tables in place or
-/// revert that.
+/// The renames and drops that exchange the tables of one database. They either put the restored
+/// tables in place, or put the original tables back.
 pub struct TableSwap<'a> {
     database: &'a str,
     /// The tables that move into the database, and the scratch database that they come from.
-    tables_moving_in: (Vec<&'a str>, String),
+    incoming_tables_and_source: (Vec<&'a str>, String),
     /// The tables that move out of the database, and the scratch database that they go to.
-    tables_moving_out: (Vec<&'a str>, String),
+    outgoing_tables_and_destination: (Vec<&'a str>, String),
     /// The triggers and views that must be dropped before the rename.
-    blocking_programs: Vec<&'a ObjectKey>,
+    objects_dropped_before_rename: Vec<&'a ObjectKey>,
     /// The views, routines and events that are dropped without a replacement.
-    obsolete_programs: Vec<&'a ObjectKey>,
+    objects_dropped_without_replacement: Vec<&'a ObjectKey>,
 }
 
 impl DatabaseSwapRecord {
@@ -155,7 +157,7 @@ impl DatabaseSwapRecord {
             scope.replaced_tables_database_name(&self.database),
         );
         TableSwap::new(
-            &self.database.target,
+            &self.database.name_on_cluster,
             &self.restored_objects,
             self.replaced_objects.iter().collect(),
             scratch_databases,
@@ -187,7 +189,7 @@ impl DatabaseSwapRecord {
             scope.staging_database_name(&self.database),
         );
         TableSwap::new(
-            &self.database.target,
+            &self.database.name_on_cluster,
             &self.replaced_objects,
             leaving.map(|(key, _)| key).collect(),
             scratch_databases,
@@ -204,7 +206,7 @@ impl<'a> TableSwap<'a> {
     ) -> Self {
         let table_name =
             |key: &'a ObjectKey| (key.kind == ObjectKind::Table).then_some(key.name.as_str());
-        let (blocking_programs, others): (Vec<_>, Vec<_>) =
+        let (objects_dropped_before_rename, others): (Vec<_>, Vec<_>) =
             leaving.iter().copied().partition(|key| match key.kind {
                 ObjectKind::Trigger => true,
                 ObjectKind::View => arriving.contains(&ObjectKey::table(&key.name)),
@@ -215,10 +217,13 @@ impl<'a> TableSwap<'a> {
 
         Self {
             database,
-            tables_moving_in: (arriving.iter().filter_map(table_name).collect(), from),
-            tables_moving_out: (leaving.into_iter().filter_map(table_name).collect(), to),
-            blocking_programs,
-            obsolete_programs: others.into_iter().filter(is_obsolete).collect(),
+            incoming_tables_and_source: (arriving.iter().filter_map(table_name).collect(), from),
+            outgoing_tables_and_destination: (
+                leaving.into_iter().filter_map(table_name).collect(),
+                to,
+            ),
+            objects_dropped_before_rename,
+            objects_dropped_without_replacement: others.into_iter().filter(is_obsolete).collect(),
         }
     }
 
@@ -243,15 +248,15 @@ impl<'a> TableSwap<'a> {
         };
 
         let leaving = self
-            .tables_moving_out
+            .outgoing_tables_and_destination
             .0
             .iter()
-            .map(move |it| rename(self.database, &self.tables_moving_out.1, it));
+            .map(move |it| rename(self.database, &self.outgoing_tables_and_destination.1, it));
         let arriving = self
-            .tables_moving_in
+            .incoming_tables_and_source
             .0
             .iter()
-            .map(move |it| rename(&self.tables_moving_in.1, self.database, it));
+            .map(move |it| rename(&self.incoming_tables_and_source.1, self.database, it));
         leaving.chain(arriving)
     }
 }
@@ -262,13 +267,13 @@ impl<'a> TableSwap<'a> {
 pub fn swap_tables_script(
     scope: &RestoreScope,
     swaps: &[TableSwap<'_>],
-    (from, to): (RestoreMarker, RestoreMarker),
+    (from, to): (RestoreProgressMarker, RestoreProgressMarker),
 ) -> Vec<OutgoingStatement> {
     let mut script = vec![OutgoingStatement::from(SHORT_LOCK_WAIT_SQL.to_owned())];
     script.extend(
         swaps
             .iter()
-            .flat_map(|exchange| exchange.drop_statements(&exchange.blocking_programs)),
+            .flat_map(|exchange| exchange.drop_statements(&exchange.objects_dropped_before_rename)),
     );
 
     // If the connection breaks in the middle of the statement, the client sends its beginning. The
@@ -298,7 +303,9 @@ pub fn swap_tables_script(
 pub fn drop_obsolete_programs_script(swaps: &[TableSwap<'_>]) -> Vec<OutgoingStatement> {
     swaps
         .iter()
-        .flat_map(|exchange| exchange.drop_statements(&exchange.obsolete_programs))
+        .flat_map(|exchange| {
+            exchange.drop_statements(&exchange.objects_dropped_without_replacement)
+        })
         .collect()
 }
 
@@ -306,12 +313,12 @@ pub fn drop_obsolete_programs_script(swaps: &[TableSwap<'_>]) -> Vec<OutgoingSta
 /// original definition. Each statement carries the object's name as its location, for error
 /// messages.
 #[must_use]
-pub fn recreate_program_scripts(
+pub fn scripts_to_recreate_programs(
     records: &[DatabaseSwapRecord],
     is_wanted: impl Fn(&str, &ObjectKey) -> bool,
 ) -> Vec<Vec<OutgoingStatement>> {
     let programs = records.iter().flat_map(|record| {
-        let database = record.database.target.as_str();
+        let database = record.database.name_on_cluster.as_str();
         record
             .replaced_programs
             .iter()
@@ -339,13 +346,13 @@ pub fn recreate_program_scripts(
 /// A foreign key that refers to a table in one of the restore's temporary databases after the
 /// tables were swapped. It must be redirected to the live database.
 pub struct MisdirectedForeignKey {
-    pub table: (String, String),
+    pub child_database_and_table: (String, String),
     pub name: String,
-    pub parent: (String, String),
+    pub parent_database_and_table: (String, String),
     /// The columns of the table and those of its parent, each as a list in backquotes.
-    pub columns: (String, String),
+    pub child_and_parent_columns: (String, String),
     /// The non-unique indexes of the table.
-    pub indexes: Vec<String>,
+    pub non_unique_indexes: Vec<String>,
     pub on_update: String,
     pub on_delete: String,
 }
@@ -355,10 +362,16 @@ impl MisdirectedForeignKey {
     /// statement, which the server completes even if the client dies.
     #[must_use]
     pub fn repair_statement(&self, scope: &RestoreScope) -> String {
-        let table = quote_qualified_name(&self.table.0, &self.table.1);
-        let parent = quote_qualified_name(&scope.with_target_names(&self.parent.0), &self.parent.1);
+        let table = quote_qualified_name(
+            &self.child_database_and_table.0,
+            &self.child_database_and_table.1,
+        );
+        let parent = quote_qualified_name(
+            &scope.replace_temporary_database_names(&self.parent_database_and_table.0),
+            &self.parent_database_and_table.1,
+        );
         let name = quote_name(&self.name);
-        let (child_columns, parent_columns) = &self.columns;
+        let (child_columns, parent_columns) = &self.child_and_parent_columns;
         // When it is added to an existing table, an explicit RESTRICT is stored as NO ACTION.
         let rules: String = [("UPDATE", &self.on_update), ("DELETE", &self.on_delete)]
             .into_iter()
@@ -367,7 +380,7 @@ impl MisdirectedForeignKey {
             .collect();
         // Otherwise an index that the server has generated would get the name of the constraint.
         let kept_indexes: String = self
-            .indexes
+            .non_unique_indexes
             .iter()
             .map(|index| format!(", RENAME INDEX {0} TO {0}", quote_name(index)))
             .collect();
@@ -381,14 +394,14 @@ impl MisdirectedForeignKey {
 
 /// Replaces the names of scratch databases in `sql` with the quoted names of their targets.
 #[must_use]
-pub fn with_quoted_target_names(scope: &RestoreScope, sql: &[u8]) -> Vec<u8> {
+pub fn replace_temporary_names_in_sql(scope: &RestoreScope, sql: &[u8]) -> Vec<u8> {
     let mut result = Vec::with_capacity(sql.len());
     let mut copied_up_to = 0;
     for token in Tokens::new(sql, Quoting::default()).filter(|token| token.is_identifier()) {
         let name = token.unquoted();
         if name.starts_with(&scope.control_database) {
             result.extend(&sql[copied_up_to..token.start]);
-            result.extend(quote_name(&scope.with_target_names(&name)).bytes());
+            result.extend(quote_name(&scope.replace_temporary_database_names(&name)).bytes());
             copied_up_to = token.end();
         }
     }
@@ -403,7 +416,7 @@ pub fn target_database_literals(scope: &RestoreScope) -> String {
     let names: Vec<String> = scope
         .databases
         .iter()
-        .map(|it| quote_string(&it.target))
+        .map(|it| quote_string(&it.name_on_cluster))
         .collect();
     names.join(", ")
 }

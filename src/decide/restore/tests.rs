@@ -9,10 +9,10 @@ use crate::model::testing::{healthy_replication, server_report_mut};
 
 use super::accounts::account_statements;
 use super::job::{RestoreInputs, RestoreJob};
-use super::programs::{ProgramScript, RestoreDestination};
+use super::programs::{RestoreDestination, StoredProgramScript};
 use super::scope::{RestoreScope, RestoreSelection, RestoreSelectionError};
 use super::script::{LoadTask, LoadTaskTranslator};
-use super::survey::{LiveObject, PreRestoreState, RestoreServerSettings};
+use super::survey::{ExistingDatabaseObject, PreRestoreState, RestoreServerSettings};
 
 const DUMP_HEADER: &str = "-- MariaDB dump 10.19\n-- Host: db    Database: shop\n";
 const DUMP_TRAILER: &str = "\n-- Dump completed";
@@ -20,13 +20,13 @@ pub(crate) const ONE_TABLE_DUMP: &str = "USE shop; DROP TABLE IF EXISTS orders; 
 
 /// A cluster with two tables, a trigger and a procedure in `shop`, and the account `app`.
 fn shop_survey() -> PreRestoreState {
-    let table = LiveObject {
+    let table = ExistingDatabaseObject {
         is_innodb: true,
-        ..LiveObject::default()
+        ..ExistingDatabaseObject::default()
     };
-    let trigger = LiveObject {
+    let trigger = ExistingDatabaseObject {
         trigger_table: Some("orders".to_owned()),
-        ..LiveObject::default()
+        ..ExistingDatabaseObject::default()
     };
     let objects = [
         (ObjectKey::table("orders"), table.clone()),
@@ -34,7 +34,7 @@ fn shop_survey() -> PreRestoreState {
         (ObjectKey::new(ObjectKind::Trigger, "round"), trigger),
         (
             ObjectKey::new(ObjectKind::Procedure, "tidy"),
-            LiveObject::default(),
+            ExistingDatabaseObject::default(),
         ),
     ];
     let settings = RestoreServerSettings {
@@ -66,9 +66,9 @@ pub(crate) fn build_situation(
     };
     let inventory =
         DumpInventory::scan(DumpReader::from_text(file).with_options(&read_options)).unwrap();
-    let survey = shop_survey();
+    let pre_restore_state = shop_survey();
     Ok(RestoreInputs {
-        scope: RestoreScope::new("x", &selection, &inventory, &survey)?,
+        scope: RestoreScope::new("x", &selection, &inventory, &pre_restore_state)?,
         dump_path: "/dump.sql".to_owned(),
         dump: BackupFileInfo {
             compression: None,
@@ -77,7 +77,7 @@ pub(crate) fn build_situation(
         },
         read_options,
         inventory: Arc::new(inventory),
-        survey,
+        pre_restore_state,
         selection,
     })
 }
@@ -125,7 +125,7 @@ fn selection_into(name: &str) -> RestoreSelection {
 
 fn selection_of_orders() -> RestoreSelection {
     RestoreSelection {
-        tables: vec![("shop".to_owned(), "orders".to_owned())],
+        database_and_table_names: vec![("shop".to_owned(), "orders".to_owned())],
         ..RestoreSelection::default()
     }
 }
@@ -218,11 +218,14 @@ fn parallel_sessions_load_every_row_once() {
         inserts("a"),
         inserts("b")
     );
-    let rows = |part| {
+    let rows = |part_index| {
         let script = translate_pass(
             &file,
             RestoreSelection::default(),
-            LoadTask::Rows { part, parts: 4 },
+            LoadTask::Rows {
+                part_index,
+                part_count: 4,
+            },
         );
         let rows = script
             .iter()
@@ -280,12 +283,13 @@ fn programs_are_tested_without_effects_and_created_in_dependency_order() {
     let RestoreInputs {
         scope,
         inventory,
-        survey,
+        pre_restore_state,
         ..
     } = build_situation(file, RestoreSelection::default()).unwrap();
     let created = |side| {
         let script = readable_statements(
-            ProgramScript::new(&scope, &inventory, &survey, side).other_programs,
+            StoredProgramScript::new(&scope, &inventory, &pre_restore_state, side)
+                .view_routine_event_statements,
         );
         script
             .into_iter()

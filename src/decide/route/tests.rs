@@ -25,7 +25,7 @@ fn tls_on_any_link_counts() {
         .galera
         .as_mut()
         .unwrap()
-        .options;
+        .provider_options;
     options.insert("socket.ssl".to_owned(), "YES".to_owned());
     assert_eq!(
         MemberTrafficEncryption::from_snapshot(&galera),
@@ -40,7 +40,8 @@ fn a_primary_alone_does_not_show_how_its_replicas_connect() {
         (1, MemberTrafficEncryption::Unencrypted),
         (2, MemberTrafficEncryption::Unknown),
     ] {
-        snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().server = Fact::Unknown(Why::NotAsked);
+        snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().server =
+            Fact::Unknown(Why::NotRequested);
         assert_eq!(MemberTrafficEncryption::from_snapshot(&snapshot), expected);
     }
 }
@@ -69,12 +70,12 @@ fn only_an_unencrypted_cluster_with_an_open_port_copies_directly() {
 #[test]
 fn a_receiver_accepts_only_the_sender() {
     assert_eq!(
-        listen_address("10.0.0.12"),
+        socat_listen_address("10.0.0.12"),
         "TCP4-LISTEN:4444,reuseaddr,range=10.0.0.12/32"
     );
     assert_eq!(
-        listen_address("fd00::c"),
+        socat_listen_address("fd00::c"),
         "TCP6-LISTEN:4444,reuseaddr,range=[fd00::c]/128"
     );
-    assert_eq!(connect_address("fd00::9"), "TCP6:[fd00::9]:4444");
+    assert_eq!(socat_connect_address("fd00::9"), "TCP6:[fd00::9]:4444");
 }

@@ -2,17 +2,17 @@
 
 use serde_json::{Value, json};
 
-use super::login::{build_job_login, literal_variable};
+use super::login::{build_job_credentials, literal_env_variable};
 use super::plan::{ScheduleManifests, object_metadata, schedule_labels};
 use super::request::{
-    BinlogCopySchedule, BinlogObstacle, ScheduleError, ScheduleRequest, ScheduleStorage,
+    BinlogCopyObstacle, BinlogCopySchedule, ScheduleError, ScheduleRequest, ScheduleStorage,
 };
 use crate::decide::helper::variables::array_items;
 use crate::decide::helper::{BACKUPS_MOUNT_PATH, HelperBuilder, metadata_without_sidecars};
 use crate::model::cron::Cron;
 use crate::model::operator::BackupKind;
 use crate::model::retention::Retention;
-use crate::model::schedule::{COPIES_LOGS_ANNOTATION, STORAGE_ANNOTATION};
+use crate::model::schedule::{BINLOG_COPY_JOB_ANNOTATION, STORAGE_ANNOTATION};
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
@@ -20,14 +20,15 @@ const BACKUP_SCRIPT: &str = include_str!("backup.sh");
 const SCRIPT_FOLDER: &str = "/kubectl-mariadb/script";
 const JOB_CONTAINER_NAME: &str = "backup";
 
-const DEFAULT_LOGS_CRON: &str = "*/5 * * * *";
+const DEFAULT_BINLOG_COPY_CRON: &str = "*/5 * * * *";
 const DEFAULT_SQL_PORT: u64 = 3306;
 
 /// The time limit for a backup Job. A Job that hangs would prevent all later ones.
 const BACKUP_DEADLINE_SECONDS: u32 = 12 * 3600;
-const LOGS_DEADLINE_SECONDS: u32 = 3600;
+const BINLOG_COPY_DEADLINE_SECONDS: u32 = 3600;
 
-/// Builds the ConfigMap with the script, and the CronJobs.
+/// Builds the manifests for scheduled backups without mariadb-operator: a ConfigMap with the backup
+/// script, and the CronJobs that run it.
 ///
 /// # Errors
 /// If a CronJob cannot do what is requested, or could not reach the servers.
@@ -41,10 +42,13 @@ pub fn cron_job_manifests(
     }
 
     let mut notes = Vec::new();
-    let logs_cron = match (&request.log_schedule, find_binlog_obstacle(snapshot)) {
+    let binlog_copy_cron = match (
+        &request.binlog_copy_schedule,
+        find_binlog_obstacle(snapshot),
+    ) {
         (Some(BinlogCopySchedule::Never), _) => None,
         (Some(BinlogCopySchedule::OnCron(_)), Some(obstacle)) => {
-            return Err(ScheduleError::CannotCopyLogs(obstacle));
+            return Err(ScheduleError::CannotCopyBinlogs(obstacle));
         }
         (Some(BinlogCopySchedule::OnCron(cron)), None) => Some(cron.clone()),
         (None, Some(obstacle)) => {
@@ -53,41 +57,41 @@ pub fn cron_job_manifests(
             ));
             None
         }
-        (None, None) => DEFAULT_LOGS_CRON.parse().ok(),
+        (None, None) => DEFAULT_BINLOG_COPY_CRON.parse().ok(),
     };
 
     let builder = CronJobBuilder {
         request,
         snapshot,
-        base_pod_spec: build_job_pod_spec(request, snapshot, template, logs_cron.is_some())?,
+        base_pod_spec: build_job_pod_spec(request, snapshot, template, binlog_copy_cron.is_some())?,
     };
     let mut objects = vec![builder.script_config_map(), builder.backup_cron_job()];
-    if let Some(cron) = &logs_cron {
-        objects.push(builder.logs_cron_job(cron));
+    if let Some(cron) = &binlog_copy_cron {
+        objects.push(builder.binlog_copy_cron_job(cron));
     }
 
     Ok(ScheduleManifests {
         objects,
-        logs_cron,
+        binlog_copy_cron,
         notes,
     })
 }
 
 /// Returns why the binary logs cannot be copied, or `None` if at least one responding server has
-/// usable logs.
-fn find_binlog_obstacle(snapshot: &Snapshot) -> Option<BinlogObstacle> {
+/// usable logs. Also `None` if no server responds.
+fn find_binlog_obstacle(snapshot: &Snapshot) -> Option<BinlogCopyObstacle> {
     let obstacle_of = |server: &Server| match &server.binlog {
-        binlog if !binlog.is_enabled => Some(BinlogObstacle::Disabled),
-        binlog if binlog.is_in_innodb => Some(BinlogObstacle::StoredInInnodb),
+        binlog if !binlog.is_enabled => Some(BinlogCopyObstacle::Disabled),
+        binlog if binlog.is_in_innodb => Some(BinlogCopyObstacle::StoredInInnodb),
         binlog if server.galera.is_some() && !binlog.logs_replica_updates => {
-            Some(BinlogObstacle::NoLogSlaveUpdates)
+            Some(BinlogCopyObstacle::NoLogSlaveUpdates)
         }
         _ => None,
     };
 
     let members = snapshot.members.values();
-    let servers = members.filter_map(|member| member.server.known().ok());
-    let obstacles: Option<Vec<BinlogObstacle>> = servers.map(obstacle_of).collect();
+    let servers = members.filter_map(|member| member.server.as_result().ok());
+    let obstacles: Option<Vec<BinlogCopyObstacle>> = servers.map(obstacle_of).collect();
     obstacles?.first().copied()
 }
 
@@ -117,10 +121,10 @@ impl CronJobBuilder<'_> {
         self.build_cron_job(name, &self.request.cron, "backup", BACKUP_DEADLINE_SECONDS)
     }
 
-    fn logs_cron_job(&self, cron: &Cron) -> Value {
-        let name = self.request.name.logs_cron_job_name();
-        let mut cron_job = self.build_cron_job(&name, cron, "logs", LOGS_DEADLINE_SECONDS);
-        cron_job["metadata"]["annotations"][COPIES_LOGS_ANNOTATION] = json!("true");
+    fn binlog_copy_cron_job(&self, cron: &Cron) -> Value {
+        let name = self.request.name.binlog_copy_cron_job_name();
+        let mut cron_job = self.build_cron_job(&name, cron, "logs", BINLOG_COPY_DEADLINE_SECONDS);
+        cron_job["metadata"]["annotations"][BINLOG_COPY_JOB_ANNOTATION] = json!("true");
         cron_job["spec"]["successfulJobsHistoryLimit"] = json!(1);
         cron_job
     }
@@ -169,10 +173,10 @@ fn build_job_pod_spec(
     let ScheduleStorage::Pvc { name, folder, .. } = &request.storage else {
         return Err(ScheduleError::BucketWithoutOperator);
     };
-    let server_container = template
-        .database_container()
-        .map_err(|_| ScheduleError::NoContainer(template.set.layout.server_container.clone()))?;
-    let login = build_job_login(
+    let server_container = template.database_container().map_err(|_| {
+        ScheduleError::NoContainer(template.set.pod_layout.server_container.clone())
+    })?;
+    let login = build_job_credentials(
         request,
         &template.set.name,
         &template.pod_template["spec"],
@@ -183,9 +187,9 @@ fn build_job_pod_spec(
         || BACKUPS_MOUNT_PATH.to_owned(),
         |folder| format!("{BACKUPS_MOUNT_PATH}/{folder}"),
     );
-    let mut env = script_variables(request, snapshot, server_container, &folder)?;
+    let mut env = backup_script_env_variables(request, snapshot, server_container, &folder)?;
     if copies_logs {
-        env.push(literal_variable("COPY_LOGS", "yes"));
+        env.push(literal_env_variable("COPY_LOGS", "yes"));
     }
     env.extend(login.env);
 
@@ -199,7 +203,7 @@ fn build_job_pod_spec(
         json!({"name": "backup-script", "configMap": {"name": request.name.as_str()}}),
         json!({"name": "backup-tmp", "emptyDir": {}}),
     ];
-    if let Some((mount, volume)) = login.password_mount {
+    if let Some((mount, volume)) = login.password_mount_and_volume {
         mounts.push(mount);
         volumes.push(volume);
     }
@@ -246,7 +250,7 @@ pub(super) fn copy_fields(from: &Value, to: &mut Value, fields: &[&str]) {
 }
 
 /// Returns the environment variables that `backup.sh` reads.
-fn script_variables(
+fn backup_script_env_variables(
     request: &ScheduleRequest,
     snapshot: &Snapshot,
     server_container: &Value,
@@ -274,7 +278,7 @@ fn script_variables(
     });
     let settings = settings
         .iter()
-        .map(|(name, value)| literal_variable(name, value));
+        .map(|(name, value)| literal_env_variable(name, value));
     Ok(std::iter::once(namespace).chain(settings).collect())
 }
 
@@ -282,7 +286,7 @@ fn script_variables(
 /// selects it will do.
 fn find_service_name(snapshot: &Snapshot) -> Result<String, ScheduleError> {
     let stateful_set = &snapshot.objects.stateful_set;
-    let Ok(services) = snapshot.objects.services.known() else {
+    let Ok(services) = snapshot.objects.services.as_result() else {
         return Ok(stateful_set.service_name.clone());
     };
 
@@ -290,7 +294,7 @@ fn find_service_name(snapshot: &Snapshot) -> Result<String, ScheduleError> {
         .iter()
         .find(|it| it.name == stateful_set.service_name);
     let selects_pod = |selector: &std::collections::BTreeMap<String, String>| {
-        let has_label = |(key, value)| stateful_set.layout.pod_labels.get(key) == Some(value);
+        let has_label = |(key, value)| stateful_set.pod_layout.pod_labels.get(key) == Some(value);
         !selector.is_empty() && selector.iter().all(has_label)
     };
     let of_single_server = services

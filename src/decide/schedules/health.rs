@@ -16,7 +16,7 @@ pub struct BackupSchedule {
     pub last_success: Option<Timestamp>,
     pub state: ScheduleState,
     /// Whether the object copies binary logs instead of making backups.
-    pub copies_logs: bool,
+    pub copies_binlogs: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl BackupSchedule {
             .complete_condition
             .as_ref()
             .is_some_and(|complete| complete.is_waiting_for_cluster());
-        let state = match backup.last_failure() {
+        let state = match backup.last_failure_time_and_reason() {
             _ if backup.is_suspended => ScheduleState::Suspended,
             Some((_, why)) => ScheduleState::Failed(why),
             None if is_waiting_for_ready || backup.is_overdue_at(now) => {
@@ -72,37 +72,37 @@ impl BackupSchedule {
         };
         let object_reference = format!("{kind}/{}", backup.name);
         let cron = backup.schedule.clone();
-        let storage = backup.storage.clone();
+        let storage = backup.storage_location.clone();
         Self {
             object_reference,
             cron,
             storage,
             last_success: backup.last_success(),
             state,
-            copies_logs: false,
+            copies_binlogs: false,
         }
     }
 
     #[must_use]
     pub fn from_cron_job(job: &BackupCronJob, now: Timestamp) -> Self {
         let is_late = job
-            .last_success
+            .last_success_at
             .or(job.created_at)
             .is_some_and(|since| is_overdue(&job.cron, since, now));
-        let state = match job.last_scheduled {
+        let state = match job.last_scheduled_at {
             _ if job.is_suspended => ScheduleState::Suspended,
             Some(at) if job.is_running && is_late => {
                 ScheduleState::Late(format!("its Job of {at} has not ended"))
             }
             _ if job.is_running => ScheduleState::Running,
-            Some(at) if job.last_success < Some(at) => {
+            Some(at) if job.last_success_at < Some(at) => {
                 ScheduleState::Failed(format!("its Job of {at} did not succeed"))
             }
             _ if is_late => ScheduleState::Late(
                 "Kubernetes has started no Job: the events of the CronJob show why".to_owned(),
             ),
             _ => job
-                .last_success
+                .last_success_at
                 .map_or(ScheduleState::Pending, |_| ScheduleState::Ok),
         };
 
@@ -111,10 +111,10 @@ impl BackupSchedule {
         Self {
             object_reference,
             cron,
-            storage: job.storage.clone(),
-            last_success: job.last_success,
+            storage: job.storage_location.clone(),
+            last_success: job.last_success_at,
             state,
-            copies_logs: job.copies_logs,
+            copies_binlogs: job.copies_binlogs,
         }
     }
 }

@@ -25,11 +25,12 @@ pub(super) struct BackupJobCredentials {
     pub env: Vec<Value>,
     pub env_from: Vec<Value>,
     /// The volume mount and the volume of a password file.
-    pub password_mount: Option<(Value, Value)>,
+    pub password_mount_and_volume: Option<(Value, Value)>,
 }
 
-/// Builds the login for a backup Job. `server` is the database container of the pod spec `pod`.
-pub(super) fn build_job_login(
+/// Builds the database credentials for a backup Job. `pod` is the pod spec of the cluster, and
+/// `server` its database container.
+pub(super) fn build_job_credentials(
     request: &ScheduleRequest,
     cluster: &str,
     pod: &Value,
@@ -43,12 +44,14 @@ pub(super) fn build_job_login(
             })],
             ..BackupJobCredentials::default()
         },
-        None => login_from_server_container(pod, server)
+        None => credentials_from_server_container(pod, server)
             .ok_or_else(|| ScheduleError::NoPasswordSecret(cluster.to_owned()))?,
     };
 
     match &request.sql_user {
-        Some(user) => login.env.push(literal_variable(USER_VARIABLES[0], user)),
+        Some(user) => login
+            .env
+            .push(literal_env_variable(USER_VARIABLES[0], user)),
         None => login
             .env
             .extend(find_env_variables(server, &USER_VARIABLES).cloned()),
@@ -57,7 +60,7 @@ pub(super) fn build_job_login(
 }
 
 /// Builds an environment variable whose value Kubernetes does not expand.
-pub(super) fn literal_variable(name: &str, value: &str) -> Value {
+pub(super) fn literal_env_variable(name: &str, value: &str) -> Value {
     json!({"name": name, "value": value.replace('$', "$$")})
 }
 
@@ -67,7 +70,7 @@ fn find_env_variables<'a>(server: &'a Value, names: &[&str]) -> impl Iterator<It
         .filter_map(|name| array_items(&server["env"]).find(|variable| variable["name"] == *name))
 }
 
-fn login_from_server_container(pod: &Value, server: &Value) -> Option<BackupJobCredentials> {
+fn credentials_from_server_container(pod: &Value, server: &Value) -> Option<BackupJobCredentials> {
     let is_set = |variable: &&Value| {
         !variable["valueFrom"].is_null()
             || variable["value"].as_str().is_some_and(|it| !it.is_empty())
@@ -85,8 +88,8 @@ fn login_from_server_container(pod: &Value, server: &Value) -> Option<BackupJobC
         find_env_variables(server, &file_variables).find_map(|it| it["value"].as_str())
     {
         return Some(BackupJobCredentials {
-            env: vec![literal_variable("PASSWORD_FILE", path)],
-            password_mount: Some(find_secret_mount(pod, server, path)?),
+            env: vec![literal_env_variable("PASSWORD_FILE", path)],
+            password_mount_and_volume: Some(find_secret_mount_and_volume(pod, server, path)?),
             ..BackupJobCredentials::default()
         });
     }
@@ -100,7 +103,7 @@ fn login_from_server_container(pod: &Value, server: &Value) -> Option<BackupJobC
 }
 
 /// Finds the mount and the volume that provide the file `path`, if another pod can mount them too.
-fn find_secret_mount(pod: &Value, server: &Value, path: &str) -> Option<(Value, Value)> {
+fn find_secret_mount_and_volume(pod: &Value, server: &Value, path: &str) -> Option<(Value, Value)> {
     let (_, mount) = array_items(&server["volumeMounts"])
         .filter_map(|mount| Some((mount["mountPath"].as_str()?, mount)))
         .filter(|(folder, _)| std::path::Path::new(path).starts_with(folder))

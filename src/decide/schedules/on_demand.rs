@@ -9,7 +9,7 @@ use crate::model::operator::BackupKind;
 /// The label on a temporary copy of a backup object. Its value is the name of the original.
 pub const ORIGINAL_OBJECT_LABEL: &str = "kubectl-mariadb/copy-of";
 /// The annotation on a backup object that records when a temporary copy of it last made a backup.
-pub const COPY_SUCCESS_ANNOTATION: &str = "kubectl-mariadb/copy-succeeded";
+pub const TEMPORARY_COPY_SUCCESS_ANNOTATION: &str = "kubectl-mariadb/copy-succeeded";
 /// The label on a VolumeSnapshot that names the `PhysicalBackup` whose retention applies to it.
 pub const SNAPSHOT_OWNER_LABEL: &str = "physicalbackup.k8s.mariadb.com/name";
 
@@ -24,9 +24,9 @@ pub enum BackupTrigger {
     JobFromCronJob,
     /// Delete the object's finished Job. For an object without a schedule, the operator then
     /// creates a new one.
-    DeleteJob,
+    DeleteFinishedJob,
     /// Set `spec.schedule.onDemand` if the operator supports it, or else use a temporary copy.
-    OnDemand,
+    OnDemandFieldOrCopy,
     /// Create a temporary copy of the object without a schedule.
     TemporaryCopy,
 }
@@ -36,12 +36,12 @@ pub fn choose_trigger(kind: BackupKind, object: &Value) -> BackupTrigger {
     let spec = &object["spec"];
     match (kind, &spec["schedule"]) {
         _ if !spec["storage"]["volumeSnapshot"].is_null() => BackupTrigger::TemporaryCopy,
-        (_, Value::Null) => BackupTrigger::DeleteJob,
+        (_, Value::Null) => BackupTrigger::DeleteFinishedJob,
         (BackupKind::Logical, _) => BackupTrigger::JobFromCronJob,
         (BackupKind::Physical, schedule) if schedule["suspend"] == true => {
             BackupTrigger::TemporaryCopy
         }
-        (BackupKind::Physical, _) => BackupTrigger::OnDemand,
+        (BackupKind::Physical, _) => BackupTrigger::OnDemandFieldOrCopy,
     }
 }
 
@@ -84,7 +84,7 @@ pub fn default_backup_object(kind: BackupKind, name: &str, mariadb: &Value) -> V
 /// The second value is the manifest of the PVC that the operator would create for the original, if
 /// any.
 #[must_use]
-pub fn build_temporary_copy(object: &Value, timestamp: &str) -> (Value, Option<Value>) {
+pub fn build_temporary_copy_and_pvc(object: &Value, timestamp: &str) -> (Value, Option<Value>) {
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     let mut spec = object["spec"].clone();
     if let Some(fields) = spec.as_object_mut() {

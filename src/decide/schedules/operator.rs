@@ -25,7 +25,10 @@ pub fn operator_manifests(
     let Retention::MaxAgeSeconds(retention_seconds) = request.retention else {
         return Err(ScheduleError::RetentionCountWithOperator);
     };
-    if matches!(request.log_schedule, Some(BinlogCopySchedule::OnCron(_))) {
+    if matches!(
+        request.binlog_copy_schedule,
+        Some(BinlogCopySchedule::OnCron(_))
+    ) {
         return Err(ScheduleError::UnsupportedByOperator("--logs-cron"));
     }
     if request.sql_user.is_some() {
@@ -62,12 +65,13 @@ pub fn operator_manifests(
     ];
     Ok(ScheduleManifests {
         objects: vec![object],
-        logs_cron: None,
+        binlog_copy_cron: None,
         notes,
     })
 }
 
-/// Builds a backup object without a schedule, whose pod may run where the pods of `mariadb` do.
+/// Builds an unscheduled backup object of mariadb-operator. Its pod may be placed on the same nodes
+/// as the pods of `mariadb`.
 #[must_use]
 pub fn build_backup_object(
     kind: BackupKind,

@@ -9,12 +9,13 @@ use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Target;
 use crate::model::schedule::{CLUSTER_LABEL, SCHEDULE_LABEL};
 
-/// The objects of a schedule, without its PVC.
+/// The manifests of the Kubernetes objects that make up a backup schedule. The PVC for the backups
+/// is not included.
 #[derive(Debug)]
 pub struct ScheduleManifests {
     pub objects: Vec<Value>,
-    pub logs_cron: Option<Cron>,
-    /// What the user should know before confirming.
+    pub binlog_copy_cron: Option<Cron>,
+    /// Notes about the schedule, to show to the user before they confirm it.
     pub notes: Vec<String>,
 }
 
@@ -28,7 +29,7 @@ pub struct SchedulePlan {
 }
 
 impl SchedulePlan {
-    /// Returns all manifests that belong in a Git repository.
+    /// Returns the manifests of the schedule, for a user who keeps them in a Git repository.
     #[must_use]
     pub fn manifests(&self) -> Vec<&Value> {
         let objects = self

@@ -23,7 +23,7 @@ pub struct ScheduleRequest {
     pub retention: Retention,
     pub kind: BackupKind,
     /// When binary logs are copied. `None` selects the default, which depends on the cluster.
-    pub log_schedule: Option<BinlogCopySchedule>,
+    pub binlog_copy_schedule: Option<BinlogCopySchedule>,
     /// The SQL account to use instead of root.
     pub sql_user: Option<String>,
     /// The Secret key with the password. With `None`, the backup Job gets the password in the same
@@ -62,15 +62,17 @@ impl ScheduleStorage {
             path,
         } = address;
         match (is_bucket, new_pvc) {
-            (true, Some(_)) => Err(ScheduleError::UnusedFlags("--size requires --to pvc/NAME")),
+            (true, Some(_)) => Err(ScheduleError::InapplicableFlags(
+                "--size requires --to pvc/NAME",
+            )),
             (true, None) => Ok(Self::Bucket {
                 bucket: name,
                 prefix: path.map(|path| path + "/").unwrap_or_default(),
                 access,
             }),
-            (false, _) if access != S3BucketAccess::default() => Err(ScheduleError::UnusedFlags(
-                "the --s3 flags require --to s3://BUCKET",
-            )),
+            (false, _) if access != S3BucketAccess::default() => Err(
+                ScheduleError::InapplicableFlags("the --s3 flags require --to s3://BUCKET"),
+            ),
             (false, new_pvc) => Ok(Self::Pvc {
                 name,
                 folder: path,
@@ -193,7 +195,7 @@ impl ScheduleName {
 
     /// The name of the CronJob that copies binary logs.
     #[must_use]
-    pub fn logs_cron_job_name(&self) -> String {
+    pub fn binlog_copy_cron_job_name(&self) -> String {
         format!("{self}-logs")
     }
 }
@@ -222,7 +224,7 @@ impl fmt::Display for ScheduleName {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScheduleError {
     #[error("{0}")]
-    UnusedFlags(&'static str),
+    InapplicableFlags(&'static str),
     #[error("a CronJob cannot write to a bucket, because the server's image has no client for it")]
     BucketWithoutOperator,
     #[error("only mariadb-operator schedules physical backups")]
@@ -244,7 +246,7 @@ pub enum ScheduleError {
     )]
     NoService { cluster: String, service: String },
     #[error("binary logs cannot be copied, because {0}")]
-    CannotCopyLogs(BinlogObstacle),
+    CannotCopyBinlogs(BinlogCopyObstacle),
     #[error("there is no PVC {0}")]
     MissingPvc(String),
     #[error("the PVC {0} holds the data of the cluster, and backups could fill it")]
@@ -257,7 +259,7 @@ pub enum ScheduleError {
 
 /// Why the binary logs of a cluster cannot be copied for point-in-time recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BinlogObstacle {
+pub enum BinlogCopyObstacle {
     #[error("the servers write none (log_bin)")]
     Disabled,
     #[error("the Galera members log only their own changes (log_slave_updates)")]
@@ -284,7 +286,7 @@ impl ScheduleError {
             Self::PhysicalWithoutOperator => {
                 "leave out --method, or run `backup create --method physical` and `backup prune` from a pipeline"
             }
-            Self::UnusedFlags(_) => "change --to, or leave out what does not belong to it",
+            Self::InapplicableFlags(_) => "change --to, or leave out what does not belong to it",
             Self::NoOperator(_) => "leave out --by",
             Self::RetentionCountWithOperator => {
                 "write an age, such as --keep 14d, or add --by cronjob"
@@ -298,7 +300,7 @@ impl ScheduleError {
             Self::NoService { .. } => {
                 "create the headless Service that spec.serviceName of the StatefulSet names"
             }
-            Self::CannotCopyLogs(_) => "change that setting, or leave out --logs-cron",
+            Self::CannotCopyBinlogs(_) => "change that setting, or leave out --logs-cron",
             Self::MissingPvc(_) => "add a size to create it, such as --size 20Gi",
             Self::PvcHoldsClusterData(_) => "name a new PVC, such as --to pvc/backups --size 20Gi",
             Self::NameTaken(_) => "choose another name with --name",
@@ -309,6 +311,6 @@ impl ScheduleError {
 
 impl From<ScheduleError> for Failure {
     fn from(error: ScheduleError) -> Self {
-        Self::new(error.kind(), error.to_string()).hint(error.hint())
+        Self::new(error.kind(), error.to_string()).with_hint(error.hint())
     }
 }

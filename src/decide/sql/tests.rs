@@ -72,7 +72,7 @@ fn one_statement_that_may_not_run_stops_all() {
 fn healthy_clusters_have_a_server_for_every_selector() {
     assert_eq!(
         try_choose(&healthy_galera(), &ServerSelector::Primary, true),
-        Ok((0, ChosenServerRole::Synced))
+        Ok((0, ChosenServerRole::SyncedGaleraMember))
     );
     assert_eq!(
         try_choose(&healthy_galera(), &on_pod(2), true),
@@ -92,7 +92,7 @@ fn healthy_clusters_have_a_server_for_every_selector() {
     );
     assert_eq!(
         try_choose(&single_server_snapshot(), &ServerSelector::Primary, true),
-        Ok((0, ChosenServerRole::Single))
+        Ok((0, ChosenServerRole::OnlyServer))
     );
 }
 
@@ -133,7 +133,7 @@ fn a_write_goes_to_the_primary_only() {
     // that is not.
     for on in [on_pod(1), ServerSelector::Primary] {
         assert!(
-            choose_server(&read_only_primary, &on, SqlEffect::ChangesServer).is_ok(),
+            choose_server(&read_only_primary, &on, SqlEffect::ChangesServerSettings).is_ok(),
             "{on:?}"
         );
     }
@@ -233,7 +233,7 @@ fn an_unresponsive_server_is_never_chosen() {
     make_unresponsive(&mut galera, 0);
     assert_eq!(
         try_choose(&galera, &ServerSelector::Primary, true),
-        Ok((1, ChosenServerRole::Synced))
+        Ok((1, ChosenServerRole::SyncedGaleraMember))
     );
 
     assert_eq!(

@@ -42,7 +42,7 @@ fn a_cluster_is_settled_although_positions_advance() {
                         galera.status.last_committed.map(|seqno| seqno + 100);
                 }
                 None => {
-                    server_report_mut(&mut second, ordinal).gtid =
+                    server_report_mut(&mut second, ordinal).gtid_variables =
                         gtid_variables("0-10-3600", "0-10-3600");
                 }
             }
@@ -82,7 +82,13 @@ fn every_kind_of_change_is_named() {
             "db-1 changed its component",
         ),
         (
-            |snapshot| drop(galera_state_mut(snapshot, 1).view.pop()),
+            |snapshot| {
+                drop(
+                    galera_state_mut(snapshot, 1)
+                        .last_primary_view_members
+                        .pop(),
+                );
+            },
             "the member list of db-1 changed from db-0, db-1, db-2 to db-0, db-1",
         ),
         (
@@ -141,7 +147,8 @@ fn every_kind_of_change_is_named() {
         ),
         (
             |snapshot| {
-                server_report_mut(snapshot, 1).gtid = gtid_variables("0-10-3000", "0-10-3000");
+                server_report_mut(snapshot, 1).gtid_variables =
+                    gtid_variables("0-10-3000", "0-10-3000");
             },
             "the position of db-1 did not advance",
         ),

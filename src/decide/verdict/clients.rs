@@ -18,7 +18,7 @@ impl VerdictContext<'_> {
     pub(super) fn can_serve_clients(&self, ordinal: Ordinal) -> Option<bool> {
         match self.availability(ordinal) {
             ServerAvailability::Responding => {
-                let server = self.member(ordinal)?.server.known().ok()?;
+                let server = self.member(ordinal)?.server.as_result().ok()?;
                 match &server.galera {
                     _ if network_blocking_setting(self, server).is_some() => Some(false),
                     Some(galera) => galera::member_serves_clients(&galera.status),
@@ -47,8 +47,8 @@ pub(super) fn client_findings(context: &VerdictContext) -> Vec<Finding> {
             .pods()
             .filter(|(ordinal, _)| {
                 context
-                    .files(*ordinal)
-                    .is_some_and(|disk| disk.is_init_server)
+                    .data_dir_state(*ordinal)
+                    .is_some_and(|disk| disk.is_temporary_init_server)
             })
             .map(|(_, pod)| {
                 let name = &pod.name;
@@ -77,8 +77,8 @@ pub(super) fn client_findings(context: &VerdictContext) -> Vec<Finding> {
     findings
 }
 
-/// Returns a finding if all Galera members are read-only. Read-only members are not reported as
-/// long as one member is writable.
+/// Returns a finding if all responding Galera members are read-only. Read-only members are not
+/// reported as long as one member is writable.
 fn check_all_read_only(context: &VerdictContext) -> Option<Finding> {
     let mut members = context
         .responding_servers()
@@ -103,7 +103,7 @@ fn check_all_read_only(context: &VerdictContext) -> Option<Finding> {
     )
 }
 
-/// The worst problem that clients of this server have.
+/// Returns a finding for the worst problem that clients of this server have, if any.
 fn check_client_access(
     context: &VerdictContext,
     ordinal: Ordinal,
@@ -118,8 +118,8 @@ fn check_client_access(
     };
 
     if context
-        .files(ordinal)
-        .is_some_and(|disk| disk.is_init_server)
+        .data_dir_state(ordinal)
+        .is_some_and(|disk| disk.is_temporary_init_server)
     {
         return None;
     }
@@ -140,7 +140,7 @@ fn check_client_access(
         let mut finding = finding
             .with_evidence(
                 format!("Threads_connected on {name}"),
-                server.connections.current,
+                server.connections.connected,
             )
             .with_evidence(format!("max_connections on {name}"), limit);
         let statement = "SELECT user, command, COUNT(*) FROM information_schema.PROCESSLIST GROUP BY user, command";
@@ -166,7 +166,7 @@ fn check_client_access(
         )));
     }
 
-    if let Some(unwritable) = server.access.setting_blocking_writes() {
+    if let Some(unwritable) = server.client_access.setting_blocking_writes() {
         let summary = format!("{name} accepts no writes ({unwritable})");
         return Some(with_setting(
             Finding::new(&rule::REJECTS_WRITES, summary),
@@ -180,26 +180,34 @@ fn check_client_access(
     })
 }
 
-/// Returns the server setting that blocks connections from other pods, if any. It is ignored if a
+/// Returns the server setting that blocks connections from other pods, if any. Returns `None` if a
 /// proxy in the pod forwards connections to the server.
 pub(super) fn network_blocking_setting(
     context: &VerdictContext,
     server: &Server,
 ) -> Option<String> {
     server
-        .access
+        .client_access
         .setting_blocking_connections()
-        .filter(|_| !context.snapshot.objects.stateful_set.layout.has_sql_proxy)
+        .filter(|_| {
+            !context
+                .snapshot
+                .objects
+                .stateful_set
+                .pod_layout
+                .has_sql_proxy
+        })
 }
 
-/// The error of a server that has no connection left, not even for this plugin.
+/// Returns the "too many connections" error, if that is why this member's server could not be
+/// queried.
 pub(super) fn too_many_connections_error<'a>(
     context: &VerdictContext<'a>,
     ordinal: Ordinal,
 ) -> Option<&'a Why> {
     match context.availability(ordinal) {
         ServerAvailability::Unknown(
-            why @ Why::NoSql {
+            why @ Why::SqlUnavailable {
                 obstacle: SqlObstacle::TooManyConnections,
                 ..
             },
@@ -208,7 +216,7 @@ pub(super) fn too_many_connections_error<'a>(
     }
 }
 
-/// Whether a server is running, but a new client cannot write to any server.
+/// Whether new clients cannot write to any server, even though at least one server is running.
 pub(super) fn are_client_writes_blocked(context: &VerdictContext) -> bool {
     let writers: Vec<Ordinal> = match context.topology {
         Topology::Replication {
@@ -219,12 +227,12 @@ pub(super) fn are_client_writes_blocked(context: &VerdictContext) -> bool {
 
     let refuses_writers = |ordinal: &Ordinal| match context
         .member(*ordinal)
-        .map(|member| member.server.known())
+        .map(|member| member.server.as_result())
     {
         Some(Ok(server)) => {
             network_blocking_setting(context, server).is_some()
                 || server.connections.available() == 0
-                || server.access.setting_blocking_writes().is_some()
+                || server.client_access.setting_blocking_writes().is_some()
         }
         _ => too_many_connections_error(context, *ordinal).is_some() || context.is_down(*ordinal),
     };

@@ -44,8 +44,8 @@ impl<'a> VerdictContext<'a> {
         self.snapshot.pod_name(ordinal)
     }
 
-    /// The arguments of the command that checks this cluster again.
-    pub(super) fn status_command(&self) -> String {
+    /// The plugin arguments that show the status of this cluster: `status NAME`.
+    pub(super) fn status_command_arguments(&self) -> String {
         format!("status {}", self.snapshot.target.name)
     }
 
@@ -76,7 +76,7 @@ impl<'a> VerdictContext<'a> {
         self.member(ordinal)?.pod.as_ref()
     }
 
-    /// Every existing pod.
+    /// Iterates over the cluster's existing pods, each with its ordinal.
     pub(super) fn pods(&self) -> impl Iterator<Item = (Ordinal, &'a Pod)> + use<'a> {
         self.snapshot
             .members
@@ -84,30 +84,31 @@ impl<'a> VerdictContext<'a> {
             .filter_map(|(ordinal, member)| Some((*ordinal, member.pod.as_ref()?)))
     }
 
-    /// Every server that responded.
+    /// Iterates over the servers that responded, each with its ordinal.
     pub(super) fn responding_servers(
         &self,
     ) -> impl Iterator<Item = (Ordinal, &'a Server)> + use<'a> {
         self.snapshot
             .members
             .iter()
-            .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)))
+            .filter_map(|(ordinal, member)| Some((*ordinal, member.server.as_result().ok()?)))
     }
 
     /// Why the server of this member could not be queried.
     pub(super) fn server_error(&self, ordinal: Ordinal) -> Option<&'a Why> {
-        self.member(ordinal)?.server.known().err()
+        self.member(ordinal)?.server.as_result().err()
     }
 
-    pub(super) fn files(&self, ordinal: Ordinal) -> Option<&'a DataDirState> {
-        self.member(ordinal)?.files.known().ok()
+    pub(super) fn data_dir_state(&self, ordinal: Ordinal) -> Option<&'a DataDirState> {
+        self.member(ordinal)?.data_dir.as_result().ok()
     }
 
-    /// Returns why the files of this member could not be read, but only if its server responds.
-    pub(super) fn files_error(&self, ordinal: Ordinal) -> Option<&'a Why> {
-        let why = self.member(ordinal)?.files.known().err()?;
+    /// Returns why the data directory of a responding server could not be read. `None` if it was
+    /// read, if no read was attempted, or if the server does not respond.
+    pub(super) fn data_dir_read_error(&self, ordinal: Ordinal) -> Option<&'a Why> {
+        let why = self.member(ordinal)?.data_dir.as_result().err()?;
         (self.availability(ordinal) == ServerAvailability::Responding
-            && !matches!(why, Why::NotAsked | Why::NotRunning(_)))
+            && !matches!(why, Why::NotRequested | Why::NotRunning(_)))
         .then_some(why)
     }
 
@@ -119,14 +120,14 @@ impl<'a> VerdictContext<'a> {
     pub(super) fn is_on_failed_node(&self, ordinal: Ordinal) -> bool {
         let (Some(name), Ok(nodes)) = (
             self.pod(ordinal).and_then(|pod| pod.node.as_ref()),
-            self.snapshot.objects.nodes.known(),
+            self.snapshot.objects.nodes.as_result(),
         ) else {
             return false;
         };
         nodes
             .iter()
             .find(|node| node.name == *name)
-            .is_none_or(|node| node.ready != NodeReady::Yes)
+            .is_none_or(|node| node.readiness != NodeReady::Yes)
     }
 
     /// Whether mariadb-operator makes each replica read-only and sets its source after every start.
@@ -136,7 +137,7 @@ impl<'a> VerdictContext<'a> {
             .operator()
             .is_some_and(|operator| operator.owns_stateful_set);
         is_owned
-            && manager.operator_view().is_none_or(|view| {
+            && manager.mariadb_object().is_none_or(|view| {
                 view.spec.mode == ClusterMode::Replication && !view.spec.is_suspended
             })
     }
@@ -147,19 +148,19 @@ impl<'a> VerdictContext<'a> {
             .snapshot
             .objects
             .manager
-            .operator_view()
+            .mariadb_object()
             .and_then(MariaDbObject::active_maintenance);
         maintenance.is_some_and(|maintenance| maintenance.read_only)
     }
 
     /// Whether the operator deletes outdated pods itself, one after the other. The StatefulSet's
     /// update strategy is then `OnDelete`.
-    pub(super) fn operator_deletes_old_pods(&self) -> bool {
+    pub(super) fn operator_deletes_outdated_pods(&self) -> bool {
         let strategy = self
             .snapshot
             .objects
             .manager
-            .operator_view()
+            .mariadb_object()
             .map(|view| view.spec.update_strategy.as_deref());
         matches!(strategy, Some(None | Some("ReplicasFirstPrimaryLast")))
     }
@@ -184,7 +185,8 @@ pub(super) fn join_with_and<T: AsRef<str>>(names: &[T]) -> String {
     }
 }
 
-/// The form of a verb that agrees with the number of names.
+/// Returns `singular` for exactly one name and `plural` otherwise, so that a verb agrees with the
+/// names.
 pub(super) fn singular_or_plural<T>(
     names: &[T],
     singular: &'static str,
@@ -193,13 +195,13 @@ pub(super) fn singular_or_plural<T>(
     if names.len() == 1 { singular } else { plural }
 }
 
-/// Describes the server process of a container, for evidence.
+/// Describes the server process of a container, as text for the evidence of a finding.
 pub(super) fn describe_process(disk: &DataDirState) -> String {
     match &disk.process {
         ServerProcess::NotRunning => "none runs".to_owned(),
         ServerProcess::Running {
             pid,
-            state,
+            proc_stat_state,
             listening_ports,
         } => {
             let ports: Vec<String> = listening_ports.iter().map(u16::to_string).collect();
@@ -208,7 +210,7 @@ pub(super) fn describe_process(disk: &DataDirState) -> String {
             } else {
                 format!("port {}", ports.join(", "))
             };
-            format!("pid {pid}, state {state}, listens on {ports}")
+            format!("pid {pid}, state {proc_stat_state}, listens on {ports}")
         }
     }
 }

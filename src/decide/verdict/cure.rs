@@ -33,7 +33,7 @@ pub(super) fn add_next_commands(context: &VerdictContext, findings: &mut [Findin
     {
         if finding.rule.severity == Severity::Error {
             finding.next_commands = commands_for_root_cause(finding, &with_own_commands)
-                .unwrap_or_else(|| vec![describe_command(context, finding)]);
+                .unwrap_or_else(|| vec![kubectl_describe_command(context, finding)]);
         }
         let explain = NextCommand::plugin(&format!("explain {}", finding.rule.code));
         finding.next_commands.push(explain);
@@ -74,16 +74,18 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
         }
 
         kubernetes::SCALED_TO_ZERO if !has_plugin_command(finding) => {
-            pods::scaled_to_zero_commands(context)
+            pods::commands_to_start_from_zero(context)
         }
-        kubernetes::SERVER_HANGS => pods::hung_server_commands(context, finding),
+        kubernetes::SERVER_HANGS => pods::restart_hung_server_commands(context, finding),
         kubernetes::NODE_UNRESPONSIVE | kubernetes::NODE_NOT_READY | kubernetes::NODE_GONE => {
             replication::failover_command(context, finding)
                 .into_iter()
                 .collect()
         }
-        kubernetes::UNSCHEDULABLE => pods::lost_volume_commands(context, finding),
-        start::DATA_CORRUPT if has_copy_source(context, finding) => rebuild_commands(&finding.pods),
+        kubernetes::UNSCHEDULABLE => pods::rebuild_on_new_volume_commands(context, finding),
+        start::DATA_CORRUPT if has_server_to_rebuild_from(context, finding) => {
+            rebuild_commands(&finding.pods)
+        }
 
         storage::VOLUME_FILLING | storage::VOLUME_FULL | start::DISK_FULL => {
             suggested_volume_size(context, finding)
@@ -117,16 +119,15 @@ fn affected_ordinals<'a>(
 }
 
 /// Whether a healthy server exists from which the pods of this finding can be rebuilt.
-fn has_copy_source(context: &VerdictContext, finding: &Finding) -> bool {
+fn has_server_to_rebuild_from(context: &VerdictContext, finding: &Finding) -> bool {
     galera::has_primary_component(context)
         || replication::intact_running_primary(context).is_some_and(|primary| {
             affected_ordinals(context, finding).all(|ordinal| ordinal != primary)
         })
 }
 
-/// Returns the `rebuild` command for a split brain in which one side is a single member and the
-/// other side is larger. Suggesting it is safe, because `rebuild` refuses until the user accepts
-/// the data loss.
+/// Returns the command that rebuilds the lone member of a split brain whose other side has several
+/// members. Suggesting it is safe, because `rebuild` refuses until the user accepts the data loss.
 fn rebuild_lone_member_command(context: &VerdictContext) -> Option<NextCommand> {
     let mut sides = context.components.split_brain_components();
     sides.sort_by_key(|side| side.ordinals.len());
@@ -139,13 +140,15 @@ fn rebuild_lone_member_command(context: &VerdictContext) -> Option<NextCommand> 
         .then(|| NextCommand::plugin(&format!("rebuild {pod}")))
 }
 
-/// The rules whose findings are only a consequence of another error, which must be repaired first.
-const CONSEQUENCE_RULES: &[&Rule] = &[&kubernetes::NO_SERVER_RUNS, &cluster::PRIMARY_UNCERTAIN];
+/// The diagnostic rules whose findings are only a symptom of another error. That other error must
+/// be repaired first.
+const SECONDARY_SYMPTOM_RULES: &[&Rule] =
+    &[&kubernetes::NO_SERVER_RUNS, &cluster::PRIMARY_UNCERTAIN];
 
 /// If `finding` depends on another error, returns the commands that repair that error. An error on
 /// the same pod is preferred.
 fn commands_for_root_cause(finding: &Finding, findings: &[Finding]) -> Option<Vec<NextCommand>> {
-    if !CONSEQUENCE_RULES.contains(&finding.rule)
+    if !SECONDARY_SYMPTOM_RULES.contains(&finding.rule)
         && !replication::repair_may_need_other_server(finding.rule)
     {
         return None;
@@ -162,9 +165,9 @@ fn commands_for_root_cause(finding: &Finding, findings: &[Finding]) -> Option<Ve
         .map(|cause| cause.next_commands.clone())
 }
 
-/// The `kubectl describe` command for an error that has to be corrected in the configuration. It
-/// shows where the configuration comes from.
-fn describe_command(context: &VerdictContext, finding: &Finding) -> NextCommand {
+/// Returns the `kubectl describe` command for the finding's first pod, or else for the StatefulSet.
+/// Its output shows where a faulty configuration comes from.
+fn kubectl_describe_command(context: &VerdictContext, finding: &Finding) -> NextCommand {
     let pod = affected_ordinals(context, finding).find_map(|ordinal| context.pod(ordinal));
     NextCommand::kubectl(&pod.map_or_else(
         || format!("describe statefulset {}", context.snapshot.target.name),
@@ -176,7 +179,7 @@ fn describe_command(context: &VerdictContext, finding: &Finding) -> NextCommand 
 /// rounded up to whole GiB. `None` if the volumes do not come from a claim template.
 fn suggested_volume_size(context: &VerdictContext, finding: &Finding) -> Option<String> {
     let template = data_claim_template(context.snapshot)?;
-    let claims = context.snapshot.objects.claims.known().ok()?;
+    let claims = context.snapshot.objects.claims.as_result().ok()?;
     let is_data_claim = |name: &str| {
         finding
             .pods

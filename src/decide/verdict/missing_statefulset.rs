@@ -3,13 +3,13 @@
 use super::{ClusterState, Verdict, start};
 use crate::decide::finding::Finding;
 use crate::decide::rules::managers as rule;
-use crate::model::uncreated_cluster::UncreatedCluster;
+use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 
 /// The verdict for a `MariaDB` object without a StatefulSet. It is always Critical: no server runs,
 /// so clients cannot connect.
 #[must_use]
-pub fn verdict_without_statefulset(unmade: &UncreatedCluster) -> Verdict {
-    let view = &unmade.view;
+pub fn verdict_without_statefulset(unmade: &ClusterWithoutStatefulSet) -> Verdict {
+    let view = &unmade.mariadb_object;
     let object = format!("mariadb/{}", view.name);
     let mut finding = Finding::new(
         &rule::NO_STATEFUL_SET,
@@ -45,10 +45,10 @@ pub fn verdict_without_statefulset(unmade: &UncreatedCluster) -> Verdict {
         .with_evidence(format!("spec.replicas of {object}"), view.spec.replicas)
         .suggest_kubectl(&format!(
             "describe mariadbs.{} {}",
-            view.group.name(),
+            view.api_group.name(),
             view.name
         ));
-    if let Some(job) = unmade.failed_jobs.first() {
+    if let Some(job) = unmade.failing_job_containers.first() {
         start::add_failed_job(&mut finding, job);
     }
 

@@ -48,7 +48,7 @@ pub enum ClusterState {
 }
 
 impl ClusterState {
-    /// The word used in output.
+    /// The name of the state, as it is printed.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -60,7 +60,7 @@ impl ClusterState {
     }
 }
 
-/// The state and the findings of a cluster, from one check.
+/// The health of a cluster and the findings about it, computed from one snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
     pub state: ClusterState,
@@ -83,7 +83,7 @@ pub fn compute_verdict(snapshot: &Snapshot) -> Verdict {
     findings.extend(storage::storage_findings(&context));
     findings.extend(retention::check_claim_retention(&context));
     findings.extend(managers::manager_findings(&context));
-    findings.extend(unreadable::unreadable_findings(&context));
+    findings.extend(unreadable::read_failure_findings(&context));
     findings.extend(managers::check_misleading_ready(&context, &findings));
 
     let mut findings = merge_alike_findings(start::add_start_failure_causes(&context, findings));
@@ -127,7 +127,7 @@ fn add_container_flag(context: &VerdictContext, command: &mut NextCommand) {
             .snapshot
             .objects
             .stateful_set
-            .layout
+            .pod_layout
             .server_container
             .clone();
         args.splice(2..2, ["-c".to_owned(), container]);
@@ -218,7 +218,7 @@ fn rule_weight(rule: &Rule) -> FindingWeight {
             FindingWeight::Critical
         }
         Severity::Error => FindingWeight::Error,
-        Severity::Warning if rule.is_about_missing_fact() => FindingWeight::MissingFact,
+        Severity::Warning if rule.is_about_missing_fact() => FindingWeight::MissingInformation,
         Severity::Warning => FindingWeight::Warning,
         Severity::Info => FindingWeight::Info,
     }
@@ -228,7 +228,7 @@ fn rule_weight(rule: &Rule) -> FindingWeight {
 enum FindingWeight {
     Info,
     Warning,
-    MissingFact,
+    MissingInformation,
     Error,
     Critical,
 }
@@ -257,7 +257,7 @@ fn cluster_state(context: &VerdictContext, findings: &[Finding]) -> ClusterState
             ClusterState::Critical
         }
         Some(FindingWeight::Error) => ClusterState::Degraded,
-        Some(FindingWeight::MissingFact) => ClusterState::Unknown,
+        Some(FindingWeight::MissingInformation) => ClusterState::Unknown,
         _ if has_unqueried_server => ClusterState::Unknown,
         Some(FindingWeight::Warning) => ClusterState::Degraded,
         Some(FindingWeight::Info) | None => ClusterState::Healthy,

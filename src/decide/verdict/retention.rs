@@ -15,7 +15,7 @@ pub(super) fn check_claim_retention(context: &VerdictContext) -> Option<Finding>
     let owner = manager
         .operator()
         .filter(|operator| operator.owns_stateful_set)
-        .and_then(|_| manager.operator_view());
+        .and_then(|_| manager.mariadb_object());
     let owner_deleted_at = owner.and_then(|view: &MariaDbObject| view.deletion_timestamp);
     let deleted_at = set
         .deletion_timestamp
@@ -26,7 +26,7 @@ pub(super) fn check_claim_retention(context: &VerdictContext) -> Option<Finding>
         .snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .map_or(&[][..], Vec::as_slice);
     let own_claims: Vec<&Claim> = claims
         .iter()

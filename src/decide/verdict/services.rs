@@ -15,8 +15,8 @@ use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or
 /// skipped, because the members use them to find each other.
 pub(super) fn service_findings(context: &VerdictContext) -> Vec<Finding> {
     let (Ok(services), Ok(slices)) = (
-        context.snapshot.objects.services.known(),
-        context.snapshot.objects.endpoint_slices.known(),
+        context.snapshot.objects.services.as_result(),
+        context.snapshot.objects.endpoint_slices.as_result(),
     ) else {
         return Vec::new();
     };
@@ -26,7 +26,7 @@ pub(super) fn service_findings(context: &VerdictContext) -> Vec<Finding> {
         let ready_pods: BTreeMap<Ordinal, &String> = slices
             .iter()
             .filter(|slice| slice.service == service.name)
-            .flat_map(|slice| &slice.endpoints)
+            .flat_map(|slice| &slice.is_ready_by_pod)
             .filter(|(_, is_ready)| **is_ready)
             .filter_map(|(pod, _)| {
                 Some((
@@ -39,7 +39,7 @@ pub(super) fn service_findings(context: &VerdictContext) -> Vec<Finding> {
             .iter()
             .filter_map(|(ordinal, pod)| Some((*pod, describe_client_problem(context, *ordinal)?)))
             .collect();
-        let sides = endpoints_by_split_side(context, &ready_pods);
+        let sides = endpoints_by_split_brain_side(context, &ready_pods);
         if faulty_pods.is_empty() && sides.is_empty() {
             continue;
         }
@@ -89,7 +89,7 @@ pub(super) fn service_findings(context: &VerdictContext) -> Vec<Finding> {
 /// Describes the problem that clients of this server notice, if any. Neither a Galera donor nor a
 /// server that may be starting counts as a problem.
 fn describe_client_problem(context: &VerdictContext, ordinal: Ordinal) -> Option<String> {
-    let Ok(server) = &context.member(ordinal)?.server.known() else {
+    let Ok(server) = &context.member(ordinal)?.server.as_result() else {
         return (context.can_serve_clients(ordinal) == Some(false))
             .then(|| "does not respond".to_owned());
     };
@@ -126,9 +126,9 @@ fn describe_client_problem(context: &VerdictContext, ordinal: Ordinal) -> Option
     is_stopped.then(|| "has stopped replicating".to_owned())
 }
 
-/// The endpoints of this Service on each side of a split brain; empty if it does not select both
-/// sides.
-fn endpoints_by_split_side(
+/// Describes the ready endpoints of a Service on each side of a split brain. Empty unless the
+/// Service selects both sides.
+fn endpoints_by_split_brain_side(
     context: &VerdictContext,
     ready_pods: &BTreeMap<Ordinal, &String>,
 ) -> Vec<String> {

@@ -9,43 +9,45 @@ use crate::model::start_failure::{FailingContainer, LoggedFailureCause, StartFai
 use crate::decide::exit::ServerAvailability;
 use crate::decide::verdict::context::VerdictContext;
 
-/// The findings that report a container that has ended. Its log may show the cause.
-const CONTAINER_ENDED_CODES: &[&str] = &[
+/// The codes of the findings that report a terminated container, whose log may show the cause.
+const CONTAINER_ENDED_FINDING_CODES: &[&str] = &[
     kubernetes::CRASH_LOOP.code,
     kubernetes::CONTAINER_ENDED.code,
     kubernetes::INIT_FAILING.code,
 ];
-/// The findings that report a container that is starting.
-const CONTAINER_STARTING_CODES: &[&str] = &[kubernetes::STARTING.code, galera::JOINING.code];
-/// An upper limit, in seconds, for the expected time until a restarted container crashes. The
-/// expected time is the duration of its previous, failed run.
-const MAX_PREDICTED_RUN_SECS: i64 = 60;
+/// The codes of the findings that report a starting container.
+const CONTAINER_STARTING_FINDING_CODES: &[&str] =
+    &[kubernetes::STARTING.code, galera::JOINING.code];
+/// The longest time, in seconds, for which a restarted container is expected to run before it
+/// crashes again. Up to this limit, the duration of its previous run is used as the estimate.
+const MAX_EXPECTED_SECS_TO_CRASH: i64 = 60;
 /// How many seconds a restarted container must outlast its previous, failed run before it no longer
 /// counts as crash-looping.
-const RUN_TOLERANCE_SECS: i64 = 5;
+const CRASH_LOOP_MARGIN_SECS: i64 = 5;
 
-/// Adds the causes from the logs to the findings about containers that do not start.
+/// Adds to each finding about a container that does not start the cause that its log shows.
 pub(super) fn add_start_failure_causes(
     context: &VerdictContext,
     mut findings: Vec<Finding>,
 ) -> Vec<Finding> {
-    for start in &context.snapshot.failed_starts {
+    for start in &context.snapshot.failing_containers {
         if let Some(job) = &start.job {
             findings.push(failed_job_finding(job, start));
             continue;
         }
-        let Ok(Some(failure)) = start.failure.known() else {
+        let Ok(Some(failure)) = start.failure.as_result() else {
             continue;
         };
 
         let is_about_pod = |finding: &Finding| finding.pods == [start.pod.as_str()];
         if let Some(ended_finding) = findings.iter_mut().find(|finding| {
-            CONTAINER_ENDED_CODES.contains(&finding.rule.code) && is_about_pod(finding)
+            CONTAINER_ENDED_FINDING_CODES.contains(&finding.rule.code) && is_about_pod(finding)
         }) {
             explain_start_failure(context, ended_finding, start, failure);
-        } else if let Some(ended_finding) = finding_between_crashes(context, start, failure) {
+        } else if let Some(ended_finding) = check_running_between_crashes(context, start, failure) {
             findings.retain(|finding| {
-                !(CONTAINER_STARTING_CODES.contains(&finding.rule.code) && is_about_pod(finding))
+                !(CONTAINER_STARTING_FINDING_CODES.contains(&finding.rule.code)
+                    && is_about_pod(finding))
             });
             findings.push(ended_finding);
         }
@@ -56,7 +58,7 @@ pub(super) fn add_start_failure_causes(
 
 /// Returns a finding for a crash-looping container that happens to be running, and has not yet
 /// outlasted its previous, failed run. This keeps the verdict from flapping between crashes.
-fn finding_between_crashes(
+fn check_running_between_crashes(
     context: &VerdictContext,
     start: &FailingContainer,
     failure: &StartFailure,
@@ -81,10 +83,10 @@ fn finding_between_crashes(
         .finished_at?
         .duration_since(end.started_at?)
         .as_secs()
-        .min(MAX_PREDICTED_RUN_SECS);
+        .min(MAX_EXPECTED_SECS_TO_CRASH);
     if context.availability(ordinal) == ServerAvailability::Responding
         || context.snapshot.taken_at.duration_since(since).as_secs()
-            > failed_run_secs + RUN_TOLERANCE_SECS
+            > failed_run_secs + CRASH_LOOP_MARGIN_SECS
     {
         return None;
     }
@@ -105,13 +107,13 @@ fn finding_between_crashes(
     Some(finding)
 }
 
-/// Whether the next start fails in the same way unless the cause is removed.
+/// Whether a start failure with this cause repeats at every start until the cause is removed.
 const fn is_persistent_cause(cause: LoggedFailureCause) -> bool {
     !matches!(
         cause,
         LoggedFailureCause::NoPrimaryComponent
             | LoggedFailureCause::PeersNotResolved
-            | LoggedFailureCause::DataInUse
+            | LoggedFailureCause::DataDirInUse
             | LoggedFailureCause::PortInUse
     )
 }
@@ -145,15 +147,15 @@ fn explain_start_failure(
     }
 }
 
-/// Sets the summary, evidence and cause of the finding from the log. `subject` says what does not
-/// start.
+/// Rewrites the summary, evidence and cause of `finding` from the error in a container's log.
+/// `subject` names what fails to start.
 fn set_cause(
     finding: &mut Finding,
     subject: &str,
     start: &FailingContainer,
     failure: &StartFailure,
 ) {
-    let line = &failure.line;
+    let line = &failure.log_line;
     let source = match &failure.logged_by_pod {
         Some(donor) => format!("log of {donor}"),
         None => format!("log of container {} in {}", start.container, start.pod),
@@ -194,14 +196,14 @@ fn failed_job_finding(job: &str, start: &FailingContainer) -> Finding {
             "logs {} -c {} --tail=50",
             start.pod, start.container
         ));
-    if let Ok(Some(failure)) = start.failure.known() {
+    if let Ok(Some(failure)) = start.failure.as_result() {
         set_cause(&mut finding, &subject, start, failure);
     }
     finding
 }
 
-/// Adds the failure of a Job to the finding about a `MariaDB` object whose StatefulSet was not
-/// created because of that Job.
+/// Adds the failure of an operator Job to `finding`. The finding is about a `MariaDB` object whose
+/// StatefulSet was not created because of that Job.
 pub(super) fn add_failed_job(finding: &mut Finding, start: &FailingContainer) {
     let job = failed_job_finding(start.job.as_deref().unwrap_or(&start.pod), start);
     finding.summary = format!("{}. {}", finding.summary, job.summary);
@@ -214,9 +216,9 @@ pub(super) fn add_failed_job(finding: &mut Finding, start: &FailingContainer) {
 #[derive(Clone, Copy)]
 struct StartFailureText {
     rule: &'static Rule,
-    /// The description of the cause. `LINE` is replaced by the line of the log.
+    /// The description of the cause, as a template in which `LINE` stands for the log line.
     description: &'static str,
-    /// What to do, as one sentence without its full stop.
+    /// The advice for the user, as one sentence without a final period.
     advice: &'static str,
 }
 
@@ -262,7 +264,7 @@ const fn describe_cause(cause: LoggedFailureCause) -> StartFailureText {
             "its volume is full",
             "Expand the PersistentVolumeClaim",
         ),
-        LoggedFailureCause::DataInUse => (
+        LoggedFailureCause::DataDirInUse => (
             &rule::DATA_IN_USE,
             "another server uses the same data directory",
             "Find the other pod that mounts this volume; do not remove the lock",
@@ -302,7 +304,7 @@ const fn describe_cause(cause: LoggedFailureCause) -> StartFailureText {
             "it is configured to bootstrap the cluster, but other members may have newer data",
             "Do not edit grastate.dat: `galera recover` finds the right member to bootstrap",
         ),
-        LoggedFailureCause::OwnNameNotResolved => (
+        LoggedFailureCause::NodeAddressNotResolved => (
             &rule::NAME_NOT_RESOLVED,
             "its own host name (wsrep_node_address) is not in DNS",
             "Set wsrep_node_address to the pod's IP address, or set publishNotReadyAddresses: true on the headless Service \
@@ -313,12 +315,12 @@ const fn describe_cause(cause: LoggedFailureCause) -> StartFailureText {
             "no host name in wsrep_cluster_address is in DNS",
             "Set publishNotReadyAddresses: true on the headless Service and check the names",
         ),
-        LoggedFailureCause::TransferRefused => (
+        LoggedFailureCause::SstLoginRejected => (
             &rule::TRANSFER_REFUSED,
             "the donor rejects the login of the SST account",
             "Correct wsrep_sst_auth, or create that account on a running member",
         ),
-        LoggedFailureCause::TransferFailed => (
+        LoggedFailureCause::SstFailed => (
             &rule::TRANSFER_FAILED,
             "the state transfer (SST) to it failed (LINE)",
             "The log of the donor may have the reason",

@@ -9,9 +9,9 @@ use super::kubernetes::events;
 use crate::decide::exit::ServerAvailability;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
 
-/// The used percentage from which a volume counts as filling up.
+/// The usage, in percent, at or above which a volume is reported as filling up.
 const VOLUME_FILLING_PERCENT: u64 = 85;
-/// The used percentage from which a volume counts as full.
+/// The usage, in percent, at or above which a volume is reported as full.
 const VOLUME_FULL_PERCENT: u64 = 95;
 
 pub(super) fn storage_findings(context: &VerdictContext) -> Vec<Finding> {
@@ -47,7 +47,7 @@ pub(super) fn is_blocked_by_claim(context: &VerdictContext, pod: &Pod) -> bool {
 /// The finding for a PVC of this pod that is missing or lost, or that has no volume while the pod
 /// waits for it.
 fn check_claim_status(context: &VerdictContext, pod: &Pod) -> Option<Finding> {
-    let claims = context.snapshot.objects.claims.known().ok()?;
+    let claims = context.snapshot.objects.claims.as_result().ok()?;
     pod.claim_names.iter().find_map(|name| {
         let claim = claims.iter().find(|claim| claim.name == *name);
         let (rule, summary): (&'static Rule, _) = match claim.map(|claim| claim.phase.as_str()) {
@@ -104,7 +104,7 @@ fn waits_for_claim(pod: &Pod) -> bool {
 
 /// The finding for a PVC that is deleted as soon as its pod stops (safety B11).
 fn check_terminating_claims(context: &VerdictContext, pod: &Pod) -> Option<Finding> {
-    let claims = context.snapshot.objects.claims.known().ok()?;
+    let claims = context.snapshot.objects.claims.as_result().ok()?;
     let terminating: Vec<&Claim> = claims
         .iter()
         .filter(|claim| pod.claim_names.contains(&claim.name) && claim.deletion_timestamp.is_some())
@@ -143,7 +143,7 @@ fn check_terminating_claims(context: &VerdictContext, pod: &Pod) -> Option<Findi
     Some(finding.with_pods([&pod.name]))
 }
 
-/// The finding for data volumes whose used percentage is in this range.
+/// Returns a finding for the data volumes whose usage, in percent, is within `range`.
 fn check_volume_usage(
     context: &VerdictContext,
     rule: &'static Rule,
@@ -152,11 +152,11 @@ fn check_volume_usage(
     let in_range: Vec<(String, u64, String)> = context
         .pods()
         .filter_map(|(ordinal, pod)| {
-            let disk = context.files(ordinal)?;
-            let percent = disk.space.used_percent();
+            let disk = context.data_dir_state(ordinal)?;
+            let percent = disk.disk_space.used_percent();
             let detail = format!(
                 "{percent} % used, {} MiB available",
-                disk.space.available >> 20
+                disk.disk_space.available_bytes >> 20
             );
             range
                 .contains(&percent)
@@ -186,7 +186,7 @@ fn check_volume_usage(
 fn check_ephemeral_data(context: &VerdictContext) -> Option<Finding> {
     let snapshot = context.snapshot;
     let was_read = |ordinal: &Ordinal| {
-        context.files(*ordinal).is_some()
+        context.data_dir_state(*ordinal).is_some()
             || context.availability(*ordinal) == ServerAvailability::Responding
     };
     let (pod, folder) = context
@@ -205,7 +205,7 @@ fn check_ephemeral_data(context: &VerdictContext) -> Option<Finding> {
     let claim_mounts = snapshot
         .objects
         .stateful_set
-        .layout
+        .pod_layout
         .mounts
         .iter()
         .filter(|mount| mount.source == VolumeSource::Claim);

@@ -11,7 +11,7 @@ use super::clients;
 use crate::decide::exit::ServerAvailability;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
 
-pub(super) fn unreadable_findings(context: &VerdictContext) -> Vec<Finding> {
+pub(super) fn read_failure_findings(context: &VerdictContext) -> Vec<Finding> {
     let causes: Vec<(&Rule, Ordinal, &Why)> = context
         .snapshot
         .members
@@ -20,7 +20,7 @@ pub(super) fn unreadable_findings(context: &VerdictContext) -> Vec<Finding> {
         .filter_map(|ordinal| match context.availability(*ordinal) {
             ServerAvailability::Unknown(why) => Some((rule_for_error(why), *ordinal, why)),
             _ => context
-                .files_error(*ordinal)
+                .data_dir_read_error(*ordinal)
                 .map(|why| (&rule::FILES_UNREADABLE, *ordinal, why)),
         })
         .collect();
@@ -33,7 +33,7 @@ pub(super) fn unreadable_findings(context: &VerdictContext) -> Vec<Finding> {
             .map(|(_, ordinal, why)| (*ordinal, *why))
             .collect();
         if !pods.is_empty() {
-            findings.push(unreadable_finding(context, rule, template, &pods));
+            findings.push(read_failure_finding(context, rule, template, &pods));
         }
     }
 
@@ -53,10 +53,10 @@ fn is_explained_by_other_finding(context: &VerdictContext, ordinal: Ordinal) -> 
 
 fn rule_for_error(why: &Why) -> &'static Rule {
     match why {
-        Why::NotAsked => &rule::NOT_ASKED,
+        Why::NotRequested => &rule::NOT_ASKED,
         Why::Forbidden(_) => &rule::EXEC_FORBIDDEN,
-        Why::TimedOut(_) | Why::Unreachable(_) => &rule::POD_UNRESPONSIVE,
-        Why::NoSql { obstacle, .. } => match obstacle {
+        Why::TimedOut(_) | Why::KubeletUnreachable(_) => &rule::POD_UNRESPONSIVE,
+        Why::SqlUnavailable { obstacle, .. } => match obstacle {
             SqlObstacle::WrongPassword => &rule::WRONG_PASSWORD,
             SqlObstacle::NoPassword => &rule::NO_PASSWORD,
             SqlObstacle::NoClient => &rule::NO_CLIENT,
@@ -107,14 +107,14 @@ const SUMMARY_TEMPLATES: &[(&Rule, &str)] = &[
 const SOCKET_LOGIN_GRANTS: &str = "CREATE USER mysql@localhost IDENTIFIED VIA unix_socket; GRANT REPLICA MONITOR ON *.* TO mysql@localhost; \
                       GRANT SELECT ON mysql.* TO mysql@localhost";
 
-/// Rules whose cause may be in the events and the log of the pod.
-const CAUSE_IN_LOGS_CODES: &[&str] = &[
+/// The codes of the findings whose cause may appear in the pod's events or log.
+const FINDING_CODES_SUGGESTING_LOGS: &[&str] = &[
     rule::POD_UNRESPONSIVE.code,
     rule::NO_SOCKET.code,
     rule::SQL_FAILED.code,
 ];
 
-fn unreadable_finding(
+fn read_failure_finding(
     context: &VerdictContext,
     rule: &'static Rule,
     template: &str,
@@ -144,11 +144,14 @@ fn unreadable_finding(
             "SQL that allows the container's user to log in without a password",
             SOCKET_LOGIN_GRANTS,
         );
-        finding = finding.suggest_plugin(&format!(
+        finding = finding.suggest_plugin_command(&format!(
             "status {} --password-from secret/NAME:KEY",
             context.snapshot.target.name
         ));
-    } else if let (true, Some(name)) = (CAUSE_IN_LOGS_CODES.contains(&rule.code), names.first()) {
+    } else if let (true, Some(name)) = (
+        FINDING_CODES_SUGGESTING_LOGS.contains(&rule.code),
+        names.first(),
+    ) {
         finding = finding
             .suggest_kubectl(&format!("describe pod {name}"))
             .suggest_kubectl(&format!("logs {name} --tail=50"));

@@ -15,7 +15,7 @@ use crate::model::volumes::{PvcDetails, StorageClass};
 #[derive(Clone, Debug, PartialEq)]
 pub enum ExpansionDecision {
     Refuse(Refusal),
-    /// Every volume has the size already.
+    /// Every volume already has the requested size.
     NothingToDo,
     /// Expand these PVCs, one after the other.
     Expand(Vec<ClaimExpansion>),
@@ -25,13 +25,13 @@ pub enum ExpansionDecision {
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClaimExpansion {
     pub ordinal: Ordinal,
-    pub volume: PvcDetails,
+    pub pvc: PvcDetails,
     /// Whether the PVC already requests the new size, so that the command only has to wait for the
     /// expansion.
-    pub is_already_requested: bool,
+    pub is_new_size_requested: bool,
 }
 
-/// For each desired member: its ordinal, the name of its data PVC, and that PVC if it exists.
+/// Lists each desired member's ordinal, the name of its data PVC, and that PVC if it exists.
 fn member_data_claims<'a>(
     snapshot: &Snapshot,
     volumes: &'a [PvcDetails],
@@ -93,7 +93,7 @@ pub fn decide_expansion(
             .map(|(name, why)| format!("{name}: {why}"));
         let refusal = Refusal::new(&CLAIM_NOT_EXPANDABLE, summary).with_evidence(because);
         return Ok(ExpansionDecision::Refuse(
-            refusal.suggest_plugin(&format!("pvc list {name}")),
+            refusal.suggest_plugin_command(&format!("pvc list {name}")),
         ));
     }
 
@@ -110,9 +110,9 @@ pub fn decide_expansion(
             format!("requests.storage of {}: {current_size}", volume.name)
         });
         let refusal = Refusal::new(&NEVER_SHRINKS, summary).with_evidence(because);
-        return Ok(ExpansionDecision::Refuse(refusal.suggest_plugin(&format!(
-            "pvc expand {name} --size {current_size}"
-        ))));
+        return Ok(ExpansionDecision::Refuse(refusal.suggest_plugin_command(
+            &format!("pvc expand {name} --size {current_size}"),
+        )));
     }
 
     let expansions: Vec<ClaimExpansion> = expandable
@@ -122,8 +122,8 @@ pub fn decide_expansion(
         })
         .map(|(ordinal, volume, current_size)| ClaimExpansion {
             ordinal: *ordinal,
-            volume: (*volume).clone(),
-            is_already_requested: current_size.bytes == size.bytes,
+            pvc: (*volume).clone(),
+            is_new_size_requested: current_size.bytes == size.bytes,
         })
         .collect();
     if expansions.is_empty() {
@@ -136,8 +136,8 @@ pub fn decide_expansion(
     })
 }
 
-/// Returns the refusal to expand volumes if the StatefulSet has no claim template for the data. A
-/// PVC that the pod template names directly is left to the user.
+/// Builds the refusal to expand volumes when the StatefulSet has no claim template for the data.
+/// The user has to expand a PVC that the pod template names directly.
 fn no_claim_template_refusal(snapshot: &Snapshot, size: &Quantity) -> Refusal {
     let name = &snapshot.target.name;
     let Some(claim) = data_claim_in_pod_template(snapshot) else {
@@ -217,18 +217,14 @@ fn storage_class_refusal(
     classes: &[(&str, Fact<Option<StorageClass>>)],
 ) -> Result<Option<Refusal>, Why> {
     for expansion in expansions {
-        let class = expansion
-            .volume
-            .storage_class
-            .as_deref()
-            .unwrap_or_default();
+        let class = expansion.pvc.storage_class.as_deref().unwrap_or_default();
         let found = classes
             .iter()
             .find(|(name, _)| *name == class)
-            .map_or(&Fact::Unknown(Why::NotAsked), |(_, found)| found)
+            .map_or(&Fact::Unknown(Why::NotRequested), |(_, found)| found)
             .clone();
 
-        let because = match found.known().map_err(Clone::clone)? {
+        let because = match found.as_result().map_err(Clone::clone)? {
             Some(class) if class.allows_expansion => continue,
             Some(_) => format!("allowVolumeExpansion of StorageClass {class}: not true"),
             None => format!("StorageClass {class}: not found"),
@@ -236,7 +232,7 @@ fn storage_class_refusal(
 
         let summary = format!(
             "the storage class {class} of {} does not allow expansion",
-            expansion.volume.name
+            expansion.pvc.name
         );
         let refusal = Refusal::new(&CLASS_NOT_EXPANDABLE, summary).with_evidence([because]);
         return Ok(Some(
@@ -246,14 +242,14 @@ fn storage_class_refusal(
     Ok(None)
 }
 
-/// The minimum share of a volume, in percent, that its file system reports as its size. The rest is
-/// file system overhead.
-const MIN_VISIBLE_SIZE_PERCENT: u128 = 85;
+/// The smallest percentage of a volume's size that its file system is expected to report. The rest
+/// is file system overhead.
+const MIN_FILE_SYSTEM_SIZE_PERCENT: u128 = 85;
 
 /// Whether a file system has been expanded to `size`. `total` is its current size in bytes, and
 /// `before` its size before the expansion.
 #[must_use]
 pub fn has_file_system_grown(total: u64, before: Option<u64>, size: &Quantity) -> bool {
     before.is_some_and(|before| total > before)
-        || u128::from(total) >= size.bytes / 100 * MIN_VISIBLE_SIZE_PERCENT
+        || u128::from(total) >= size.bytes / 100 * MIN_FILE_SYSTEM_SIZE_PERCENT
 }

@@ -15,21 +15,21 @@ use crate::model::volumes::{PodsByPvc, PvcDetails, StoredData};
 
 use super::ownership::{ClaimOwnership, OwnershipEvidence, find_claim_ownership};
 use super::prune::{
-    DataOnAllMembers, LeftoverDecision, LeftoverVolumes, SurvivorProblem, data_on_all_members,
-    decide_leftover, find_leftovers, find_possibly_diverged_leftover,
+    DataOnAllMembers, LeftoverDecision, LeftoverVolumes, RemainingMemberProblem,
+    data_on_all_members, decide_leftover, find_leftovers, find_possibly_diverged_leftover,
 };
 
 /// Everything that was read about the PVCs of one namespace.
 pub struct NamespaceVolumes<'a> {
     pub namespace: &'a str,
-    pub clusters: &'a [Snapshot],
+    pub cluster_snapshots: &'a [Snapshot],
     /// The files of left-over volumes that were read, by the name of their former pod.
-    pub leftover_files: &'a BTreeMap<String, Fact<DataDirState>>,
+    pub leftover_data_dirs_by_pod: &'a BTreeMap<String, Fact<DataDirState>>,
     pub volumes: &'a [PvcDetails],
     pub pods_by_pvc: &'a Fact<PodsByPvc>,
     /// The names of all StatefulSets.
     pub stateful_set_names: &'a Fact<BTreeSet<String>>,
-    /// Reclaim policies by `PersistentVolume`.
+    /// The reclaim policy of each PersistentVolume, by its name.
     pub reclaim_policies: &'a Fact<BTreeMap<String, String>>,
 }
 
@@ -37,11 +37,11 @@ pub struct NamespaceVolumes<'a> {
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClaimEntry {
     pub namespace: String,
-    pub volume: PvcDetails,
+    pub pvc: PvcDetails,
     pub ownership: ClaimOwnership,
     pub mounted_by: Fact<BTreeSet<String>>,
     pub used_bytes: Fact<u64>,
-    pub position: VolumePosition,
+    pub data_position: VolumePosition,
     pub reclaim_policy: Fact<String>,
     pub verdict: VolumeVerdict,
 }
@@ -65,8 +65,8 @@ pub enum VolumeVerdict {
     InUse,
     /// The PVC belongs to a member whose pod does not exist now.
     NeededByMissingPod,
-    /// The PVC is left over from a removed member. `pvc prune` would delete it, after checking the
-    /// cluster a second time.
+    /// The PVC is left over from a removed member. `pvc prune` would delete it, once a second
+    /// snapshot confirms the state of the cluster.
     Prunable(String),
     Keep(String),
     /// The PVC is being deleted. The text says how to keep its data, if that is still possible.
@@ -78,13 +78,13 @@ pub enum VolumeVerdict {
 #[must_use]
 pub fn list_claims(observed: &NamespaceVolumes<'_>, only_cluster: Option<&str>) -> Vec<ClaimEntry> {
     let sets: Vec<&StatefulSet> = observed
-        .clusters
+        .cluster_snapshots
         .iter()
         .map(|cluster| &cluster.objects.stateful_set)
         .collect();
-    let all_set_names = observed.stateful_set_names.known().ok();
+    let all_set_names = observed.stateful_set_names.as_result().ok();
     let assessments: BTreeMap<&str, LeftoverAssessment> = observed
-        .clusters
+        .cluster_snapshots
         .iter()
         .map(|cluster| {
             (
@@ -99,7 +99,7 @@ pub fn list_claims(observed: &NamespaceVolumes<'_>, only_cluster: Option<&str>) 
             only_cluster.is_none_or(|only_cluster| only_cluster == found.stateful_set)
         })?;
         let cluster = observed
-            .clusters
+            .cluster_snapshots
             .iter()
             .find(|cluster| cluster.target.name == ownership.stateful_set);
         Some(build_claim_entry(
@@ -117,7 +117,7 @@ pub fn list_claims(observed: &NamespaceVolumes<'_>, only_cluster: Option<&str>) 
             (
                 entry.ownership.stateful_set.clone(),
                 entry.ownership.ordinal,
-                entry.volume.name.clone(),
+                entry.pvc.name.clone(),
             )
         };
         sort_key(a).cmp(&sort_key(b))
@@ -127,7 +127,7 @@ pub fn list_claims(observed: &NamespaceVolumes<'_>, only_cluster: Option<&str>) 
 
 /// The left-over volumes of a cluster, compared with its members.
 struct LeftoverAssessment {
-    member_data: Result<DataOnAllMembers, Vec<SurvivorProblem>>,
+    data_on_all_members: Result<DataOnAllMembers, Vec<RemainingMemberProblem>>,
     leftovers: Vec<LeftoverVolumes>,
 }
 
@@ -135,13 +135,13 @@ impl LeftoverAssessment {
     fn new(cluster: &Snapshot, observed: &NamespaceVolumes<'_>) -> Self {
         let mut leftovers = find_leftovers(cluster, observed.volumes, observed.pods_by_pvc);
         for leftover in &mut leftovers {
-            if let Some(files) = observed.leftover_files.get(&leftover.pod) {
-                leftover.files = files.clone();
+            if let Some(files) = observed.leftover_data_dirs_by_pod.get(&leftover.pod) {
+                leftover.data_dir_state = files.clone();
             }
         }
 
         Self {
-            member_data: data_on_all_members(cluster),
+            data_on_all_members: data_on_all_members(cluster),
             leftovers,
         }
     }
@@ -154,7 +154,7 @@ impl LeftoverAssessment {
             return VolumeVerdict::NeededByMissingPod;
         };
 
-        let members = match &self.member_data {
+        let members = match &self.data_on_all_members {
             Ok(members) => members,
             Err(problems) => {
                 let problems: Vec<String> = problems.iter().map(ToString::to_string).collect();
@@ -171,7 +171,9 @@ impl LeftoverAssessment {
             members,
             &[],
         ) {
-            _ if leftover.files == Fact::Unknown(Why::NotAsked) && leftover.is_unused() => {
+            _ if leftover.data_dir_state == Fact::Unknown(Why::NotRequested)
+                && leftover.is_unused() =>
+            {
                 VolumeVerdict::Keep("its data was not read; --inspect reads it".to_owned())
             }
             LeftoverDecision::Delete { reason, .. } => VolumeVerdict::Prunable(reason),
@@ -207,7 +209,7 @@ fn build_claim_entry(
             cluster
                 .members
                 .values()
-                .all(|member| member.files.known().is_err())
+                .all(|member| member.data_dir.as_result().is_err())
         }),
         (OwnershipEvidence::PodTemplate(volume), _) => {
             cluster.and_then(data_volume_name) == Some(volume.as_str())
@@ -215,7 +217,7 @@ fn build_claim_entry(
         _ => true,
     };
 
-    let is_mounted = mounted_by.known().map_or_else(
+    let is_mounted = mounted_by.as_result().map_or_else(
         |_| {
             member
                 .and_then(|member| member.pod.as_ref())
@@ -257,21 +259,21 @@ fn build_claim_entry(
 
     let reclaim_policy = volume.reclaim_policy(observed.reclaim_policies);
     let files = observed
-        .leftover_files
+        .leftover_data_dirs_by_pod
         .get(&ownership.ordinal.pod_name(&ownership.stateful_set))
-        .or(member.map(|member| &member.files));
+        .or(member.map(|member| &member.data_dir));
     let used_bytes = match files {
         _ if !holds_data => Fact::Unknown(Why::Failed(
             "it does not contain the data directory".to_owned(),
         )),
-        Some(files) => match files.known() {
+        Some(files) => match files.as_result() {
             Ok(files) => measure_used_bytes(files, volume).into(),
             Err(why) => Fact::Unknown(why.clone()),
         },
-        None => Fact::Unknown(Why::NotAsked),
+        None => Fact::Unknown(Why::NotRequested),
     };
 
-    let position = match &ownership.evidence {
+    let data_position = match &ownership.evidence {
         _ if !holds_data => VolumePosition::NoDataDirectory,
         OwnershipEvidence::PodTemplate(_) if replicas > 1 => VolumePosition::Unknown(Why::Failed(
             format!("{replicas} pods have their data on it"),
@@ -281,11 +283,11 @@ fn build_claim_entry(
 
     ClaimEntry {
         namespace: observed.namespace.to_owned(),
-        volume: volume.clone(),
+        pvc: volume.clone(),
         ownership,
         mounted_by,
         used_bytes,
-        position,
+        data_position,
         reclaim_policy,
         verdict,
     }
@@ -298,8 +300,10 @@ fn measure_used_bytes(files: &DataDirState, volume: &PvcDetails) -> Result<u64, 
         .capacity
         .as_ref()
         .and_then(|capacity| capacity.parse::<Quantity>().ok());
-    if capacity.is_none_or(|capacity| u128::from(files.space.total) <= capacity.bytes * 11 / 10) {
-        return Ok(files.space.used);
+    if capacity
+        .is_none_or(|capacity| u128::from(files.disk_space.total_bytes) <= capacity.bytes * 11 / 10)
+    {
+        return Ok(files.disk_space.used_bytes);
     }
 
     let unknown = || {
@@ -316,7 +320,7 @@ fn retention_advice(
 ) -> Option<String> {
     let name = volume.volume_name.as_ref()?;
     let policy = reclaim_policies
-        .known()
+        .as_result()
         .ok()?
         .get(name)
         .filter(|policy| *policy == "Delete")?;
@@ -331,10 +335,10 @@ fn retention_advice(
 /// files.
 fn data_position(member: Option<&Member>, files: Option<&Fact<DataDirState>>) -> VolumePosition {
     let Some(files) = files else {
-        return VolumePosition::Unknown(Why::NotAsked);
+        return VolumePosition::Unknown(Why::NotRequested);
     };
 
-    if let Some(Ok(server)) = member.map(|member| member.server.known()) {
+    if let Some(Ok(server)) = member.map(|member| member.server.as_result()) {
         return match server
             .galera
             .as_ref()
@@ -347,16 +351,18 @@ fn data_position(member: Option<&Member>, files: Option<&Fact<DataDirState>>) ->
             Some((_, None)) => VolumePosition::Unknown(Why::Failed(
                 "the server does not report its last commit".to_owned(),
             )),
-            None => VolumePosition::Gtid(server.gtid.current_pos.to_string()),
+            None => VolumePosition::Gtid(server.gtid_variables.current_pos.to_string()),
         };
     }
 
-    match files.known().map(StoredData::from_stopped_server) {
+    match files.as_result().map(StoredData::from_stopped_server) {
         Ok(StoredData::Empty) => VolumePosition::Empty,
-        Ok(StoredData::GaleraShutdown { uuid, seqno, .. }) => {
+        Ok(StoredData::StoppedAtGaleraPosition { uuid, seqno, .. }) => {
             VolumePosition::Galera { uuid, seqno }
         }
-        Ok(logged @ StoredData::BinlogShutdown(_)) => VolumePosition::Gtid(logged.to_string()),
+        Ok(logged @ StoredData::StoppedAtBinlogPosition(_)) => {
+            VolumePosition::Gtid(logged.to_string())
+        }
         Ok(StoredData::Unknown(why)) => VolumePosition::Unknown(Why::Failed(why)),
         Err(why) => VolumePosition::Unknown(why.clone()),
     }
@@ -369,7 +375,7 @@ pub struct VolumeInventory {
     pub namespace: Option<String>,
     /// The PVCs, sorted by namespace, cluster and ordinal.
     pub entries: Vec<ClaimEntry>,
-    /// Why volumes were not read, although that was requested.
+    /// The reasons why volumes that the user asked to read were skipped.
     pub skip_reasons: Vec<String>,
     /// The optional information that could not be read: what it is, and why.
     pub read_failures: Vec<(&'static str, Why)>,

@@ -15,15 +15,15 @@ use crate::model::topology::{ReplicationPrimary, Topology};
 /// The placeholder for the pod's name in the name of a binary log.
 const POD_PLACEHOLDER: &str = "{pod}";
 
-/// The transactions that the running servers of a replication cluster have, for comparison with the
-/// binary log on a left-over volume. That comparison is complete, because all servers log what they
-/// replicate.
+/// The transactions that the running servers of a replication cluster have. The binary log on a
+/// left-over volume is compared with them. No transaction is missed, because all servers log what
+/// they replicate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BinlogHistory {
     /// The primary's binary log state: its last GTID for each domain and server id.
     #[serde(rename = "primary")]
-    pub primary_state: GtidState,
-    /// The position of each replica. None of them has anything that the primary lacks.
+    pub primary_binlog_state: GtidState,
+    /// The GTID position of each replica. No replica has a transaction that the primary lacks.
     #[serde(rename = "replicas")]
     pub replica_positions: BTreeMap<String, GtidList>,
     /// The base name of the binary log, such as `binlog`, with `{pod}` in place of the pod's name.
@@ -34,9 +34,9 @@ pub struct BinlogHistory {
 /// Why the binary log on a volume cannot be compared with the running servers.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IncomparableBinlog {
-    /// A server did not respond, so a later check may succeed.
+    /// A server did not respond. A later attempt may succeed.
     #[error("{0}")]
-    ServerUnknown(Why),
+    ServerUnresponsive(Why),
     #[error("it is unknown which server is the primary, so there is no log to compare with")]
     UnknownPrimary,
     #[error("the servers do not log what they replicate, so no log can be compared")]
@@ -56,10 +56,13 @@ pub enum IncomparableBinlog {
     UnknownLocation { pod: String },
     #[error("{pod} has its binary log outside of its data directory, in {folder}")]
     OutsideDatadir { pod: String, folder: String },
-    #[error("its binary log {name} was empty")]
-    EmptyOnVolume { name: String },
-    #[error("the servers log to {name}, but the log on this volume is {}", .found.join(", "))]
-    MissingOnVolume { name: String, found: Vec<String> },
+    #[error("its binary log {log_name} was empty")]
+    EmptyOnVolume { log_name: String },
+    #[error("the servers log to {expected_name}, but the log on this volume is {}", .found_names.join(", "))]
+    MissingOnVolume {
+        expected_name: String,
+        found_names: Vec<String>,
+    },
 }
 
 /// Whether the volumes of stopped members can be compared with the running members, by Galera's
@@ -77,8 +80,8 @@ impl BinlogHistory {
         for (ordinal, member) in snapshot.expected_members() {
             let server = member
                 .server
-                .known()
-                .map_err(|why| IncomparableBinlog::ServerUnknown(why.clone()))?;
+                .as_result()
+                .map_err(|why| IncomparableBinlog::ServerUnresponsive(why.clone()))?;
             servers.insert(ordinal, server);
         }
 
@@ -93,7 +96,7 @@ impl BinlogHistory {
             Topology::Replication {
                 primary: ReplicationPrimary::Pod(ordinal),
             } => Some(ordinal),
-            Topology::Single => servers.keys().next().copied(),
+            Topology::SingleServer => servers.keys().next().copied(),
             _ => None,
         };
         let (ordinal, primary) = primary_ordinal
@@ -109,10 +112,10 @@ impl BinlogHistory {
             return Err(IncomparableBinlog::StoredInInnodb);
         }
 
-        let logged = &primary.gtid.binlog_state;
+        let logged = &primary.gtid_variables.binlog_state;
         let is_logged =
             |gtid: &Gtid| logged.last_sequence(gtid.domain, gtid.server) >= gtid.sequence;
-        if logged.is_empty() || !primary.gtid.slave_pos.0.values().all(is_logged) {
+        if logged.is_empty() || !primary.gtid_variables.slave_pos.0.values().all(is_logged) {
             return Err(IncomparableBinlog::IncompleteHistory {
                 primary: snapshot.pod_name(ordinal),
             });
@@ -122,7 +125,10 @@ impl BinlogHistory {
         for (other, server) in servers.iter().filter(|(other, _)| **other != ordinal) {
             let pod = snapshot.pod_name(*other);
             // Transactions that the primary wrote after it was queried are not errant.
-            let errant = server.gtid.binlog_state.errant_against(logged);
+            let errant = server
+                .gtid_variables
+                .binlog_state
+                .errant_ranges_missing_from(logged);
             if errant
                 .iter()
                 .any(|errant| errant.server != primary.server_id)
@@ -135,9 +141,9 @@ impl BinlogHistory {
             replica_positions.insert(
                 pod,
                 server
-                    .gtid
+                    .gtid_variables
                     .slave_pos
-                    .max_per_domain(&server.gtid.binlog_pos),
+                    .max_per_domain(&server.gtid_variables.binlog_pos),
             );
         }
 
@@ -147,7 +153,7 @@ impl BinlogHistory {
             .collect::<Result<_, _>>()?;
         match names.split_first() {
             Some((name, others)) if others.iter().all(|other| other == name) => Ok(Self {
-                primary_state: logged.clone(),
+                primary_binlog_state: logged.clone(),
                 replica_positions,
                 log_name: name.clone(),
             }),
@@ -166,33 +172,33 @@ impl BinlogHistory {
         pod: &str,
         logs_on_volume: &'a BTreeMap<String, GtidState>,
     ) -> Result<&'a GtidState, IncomparableBinlog> {
-        let name = self.log_name.replace(POD_PLACEHOLDER, pod);
+        let log_name = self.log_name.replace(POD_PLACEHOLDER, pod);
 
-        match logs_on_volume.get(&name) {
-            Some(state) if state.is_empty() => Err(IncomparableBinlog::EmptyOnVolume { name }),
+        match logs_on_volume.get(&log_name) {
+            Some(state) if state.is_empty() => Err(IncomparableBinlog::EmptyOnVolume { log_name }),
             Some(state) => Ok(state),
             None => Err(IncomparableBinlog::MissingOnVolume {
-                name,
-                found: logs_on_volume.keys().cloned().collect(),
+                expected_name: log_name,
+                found_names: logs_on_volume.keys().cloned().collect(),
             }),
         }
     }
 
-    /// Returns the GTID ranges in `state` that the primary lacks. If the primary has all of them,
-    /// returns those that any replica lacks. The ranges are formatted so that a shell needs no
-    /// quotes.
+    /// Returns the GTID ranges in `state` that the primary lacks or, if it lacks none, those that
+    /// any replica lacks. The ranges are formatted so that they need no shell quoting.
     #[must_use]
     pub fn missing_ranges(&self, state: &GtidState) -> BTreeSet<String> {
-        let format_range =
-            |ErrantRange {
-                 domain,
-                 server,
-                 from,
-                 to,
-             }: ErrantRange| format!("{domain}-{server}-{from}..{to}");
+        let format_range = |ErrantRange {
+                                domain,
+                                server,
+                                first_sequence,
+                                last_sequence,
+                            }: ErrantRange| {
+            format!("{domain}-{server}-{first_sequence}..{last_sequence}")
+        };
 
         let missing_on_primary: BTreeSet<String> = state
-            .errant_against(&self.primary_state)
+            .errant_ranges_missing_from(&self.primary_binlog_state)
             .into_iter()
             .map(format_range)
             .collect();
@@ -200,7 +206,7 @@ impl BinlogHistory {
         if missing_on_primary.is_empty() {
             self.replica_positions
                 .values()
-                .flat_map(|position| state.errant_after(position))
+                .flat_map(|position| state.errant_ranges_after_position(position))
                 .map(format_range)
                 .collect()
         } else {
@@ -208,14 +214,14 @@ impl BinlogHistory {
         }
     }
 
-    /// Whether one of the two states continues the other. Binary logs only grow, so anything else
-    /// means that transactions were lost or replaced.
+    /// Whether one of the two binary log histories continues the other. Binary logs only grow, so
+    /// any other difference means that transactions were lost or replaced.
     #[must_use]
     pub fn has_same_history(&self, other: &Self) -> bool {
         let grew = |before: &Self, now: &Self| {
             before
-                .primary_state
-                .errant_against(&now.primary_state)
+                .primary_binlog_state
+                .errant_ranges_missing_from(&now.primary_binlog_state)
                 .is_empty()
         };
         self.replica_positions.len() == other.replica_positions.len()
@@ -234,8 +240,8 @@ fn binlog_name_pattern(
     let unknown = || IncomparableBinlog::UnknownLocation { pod: pod.clone() };
     let basename = server.binlog.basename.as_deref().ok_or_else(unknown)?;
     let datadir = snapshot.members[&ordinal]
-        .files
-        .known()
+        .data_dir
+        .as_result()
         .map_err(|_| unknown())?
         .datadir
         .trim_end_matches('/');

@@ -32,7 +32,7 @@ pub enum OwnershipEvidence {
     NameOnly,
 }
 
-/// The label of mariadb-operator on its PVCs.
+/// The key of the label that mariadb-operator puts on its PVCs.
 const OPERATOR_ROLE_LABEL: &str = "pvc.k8s.mariadb.com/role";
 const APP_NAME_LABEL: &str = "app.kubernetes.io/name";
 const BITNAMI_CHART_NAMES: [&str; 2] = ["mariadb", "mariadb-galera"];
@@ -100,8 +100,8 @@ pub fn find_claim_ownership(
 
 fn match_pod_template(claim: &PvcDetails, set: &StatefulSet) -> Option<ClaimOwnership> {
     let (volume, _) = set
-        .layout
-        .named_claims
+        .pod_layout
+        .shared_pvcs_by_volume
         .iter()
         .find(|(_, name)| **name == claim.name)?;
     Some(ClaimOwnership {

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::decide::component::verify_component_allowing_arbitrator;
 use crate::decide::data_volume::data_claim_template;
 use crate::decide::finding::Severity;
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::manager::refusals;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -38,14 +38,14 @@ pub struct LeftoverVolumes {
     /// The pods that use any of these PVCs.
     pub used_by: Fact<BTreeSet<String>>,
     /// The files of the data directory, read while no server used it.
-    pub files: Fact<DataDirState>,
+    pub data_dir_state: Fact<DataDirState>,
 }
 
 impl LeftoverVolumes {
-    /// Whether it is known that no pod uses these volumes. Only then are they read.
+    /// Whether it is certain that no pod uses these volumes. The plugin reads only unused volumes.
     #[must_use]
     pub fn is_unused(&self) -> bool {
-        self.used_by.known().is_ok_and(BTreeSet::is_empty)
+        self.used_by.as_result().is_ok_and(BTreeSet::is_empty)
     }
 }
 
@@ -61,8 +61,11 @@ pub enum DataOnAllMembers {
         last_committed: u64,
     },
     /// The transactions that the members have replicated.
-    Replication { logs: BinlogHistory },
-    /// The files of a stopped server cannot be compared with the members' data, for this reason.
+    Replication {
+        #[serde(rename = "logs")]
+        binlog_history: BinlogHistory,
+    },
+    /// The members' data cannot be compared with the files of a stopped server. Holds the reason.
     #[serde(rename = "other")]
     NotComparable(String),
 }
@@ -70,16 +73,17 @@ pub enum DataOnAllMembers {
 /// Whether a left-over volume is deleted or kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeftoverDecision {
-    /// The volume is deleted. `loss` is the data loss that was accepted for that, if any.
+    /// The volume is deleted. `accepted_loss` is the data loss that the user accepted to allow
+    /// this, if any.
     Delete {
         reason: String,
-        loss: Option<LossToken>,
+        accepted_loss: Option<DataLossToken>,
     },
-    /// The volume is kept. If `loss` is set, the user can delete the volume by accepting that data
-    /// loss. Otherwise it cannot be deleted now.
+    /// The volume is kept. If `loss_to_accept` is set, the user can delete the volume by accepting
+    /// that data loss. Otherwise it cannot be deleted now.
     Keep {
         reason: String,
-        loss: Option<LossToken>,
+        loss_to_accept: Option<DataLossToken>,
     },
 }
 
@@ -135,7 +139,7 @@ pub fn find_leftovers(
             pod: snapshot.pod_name(ordinal),
             claims,
             used_by,
-            files: Fact::Unknown(Why::NotAsked),
+            data_dir_state: Fact::Unknown(Why::NotRequested),
         }
     };
     found.into_iter().map(to_leftover).collect()
@@ -171,7 +175,9 @@ pub fn stateful_set_refusal(
                 stopped.stopped_at, stopped.stopped_by
             ),
         );
-        return Ok(Some(refusal.suggest_plugin(&format!("start {name}"))));
+        return Ok(Some(
+            refusal.suggest_plugin_command(&format!("start {name}")),
+        ));
     }
 
     if set.replicas == 0 {
@@ -180,7 +186,7 @@ pub fn stateful_set_refusal(
         );
         return Ok(Some(
             new_refusal(summary, "spec.replicas: 0".to_owned())
-                .suggest_plugin(&format!("status {name}")),
+                .suggest_plugin_command(&format!("status {name}")),
         ));
     }
 
@@ -191,19 +197,19 @@ pub fn stateful_set_refusal(
             set.observed_generation, set.generation
         );
         return Ok(Some(
-            new_refusal(summary, because).suggest_plugin(&format!("pvc prune {name}")),
+            new_refusal(summary, because).suggest_plugin_command(&format!("pvc prune {name}")),
         ));
     }
 
     refusals::volume_prune_refusal(snapshot)
 }
 
-/// The refusal if an autoscaler may add members.
+/// Returns a refusal to prune PVCs if an autoscaler may add members.
 #[must_use]
 pub fn autoscaler_refusal(name: &str, other_controllers: &OtherControllers) -> Option<Refusal> {
     let scalers = other_controllers
         .horizontal_autoscalers
-        .known()
+        .as_result()
         .into_iter()
         .flatten();
     let scalers: Vec<_> = scalers.collect();
@@ -224,9 +230,9 @@ pub fn autoscaler_refusal(name: &str, other_controllers: &OtherControllers) -> O
     }))
 }
 
-/// A problem of the remaining members that leaves open which data they have.
+/// A problem of the current members that makes it impossible to tell which data they have.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SurvivorProblem {
+pub enum RemainingMemberProblem {
     #[error("{0} has no pod")]
     NoPod(String),
     #[error("{0} is being deleted")]
@@ -249,12 +255,15 @@ pub enum SurvivorProblem {
     UnknownLastCommit,
 }
 
-/// The data that all members have, if all of them are healthy in this check.
+/// Returns the data that all members have, according to one snapshot.
 ///
 /// # Errors
-/// Every problem of the cluster.
-pub fn data_on_all_members(snapshot: &Snapshot) -> Result<DataOnAllMembers, Vec<SurvivorProblem>> {
-    let mut problems: Vec<SurvivorProblem> = snapshot
+/// If a member or the cluster is unhealthy, or the kind of cluster is unknown. The error lists
+/// every problem of the cluster.
+pub fn data_on_all_members(
+    snapshot: &Snapshot,
+) -> Result<DataOnAllMembers, Vec<RemainingMemberProblem>> {
+    let mut problems: Vec<RemainingMemberProblem> = snapshot
         .expected_members()
         .filter_map(|(ordinal, member)| member_problem(snapshot.pod_name(ordinal), member))
         .collect();
@@ -267,7 +276,7 @@ pub fn data_on_all_members(snapshot: &Snapshot) -> Result<DataOnAllMembers, Vec<
     problems.extend(
         errors
             .filter(|finding| !finding.rule.code.starts_with("MDB6"))
-            .map(|finding| SurvivorProblem::ErrorFinding {
+            .map(|finding| RemainingMemberProblem::ErrorFinding {
                 code: finding.rule.code,
                 summary: finding.summary.clone(),
             }),
@@ -275,51 +284,63 @@ pub fn data_on_all_members(snapshot: &Snapshot) -> Result<DataOnAllMembers, Vec<
 
     match Topology::from_snapshot(snapshot) {
         _ if !problems.is_empty() => Err(problems),
-        Topology::Unknown { .. } => Err(vec![SurvivorProblem::UnknownTopology]),
+        Topology::Unknown { .. } => Err(vec![RemainingMemberProblem::UnknownTopology]),
         Topology::Galera => data_on_all_galera_members(snapshot).map_err(|why| vec![why]),
         Topology::Replication { .. } => Ok(match BinlogHistory::from_snapshot(snapshot) {
-            Ok(logs) => DataOnAllMembers::Replication { logs },
+            Ok(binlog_history) => DataOnAllMembers::Replication { binlog_history },
             Err(why) => DataOnAllMembers::NotComparable(why.to_string()),
         }),
-        Topology::Single | Topology::Independent => Ok(DataOnAllMembers::NotComparable(
-            "they do not replicate".to_owned(),
-        )),
+        Topology::SingleServer | Topology::IndependentServers => Ok(
+            DataOnAllMembers::NotComparable("they do not replicate".to_owned()),
+        ),
     }
 }
 
-fn member_problem(name: String, member: &Member) -> Option<SurvivorProblem> {
+fn member_problem(name: String, member: &Member) -> Option<RemainingMemberProblem> {
     let Some(pod) = &member.pod else {
-        return Some(SurvivorProblem::NoPod(name));
+        return Some(RemainingMemberProblem::NoPod(name));
     };
 
     if pod.deletion_timestamp.is_some() {
-        return Some(SurvivorProblem::Terminating(name));
+        return Some(RemainingMemberProblem::Terminating(name));
     }
 
-    if let Err(why) = member.server.known() {
-        return Some(SurvivorProblem::Unresponsive {
+    if let Err(why) = member.server.as_result() {
+        return Some(RemainingMemberProblem::Unresponsive {
             pod: name,
             why: why.clone(),
         });
     }
 
-    (!pod.is_ready).then_some(SurvivorProblem::NotReady(name))
+    (!pod.is_ready).then_some(RemainingMemberProblem::NotReady(name))
 }
 
-fn data_on_all_galera_members(snapshot: &Snapshot) -> Result<DataOnAllMembers, SurvivorProblem> {
+fn data_on_all_galera_members(
+    snapshot: &Snapshot,
+) -> Result<DataOnAllMembers, RemainingMemberProblem> {
     let members: BTreeSet<Ordinal> = snapshot
         .expected_members()
         .map(|(ordinal, _)| ordinal)
         .collect();
-    let status =
-        |member: &Member| Some(member.server.known().ok()?.galera.as_ref()?.status.clone());
+    let status = |member: &Member| {
+        Some(
+            member
+                .server
+                .as_result()
+                .ok()?
+                .galera
+                .as_ref()?
+                .status
+                .clone(),
+        )
+    };
     let statuses: Option<Vec<_>> = snapshot
         .expected_members()
         .map(|(_, member)| status(member))
         .collect();
     let statuses = statuses
         .filter(|statuses| !statuses.is_empty())
-        .ok_or(SurvivorProblem::GaleraDisabled)?;
+        .ok_or(RemainingMemberProblem::GaleraDisabled)?;
 
     let state_uuid = statuses[0].cluster_state_uuid;
     if state_uuid.is_nil()
@@ -327,10 +348,10 @@ fn data_on_all_galera_members(snapshot: &Snapshot) -> Result<DataOnAllMembers, S
             .iter()
             .any(|status| status.local_state_uuid != state_uuid)
     {
-        return Err(SurvivorProblem::DifferentStateUuids);
+        return Err(RemainingMemberProblem::DifferentStateUuids);
     }
     verify_component_allowing_arbitrator(snapshot, &members, state_uuid)
-        .map_err(SurvivorProblem::IncompleteComponent)?;
+        .map_err(RemainingMemberProblem::IncompleteComponent)?;
 
     // Use the position of the member that is furthest behind.
     let committed = statuses
@@ -339,7 +360,7 @@ fn data_on_all_galera_members(snapshot: &Snapshot) -> Result<DataOnAllMembers, S
         .collect::<Option<Vec<_>>>();
     let last_committed = committed
         .and_then(|seqnos| seqnos.into_iter().min())
-        .ok_or(SurvivorProblem::UnknownLastCommit)?;
+        .ok_or(RemainingMemberProblem::UnknownLastCommit)?;
 
     Ok(DataOnAllMembers::Galera {
         state_uuid,
@@ -386,8 +407,12 @@ pub fn is_same_history(one: &DataOnAllMembers, other: &DataOnAllMembers) -> bool
             },
         ) => one == other,
         (
-            DataOnAllMembers::Replication { logs: one },
-            DataOnAllMembers::Replication { logs: other },
+            DataOnAllMembers::Replication {
+                binlog_history: one,
+            },
+            DataOnAllMembers::Replication {
+                binlog_history: other,
+            },
         ) => one.has_same_history(other),
         (DataOnAllMembers::NotComparable(_), DataOnAllMembers::NotComparable(_)) => true,
         _ => false,
@@ -402,14 +427,15 @@ pub fn unhealthy_cluster_refusal(snapshot: &Snapshot, problems: &[impl ToString]
         format!("{name} is not healthy: until it is, a left-over volume may be the best copy");
     Refusal::new(&MEMBERS_UNHEALTHY, summary)
         .with_evidence(problems.iter().map(ToString::to_string))
-        .suggest_plugin(&format!("status {name}"))
+        .suggest_plugin_command(&format!("status {name}"))
 }
 
-/// Finds a left-over volume of this Galera cluster whose server was the only member of a primary
-/// component when it stopped.
+/// Finds a left-over volume of this Galera cluster whose server was alone in a primary component
+/// when it stopped.
 ///
-/// Such a server may have diverged from the current members. So may every other left-over volume,
-/// because no file shows which servers were in that component earlier.
+/// The data on that volume may have diverged from the current members. The same then holds for
+/// every other left-over volume, because no file shows which servers were in that component
+/// earlier.
 #[must_use]
 pub fn find_possibly_diverged_leftover<'a>(
     leftovers: &'a [LeftoverVolumes],
@@ -420,7 +446,7 @@ pub fn find_possibly_diverged_leftover<'a>(
     };
 
     leftovers.iter().find(|leftover| {
-        let files = leftover.files.known().ok();
+        let files = leftover.data_dir_state.as_result().ok();
         files.is_some_and(|files| {
             files.was_sole_member()
                 && files
@@ -439,11 +465,14 @@ pub fn decide_leftover(
     leftover: &LeftoverVolumes,
     isolated: Option<&LeftoverVolumes>,
     member_data: &DataOnAllMembers,
-    accepted: &[LossToken],
+    accepted: &[DataLossToken],
 ) -> LeftoverDecision {
-    let keep = |reason: String| LeftoverDecision::Keep { reason, loss: None };
+    let keep = |reason: String| LeftoverDecision::Keep {
+        reason,
+        loss_to_accept: None,
+    };
 
-    match leftover.used_by.known() {
+    match leftover.used_by.as_result() {
         Err(why) => return keep(format!("it is unknown which pods use it: {why}")),
         Ok(pods) if !pods.is_empty() => {
             let pods: Vec<&str> = pods.iter().map(String::as_str).collect();
@@ -453,17 +482,20 @@ pub fn decide_leftover(
     }
 
     let (reason, lost_data) = match (
-        leftover.files.known().map(StoredData::from_stopped_server),
+        leftover
+            .data_dir_state
+            .as_result()
+            .map(StoredData::from_stopped_server),
         member_data,
     ) {
         (Ok(StoredData::Empty), _) => {
             return LeftoverDecision::Delete {
                 reason: "it is empty".to_owned(),
-                loss: None,
+                accepted_loss: None,
             };
         }
         (
-            Ok(StoredData::GaleraShutdown {
+            Ok(StoredData::StoppedAtGaleraPosition {
                 uuid,
                 seqno,
                 was_sole_member,
@@ -471,50 +503,60 @@ pub fn decide_leftover(
             survivors,
         ) => match compare_galera_position(uuid, seqno, was_sole_member, isolated, survivors) {
             VolumeRedundancy::Redundant(reason) => {
-                return LeftoverDecision::Delete { reason, loss: None };
+                return LeftoverDecision::Delete {
+                    reason,
+                    accepted_loss: None,
+                };
             }
             VolumeRedundancy::MayBeUnique(reason) => (reason, format!("{uuid}:{seqno}")),
         },
-        (Ok(StoredData::BinlogShutdown(found)), DataOnAllMembers::Replication { logs }) => {
-            match logs.final_log_state(&leftover.pod, &found) {
-                Err(why) => (
-                    format!("its transactions are unknown: {why}"),
-                    unknown_loss_id(leftover),
-                ),
-                Ok(state) => {
-                    let lacking = logs.missing_ranges(state);
-                    if lacking.is_empty() {
-                        let reason =
-                            format!("every member has all transactions of its log, up to {state}");
-                        return LeftoverDecision::Delete { reason, loss: None };
-                    }
-                    let lacking = lacking.into_iter().collect::<Vec<_>>().join("+");
-                    (
-                        format!(
-                            "its log has transactions that the primary has not logged or a replica has not reached: {lacking}"
-                        ),
-                        lacking,
-                    )
+        (
+            Ok(StoredData::StoppedAtBinlogPosition(found)),
+            DataOnAllMembers::Replication { binlog_history },
+        ) => match binlog_history.final_log_state(&leftover.pod, &found) {
+            Err(why) => (
+                format!("its transactions are unknown: {why}"),
+                loss_id_for_unknown_position(leftover),
+            ),
+            Ok(state) => {
+                let lacking = binlog_history.missing_ranges(state);
+                if lacking.is_empty() {
+                    let reason =
+                        format!("every member has all transactions of its log, up to {state}");
+                    return LeftoverDecision::Delete {
+                        reason,
+                        accepted_loss: None,
+                    };
                 }
+                let lacking = lacking.into_iter().collect::<Vec<_>>().join("+");
+                (
+                    format!(
+                        "its log has transactions that the primary has not logged or a replica has not reached: {lacking}"
+                    ),
+                    lacking,
+                )
             }
-        }
-        (Ok(logged @ StoredData::BinlogShutdown(_)), DataOnAllMembers::NotComparable(why)) => (
+        },
+        (
+            Ok(logged @ StoredData::StoppedAtBinlogPosition(_)),
+            DataOnAllMembers::NotComparable(why),
+        ) => (
             format!(
                 "its log ended with {logged}, and the members have no log to compare it with: {why}"
             ),
-            unknown_loss_id(leftover),
+            loss_id_for_unknown_position(leftover),
         ),
-        (Ok(logged @ StoredData::BinlogShutdown(_)), DataOnAllMembers::Galera { .. }) => (
+        (Ok(logged @ StoredData::StoppedAtBinlogPosition(_)), DataOnAllMembers::Galera { .. }) => (
             format!("its log ended with {logged}, and the members have no log to compare it with"),
-            unknown_loss_id(leftover),
+            loss_id_for_unknown_position(leftover),
         ),
         (Ok(StoredData::Unknown(why)), _) => (
             format!("its position is unknown: {why}"),
-            unknown_loss_id(leftover),
+            loss_id_for_unknown_position(leftover),
         ),
         (Err(why), _) => (
             format!("its files could not be read: {why}"),
-            unknown_loss_id(leftover),
+            loss_id_for_unknown_position(leftover),
         ),
     };
 
@@ -522,23 +564,23 @@ pub fn decide_leftover(
         .claims
         .first()
         .map_or("", |claim| claim.name.as_str());
-    let loss = LossToken(format!("{name}:{lost_data}"));
+    let loss = DataLossToken(format!("{name}:{lost_data}"));
     // One value of the flag may name several volumes, and one volume several GTID ranges.
-    if loss.parts().all(|part| {
+    if loss.individual_losses().all(|part| {
         accepted
             .iter()
-            .flat_map(LossToken::parts)
+            .flat_map(DataLossToken::individual_losses)
             .any(|accepted| accepted == part)
     }) {
         return LeftoverDecision::Delete {
             reason: format!("its loss was accepted; {reason}"),
-            loss: Some(loss),
+            accepted_loss: Some(loss),
         };
     }
 
     LeftoverDecision::Keep {
         reason,
-        loss: Some(loss),
+        loss_to_accept: Some(loss),
     }
 }
 
@@ -550,7 +592,8 @@ enum VolumeRedundancy {
     MayBeUnique(String),
 }
 
-/// Compares the members with the volume of a Galera member that stopped at `uuid:seqno`.
+/// Determines whether the current members have all the data of a left-over volume whose Galera
+/// server stopped at `uuid:seqno`.
 fn compare_galera_position(
     uuid: Uuid,
     seqno: u64,
@@ -594,7 +637,7 @@ fn compare_galera_position(
 
 /// Returns the `--accept-data-loss` id for a volume whose position is unknown. It contains the uid
 /// of the PVC, so that it cannot match any other volume.
-fn unknown_loss_id(leftover: &LeftoverVolumes) -> String {
+fn loss_id_for_unknown_position(leftover: &LeftoverVolumes) -> String {
     format!(
         "unknown:{}",
         leftover

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::decide::finding::{NextCommand, Rule};
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::volumes::PvcDetails;
@@ -13,9 +13,9 @@ pub struct PvcOperationReport {
     pub outcome: PvcOperationOutcome,
     /// The result, as one sentence.
     pub message: String,
-    /// The rule that made the operation stop early.
-    pub rule: Option<&'static Rule>,
-    pub items: Vec<ClaimReport>,
+    /// The refusal rule that made the operation stop early, if any.
+    pub refusal_rule: Option<&'static Rule>,
+    pub claim_reports: Vec<ClaimReport>,
     pub notes: Vec<String>,
     pub next_commands: Vec<NextCommand>,
     /// Helper Jobs whose deletion is not confirmed.
@@ -30,11 +30,11 @@ impl PvcOperationReport {
     pub fn new(outcome: PvcOperationOutcome, items: &[ClaimReport], mut why: Option<&str>) -> Self {
         let is_plan = matches!(
             outcome,
-            PvcOperationOutcome::Planned | PvcOperationOutcome::Denied
+            PvcOperationOutcome::Planned | PvcOperationOutcome::RejectedByApiServer
         );
-        let mut items = items.to_vec();
+        let mut claim_reports = items.to_vec();
 
-        for item in items
+        for item in claim_reports
             .iter_mut()
             .filter(|item| item.is_unfinished() && !is_plan)
         {
@@ -56,8 +56,8 @@ impl PvcOperationReport {
         Self {
             outcome,
             message: String::new(),
-            rule: None,
-            items,
+            refusal_rule: None,
+            claim_reports,
             notes: Vec::new(),
             next_commands: Vec::new(),
             leftover_jobs: Vec::new(),
@@ -66,7 +66,10 @@ impl PvcOperationReport {
 
     #[must_use]
     pub fn count_in_state(&self, state: ClaimChangeState) -> usize {
-        self.items.iter().filter(|item| item.state == state).count()
+        self.claim_reports
+            .iter()
+            .filter(|item| item.state == state)
+            .count()
     }
 }
 
@@ -75,12 +78,12 @@ pub enum PvcOperationOutcome {
     Done,
     NothingToDo,
     Planned,
-    /// In a dry run: the API server would reject the change.
-    Denied,
-    Declined,
-    NoTerminal,
-    /// The operation stopped early, because the cluster changed while it ran.
-    Stopped,
+    /// A dry run showed that the API server would reject the change.
+    RejectedByApiServer,
+    DeclinedByUser,
+    NoTerminalToConfirm,
+    /// The operation stopped because one of its checks refused to continue, for any reason.
+    StoppedByRefusal,
     TimedOut,
     Failed,
 }
@@ -96,7 +99,8 @@ pub struct ClaimReport {
     #[serde(rename = "because")]
     pub reason: String,
     /// The data loss that has to be accepted before the PVC is deleted.
-    pub loss: Option<LossToken>,
+    #[serde(rename = "loss")]
+    pub loss_token: Option<DataLossToken>,
     /// The `persistentVolumeReclaimPolicy` of the PVC's volume.
     #[serde(rename = "reclaim")]
     pub reclaim_policy: Fact<String>,
@@ -117,7 +121,7 @@ pub enum ClaimChangeState {
     /// Kubernetes completes the expansion later, for example when a pod mounts the PVC.
     Pending,
     WouldExpand,
-    /// The size was requested, and is not reached yet.
+    /// The new size has been requested, but the volume has not reached it yet.
     #[serde(rename = "growing")]
     Expanding,
     Failed,
@@ -133,14 +137,14 @@ impl ClaimReport {
     ) -> Self {
         let name = volume.name.clone();
         let uid = volume.uid.clone();
-        let reclaim_policy = Fact::Unknown(Why::NotAsked);
+        let reclaim_policy = Fact::Unknown(Why::NotRequested);
         Self {
             name,
             uid,
             ordinal,
             state,
             reason: reason.into(),
-            loss: None,
+            loss_token: None,
             reclaim_policy,
         }
     }
@@ -157,28 +161,30 @@ impl ClaimReport {
         )
     }
 
-    /// A sentence on what happens to the data, if this PVC is deleted.
+    /// Returns a sentence that says what happens to the data if this PVC is deleted.
     #[must_use]
-    pub fn data_consequence(&self) -> Option<String> {
+    pub fn describe_effect_on_data(&self) -> Option<String> {
         matches!(
             self.state,
             ClaimChangeState::WouldDelete
                 | ClaimChangeState::Terminating
                 | ClaimChangeState::Deleted
         )
-        .then(|| match self.reclaim_policy.known().map(String::as_str) {
-            Ok("Retain") => {
-                "its PersistentVolume and the data stay (reclaim policy Retain)".to_owned()
-            }
-            Ok("Delete") if self.state == ClaimChangeState::Deleted => {
-                "its data was deleted as well (reclaim policy Delete)".to_owned()
-            }
-            Ok("Delete") => "its data is deleted as well (reclaim policy Delete)".to_owned(),
-            Ok(policy) => format!("reclaim policy {policy}"),
-            Err(why) => {
-                format!("its data is probably deleted as well (reclaim policy unknown: {why})")
-            }
-        })
+        .then(
+            || match self.reclaim_policy.as_result().map(String::as_str) {
+                Ok("Retain") => {
+                    "its PersistentVolume and the data stay (reclaim policy Retain)".to_owned()
+                }
+                Ok("Delete") if self.state == ClaimChangeState::Deleted => {
+                    "its data was deleted as well (reclaim policy Delete)".to_owned()
+                }
+                Ok("Delete") => "its data is deleted as well (reclaim policy Delete)".to_owned(),
+                Ok(policy) => format!("reclaim policy {policy}"),
+                Err(why) => {
+                    format!("its data is probably deleted as well (reclaim policy unknown: {why})")
+                }
+            },
+        )
     }
 }
 

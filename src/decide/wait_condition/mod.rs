@@ -19,12 +19,12 @@ pub use waiting::{ConditionWaiter, WaitProgress};
 /// A condition that `wait` waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WaitCondition {
-    /// The verdict is Healthy.
+    /// The cluster's overall state is Healthy.
     Healthy,
     /// Every member is Synced in one primary component; every replica replicates and has caught up.
     Synced,
-    /// Galera: this pod is Synced in the primary component. Replication: it is writable and all
-    /// others replicate from it.
+    /// The named pod is a primary. In a Galera cluster, it must be Synced in the primary component.
+    /// With replication, it must be writable and all other servers must replicate from it.
     Primary(String),
 }
 
@@ -44,12 +44,12 @@ pub enum ConditionState {
     Met,
     /// The condition is not met yet. Each entry names one thing that is missing.
     NotYet(Vec<String>),
-    /// Waiting cannot help, for this reason.
+    /// The condition cannot be met by waiting. Holds the reason.
     Impossible(String),
 }
 
 impl ConditionState {
-    fn from_missing(missing: Vec<String>) -> Self {
+    fn from_unmet_requirements(missing: Vec<String>) -> Self {
         if missing.is_empty() {
             Self::Met
         } else {
@@ -58,7 +58,7 @@ impl ConditionState {
     }
 }
 
-/// Evaluates a condition against one check of the cluster.
+/// Evaluates a wait condition against one snapshot of the cluster.
 #[must_use]
 pub fn evaluate_condition(condition: &WaitCondition, snapshot: &Snapshot) -> ConditionState {
     if snapshot.objects.stateful_set.replicas == 0
@@ -73,7 +73,7 @@ pub fn evaluate_condition(condition: &WaitCondition, snapshot: &Snapshot) -> Con
     match condition {
         WaitCondition::Healthy => {
             let verdict = compute_verdict(snapshot);
-            ConditionState::from_missing(if verdict.state == ClusterState::Healthy {
+            ConditionState::from_unmet_requirements(if verdict.state == ClusterState::Healthy {
                 Vec::new()
             } else {
                 vec![verdict.headline]
@@ -95,7 +95,7 @@ fn evaluate_synced(snapshot: &Snapshot) -> ConditionState {
     }
 
     match topology {
-        Topology::Galera => ConditionState::from_missing(galera_sync_problems(snapshot)),
+        Topology::Galera => ConditionState::from_unmet_requirements(galera_sync_problems(snapshot)),
         Topology::Replication {
             primary: ReplicationPrimary::Pod(primary),
         } if set.replicas == 1 => ConditionState::Impossible(format!(
@@ -104,14 +104,17 @@ fn evaluate_synced(snapshot: &Snapshot) -> ConditionState {
         )),
         Topology::Replication {
             primary: ReplicationPrimary::Pod(primary),
-        } => ConditionState::from_missing(replication_sync_problems(snapshot, Some(primary))),
+        } => ConditionState::from_unmet_requirements(replication_sync_problems(
+            snapshot,
+            Some(primary),
+        )),
         Topology::Replication {
             primary: ReplicationPrimary::OutsideStatefulSet { .. },
-        } => ConditionState::from_missing(replication_sync_problems(snapshot, None)),
+        } => ConditionState::from_unmet_requirements(replication_sync_problems(snapshot, None)),
         Topology::Replication { .. } => ConditionState::NotYet(vec![
             "the replicas do not replicate from one primary of this StatefulSet".to_owned(),
         ]),
-        Topology::Single | Topology::Independent => {
+        Topology::SingleServer | Topology::IndependentServers => {
             ConditionState::NotYet(vec!["no server replicates from another one".to_owned()])
         }
         Topology::Unknown { .. } => ConditionState::NotYet(describe_unresponsive_servers(snapshot)),
@@ -207,7 +210,7 @@ fn evaluate_primary(pod: &str, snapshot: &Snapshot) -> ConditionState {
             };
             let galera =
                 responding_server(snapshot, ordinal).and_then(|server| server.galera.as_ref());
-            ConditionState::from_missing(match galera {
+            ConditionState::from_unmet_requirements(match galera {
                 None => vec![describe_unresponsive_server(snapshot, ordinal)],
                 Some(_) if !component.ordinals.contains(&ordinal) => {
                     vec![format!("{pod} is not in the primary component")]
@@ -232,7 +235,7 @@ fn evaluate_primary(pod: &str, snapshot: &Snapshot) -> ConditionState {
                 .filter(|(_, server)| !server.read_only);
             missing.extend(writable.map(|(name, _)| format!("{name} is writable, too")));
             missing.extend(describe_stopped_replicas(snapshot, Some(ordinal)));
-            ConditionState::from_missing(missing)
+            ConditionState::from_unmet_requirements(missing)
         }
         Topology::Replication {
             primary: ReplicationPrimary::Pod(other),
@@ -245,16 +248,16 @@ fn evaluate_primary(pod: &str, snapshot: &Snapshot) -> ConditionState {
         Topology::Replication { .. } => ConditionState::NotYet(vec![
             "the replicas do not replicate from one primary of this StatefulSet".to_owned(),
         ]),
-        Topology::Single => {
+        Topology::SingleServer => {
             let read_only =
                 responding_server(snapshot, ordinal).is_none_or(|server| server.read_only);
-            ConditionState::from_missing(if read_only {
+            ConditionState::from_unmet_requirements(if read_only {
                 vec![format!("{pod} is read-only")]
             } else {
                 Vec::new()
             })
         }
-        Topology::Independent => {
+        Topology::IndependentServers => {
             ConditionState::NotYet(vec!["no server replicates from another one".to_owned()])
         }
         Topology::Unknown { .. } => ConditionState::NotYet(describe_unresponsive_servers(snapshot)),
@@ -298,7 +301,7 @@ fn responding_replicas(
         .expected_members()
         .filter(move |(ordinal, _)| Some(*ordinal) != primary);
     wanted.filter_map(|(ordinal, member)| {
-        Some((snapshot.pod_name(ordinal), member.server.known().ok()?))
+        Some((snapshot.pod_name(ordinal), member.server.as_result().ok()?))
     })
 }
 
@@ -315,7 +318,7 @@ fn describe_unresponsive_server(snapshot: &Snapshot, ordinal: Ordinal) -> String
     let why = snapshot
         .members
         .get(&ordinal)
-        .and_then(|member| member.server.known().err());
+        .and_then(|member| member.server.as_result().err());
     format!(
         "{} does not respond: {}",
         snapshot.pod_name(ordinal),

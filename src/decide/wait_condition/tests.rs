@@ -147,7 +147,7 @@ fn replicas_may_be_in_sync_with_a_primary_outside_of_the_stateful_set() {
     );
 
     let mut primary = single_server_snapshot();
-    server_report_mut(&mut primary, 0).replicas_connected = 2;
+    server_report_mut(&mut primary, 0).connected_replica_count = 2;
     assert!(
         matches!(evaluate_condition(&WaitCondition::Synced, &primary), ConditionState::Impossible(why) if why.contains("outside of this StatefulSet"))
     );

@@ -10,7 +10,8 @@ use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{ReplicationPrimary, Topology};
 
-/// The state of a wait across repeated checks, until all conditions are met and confirmed.
+/// Tracks the conditions of `wait` over successive snapshots, until two of them meet all
+/// conditions.
 #[derive(Clone, Debug)]
 pub struct ConditionWaiter {
     conditions: Vec<WaitCondition>,
@@ -22,15 +23,16 @@ pub struct ConditionWaiter {
 /// The state of `wait` after it has evaluated a new snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WaitProgress {
-    /// Two checks met all conditions.
+    /// Two snapshots have met all conditions, so the wait is over.
     Done,
-    /// This check met all conditions. A second one, some seconds later, has to confirm that.
+    /// The latest snapshot met all conditions. A second snapshot, some seconds later, has to
+    /// confirm that.
     Confirming,
     /// Not all conditions are met yet. Each entry names one thing that is missing.
     NotYet(Vec<String>),
-    /// Waiting cannot help, for this reason.
+    /// The conditions cannot be met by waiting. Holds the reason.
     Impossible(String),
-    /// The conditions cannot be evaluated without this permission.
+    /// The conditions cannot be evaluated, because the user lacks a permission.
     Forbidden(String),
 }
 
@@ -116,7 +118,7 @@ fn describe_lagging_replicas(first: &Snapshot, second: &Snapshot) -> Vec<String>
     let Some(before) = responding_server(first, primary) else {
         return Vec::new();
     };
-    let target_position = &before.gtid.binlog_pos;
+    let target_position = &before.gtid_variables.binlog_pos;
 
     // A replica by file and position may have no GTID position.
     let uses_gtid = |server: &Server| server.channels.iter().all(|channel| channel.uses_gtid);
@@ -130,7 +132,7 @@ fn describe_lagging_replicas(first: &Snapshot, second: &Snapshot) -> Vec<String>
     let lagging = responding_replicas(second, Some(primary)).filter(|(_, server)| {
         !is_delayed(server)
             && if uses_gtid(server) {
-                !server.gtid.slave_pos.covers(target_position)
+                !server.gtid_variables.slave_pos.covers(target_position)
             } else {
                 lags(server)
             }
@@ -139,7 +141,7 @@ fn describe_lagging_replicas(first: &Snapshot, second: &Snapshot) -> Vec<String>
         .map(|(name, server)| {
             format!(
                 "{name} is at {} and has not applied {target_position} yet",
-                server.gtid.slave_pos
+                server.gtid_variables.slave_pos
             )
         })
         .collect()

@@ -37,10 +37,11 @@ impl fmt::Display for QualifiedName {
 pub struct DumpCatalog {
     pub tables: Vec<CatalogTable>,
     pub events: Vec<CatalogEvent>,
-    /// Folders in the data directory that are not databases, such as a manual copy named
+    /// Folders in the data directory whose names no database can have, such as a manual copy named
     /// `shop.bak`.
     pub non_database_folders: Vec<String>,
-    /// `event_scheduler=DISABLED`: the server rejects every statement about events.
+    /// Whether the server runs with `event_scheduler=DISABLED`. It then rejects every statement
+    /// about events.
     pub is_event_scheduler_disabled: bool,
     /// Whether the history rows of system-versioned tables can be dumped. That requires a server
     /// and mariadb-dump of 10.11 or later.
@@ -128,7 +129,7 @@ impl fmt::Display for Grantee {
 /// One thing that is known about a user or role: that it exists, has access to something, is a
 /// definer, or has a role.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum GranteeRelation {
+pub enum GranteeProperty {
     Exists,
     /// The grantee may read or write all databases.
     GlobalAccess,
@@ -137,7 +138,7 @@ pub enum GranteeRelation {
     TableAccess(QualifiedName),
     RoutineAccess(QualifiedName),
     /// The grantee is the definer of a view, a routine, a trigger or an event in this database.
-    DefinerIn(String),
+    DefinerInDatabase(String),
     HasRole(String),
 }
 

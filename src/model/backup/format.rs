@@ -6,8 +6,8 @@ use super::{BackupCreationMethod, Compression};
 pub enum FileFormat {
     Plain,
     Compressed(Compression),
-    /// The file name has no known extension. The backup is then compressed with zstd, or with gzip
-    /// if the server's image has no zstd.
+    /// The backup is compressed with zstd, or with gzip if the server's image has no zstd. This
+    /// applies when the file name has no known extension.
     DefaultCompression,
 }
 

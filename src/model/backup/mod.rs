@@ -143,7 +143,8 @@ impl BackupContents {
 pub struct Database {
     pub name: String,
     /// The number of tables in the database, not counting views.
-    pub tables: u64,
+    #[serde(rename = "tables")]
+    pub table_count: u64,
     /// The size of the database's rows on the server, without indexes. Unknown if an older version
     /// of the plugin made the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -306,7 +307,8 @@ pub struct LastBackup {
     pub local_host: Option<String>,
     pub method: BackupCreationMethod,
     pub as_of: Timestamp,
-    /// `None` for backups of mariadb-operator, which does not report their size.
+    /// The size of the backup. `None` for backups of mariadb-operator, which does not report their
+    /// size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<u64>,
     /// The backup's description, without its list of databases.
@@ -340,7 +342,7 @@ pub fn parse_description_json(text: &str) -> Result<BackupDescription, InvalidDe
 }
 
 impl BackupDescription {
-    /// A description with only the method, the time and the file.
+    /// Creates a backup description that has only the method, the time and the file information.
     #[must_use]
     pub fn new(method: BackupCreationMethod, made_at: Timestamp, file: BackupFileInfo) -> Self {
         let format_version = method.description_format_version();

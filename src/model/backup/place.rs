@@ -14,8 +14,8 @@ use super::format::FileFormat;
 pub enum BackupLocation {
     Local(PathBuf),
     Pvc(PvcPath),
-    /// `s3://BUCKET/KEY`, `gs://BUCKET/KEY` or `az://BUCKET/KEY`. In a listing, the key may be a
-    /// key prefix or empty.
+    /// A location in object storage: `s3://BUCKET/KEY`, `gs://BUCKET/KEY` or `az://BUCKET/KEY`. In
+    /// a listing, the key may be a key prefix or empty.
     Bucket {
         bucket: Bucket,
         key: String,
@@ -28,7 +28,7 @@ pub enum BackupLocation {
 /// A location on a PVC in the cluster's namespace: `pvc/NAME` or `pvc/NAME/PATH`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PvcPath {
-    pub claim: String,
+    pub pvc_name: String,
     /// The path on the PVC. It ends with `/` if it is known to be a folder.
     pub path: Option<String>,
 }
@@ -43,7 +43,8 @@ pub struct Bucket {
     pub configured_by: Option<OperatorBackupName>,
 }
 
-/// `backup/NAME` or `physicalbackup/NAME`: an object of mariadb-operator.
+/// A reference to a backup object of mariadb-operator, written as `backup/NAME` or
+/// `physicalbackup/NAME`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperatorBackupName {
     pub kind: BackupKind,
@@ -61,7 +62,7 @@ pub enum ObjectStoreProvider {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NewBackupDestination {
     BackupLocation(BackupLocation),
-    /// The backup is left to mariadb-operator, which uses the settings of the object `backup/NAME`
+    /// mariadb-operator makes and stores the backup, with the settings of the object `backup/NAME`
     /// or `physicalbackup/NAME`.
     OperatorObject(BackupKind, String),
 }
@@ -99,9 +100,8 @@ impl ObjectStoreProvider {
 impl OperatorBackupName {
     /// Parses `backup/NAME` or `physicalbackup/NAME`.
     ///
-    /// Such a text could also be a relative path, so the result is `None` if `NAME` has the
-    /// extension of a backup file. The long form `backup.k8s.mariadb.com/NAME` always means the
-    /// object.
+    /// Returns `None` if `NAME` has the extension of a backup file, because the text is then taken
+    /// for a relative path. The long form `backup.k8s.mariadb.com/NAME` is never taken for a path.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (resource, name) = text.split_once('/')?;
@@ -114,7 +114,7 @@ impl OperatorBackupName {
 
         let is_file = FileFormat::from_file_name(name) != Ok(FileFormat::DefaultCompression)
             || name.ends_with(".dump");
-        (is_object_name(name) && (kind_without_group.is_some() || !is_file)).then(|| Self {
+        (is_valid_object_name(name) && (kind_without_group.is_some() || !is_file)).then(|| Self {
             kind,
             name: name.to_owned(),
         })
@@ -150,7 +150,7 @@ impl BackupLocation {
 
         match (first, first.strip_suffix(':').zip(rest.strip_prefix('/'))) {
             ("pvc", _) => PvcPath::parse(rest).map(Self::Pvc),
-            ("volumesnapshot", _) if rest.is_empty() || is_object_name(rest) => {
+            ("volumesnapshot", _) if rest.is_empty() || is_valid_object_name(rest) => {
                 Ok(Self::Snapshot(rest.to_owned()))
             }
             ("volumesnapshot", _) => Err(BackupLocationError::InvalidSnapshotName(rest.to_owned())),
@@ -201,7 +201,7 @@ impl BackupLocation {
         match self {
             Self::Local(_) => Self::Local(path.into()),
             Self::Pvc(pvc) => Self::Pvc(PvcPath {
-                claim: pvc.claim.clone(),
+                pvc_name: pvc.pvc_name.clone(),
                 path: Some(path).filter(|path| !path.is_empty()),
             }),
             Self::Bucket { bucket, .. } => Self::Bucket {
@@ -224,7 +224,7 @@ impl BackupLocation {
 
     /// Whether this is `-`, which stands for stdin or stdout.
     #[must_use]
-    pub fn is_stream(&self) -> bool {
+    pub fn is_stdin_or_stdout(&self) -> bool {
         matches!(self, Self::Local(path) if path.as_os_str() == "-")
     }
 
@@ -248,7 +248,7 @@ impl BackupLocation {
 impl PvcPath {
     fn parse(text: &str) -> Result<Self, BackupLocationError> {
         let (claim, path) = text.split_once('/').unwrap_or((text, ""));
-        if !is_object_name(claim) {
+        if !is_valid_object_name(claim) {
             return Err(BackupLocationError::InvalidPvcName(claim.to_owned()));
         }
 
@@ -261,14 +261,14 @@ impl PvcPath {
         }
 
         Ok(Self {
-            claim: claim.to_owned(),
+            pvc_name: claim.to_owned(),
             path: Some(path.to_owned()).filter(|path| !path.is_empty()),
         })
     }
 }
 
 /// Whether a Kubernetes object can have this name.
-fn is_object_name(name: &str) -> bool {
+fn is_valid_object_name(name: &str) -> bool {
     let is_allowed = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '-' | '.');
     !name.is_empty() && name.chars().all(is_allowed)
 }
@@ -298,7 +298,7 @@ impl fmt::Display for Bucket {
 
 impl fmt::Display for PvcPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "pvc/{}", self.claim)?;
+        write!(f, "pvc/{}", self.pvc_name)?;
         self.path
             .as_ref()
             .map_or(Ok(()), |file| write!(f, "/{file}"))

@@ -13,7 +13,7 @@ fn a_log_reaches_the_positions_from_its_start_on() {
         ("Query", "GTID 0-100-58", "", None),
     ] {
         let has_all_after = BinlogStart::from_event(kind, info)
-            .map(|start| start.has_all_after(&position.parse().unwrap()));
+            .map(|start| start.has_all_transactions_after(&position.parse().unwrap()));
         assert_eq!(has_all_after, expected, "{kind} {info}, {position}");
     }
 }

@@ -6,7 +6,10 @@ fn find_hosts(text: &str, environment: &[(&str, &str)]) -> (String, bool) {
         .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
         .collect();
     let address = ClusterAddress::from_config(&[text.to_owned()], &environment);
-    (Vec::from_iter(address.hosts).join(" "), address.is_complete)
+    (
+        Vec::from_iter(address.hosts).join(" "),
+        address.has_all_hosts,
+    )
 }
 
 #[test]

@@ -26,7 +26,7 @@ const INTERNAL_USERS: [&str; 6] = [
 
 /// The tables of the `mysql` database that hold routines and accounts. Its other tables are
 /// specific to the server that was dumped.
-pub const SYSTEM_TABLES: [&str; 8] = [
+pub const ROUTINE_AND_ACCOUNT_TABLES: [&str; 8] = [
     "proc",
     "global_priv",
     "db",
@@ -68,36 +68,37 @@ pub struct DumpInventory {
     pub databases: BTreeMap<String, DumpedDatabase>,
     /// The dump's statements other than row changes, as `(statement, follows_rows)`. `follows_rows`
     /// is true if the statement alters a table into which the dump has already inserted rows.
-    pub definitions: Vec<(DumpStatement, bool)>,
+    pub non_row_statements: Vec<(DumpStatement, bool)>,
     /// The accounts and roles in the dump, and the form in which it stores each.
-    pub accounts: BTreeMap<Account, AccountForm>,
-    /// The dump has rows of `mysql.proc`, which is how a dump of all databases stores routines.
+    pub accounts: BTreeMap<Account, DumpedAccountFormat>,
+    /// Whether the dump has rows of `mysql.proc`. A dump of all databases stores routines that way.
     pub has_routine_rows: bool,
     pub largest_statement_bytes: usize,
-    /// The result depends on the order in which tables are filled.
+    /// Whether the restored data depends on the order in which the dump's tables are filled.
     pub depends_on_load_order: bool,
-    /// The location of the first statement that may change any database, and so cannot be
-    /// redirected to a temporary copy of its own.
-    pub first_unredirectable_statement: Option<DumpLocation>,
+    /// The location of the first statement that may change any database. A restore cannot redirect
+    /// such a statement to a temporary database.
+    pub first_statement_with_unknown_target: Option<DumpLocation>,
     /// The location of the first `LOAD DATA` statement.
     pub first_load_data: Option<DumpLocation>,
     pub is_from_mariadb_dump: bool,
-    /// Whether this inventory was predicted without reading the dump file. It then has only the
-    /// names of the databases.
-    pub is_predicted: bool,
+    /// Whether this inventory was built without reading the dump file. It then has only the names
+    /// of the databases.
+    pub has_only_database_names: bool,
     /// Whether the dump has statements that rely on a default database, because they come before
     /// the dump selects one.
     pub uses_default_database: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AccountForm {
-    /// `CREATE USER` or `CREATE ROLE`.
-    Statement,
-    /// A row of `mysql.global_priv`.
-    Row,
-    /// A row of `mysql.user` of MySQL or an old MariaDB, which no current server can use.
-    ForeignRow,
+pub enum DumpedAccountFormat {
+    /// The dump creates the account with `CREATE USER` or `CREATE ROLE`.
+    CreateStatement,
+    /// The dump stores the account as a row of `mysql.global_priv`.
+    GlobalPrivRow,
+    /// The dump stores the account as a row of `mysql.user`, as MySQL and old MariaDB versions do.
+    /// No current server can use such a row.
+    LegacyUserTableRow,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -122,29 +123,29 @@ impl DumpedDatabase {
 pub struct DumpedObject {
     /// Whether the dump replaces an existing object of this name: it drops the object, or creates
     /// it without `IF NOT EXISTS`.
-    pub is_replaced: bool,
-    /// The file creates the object, and does not drop it afterwards.
+    pub replaces_existing_object: bool,
+    /// Whether the dump creates the object, and does not drop it afterwards.
     pub is_created: bool,
     /// For a trigger, the table that it is defined on.
     pub trigger_table: Option<String>,
     /// Whether this is a function that requires `log_bin_trust_function_creators` on a server with
     /// a binary log.
-    pub needs_trusted_creators: bool,
-    pub rows: TableRows,
+    pub needs_trust_function_creators: bool,
+    pub table_details: DumpedTableDetails,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct TableRows {
+pub struct DumpedTableDetails {
     /// The total size of the table's `INSERT` statements.
     pub insert_bytes: u64,
-    /// The file changes or deletes rows, or alters the table.
+    /// Whether the dump changes or deletes rows of the table, or alters the table.
     pub is_modified: bool,
-    is_altered_after_rows: bool,
+    is_altered_after_inserts: bool,
     /// The storage engine, in lower case. `None` for the server's default.
     pub engine: Option<String>,
     pub has_primary_key: bool,
     /// The column with the end of each row's period, if the table is system-versioned.
-    pub row_end: Option<RowEndColumn>,
+    pub row_end_column: Option<RowEndColumn>,
 }
 
 /// Whether a database of a dump belongs to users, and not to the server.
@@ -164,14 +165,14 @@ impl DumpInventory {
             if lacks_delimiter(&statement) {
                 return Err(DumpError::MissingDelimiter(statement.location));
             }
-            builder.is_in_default_database = !reader.has_named_database();
+            builder.is_in_default_database = !reader.has_selected_database();
             builder.add_statement(statement);
         }
 
         let mut inventory = builder.inventory;
         inventory.is_from_mariadb_dump = reader.is_from_mariadb_dump();
         inventory.depends_on_load_order |=
-            builder.has_foreign_keys_before_rows && !builder.disables_foreign_keys;
+            builder.has_foreign_keys_before_inserts && !builder.disables_foreign_key_checks;
         inventory
             .accounts
             .retain(|account, _| !INTERNAL_USERS.contains(&account.user.as_str()));
@@ -191,8 +192,8 @@ struct InventoryBuilder {
     /// The tables on which the dump has created a trigger so far, as `(database, table)`.
     tables_with_triggers: BTreeSet<(String, String)>,
     has_foreign_keys: bool,
-    has_foreign_keys_before_rows: bool,
-    disables_foreign_keys: bool,
+    has_foreign_keys_before_inserts: bool,
+    disables_foreign_key_checks: bool,
 }
 
 impl InventoryBuilder {
@@ -232,12 +233,12 @@ impl InventoryBuilder {
             StatementMeaning::AlterTable(table) => {
                 self.has_foreign_keys |= contains_token(&statement, "REFERENCES");
                 if let Some(object) = self.object_entry(&statement, ObjectKind::Table, table) {
-                    follows_rows = object.rows.insert_bytes > 0;
-                    object.rows.is_altered_after_rows |= follows_rows;
-                    object.rows.is_modified = true;
+                    follows_rows = object.table_details.insert_bytes > 0;
+                    object.table_details.is_altered_after_inserts |= follows_rows;
+                    object.table_details.is_modified = true;
                     // The rows must not be loaded in another engine than the file expects.
                     if contains_token(&statement, "ENGINE") {
-                        object.rows.has_primary_key = false;
+                        object.table_details.has_primary_key = false;
                     }
                 }
             }
@@ -246,7 +247,8 @@ impl InventoryBuilder {
                 is_creation,
             } => {
                 let created = accounts.iter().filter(|_| *is_creation).cloned();
-                let accounts = created.map(|account| (account, AccountForm::Statement));
+                let accounts =
+                    created.map(|account| (account, DumpedAccountFormat::CreateStatement));
                 self.inventory.accounts.extend(accounts);
             }
             StatementMeaning::LoadFile => {
@@ -255,12 +257,14 @@ impl InventoryBuilder {
                     .get_or_insert(statement.location.clone());
             }
             StatementMeaning::Other if is_user_database(&statement.database) => {
-                self.mark_unredirectable(&statement);
+                self.record_statement_with_unknown_target(&statement);
             }
             StatementMeaning::Other => return,
         }
 
-        self.inventory.definitions.push((statement, follows_rows));
+        self.inventory
+            .non_row_statements
+            .push((statement, follows_rows));
     }
 
     fn add_session_statement(&mut self, statement: &DumpStatement) {
@@ -273,7 +277,8 @@ impl InventoryBuilder {
 
         let mut tokens = statement.tokens();
         while tokens.skip_past(&["foreign_key_checks"]).is_some() {
-            self.disables_foreign_keys |= tokens.accept(&["="]) && tokens.accept_any(&["0", "OFF"]);
+            self.disables_foreign_key_checks |=
+                tokens.consume_if_next(&["="]) && tokens.consume_if_one_of(&["0", "OFF"]);
         }
     }
 
@@ -293,12 +298,12 @@ impl InventoryBuilder {
             return;
         }
 
-        object.rows.insert_bytes += statement.text.len() as u64;
-        object.rows.is_modified |= change != RowChange::Insert;
-        let is_altered_after_rows = object.rows.is_altered_after_rows;
+        object.table_details.insert_bytes += statement.text.len() as u64;
+        object.table_details.is_modified |= change != RowChange::Insert;
+        let is_altered_after_rows = object.table_details.is_altered_after_inserts;
         self.inventory.depends_on_load_order |=
             has_trigger || is_altered_after_rows || change == RowChange::Computed;
-        self.has_foreign_keys_before_rows |= self.has_foreign_keys;
+        self.has_foreign_keys_before_inserts |= self.has_foreign_keys;
     }
 
     fn add_system_rows(&mut self, statement: &DumpStatement, table: &ObjectName) {
@@ -307,8 +312,8 @@ impl InventoryBuilder {
             token.as_ref().map(Token::unquoted)
         };
         let form = match table.name.as_str() {
-            "global_priv" => AccountForm::Row,
-            "user" => AccountForm::ForeignRow,
+            "global_priv" => DumpedAccountFormat::GlobalPrivRow,
+            "user" => DumpedAccountFormat::LegacyUserTableRow,
             "proc" => {
                 let mut databases = InsertedRows::new(statement, table)
                     .filter_map(|row| unquoted_value(row.first()?));
@@ -340,8 +345,8 @@ impl InventoryBuilder {
             return;
         };
 
-        let is_repeated = object.rows.insert_bytes > 0;
-        object.is_replaced |= !creation.if_not_exists;
+        let is_repeated = object.table_details.insert_bytes > 0;
+        object.replaces_existing_object |= !creation.if_not_exists;
         object.is_created = true;
         object.trigger_table = creation
             .trigger_table
@@ -350,10 +355,11 @@ impl InventoryBuilder {
 
         match creation.kind {
             ObjectKind::Function => {
-                object.needs_trusted_creators = needs_trusted_creators(statement.tokens());
+                object.needs_trust_function_creators =
+                    needs_trust_function_creators(statement.tokens());
             }
             ObjectKind::Table => {
-                record_table_properties(statement, &mut object.rows);
+                record_table_properties(statement, &mut object.table_details);
                 self.has_foreign_keys |= contains_token(statement, "REFERENCES");
                 self.inventory.depends_on_load_order |=
                     is_repeated || contains_token(statement, "SELECT");
@@ -364,9 +370,9 @@ impl InventoryBuilder {
 
     fn add_drop(&mut self, statement: &DumpStatement, kind: ObjectKind, name: &ObjectName) {
         if let Some(object) = self.object_entry(statement, kind, name) {
-            object.is_replaced = true;
+            object.replaces_existing_object = true;
             object.is_created = false;
-            self.inventory.depends_on_load_order |= object.rows.insert_bytes > 0;
+            self.inventory.depends_on_load_order |= object.table_details.insert_bytes > 0;
         }
     }
 
@@ -377,13 +383,13 @@ impl InventoryBuilder {
         database.is_dropped = true;
         database.is_created = false;
         if !database.objects.is_empty() {
-            self.mark_unredirectable(statement);
+            self.record_statement_with_unknown_target(statement);
         }
     }
 
-    fn mark_unredirectable(&mut self, statement: &DumpStatement) {
+    fn record_statement_with_unknown_target(&mut self, statement: &DumpStatement) {
         self.inventory
-            .first_unredirectable_statement
+            .first_statement_with_unknown_target
             .get_or_insert(statement.location.clone());
     }
 
@@ -411,9 +417,10 @@ impl InventoryBuilder {
     }
 }
 
-/// Whether a delimiter is missing, so that `statement` runs on into the next statement. Only
-/// statements that a restore rewrites or skips are checked: the server never sees their original
-/// text, so it cannot report the error.
+/// Whether `statement` runs on into the next statement, because its delimiter is missing.
+///
+/// Only statements that a restore rewrites or skips are checked. The server never sees their
+/// original text, so it cannot report the error.
 fn lacks_delimiter(statement: &DumpStatement) -> bool {
     let is_rewritten = matches!(
         statement.meaning,
@@ -434,14 +441,14 @@ fn lacks_delimiter(statement: &DumpStatement) -> bool {
     }
 
     let mut tokens = statement.tokens();
-    tokens.accept(&["SHOW"]);
+    tokens.consume_if_next(&["SHOW"]);
     tokens.next();
     while tokens
         .skip_past(&["CREATE", "DROP", "ALTER", "INSERT"])
         .is_some()
     {
         // INSERT is a function, too.
-        if !tokens.accept(&["("]) {
+        if !tokens.consume_if_next(&["("]) {
             return true;
         }
     }
@@ -449,30 +456,32 @@ fn lacks_delimiter(statement: &DumpStatement) -> bool {
 }
 
 fn contains_token(statement: &DumpStatement, word: &str) -> bool {
-    statement.tokens().any(|token| token.is(word))
+    statement
+        .tokens()
+        .any(|token| token.is_keyword_or_symbol(word))
 }
 
-fn record_table_properties(creation: &DumpStatement, rows: &mut TableRows) {
-    rows.row_end = RowEndColumn::from_create_table(creation);
+fn record_table_properties(creation: &DumpStatement, rows: &mut DumpedTableDetails) {
+    rows.row_end_column = RowEndColumn::from_create_table(creation);
     rows.has_primary_key = contains_token(creation, "PRIMARY");
 
     let mut tokens = creation.tokens();
     tokens.skip_past(&["("]);
-    while tokens.skip_list_element().is_some() && tokens.accept(&[","]) {}
+    while tokens.skip_list_element().is_some() && tokens.consume_if_next(&[","]) {}
     if tokens.skip_past(&["ENGINE"]).is_some() {
-        tokens.accept(&["="]);
+        tokens.consume_if_next(&["="]);
         rows.engine = tokens.next().map(|name| name.unquoted().to_lowercase());
     }
 }
 
 /// Whether a function is declared neither `DETERMINISTIC` nor `NO SQL` nor `READS SQL DATA`.
-fn needs_trusted_creators(mut tokens: Tokens<'_>) -> bool {
+fn needs_trust_function_creators(mut tokens: Tokens<'_>) -> bool {
     while let Some(word) = tokens.skip_past(&["NOT", "DETERMINISTIC", "NO", "READS", "BEGIN"]) {
-        if word.is("NOT") {
+        if word.is_keyword_or_symbol("NOT") {
             tokens.next();
-        } else if word.is("DETERMINISTIC") || tokens.accept(&["SQL"]) {
+        } else if word.is_keyword_or_symbol("DETERMINISTIC") || tokens.consume_if_next(&["SQL"]) {
             return false;
-        } else if word.is("BEGIN") {
+        } else if word.is_keyword_or_symbol("BEGIN") {
             break;
         }
     }

@@ -10,8 +10,7 @@ use crate::model::sql::Quoting;
 use super::DumpStatement;
 use super::tokens::{Token, TokenKind, Tokens};
 
-/// The text with which the statements begin that turn RocksDB bulk loading on or off in a Percona
-/// dump.
+/// The common prefix of the statements that turn RocksDB bulk loading on or off in a Percona dump.
 const ROCKSDB_BULK_LOAD_PREFIX: &[u8] = b"/*!50112 ";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,12 +19,12 @@ pub enum StatementMeaning {
     Nothing,
     Use(String),
     Set(Vec<Assignment>),
-    /// `BEGIN`, `COMMIT`, `LOCK TABLES` and the like.
+    /// A statement that controls transactions or locks, such as `BEGIN`, `COMMIT` or `LOCK TABLES`.
     TransactionControl,
     /// A statement that changes the server but no database: `CHANGE MASTER`, `FLUSH`, `INSTALL
     /// PLUGIN`.
     Administration,
-    /// `SELECT`, `SHOW` and the like.
+    /// A statement that only reads, such as `SELECT` or `SHOW`.
     Query,
     CreateDatabase {
         name: String,
@@ -34,7 +33,7 @@ pub enum StatementMeaning {
         or_replace: bool,
     },
     AlterDatabase {
-        /// `None` for the current database.
+        /// The database to alter. `None` means the session's current database.
         name: Option<String>,
         /// The position of the database name in the statement, or where it would be inserted.
         name_span: Range<usize>,
@@ -45,7 +44,8 @@ pub enum StatementMeaning {
         kind: ObjectKind,
         names: Vec<ObjectName>,
     },
-    /// `ALTER TABLE`, `CREATE INDEX`, `TRUNCATE`, `ANALYZE TABLE` and the like.
+    /// A statement that alters or maintains a table, such as `ALTER TABLE`, `CREATE INDEX`,
+    /// `TRUNCATE` or `ANALYZE TABLE`.
     AlterTable(ObjectName),
     ChangeRows {
         table: ObjectName,
@@ -56,9 +56,9 @@ pub enum StatementMeaning {
         accounts: Vec<Account>,
         is_creation: bool,
     },
-    /// `LOAD DATA` or `LOAD XML`.
+    /// A statement that loads rows from a file: `LOAD DATA` or `LOAD XML`.
     LoadFile,
-    /// Anything else, which may change any database.
+    /// A statement that is not recognized. It may change any database.
     Other,
 }
 
@@ -98,11 +98,12 @@ impl StatementMeaning {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RowChange {
-    /// `INSERT … VALUES`.
+    /// Adds new rows with `INSERT … VALUES`.
     Insert,
-    /// `REPLACE … VALUES`, `ON DUPLICATE KEY UPDATE`, or the next value of a sequence.
+    /// May overwrite existing rows: `REPLACE … VALUES`, `ON DUPLICATE KEY UPDATE`, or setting the
+    /// next value of a sequence.
     Overwrite,
-    /// `DISABLE KEYS` or `ENABLE KEYS`.
+    /// Turns a table's indexes off or on with `DISABLE KEYS` or `ENABLE KEYS`.
     SwitchKeys,
     /// A change whose rows are computed, possibly from other tables: `UPDATE`, `DELETE` or `INSERT
     /// … SELECT`.
@@ -140,10 +141,10 @@ impl ObjectKind {
 
     /// Parses an object type keyword such as `TABLE` or `VIEW`, if it is the next token.
     pub fn parse(tokens: &mut Tokens<'_>) -> Option<Self> {
-        if tokens.accept(&["PACKAGE", "BODY"]) {
+        if tokens.consume_if_next(&["PACKAGE", "BODY"]) {
             return Some(Self::PackageBody);
         }
-        if tokens.accept_any(&["TABLE", "TABLES", "SEQUENCE"]) {
+        if tokens.consume_if_one_of(&["TABLE", "TABLES", "SEQUENCE"]) {
             return Some(Self::Table);
         }
         [
@@ -155,13 +156,13 @@ impl ObjectKind {
             Self::Event,
         ]
         .into_iter()
-        .find(|kind| tokens.accept(&[kind.keyword()]))
+        .find(|kind| tokens.consume_if_next(&[kind.keyword()]))
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectName {
-    /// `None` for the current database.
+    /// The database that qualifies the name. `None` means the session's current database.
     pub database: Option<String>,
     pub name: String,
     /// The position of the whole name in the statement, including the database.
@@ -172,7 +173,7 @@ impl ObjectName {
     /// Consumes `name` or `database.name`.
     pub fn parse(tokens: &mut Tokens<'_>) -> Option<Self> {
         let first = tokens.next().filter(Token::is_identifier)?;
-        if !tokens.accept(&["."]) {
+        if !tokens.consume_if_next(&["."]) {
             return Some(Self {
                 database: None,
                 name: first.unquoted(),
@@ -197,7 +198,7 @@ pub struct CreateStatement {
     pub or_replace: bool,
     pub if_not_exists: bool,
     /// The `DEFINER =` clause, as `(account, byte range of the whole clause)`.
-    pub definer: Option<(Account, Range<usize>)>,
+    pub definer_and_clause_span: Option<(Account, Range<usize>)>,
     /// For a trigger, the table that it is defined on.
     pub trigger_table: Option<ObjectName>,
 }
@@ -211,12 +212,12 @@ pub struct Account {
 }
 
 impl Account {
-    /// Consumes `user@host` or `role`, and also returns the offset at which it ends.
-    fn parse(tokens: &mut Tokens<'_>) -> Option<(Self, usize)> {
+    /// Consumes `user@host` or `role`. Returns the account and the offset at which it ends.
+    fn parse_with_end_offset(tokens: &mut Tokens<'_>) -> Option<(Self, usize)> {
         let user = tokens
             .next()
             .filter(|token| token.kind != TokenKind::Symbol)?;
-        let host = if tokens.accept(&["@"]) {
+        let host = if tokens.consume_if_next(&["@"]) {
             tokens.next()
         } else {
             None
@@ -306,26 +307,27 @@ pub(super) fn classify_statement(text: &[u8], quoting: Quoting) -> StatementMean
         "ALTER" => parse_alter(tokens),
         "UPDATE" | "DELETE" => parse_update(tokens),
         "TRUNCATE" | "ANALYZE" | "OPTIMIZE" => {
-            tokens.accept_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
-            tokens.accept(&["TABLE"]);
+            tokens.consume_if_one_of(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
+            tokens.consume_if_next(&["TABLE"]);
             ObjectName::parse(tokens).map(StatementMeaning::AlterTable)
         }
-        "DO" | "SELECT" if tokens.accept(&["SETVAL", "("]) => {
-            ObjectName::parse(tokens).map(|table| StatementMeaning::ChangeRows {
+        "DO" | "SELECT" if tokens.consume_if_next(&["SETVAL", "("]) => ObjectName::parse(tokens)
+            .map(|table| StatementMeaning::ChangeRows {
                 table,
                 change: RowChange::Overwrite,
-            })
-        }
+            }),
         "SELECT" | "SHOW" | "DESCRIBE" | "DESC" | "EXPLAIN" | "CHECK" | "CHECKSUM" => {
             Some(StatementMeaning::Query)
         }
         "GRANT" | "REVOKE" => tokens
             .skip_past(&["TO", "FROM"])
             .map(|_| parse_accounts(tokens, false)),
-        "BEGIN" if tokens.clone().all(|word| word.is("WORK")) => {
+        "BEGIN" if tokens.clone().all(|word| word.is_keyword_or_symbol("WORK")) => {
             Some(StatementMeaning::TransactionControl)
         }
-        "START" if tokens.accept(&["TRANSACTION"]) => Some(StatementMeaning::TransactionControl),
+        "START" if tokens.consume_if_next(&["TRANSACTION"]) => {
+            Some(StatementMeaning::TransactionControl)
+        }
         "COMMIT" | "LOCK" | "UNLOCK" => Some(StatementMeaning::TransactionControl),
         "CHANGE" | "START" | "STOP" | "RESET" | "FLUSH" | "PURGE" | "INSTALL" | "UNINSTALL"
         | "SHUTDOWN" | "KILL" => Some(StatementMeaning::Administration),
@@ -336,15 +338,17 @@ pub(super) fn classify_statement(text: &[u8], quoting: Quoting) -> StatementMean
 }
 
 fn parse_insert(tokens: &mut Tokens<'_>, verb: Token<'_>, text: &[u8]) -> Option<StatementMeaning> {
-    while tokens.accept_any(&["INTO", "IGNORE", "DELAYED", "LOW_PRIORITY", "HIGH_PRIORITY"]) {}
+    while tokens.consume_if_one_of(&["INTO", "IGNORE", "DELAYED", "LOW_PRIORITY", "HIGH_PRIORITY"])
+    {
+    }
     let table = ObjectName::parse(tokens)?;
-    if tokens.accept(&["("]) {
+    if tokens.consume_if_next(&["("]) {
         tokens.skip_past(&[")"]);
     }
 
-    let change = if !tokens.accept_any(&["VALUES", "VALUE"]) {
+    let change = if !tokens.consume_if_one_of(&["VALUES", "VALUE"]) {
         RowChange::Computed
-    } else if verb.is("REPLACE") || may_update_duplicates(text) {
+    } else if verb.is_keyword_or_symbol("REPLACE") || may_update_duplicates(text) {
         RowChange::Overwrite
     } else {
         RowChange::Insert
@@ -367,12 +371,12 @@ fn may_update_duplicates(insert: &[u8]) -> bool {
 
 /// Parses an `UPDATE` or `DELETE` of a single table.
 fn parse_update(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
-    while tokens.accept_any(&["FROM", "IGNORE", "LOW_PRIORITY", "QUICK"]) {}
+    while tokens.consume_if_one_of(&["FROM", "IGNORE", "LOW_PRIORITY", "QUICK"]) {}
     let table = ObjectName::parse(tokens)?;
 
     let is_single = tokens
         .next()
-        .is_none_or(|next| next.is_any(&["SET", "WHERE", "ORDER", "LIMIT"]));
+        .is_none_or(|next| next.is_one_of(&["SET", "WHERE", "ORDER", "LIMIT"]));
     is_single.then_some(StatementMeaning::ChangeRows {
         table,
         change: RowChange::Computed,
@@ -380,14 +384,14 @@ fn parse_update(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
 }
 
 fn parse_set(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
-    if tokens.accept(&["PASSWORD"]) || tokens.accept(&["DEFAULT", "ROLE"]) {
+    if tokens.consume_if_next(&["PASSWORD"]) || tokens.consume_if_next(&["DEFAULT", "ROLE"]) {
         tokens.skip_past(&["FOR"]);
         return Some(parse_accounts(tokens, false));
     }
-    if tokens.accept(&["ROLE"]) {
+    if tokens.consume_if_next(&["ROLE"]) {
         return Some(StatementMeaning::Nothing);
     }
-    if tokens.accept(&["STATEMENT"]) {
+    if tokens.consume_if_next(&["STATEMENT"]) {
         return None;
     }
 
@@ -397,7 +401,7 @@ fn parse_set(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
         let variable = parse_variable(&mut tokens.clone(), &mut is_global)?;
         let span = tokens.skip_list_element()?;
         assignments.push(Assignment { variable, span });
-        if !tokens.accept(&[","]) {
+        if !tokens.consume_if_next(&[","]) {
             return Some(StatementMeaning::Set(assignments));
         }
     }
@@ -406,19 +410,21 @@ fn parse_set(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
 /// Parses the variable of one assignment in a `SET` statement. A `GLOBAL` or `SESSION` keyword also
 /// applies to the following assignments, so `is_global` carries it from one call to the next.
 fn parse_variable(tokens: &mut Tokens<'_>, is_global: &mut bool) -> Option<AssignedVariable> {
-    let has_prefix = tokens.accept(&["@", "@"]);
-    if !has_prefix && tokens.accept(&["@"]) {
+    let has_prefix = tokens.consume_if_next(&["@", "@"]);
+    if !has_prefix && tokens.consume_if_next(&["@"]) {
         return Some(AssignedVariable::User(
             tokens.next()?.unquoted().to_lowercase(),
         ));
     }
 
-    let explicit_is_global = if tokens.accept_any(&["GLOBAL", "PERSIST"]) {
+    let explicit_is_global = if tokens.consume_if_one_of(&["GLOBAL", "PERSIST"]) {
         Some(true)
     } else {
-        tokens.accept_any(&["SESSION", "LOCAL"]).then_some(false)
+        tokens
+            .consume_if_one_of(&["SESSION", "LOCAL"])
+            .then_some(false)
     };
-    tokens.accept(&["."]);
+    tokens.consume_if_next(&["."]);
     if !has_prefix {
         *is_global = explicit_is_global.unwrap_or(*is_global);
     }
@@ -432,9 +438,9 @@ fn parse_variable(tokens: &mut Tokens<'_>, is_global: &mut bool) -> Option<Assig
 }
 
 fn parse_create(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
-    let or_replace = tokens.accept(&["OR", "REPLACE"]);
-    if tokens.accept_any(&["DATABASE", "SCHEMA"]) {
-        tokens.accept(&["IF", "NOT", "EXISTS"]);
+    let or_replace = tokens.consume_if_next(&["OR", "REPLACE"]);
+    if tokens.consume_if_one_of(&["DATABASE", "SCHEMA"]) {
+        tokens.consume_if_next(&["IF", "NOT", "EXISTS"]);
         let name = tokens.next()?;
         return Some(StatementMeaning::CreateDatabase {
             name: name.unquoted(),
@@ -442,31 +448,31 @@ fn parse_create(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
             or_replace,
         });
     }
-    if tokens.accept_any(&["USER", "ROLE"]) {
-        tokens.accept(&["IF", "NOT", "EXISTS"]);
+    if tokens.consume_if_one_of(&["USER", "ROLE"]) {
+        tokens.consume_if_next(&["IF", "NOT", "EXISTS"]);
         return Some(parse_accounts(tokens, true));
     }
-    if tokens.accept(&["SERVER"]) {
+    if tokens.consume_if_next(&["SERVER"]) {
         return Some(StatementMeaning::Administration);
     }
-    tokens.accept_any(&["UNIQUE", "FULLTEXT", "SPATIAL", "VECTOR"]);
-    if tokens.accept(&["INDEX"]) {
-        return parse_index(tokens);
+    tokens.consume_if_one_of(&["UNIQUE", "FULLTEXT", "SPATIAL", "VECTOR"]);
+    if tokens.consume_if_next(&["INDEX"]) {
+        return parse_index_statement(tokens);
     }
 
-    if tokens.accept(&["ALGORITHM", "="]) {
+    if tokens.consume_if_next(&["ALGORITHM", "="]) {
         tokens.next();
     }
-    let definer = parse_definer(tokens);
-    if tokens.accept(&["SQL", "SECURITY"]) {
+    let definer_and_clause_span = parse_definer(tokens);
+    if tokens.consume_if_next(&["SQL", "SECURITY"]) {
         tokens.next();
     }
-    tokens.accept(&["AGGREGATE"]);
+    tokens.consume_if_next(&["AGGREGATE"]);
 
     let kind = ObjectKind::parse(tokens)?;
-    let if_not_exists = tokens.accept(&["IF", "NOT", "EXISTS"]);
+    let if_not_exists = tokens.consume_if_next(&["IF", "NOT", "EXISTS"]);
     let name = ObjectName::parse(tokens)?;
-    if kind == ObjectKind::Function && tokens.accept(&["RETURNS"]) {
+    if kind == ObjectKind::Function && tokens.consume_if_next(&["RETURNS"]) {
         // A function in a library of the server.
         return Some(StatementMeaning::Administration);
     }
@@ -482,70 +488,70 @@ fn parse_create(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
         name,
         or_replace,
         if_not_exists,
-        definer,
+        definer_and_clause_span,
         trigger_table,
     }))
 }
 
 fn parse_definer(tokens: &mut Tokens<'_>) -> Option<(Account, Range<usize>)> {
     let start = tokens.peek()?.start;
-    if !tokens.accept(&["DEFINER", "="]) {
+    if !tokens.consume_if_next(&["DEFINER", "="]) {
         return None;
     }
-    if tokens.accept_any(&["CURRENT_USER", "CURRENT_ROLE"]) {
-        tokens.accept(&["(", ")"]);
+    if tokens.consume_if_one_of(&["CURRENT_USER", "CURRENT_ROLE"]) {
+        tokens.consume_if_next(&["(", ")"]);
         return None;
     }
-    let (account, end) = Account::parse(tokens)?;
+    let (account, end) = Account::parse_with_end_offset(tokens)?;
     Some((account, start..end))
 }
 
-fn parse_index(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
+fn parse_index_statement(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
     tokens.skip_past(&["ON"])?;
     ObjectName::parse(tokens).map(StatementMeaning::AlterTable)
 }
 
 fn parse_drop(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
-    if tokens.accept_any(&["DATABASE", "SCHEMA"]) {
-        tokens.accept(&["IF", "EXISTS"]);
+    if tokens.consume_if_one_of(&["DATABASE", "SCHEMA"]) {
+        tokens.consume_if_next(&["IF", "EXISTS"]);
         return Some(StatementMeaning::DropDatabase(tokens.next()?.unquoted()));
     }
-    if tokens.accept_any(&["USER", "ROLE"]) {
-        tokens.accept(&["IF", "EXISTS"]);
+    if tokens.consume_if_one_of(&["USER", "ROLE"]) {
+        tokens.consume_if_next(&["IF", "EXISTS"]);
         return Some(parse_accounts(tokens, false));
     }
-    if tokens.accept(&["INDEX"]) {
-        return parse_index(tokens);
+    if tokens.consume_if_next(&["INDEX"]) {
+        return parse_index_statement(tokens);
     }
 
     let kind = ObjectKind::parse(tokens)?;
-    tokens.accept(&["IF", "EXISTS"]);
+    tokens.consume_if_next(&["IF", "EXISTS"]);
     let mut names = vec![ObjectName::parse(tokens)?];
-    while tokens.accept(&[","]) {
+    while tokens.consume_if_next(&[","]) {
         names.push(ObjectName::parse(tokens)?);
     }
     Some(StatementMeaning::Drop { kind, names })
 }
 
 fn parse_alter(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
-    if tokens.accept_any(&["DATABASE", "SCHEMA"]) {
+    if tokens.consume_if_one_of(&["DATABASE", "SCHEMA"]) {
         let next = tokens.next()?;
-        let is_option = next.is_any(&["DEFAULT", "CHARACTER", "CHARSET", "COLLATE", "COMMENT"]);
+        let is_option = next.is_one_of(&["DEFAULT", "CHARACTER", "CHARSET", "COLLATE", "COMMENT"]);
         return Some(StatementMeaning::AlterDatabase {
             name: (!is_option).then(|| next.unquoted()),
             name_span: next.start..if is_option { next.start } else { next.end() },
         });
     }
-    if tokens.accept(&["USER"]) {
-        tokens.accept(&["IF", "EXISTS"]);
+    if tokens.consume_if_next(&["USER"]) {
+        tokens.consume_if_next(&["IF", "EXISTS"]);
         return Some(parse_accounts(tokens, false));
     }
 
-    while tokens.accept_any(&["ONLINE", "IGNORE"]) {}
+    while tokens.consume_if_one_of(&["ONLINE", "IGNORE"]) {}
     ObjectKind::parse(tokens).filter(|kind| *kind == ObjectKind::Table)?;
-    tokens.accept(&["IF", "EXISTS"]);
+    tokens.consume_if_next(&["IF", "EXISTS"]);
     let table = ObjectName::parse(tokens)?;
-    if tokens.accept(&["DISABLE", "KEYS"]) || tokens.accept(&["ENABLE", "KEYS"]) {
+    if tokens.consume_if_next(&["DISABLE", "KEYS"]) || tokens.consume_if_next(&["ENABLE", "KEYS"]) {
         return Some(StatementMeaning::ChangeRows {
             table,
             change: RowChange::SwitchKeys,
@@ -554,7 +560,9 @@ fn parse_alter(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
 
     // `RENAME` and `… TABLE` clauses change a second table.
     while let Some(word) = tokens.skip_past(&["RENAME", "TABLE"]) {
-        if word.is("TABLE") || !tokens.accept_any(&["COLUMN", "INDEX", "KEY"]) {
+        if word.is_keyword_or_symbol("TABLE")
+            || !tokens.consume_if_one_of(&["COLUMN", "INDEX", "KEY"])
+        {
             return None;
         }
     }
@@ -564,7 +572,7 @@ fn parse_alter(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
 /// Parses a list of accounts, each of which may be followed by its authentication.
 fn parse_accounts(tokens: &mut Tokens<'_>, is_creation: bool) -> StatementMeaning {
     let mut accounts = Vec::new();
-    while let Some((account, _)) = Account::parse(tokens) {
+    while let Some((account, _)) = Account::parse_with_end_offset(tokens) {
         accounts.push(account);
         tokens.skip_past(&[","]);
     }

@@ -27,7 +27,8 @@ pub type DumpChunks = Box<dyn Iterator<Item = Result<Vec<u8>, DumpError>> + Send
 /// The file and line at which a statement of a dump begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DumpLocation {
-    /// The file that a `source` command named. `None` for the dump itself.
+    /// The name of the included file, if the statement came from a `source` command. `None` if it
+    /// is in the dump itself.
     pub file: Option<Arc<str>>,
     /// The line number, starting at 1.
     pub line: u64,
@@ -75,13 +76,13 @@ pub enum DumpError {
     #[error("{0}")]
     Unreadable(String),
     #[error("it is incomplete: it ends inside the string or comment that begins in {0}")]
-    Unclosed(DumpLocation),
+    UnclosedStringOrComment(DumpLocation),
     #[error("it is incomplete: mariadb-dump ends with `-- Dump completed`, and this file does not")]
     Truncated,
     #[error(
         "the statement in {0} is larger than 1 GiB, which no server accepts: dump the table again with fewer rows per statement"
     )]
-    TooLarge(DumpLocation),
+    StatementTooLarge(DumpLocation),
     #[error("{command} in {at} is a command of the mariadb client, not SQL: remove it")]
     ClientCommand { at: DumpLocation, command: String },
     #[error("the statement in {0} lacks its delimiter")]
@@ -89,15 +90,15 @@ pub enum DumpError {
     #[error("DELIMITER in {0} requires one word without backslashes, such as //")]
     InvalidDelimiter(DumpLocation),
     #[error("`source {name}` in {at} cannot be followed: {reason}")]
-    SourceNotFollowed {
+    SourceCommandFailed {
         at: DumpLocation,
         name: String,
         reason: String,
     },
 }
 
-/// Wraps a generated statement so that its names are read as UTF-8, although the session has the
-/// dump's character set.
+/// Surrounds a generated statement with statements that make the server read it as UTF-8. The
+/// session otherwise uses the dump's character set.
 #[must_use]
 pub fn with_utf8_charset(statement: String) -> Vec<OutgoingStatement> {
     if statement.is_ascii() {

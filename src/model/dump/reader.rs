@@ -17,7 +17,8 @@ use super::{DumpChunks, DumpError, DumpLocation};
 /// How deep `source` commands may be nested.
 const MAX_SOURCE_DEPTH: usize = 16;
 
-/// The statements with which mariadb-dump and mysqldump begin and end, also with `--skip-comments`.
+/// The statement that marks the start of a mariadb-dump or mysqldump output, even with
+/// `--skip-comments`.
 const DUMP_PROLOGUE: &[u8] = b"/*!40014 SET @OLD_UNIQUE_CHECKS=@@UNIQUE_CHECKS, UNIQUE_CHECKS=0 */";
 const DUMP_EPILOGUE: &[u8] = b"/*!40014 SET UNIQUE_CHECKS=@OLD_UNIQUE_CHECKS */";
 
@@ -50,7 +51,8 @@ pub type SourceFileOpener = Box<dyn Fn(&str) -> Result<DumpChunks, DumpError> + 
 pub struct DumpReadOptions {
     /// The database that statements apply to until the dump selects one. Empty if there is none.
     pub default_database: String,
-    /// The server has `lower_case_table_names`.
+    /// Whether the target server ignores the case of database and table names
+    /// (`lower_case_table_names`).
     #[serde(rename = "foldsNames")]
     pub has_case_insensitive_names: bool,
 }
@@ -66,10 +68,10 @@ pub struct DumpStatement {
     /// named none.
     pub database: Arc<str>,
     pub quoting: Quoting,
-    /// The names of databases and tables in `meaning` are in lower case.
+    /// Whether the names of databases and tables in `meaning` were converted to lower case.
     has_case_insensitive_names: bool,
-    /// The statement ends with `\G`.
-    pub is_vertical: bool,
+    /// Whether the statement ends with `\G`, which asks for one output line per column.
+    pub requests_vertical_output: bool,
 }
 
 impl DumpStatement {
@@ -101,15 +103,15 @@ pub struct DumpReader {
     /// The stack of open files: the dump itself, then each file that a `source` command is
     /// including.
     files: Vec<DumpSplitter>,
-    open_source: Option<SourceFileOpener>,
-    database: Arc<str>,
+    source_file_opener: Option<SourceFileOpener>,
+    current_database: Arc<str>,
     quoting: Quoting,
     /// The quoting rules saved in user variables by `SET @saved = @@sql_mode`.
-    saved_quoting: BTreeMap<String, Quoting>,
+    quoting_by_user_variable: BTreeMap<String, Quoting>,
     /// Whether the header of a mariadb-dump output was read, but not yet its closing line.
     is_awaiting_dump_end: bool,
     is_from_mariadb_dump: bool,
-    has_named_database: bool,
+    has_selected_database: bool,
     has_case_insensitive_names: bool,
     accepts_truncation: bool,
     is_truncated: bool,
@@ -120,13 +122,13 @@ impl DumpReader {
     pub fn new(chunks: DumpChunks) -> Self {
         Self {
             files: vec![DumpSplitter::new(chunks, None)],
-            open_source: None,
-            database: Arc::from(""),
+            source_file_opener: None,
+            current_database: Arc::from(""),
             quoting: Quoting::default(),
-            saved_quoting: BTreeMap::new(),
+            quoting_by_user_variable: BTreeMap::new(),
             is_awaiting_dump_end: false,
             is_from_mariadb_dump: false,
-            has_named_database: false,
+            has_selected_database: false,
             has_case_insensitive_names: false,
             accepts_truncation: false,
             is_truncated: false,
@@ -141,12 +143,13 @@ impl DumpReader {
 
     /// Makes the reader follow `source` commands, opening their files with `open`.
     #[must_use]
-    pub fn with_sources(mut self, open: SourceFileOpener) -> Self {
-        self.open_source = Some(open);
+    pub fn with_source_file_opener(mut self, open: SourceFileOpener) -> Self {
+        self.source_file_opener = Some(open);
         self
     }
 
-    /// Begins with the quoting of a session whose `sql_mode` is not the default.
+    /// Sets the quoting rules with which the reader starts. Use it for a session whose `sql_mode`
+    /// is not the default.
     #[must_use]
     pub const fn with_quoting(mut self, quoting: Quoting) -> Self {
         self.quoting = quoting;
@@ -155,19 +158,19 @@ impl DumpReader {
 
     #[must_use]
     pub fn with_options(mut self, options: &DumpReadOptions) -> Self {
-        self.database = options.default_database.as_str().into();
+        self.current_database = options.default_database.as_str().into();
         self.has_case_insensitive_names = options.has_case_insensitive_names;
         self
     }
 
     /// Whether the dump has selected a database so far, by `USE` or in its header.
-    pub(super) const fn has_named_database(&self) -> bool {
-        self.has_named_database
+    pub(super) const fn has_selected_database(&self) -> bool {
+        self.has_selected_database
     }
 
-    fn enter_database(&mut self, name: &str) {
-        self.has_named_database = true;
-        self.database = if self.has_case_insensitive_names {
+    fn select_database(&mut self, name: &str) {
+        self.has_selected_database = true;
+        self.current_database = if self.has_case_insensitive_names {
             name.to_lowercase().into()
         } else {
             name.into()
@@ -177,7 +180,7 @@ impl DumpReader {
     /// Makes the reader accept a mariadb-dump output whose end is missing; [`Self::is_truncated`]
     /// then reports that. A dump that is cut off in the middle of a statement is still an error.
     #[must_use]
-    pub const fn accepting_truncation(mut self) -> Self {
+    pub const fn with_truncation_allowed(mut self) -> Self {
         self.accepts_truncation = true;
         self
     }
@@ -203,12 +206,14 @@ impl DumpReader {
         while let Some(file) = self.files.last_mut() {
             match file.next_entry(self.quoting)? {
                 None => drop(self.files.pop()),
-                Some((_, DumpEntry::SandboxModeLine)) => self.open_source = None,
-                Some((_, DumpEntry::Comment(line))) => self.note_comment(&line)?,
-                Some((location, DumpEntry::Source(name))) => self.follow_source(location, name)?,
+                Some((_, DumpEntry::SandboxModeLine)) => self.source_file_opener = None,
+                Some((_, DumpEntry::Comment(line))) => self.update_state_from_comment(&line)?,
+                Some((location, DumpEntry::SourceCommand(name))) => {
+                    self.open_sourced_file(location, name)?;
+                }
                 // What is left of a cut statement may be valid, and mean something else.
                 Some((_, DumpEntry::Statement(_)))
-                    if file.lacks_delimiter && self.is_awaiting_dump_end =>
+                    if file.lacks_final_delimiter && self.is_awaiting_dump_end =>
                 {
                     return Err(DumpError::Truncated);
                 }
@@ -222,11 +227,11 @@ impl DumpReader {
                         has_case_insensitive_names: self.has_case_insensitive_names,
                         text,
                         location,
-                        database: self.database.clone(),
+                        database: self.current_database.clone(),
                         quoting: self.quoting,
-                        is_vertical: std::mem::take(&mut file.was_vertical),
+                        requests_vertical_output: std::mem::take(&mut file.ended_with_backslash_g),
                     };
-                    self.note_statement(&statement);
+                    self.update_state_from_statement(&statement);
                     if !statement.text.is_empty() {
                         return Ok(Some(statement));
                     }
@@ -246,7 +251,7 @@ impl DumpReader {
         Ok(())
     }
 
-    fn note_comment(&mut self, line: &str) -> Result<(), DumpError> {
+    fn update_state_from_comment(&mut self, line: &str) -> Result<(), DumpError> {
         if line.starts_with("-- MariaDB dump ") || line.starts_with("-- MySQL dump ") {
             // Several dumps may follow each other in one file.
             self.ensure_dump_has_ended()?;
@@ -259,14 +264,14 @@ impl DumpReader {
             && let Some((_, database)) = line.split_once("    Database: ")
         {
             // A dump of a single database names it only here.
-            self.enter_database(database);
+            self.select_database(database);
         }
         Ok(())
     }
 
-    fn note_statement(&mut self, statement: &DumpStatement) {
+    fn update_state_from_statement(&mut self, statement: &DumpStatement) {
         match &statement.meaning {
-            StatementMeaning::Use(database) => self.enter_database(database),
+            StatementMeaning::Use(database) => self.select_database(database),
             StatementMeaning::Set(_) if statement.text == DUMP_PROLOGUE => {
                 self.is_awaiting_dump_end = true;
                 self.is_from_mariadb_dump = true;
@@ -276,14 +281,18 @@ impl DumpReader {
             }
             StatementMeaning::Set(assignments) => {
                 for assignment in assignments {
-                    self.note_assignment(statement, assignment);
+                    self.update_quoting_from_assignment(statement, assignment);
                 }
             }
             _ => {}
         }
     }
 
-    fn note_assignment(&mut self, statement: &DumpStatement, assignment: &Assignment) {
+    fn update_quoting_from_assignment(
+        &mut self,
+        statement: &DumpStatement,
+        assignment: &Assignment,
+    ) {
         match &assignment.variable {
             AssignedVariable::Session(name) if name == "sql_mode" => {
                 self.quoting = self.evaluate_sql_mode(statement, assignment);
@@ -291,10 +300,10 @@ impl DumpReader {
             AssignedVariable::User(name)
                 if assignment
                     .value_tokens(statement)
-                    .any(|token| token.is("sql_mode")) =>
+                    .any(|token| token.is_keyword_or_symbol("sql_mode")) =>
             {
                 let quoting = self.evaluate_sql_mode(statement, assignment);
-                self.saved_quoting.insert(name.clone(), quoting);
+                self.quoting_by_user_variable.insert(name.clone(), quoting);
             }
             _ => {}
         }
@@ -318,11 +327,11 @@ impl DumpReader {
                 (",", Some(Some(argument))) => *argument += 1,
                 _ => {}
             }
-            follows_replace = token.is("replace");
+            follows_replace = token.is_keyword_or_symbol("replace");
 
-            let quoting = match self.saved_quoting.get(&word) {
+            let quoting = match self.quoting_by_user_variable.get(&word) {
                 Some(saved) if !is_text => *saved,
-                _ if token.is("sql_mode") => self.quoting,
+                _ if token.is_keyword_or_symbol("sql_mode") => self.quoting,
                 _ => quoting_of_modes(&word),
             };
             let is_removed = calls.last() == Some(&Some(1));
@@ -338,8 +347,8 @@ impl DumpReader {
         result
     }
 
-    fn follow_source(&mut self, at: DumpLocation, name: String) -> Result<(), DumpError> {
-        let opened = match &self.open_source {
+    fn open_sourced_file(&mut self, at: DumpLocation, name: String) -> Result<(), DumpError> {
+        let opened = match &self.source_file_opener {
             _ if self.files.len() > MAX_SOURCE_DEPTH => Err(format!(
                 "files are nested more than {MAX_SOURCE_DEPTH} deep"
             )),
@@ -353,7 +362,7 @@ impl DumpReader {
                     .push(DumpSplitter::new(chunks, Some(name.into())));
                 Ok(())
             }
-            Err(reason) => Err(DumpError::SourceNotFollowed { at, name, reason }),
+            Err(reason) => Err(DumpError::SourceCommandFailed { at, name, reason }),
         }
     }
 }

@@ -7,7 +7,7 @@ use memchr::{memchr, memchr_iter, memchr2, memmem};
 use crate::model::sql::Quoting;
 
 use super::meaning::can_contain_statements;
-use super::tokens::{begins_line_comment, decode_text, has_escapes, is_blank};
+use super::tokens::{allows_backslash_escapes, begins_line_comment, decode_text, is_blank};
 use super::{DumpChunks, DumpError, DumpLocation, MAX_STATEMENT_BYTES};
 
 /// The lines with which newer dumps turn on the client's sandbox mode, which forbids client
@@ -19,8 +19,8 @@ pub(super) enum DumpEntry {
     Statement(Vec<u8>),
     /// A line with nothing but a comment.
     Comment(String),
-    /// `source FILE`.
-    Source(String),
+    /// The client command `source FILE`, which includes another file.
+    SourceCommand(String),
     SandboxModeLine,
 }
 
@@ -29,16 +29,16 @@ pub(super) struct DumpSplitter {
     buffer: Vec<u8>,
     /// The number of bytes of the buffer that were consumed. All offsets are relative to this
     /// point.
-    consumed: usize,
+    consumed_bytes: usize,
     location: DumpLocation,
     pub(super) delimiter: Vec<u8>,
     /// Whether the file uses CRLF line ends, judging by the latest line end between two statements.
     has_crlf: bool,
     pub(super) max_statement_bytes: usize,
-    /// The last statement has ended with `\G`.
-    pub(super) was_vertical: bool,
-    /// The file has ended in a statement, before its delimiter.
-    pub(super) lacks_delimiter: bool,
+    /// Whether the last statement ended with `\G`.
+    pub(super) ended_with_backslash_g: bool,
+    /// Whether the file ended in the middle of a statement, before its delimiter.
+    pub(super) lacks_final_delimiter: bool,
 }
 
 impl DumpSplitter {
@@ -46,13 +46,13 @@ impl DumpSplitter {
         Self {
             chunks,
             buffer: Vec::new(),
-            consumed: 0,
+            consumed_bytes: 0,
             location: DumpLocation { file, line: 1 },
             delimiter: b";".to_vec(),
             has_crlf: false,
             max_statement_bytes: MAX_STATEMENT_BYTES,
-            was_vertical: false,
-            lacks_delimiter: false,
+            ended_with_backslash_g: false,
+            lacks_final_delimiter: false,
         }
     }
 
@@ -65,7 +65,7 @@ impl DumpSplitter {
                 return Ok(None);
             };
             if is_blank(first) {
-                self.skip_blank()?;
+                self.skip_one_whitespace_character()?;
                 continue;
             }
 
@@ -76,7 +76,7 @@ impl DumpSplitter {
         }
     }
 
-    /// Reads the entry at the current offset. Returns `None` for one that the caller can ignore.
+    /// Reads the entry at the current offset. Returns `None` if the caller can ignore that entry.
     fn read_entry(&mut self, quoting: Quoting) -> Result<Option<DumpEntry>, DumpError> {
         let head = self.peek(0, 16)?;
         let is_command = |name: &str| {
@@ -108,7 +108,7 @@ impl DumpSplitter {
             let line = self.take_line()?;
             let name = line.split_once([' ', '\t']).map_or("", |(_, name)| name);
             let name = name.trim_end_matches(';').trim();
-            return Ok(Some(DumpEntry::Source(name.to_owned())));
+            return Ok(Some(DumpEntry::SourceCommand(name.to_owned())));
         }
 
         // `USE` is a command of the client, too, and then needs no delimiter.
@@ -161,18 +161,18 @@ impl DumpSplitter {
             };
         };
         if length > self.max_statement_bytes {
-            return Err(DumpError::TooLarge(self.location.clone()));
+            return Err(DumpError::StatementTooLarge(self.location.clone()));
         }
 
         let mut text = self.take(length);
-        self.was_vertical = self.unconsumed().starts_with(br"\G");
+        self.ended_with_backslash_g = self.unconsumed().starts_with(br"\G");
         self.consume(delimiter_length);
-        self.lacks_delimiter = delimiter_length == 0;
-        if self.lacks_delimiter {
+        self.lacks_final_delimiter = delimiter_length == 0;
+        if self.lacks_final_delimiter {
             // It may end with a comment.
             text.push(b'\n');
         }
-        self.note_line_end()?;
+        self.detect_crlf()?;
         if self.has_crlf {
             remove_carriage_returns(&mut text);
         }
@@ -197,7 +197,7 @@ impl DumpSplitter {
         let command =
             decode_text(&self.unconsumed()[offset..self.unconsumed().len().min(offset + 2)]);
         DumpError::ClientCommand {
-            at: self.location_of(offset),
+            at: self.location_at(offset),
             command: command.replace(char::is_control, ""),
         }
     }
@@ -210,7 +210,7 @@ impl DumpSplitter {
         quote: u8,
         quoting: Quoting,
     ) -> Result<usize, DumpError> {
-        let escape = if has_escapes(quote, quoting) {
+        let escape = if allows_backslash_escapes(quote, quoting) {
             b'\\'
         } else {
             quote
@@ -223,7 +223,7 @@ impl DumpSplitter {
             }
             offset = found + 2;
         }
-        Err(DumpError::Unclosed(self.location_of(start)))
+        Err(DumpError::UnclosedStringOrComment(self.location_at(start)))
     }
 
     fn end_of_comment(&mut self, start: usize) -> Result<usize, DumpError> {
@@ -234,7 +234,7 @@ impl DumpSplitter {
             }
             offset = star + 1;
         }
-        Err(DumpError::Unclosed(self.location_of(start)))
+        Err(DumpError::UnclosedStringOrComment(self.location_at(start)))
     }
 
     /// The offset of the next line feed, or of the end of the file.
@@ -243,15 +243,15 @@ impl DumpSplitter {
         Ok(found.unwrap_or(self.unconsumed().len()))
     }
 
-    fn skip_blank(&mut self) -> Result<(), DumpError> {
-        self.note_line_end()?;
+    fn skip_one_whitespace_character(&mut self) -> Result<(), DumpError> {
+        self.detect_crlf()?;
         let is_crlf = self.unconsumed().starts_with(b"\r\n");
         self.consume(if is_crlf { 2 } else { 1 });
         Ok(())
     }
 
     /// Updates `has_crlf` from a line end between two statements.
-    fn note_line_end(&mut self) -> Result<(), DumpError> {
+    fn detect_crlf(&mut self) -> Result<(), DumpError> {
         match self.peek(0, 2)? {
             [b'\r', b'\n', ..] => self.has_crlf = true,
             [b'\n', ..] => self.has_crlf = false,
@@ -273,32 +273,33 @@ impl DumpSplitter {
     }
 
     fn consume(&mut self, length: usize) {
-        self.location.line = self.line_of(length);
-        self.consumed += length;
+        self.location.line = self.line_number_at(length);
+        self.consumed_bytes += length;
     }
 
-    fn line_of(&self, offset: usize) -> u64 {
+    fn line_number_at(&self, offset: usize) -> u64 {
         self.location.line + memchr_iter(b'\n', &self.unconsumed()[..offset]).count() as u64
     }
 
-    fn location_of(&self, offset: usize) -> DumpLocation {
+    fn location_at(&self, offset: usize) -> DumpLocation {
         DumpLocation {
             file: self.location.file.clone(),
-            line: self.line_of(offset),
+            line: self.line_number_at(offset),
         }
     }
 
     fn unconsumed(&self) -> &[u8] {
-        &self.buffer[self.consumed..]
+        &self.buffer[self.consumed_bytes..]
     }
 
-    /// At least `length` bytes from `offset` on, unless the file ends earlier.
+    /// Returns the bytes from `offset` on without consuming them. There are at least `length`
+    /// bytes, unless the file ends earlier.
     fn peek(&mut self, offset: usize, length: usize) -> Result<&[u8], DumpError> {
         while self.unconsumed().len() < offset + length && self.read_next_chunk()? {}
         Ok(&self.unconsumed()[offset..])
     }
 
-    /// The offset of the first byte from `offset` on that `search` finds.
+    /// Searches the file from `offset` on with `search`, and returns the offset of the first match.
     fn find(
         &mut self,
         mut offset: usize,
@@ -310,7 +311,7 @@ impl DumpSplitter {
             }
             offset = offset.max(self.unconsumed().len());
             if offset > self.max_statement_bytes {
-                return Err(DumpError::TooLarge(self.location.clone()));
+                return Err(DumpError::StatementTooLarge(self.location.clone()));
             }
             if !self.read_next_chunk()? {
                 return Ok(None);
@@ -324,8 +325,8 @@ impl DumpSplitter {
             return Ok(false);
         };
 
-        self.buffer.drain(..self.consumed);
-        self.consumed = 0;
+        self.buffer.drain(..self.consumed_bytes);
+        self.consumed_bytes = 0;
         self.buffer.extend_from_slice(&chunk);
         Ok(true)
     }

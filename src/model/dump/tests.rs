@@ -73,7 +73,7 @@ fn replace_removes_an_sql_mode() {
 fn a_part_of_a_dump_is_accepted_only_if_its_last_statement_is_whole() {
     let first_error = |end: &str| {
         let file = format!("-- MariaDB dump 10.19\nDO 1;\n{end}");
-        let mut reader = DumpReader::from_text(file).accepting_truncation();
+        let mut reader = DumpReader::from_text(file).with_truncation_allowed();
         reader.find_map(Result::err)
     };
 
@@ -158,7 +158,9 @@ fn statements_of_real_producers_are_understood() {
         .meaning
     {
         StatementMeaning::Create(it) => {
-            let definer = it.definer.map(|(account, _)| account.to_string());
+            let definer = it
+                .definer_and_clause_span
+                .map(|(account, _)| account.to_string());
             let table = it.trigger_table.map(|table| table.name);
             format!("{:?} {} {definer:?} {table:?}", it.kind, it.name.name)
         }

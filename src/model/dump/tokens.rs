@@ -36,15 +36,15 @@ impl Token<'_> {
         self.start..self.end()
     }
 
-    /// Whether the token is this keyword (in any letter case) or this symbol.
+    /// Whether the token is the keyword or symbol `word`, in any letter case.
     #[must_use]
-    pub fn is(&self, word: &str) -> bool {
+    pub fn is_keyword_or_symbol(&self, word: &str) -> bool {
         self.bytes.eq_ignore_ascii_case(word.as_bytes())
     }
 
     #[must_use]
-    pub fn is_any(&self, words: &[&str]) -> bool {
-        words.iter().any(|word| self.is(word))
+    pub fn is_one_of(&self, words: &[&str]) -> bool {
+        words.iter().any(|word| self.is_keyword_or_symbol(word))
     }
 
     #[must_use]
@@ -98,26 +98,29 @@ impl<'a> Tokens<'a> {
         self.clone().next()
     }
 
-    /// Consumes these words if all of them come next.
-    pub fn accept(&mut self, words: &[&str]) -> bool {
+    /// Consumes `words` if all of them come next, and returns whether it did.
+    pub fn consume_if_next(&mut self, words: &[&str]) -> bool {
         let mut ahead = self.clone();
-        let matches = words
-            .iter()
-            .all(|word| ahead.next().is_some_and(|token| token.is(word)));
+        let matches = words.iter().all(|word| {
+            ahead
+                .next()
+                .is_some_and(|token| token.is_keyword_or_symbol(word))
+        });
         if matches {
             *self = ahead;
         }
         matches
     }
 
-    /// Consumes one of these words if it comes next.
-    pub fn accept_any(&mut self, words: &[&str]) -> bool {
-        words.iter().any(|word| self.accept(&[word]))
+    /// Consumes the next token if it is one of `words`, and returns whether it did.
+    pub fn consume_if_one_of(&mut self, words: &[&str]) -> bool {
+        words.iter().any(|word| self.consume_if_next(&[word]))
     }
 
-    /// Consumes everything up to and including the next of these words.
+    /// Consumes all tokens up to and including the first that is one of `words`, and returns that
+    /// token.
     pub fn skip_past(&mut self, words: &[&str]) -> Option<Token<'a>> {
-        self.find(|token| token.is_any(words))
+        self.find(|token| token.is_one_of(words))
     }
 
     /// Consumes one element of a list and returns its span. The comma or closing parenthesis after
@@ -145,7 +148,7 @@ impl<'a> Tokens<'a> {
 
     /// The length of the whitespace or comment text at the current offset, which the server
     /// ignores.
-    fn ignored_length(&mut self) -> Option<usize> {
+    fn whitespace_or_comment_length(&mut self) -> Option<usize> {
         let rest = &self.text[self.offset..];
         match rest {
             [byte, ..] if is_blank(*byte) => Some(1),
@@ -154,7 +157,7 @@ impl<'a> Tokens<'a> {
                 self.is_in_version_comment = false;
                 Some(2)
             }
-            [b'/', b'*', inner @ ..] => Some(match executed_comment_prefix_length(rest) {
+            [b'/', b'*', inner @ ..] => Some(match version_comment_marker_length(rest) {
                 Some(length) => {
                     self.is_in_version_comment = true;
                     length
@@ -170,7 +173,7 @@ impl<'a> Iterator for Tokens<'a> {
     type Item = Token<'a>;
 
     fn next(&mut self) -> Option<Token<'a>> {
-        while let Some(length) = self.ignored_length() {
+        while let Some(length) = self.whitespace_or_comment_length() {
             self.offset += length;
         }
 
@@ -183,7 +186,10 @@ impl<'a> Iterator for Tokens<'a> {
                 } else {
                     TokenKind::StringLiteral
                 };
-                (kind, quoted_length(rest, has_escapes(quote, self.quoting)))
+                (
+                    kind,
+                    quoted_length(rest, allows_backslash_escapes(quote, self.quoting)),
+                )
             }
             byte if is_word_byte(byte) => {
                 let length = rest.iter().take_while(|byte| is_word_byte(**byte)).count();
@@ -205,7 +211,7 @@ impl<'a> Iterator for Tokens<'a> {
 /// The length of the version comment marker (`/*!40101` or `/*M!100100`) at the start of `text`.
 /// `None` if there is no marker, or if MariaDB would skip the comment. MariaDB skips comments for
 /// MySQL 5.7 to 9.99, and for version 99.99.99, which no server has.
-fn executed_comment_prefix_length(text: &[u8]) -> Option<usize> {
+fn version_comment_marker_length(text: &[u8]) -> Option<usize> {
     let (marker_length, is_for_mariadb) = match text {
         [b'/', b'*', b'!', ..] => (3, false),
         [b'/', b'*', b'M', b'!', ..] => (4, true),
@@ -248,7 +254,7 @@ fn quoted_length(text: &[u8], has_escapes: bool) -> usize {
 }
 
 /// Whether a backslash escapes the next character between quotes of this kind.
-pub(super) const fn has_escapes(quote: u8, quoting: Quoting) -> bool {
+pub(super) const fn allows_backslash_escapes(quote: u8, quoting: Quoting) -> bool {
     !quoting.no_backslash_escapes && (quote == b'\'' || (quote == b'"' && !quoting.ansi_quotes))
 }
 

@@ -14,7 +14,8 @@ pub struct InsertedRows<'a> {
 }
 
 impl<'a> InsertedRows<'a> {
-    /// `table` is the table name that was parsed from `statement`.
+    /// Creates an iterator over the rows that `statement` inserts. `table` is the table name that
+    /// was parsed from `statement`.
     #[must_use]
     pub fn new(statement: &'a DumpStatement, table: &ObjectName) -> Self {
         let mut tokens = statement.tokens();
@@ -22,7 +23,7 @@ impl<'a> InsertedRows<'a> {
 
         let columns = tokens
             .by_ref()
-            .take_while(|token| !token.is_any(&["VALUES", "VALUE"]))
+            .take_while(|token| !token.is_one_of(&["VALUES", "VALUE"]))
             .filter(|token| token.is_identifier())
             .map(|token| token.unquoted())
             .collect();
@@ -34,15 +35,15 @@ impl Iterator for InsertedRows<'_> {
     type Item = Vec<Range<usize>>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.tokens.accept(&[","]);
-        if !self.tokens.accept(&["("]) {
+        self.tokens.consume_if_next(&[","]);
+        if !self.tokens.consume_if_next(&["("]) {
             return None;
         }
 
         let mut values = Vec::new();
         loop {
             values.extend(self.tokens.skip_list_element());
-            if self.tokens.next()?.is(")") {
+            if self.tokens.next()?.is_keyword_or_symbol(")") {
                 return Some(values);
             }
         }

@@ -4,9 +4,9 @@ use super::DumpStatement;
 use super::meaning::ObjectName;
 use super::values::InsertedRows;
 
-/// The `ROW END` values that mark a row of a system-versioned table as current: the first before
-/// MariaDB 11.5, the second from 11.5 on. Both literals have the same length.
-const CURRENT_ROW_END_LITERALS: [&[u8]; 2] = [
+/// The `ROW END` timestamps that mark a row of a system-versioned table as current. MariaDB uses
+/// the first before 11.5, and the second from 11.5 on. Both literals have the same length.
+const MAX_ROW_END_TIMESTAMPS: [&[u8]; 2] = [
     b"'2038-01-19 03:14:07.999999'",
     b"'2106-02-07 06:28:15.999999'",
 ];
@@ -16,7 +16,7 @@ const CURRENT_ROW_END_LITERALS: [&[u8]; 2] = [
 pub struct RowEndColumn {
     name: String,
     /// The index among the table's columns. `None` if the column is implicit.
-    position: Option<usize>,
+    column_index: Option<usize>,
 }
 
 impl RowEndColumn {
@@ -24,7 +24,9 @@ impl RowEndColumn {
     #[must_use]
     pub fn from_create_table(creation: &DumpStatement) -> Option<Self> {
         let mut tokens = creation.tokens();
-        tokens.clone().find(|word| word.is("VERSIONING"))?;
+        tokens
+            .clone()
+            .find(|word| word.is_keyword_or_symbol("VERSIONING"))?;
 
         let mut depth = 0_u32;
         let mut columns = Vec::new();
@@ -34,26 +36,26 @@ impl RowEndColumn {
                 b")" => depth = depth.saturating_sub(1),
                 _ => {}
             }
-            if depth == 1 && token.is_any(&["(", ","]) {
+            if depth == 1 && token.is_one_of(&["(", ","]) {
                 columns.extend(tokens.peek());
-            } else if token.is("ROW") && tokens.accept(&["END"]) {
+            } else if token.is_keyword_or_symbol("ROW") && tokens.consume_if_next(&["END"]) {
                 return Some(Self {
                     name: columns.last()?.unquoted(),
-                    position: Some(columns.len() - 1),
+                    column_index: Some(columns.len() - 1),
                 });
             }
         }
 
         Some(Self {
             name: "row_end".to_owned(),
-            position: None,
+            column_index: None,
         })
     }
 
     /// Rewrites the `ROW END` values of current rows in an `INSERT` to the target server's highest
     /// timestamp, so that these rows stay current. That timestamp is in 2106 if `ends_in_2106` is
     /// set, otherwise in 2038. No other column is changed.
-    pub fn rewrite_current_rows(
+    pub fn rewrite_max_row_end_values(
         &self,
         insert: &mut DumpStatement,
         table: &ObjectName,
@@ -62,7 +64,7 @@ impl RowEndColumn {
         let rows = InsertedRows::new(insert, table);
         let is_row_end = |column: &String| column.eq_ignore_ascii_case(&self.name);
         let column = if rows.columns.is_empty() {
-            self.position
+            self.column_index
         } else {
             rows.columns.iter().position(is_row_end)
         };
@@ -70,8 +72,8 @@ impl RowEndColumn {
 
         for span in ends {
             let value = &mut insert.text[span];
-            if value == CURRENT_ROW_END_LITERALS[usize::from(!ends_in_2106)] {
-                value.copy_from_slice(CURRENT_ROW_END_LITERALS[usize::from(ends_in_2106)]);
+            if value == MAX_ROW_END_TIMESTAMPS[usize::from(!ends_in_2106)] {
+                value.copy_from_slice(MAX_ROW_END_TIMESTAMPS[usize::from(ends_in_2106)]);
             }
         }
     }

@@ -7,7 +7,7 @@ fn mount(path: &str, volume: &str, source: VolumeSource) -> Mount {
         path: path.to_owned(),
         volume: volume.to_owned(),
         source,
-        claim: None,
+        shared_pvc_name: None,
     }
 }
 
@@ -33,7 +33,8 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
         (
             "one claim for all",
             |snapshot| {
-                snapshot.objects.stateful_set.layout.mounts[0].claim = Some("shared".to_owned());
+                snapshot.objects.stateful_set.pod_layout.mounts[0].shared_pvc_name =
+                    Some("shared".to_owned());
             },
             "data directory: PersistentVolumeClaim shared",
             false,
@@ -41,7 +42,8 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
         (
             "a claim that is mounted elsewhere",
             |snapshot| {
-                snapshot.objects.stateful_set.layout.mounts[0].path = "/bitnami/mariadb".to_owned();
+                snapshot.objects.stateful_set.pod_layout.mounts[0].path =
+                    "/bitnami/mariadb".to_owned();
             },
             "data directory: no volume, but in the container, and deleted together with it",
             true,
@@ -49,7 +51,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
         (
             "a folder of an emptyDir inside of the claim",
             |snapshot| {
-                snapshot.objects.stateful_set.layout.mounts.push(mount(
+                snapshot.objects.stateful_set.pod_layout.mounts.push(mount(
                     "/var/lib/mysql/data",
                     "scratch",
                     VolumeSource::EmptyDir,
@@ -62,7 +64,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
         (
             "hostPath",
             |snapshot| {
-                snapshot.objects.stateful_set.layout.mounts[0].source =
+                snapshot.objects.stateful_set.pod_layout.mounts[0].source =
                     VolumeSource::HostPath("/srv/db".to_owned());
             },
             "data directory: folder /srv/db of its node (hostPath)",
@@ -71,7 +73,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
         (
             "a symbolic link into the claim",
             |snapshot| {
-                snapshot.objects.stateful_set.layout.mounts[0].path = "/data/".to_owned();
+                snapshot.objects.stateful_set.pod_layout.mounts[0].path = "/data/".to_owned();
                 member_files_mut(snapshot, 1).mount_path = Some("/data/".to_owned());
             },
             "data directory: PersistentVolumeClaim data-db-1",
@@ -86,7 +88,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
         (
             "redo log in memory, binary logs in the container",
             |snapshot| {
-                snapshot.objects.stateful_set.layout.mounts.push(mount(
+                snapshot.objects.stateful_set.pod_layout.mounts.push(mount(
                     "/redo",
                     "fast",
                     VolumeSource::EmptyDir,
@@ -111,10 +113,10 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
             |snapshot| {
                 let unresponsive = || Why::NotRunning("it waits".to_owned());
                 for member in snapshot.members.values_mut() {
-                    (member.server, member.files) =
+                    (member.server, member.data_dir) =
                         (Fact::Unknown(unresponsive()), Fact::Unknown(unresponsive()));
                 }
-                let mounts = &mut snapshot.objects.stateful_set.layout.mounts;
+                let mounts = &mut snapshot.objects.stateful_set.pod_layout.mounts;
                 mounts[0].source = VolumeSource::EmptyDir;
                 mounts.insert(0, mount("/etc/mysql/conf.d", "config", VolumeSource::Other));
             },
@@ -126,9 +128,9 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
             |snapshot| {
                 let unresponsive = || Why::NotRunning("it waits".to_owned());
                 let member = snapshot.members.get_mut(&Ordinal(1)).unwrap();
-                (member.server, member.files) =
+                (member.server, member.data_dir) =
                     (Fact::Unknown(unresponsive()), Fact::Unknown(unresponsive()));
-                snapshot.objects.stateful_set.layout.mounts[0].path = "/backup".to_owned();
+                snapshot.objects.stateful_set.pod_layout.mounts[0].path = "/backup".to_owned();
             },
             "data directory: no volume, but in the container, and deleted together with it",
             true,

@@ -15,11 +15,11 @@ fn ordinal_set(numbers: &[u32]) -> BTreeSet<Ordinal> {
 /// members.
 fn summarize_components(
     groups: &GaleraComponents,
-) -> Vec<(bool, Vec<u32>, usize, Vec<OtherMemberKind>)> {
+) -> Vec<(bool, Vec<u32>, usize, Vec<UnconfirmedMemberKind>)> {
     let component = |component: &Component| {
         let ordinals = component.ordinals.iter().map(|ordinal| ordinal.0).collect();
         let others = component
-            .other_members
+            .unconfirmed_members
             .iter()
             .map(|other| other.kind)
             .collect();
@@ -35,7 +35,7 @@ fn summarize_components(
 
 #[test]
 fn recorded_moments_give_the_components_that_were_there() {
-    let unresponsive = OtherMemberKind::Unresponsive(Ordinal(2));
+    let unresponsive = UnconfirmedMemberKind::Unresponsive(Ordinal(2));
     for (name, snapshot, expected) in [
         (
             "healthy",
@@ -55,12 +55,17 @@ fn recorded_moments_give_the_components_that_were_there() {
         (
             "garbd",
             recorded_galera(["garbd-n1", "garbd-n2", "garbd-n3"]),
-            vec![(true, vec![0, 1, 2], 4, vec![OtherMemberKind::Arbitrator])],
+            vec![(
+                true,
+                vec![0, 1, 2],
+                4,
+                vec![UnconfirmedMemberKind::Arbitrator],
+            )],
         ),
         (
             "killed",
             recorded_galera(["killed-10s-n1", "killed-10s-n2", "-"]),
-            vec![(true, vec![0, 1], 3, vec![OtherMemberKind::Arbitrator])],
+            vec![(true, vec![0, 1], 3, vec![UnconfirmedMemberKind::Arbitrator])],
         ),
         (
             "cut off",
@@ -102,19 +107,19 @@ fn recorded_moments_give_the_components_that_were_there() {
 #[test]
 fn a_member_that_died_a_second_ago_is_still_in_the_view() {
     let snapshot = recorded_galera(["killed-1s-n1", "-", "-"]);
-    let others: Vec<OtherMemberKind> = GaleraComponents::from_snapshot(&snapshot)
+    let others: Vec<UnconfirmedMemberKind> = GaleraComponents::from_snapshot(&snapshot)
         .components
         .remove(0)
-        .other_members
+        .unconfirmed_members
         .into_iter()
         .map(|other| other.kind)
         .collect();
     assert_eq!(
         others,
         [
-            OtherMemberKind::Unresponsive(Ordinal(1)),
-            OtherMemberKind::Unresponsive(Ordinal(2)),
-            OtherMemberKind::Arbitrator
+            UnconfirmedMemberKind::Unresponsive(Ordinal(1)),
+            UnconfirmedMemberKind::Unresponsive(Ordinal(2)),
+            UnconfirmedMemberKind::Arbitrator
         ]
     );
 }
@@ -137,10 +142,13 @@ fn views_of_two_moments_are_unsettled_and_no_split_brain() {
     let snapshot = recorded_galera(["cut-10s-n1", "cut-10s-n2", "cut-10s-n3"]);
     let before = recorded_galera(["cut-10s-n1", "cut-10s-n2", "cut-10s-n3"]);
     let mut mixed = snapshot;
-    let table = galera_state(&before, Ordinal(2)).unwrap().view.clone();
+    let table = galera_state(&before, Ordinal(2))
+        .unwrap()
+        .last_primary_view_members
+        .clone();
     for ordinal in [1, 2] {
         let galera = galera_mut(&mut mixed, ordinal);
-        galera.view.clone_from(&table);
+        galera.last_primary_view_members.clone_from(&table);
         galera.status.cluster_status = ClusterStatus::Primary;
     }
 
@@ -148,8 +156,8 @@ fn views_of_two_moments_are_unsettled_and_no_split_brain() {
     assert!(groups.is_membership_changing() && groups.split_brain_components().is_empty());
     assert_eq!(groups.components.len(), 2);
     assert_eq!(
-        groups.components[0].other_members[0].kind,
-        OtherMemberKind::InOtherView(Ordinal(0))
+        groups.components[0].unconfirmed_members[0].kind,
+        UnconfirmedMemberKind::InOtherView(Ordinal(0))
     );
 }
 
@@ -201,9 +209,9 @@ fn non_primary_servers_that_see_each_other_are_one_component() {
     for ordinal in [0, 1] {
         let galera = galera_mut(&mut snapshot, ordinal);
         galera.status.cluster_status = ClusterStatus::NonPrimary;
-        galera.view = galera_state(&partitioned_galera(), Ordinal(2))
+        galera.last_primary_view_members = galera_state(&partitioned_galera(), Ordinal(2))
             .unwrap()
-            .view
+            .last_primary_view_members
             .clone();
     }
     assert_eq!(
@@ -218,7 +226,7 @@ fn non_primary_servers_that_see_each_other_are_one_component() {
             false,
             vec![0],
             2,
-            vec![OtherMemberKind::Unresponsive(Ordinal(1))]
+            vec![UnconfirmedMemberKind::Unresponsive(Ordinal(1))]
         )
     );
 }
@@ -228,7 +236,7 @@ fn without_the_members_table_addresses_decide_and_more_servers_than_addresses_ar
     let without_members_table = |mut snapshot: Snapshot, addresses: Option<&str>| {
         for ordinal in 0..3 {
             let galera = galera_mut(&mut snapshot, ordinal);
-            galera.view.clear();
+            galera.last_primary_view_members.clear();
             if let Some(address) = addresses {
                 galera
                     .status
@@ -314,7 +322,7 @@ fn the_votes_of_arbitrators_and_joiners_count() {
     assert_eq!(
         (
             three.total_weight(),
-            three.unknown_weight(),
+            three.unresponsive_members_weight(),
             three.tolerated_failures()
         ),
         (3, 0, 1)
@@ -325,7 +333,7 @@ fn the_votes_of_arbitrators_and_joiners_count() {
     assert_eq!(
         (
             with_arbitrator.total_weight(),
-            with_arbitrator.unknown_weight(),
+            with_arbitrator.unresponsive_members_weight(),
             with_arbitrator.tolerated_failures()
         ),
         (3, 1, 1)
@@ -336,7 +344,7 @@ fn the_votes_of_arbitrators_and_joiners_count() {
 
     let mut weighted = recorded_galera(["weighted-n1", "garbd-n2", "garbd-n3"]);
     galera_mut(&mut weighted, 0)
-        .options
+        .provider_options
         .insert("pc.weight".to_owned(), "2".to_owned());
     let weighted = quorum_of(&weighted).unwrap();
     assert!(

@@ -86,7 +86,7 @@ fn a_position_covers_what_it_has_reached_in_every_domain_asked_for() {
 fn errant_transactions_are_those_the_source_has_not_from_that_server() {
     let errant = |mine: &str, source: &str| -> Vec<String> {
         binlog_state(mine)
-            .errant_against(&binlog_state(source))
+            .errant_ranges_missing_from(&binlog_state(source))
             .iter()
             .map(ToString::to_string)
             .collect()
@@ -111,7 +111,7 @@ fn errant_transactions_are_those_the_source_has_not_from_that_server() {
 fn without_a_usable_binlog_the_source_is_judged_by_its_position() {
     let errant = |mine: &str, source_position: &str| -> Vec<String> {
         binlog_state(mine)
-            .errant_after(&position(source_position))
+            .errant_ranges_after_position(&position(source_position))
             .iter()
             .map(ToString::to_string)
             .collect()
@@ -184,12 +184,12 @@ proptest! {
 
     #[test]
     fn errant_is_exactly_being_further_for_some_domain_and_server(mine in arbitrary_gtid_state(), source in arbitrary_gtid_state()) {
-        let errant = mine.errant_against(&source);
+        let errant = mine.errant_ranges_missing_from(&source);
         for gtid in &mine.0 {
             let known = source.last_sequence(gtid.domain, gtid.server);
             let found = errant.iter().find(|errant| (errant.domain, errant.server) == (gtid.domain, gtid.server));
             prop_assert_eq!(found.is_some(), gtid.sequence > known);
-            prop_assert!(found.is_none_or(|errant| (errant.from, errant.to) == (known + 1, gtid.sequence)));
+            prop_assert!(found.is_none_or(|errant| (errant.first_sequence, errant.last_sequence) == (known + 1, gtid.sequence)));
         }
         prop_assert!(errant.len() <= mine.0.len());
     }
@@ -197,6 +197,6 @@ proptest! {
     #[test]
     fn no_server_is_errant_against_a_source_that_continued(mine in arbitrary_gtid_state(), more in 0..3u64) {
         let on = |gtid: &Gtid| Gtid { sequence: gtid.sequence + more, ..*gtid };
-        prop_assert!(mine.errant_against(&GtidState(mine.0.iter().map(on).collect())).is_empty());
+        prop_assert!(mine.errant_ranges_missing_from(&GtidState(mine.0.iter().map(on).collect())).is_empty());
     }
 }

@@ -12,7 +12,7 @@ fn a_running_member_lists_its_view() {
         (view.view_uuid, view.view_number, view.is_bootstrap_view),
         (view.my_uuid, 3, false)
     );
-    let members: Vec<Uuid> = view.members.into_keys().collect();
+    let members: Vec<Uuid> = view.segments_by_member.into_keys().collect();
     assert_eq!(
         members,
         [
@@ -100,10 +100,10 @@ proptest! {
     #[test]
     fn what_is_printed_reads_back(
         my_uuid: u128, view_uuid: u128, view_number: u64, is_bootstrap_view: bool,
-        members in proptest::collection::btree_map(any::<u128>().prop_map(Uuid::from_u128), any::<u8>(), 0..5),
+        segments_by_member in proptest::collection::btree_map(any::<u128>().prop_map(Uuid::from_u128), any::<u8>(), 0..5),
     ) {
         let (my_uuid, view_uuid) = (Uuid::from_u128(my_uuid), Uuid::from_u128(view_uuid));
-        let view = Gvwstate { my_uuid, view_uuid, view_number, is_bootstrap_view, members };
+        let view = Gvwstate { my_uuid, view_uuid, view_number, is_bootstrap_view, segments_by_member };
         prop_assert_eq!(Gvwstate::parse(&view.to_string()), Ok(view));
     }
 }

@@ -12,7 +12,8 @@ use super::names::Ordinal;
 use super::operator::OperatorApiGroup;
 
 pub use pod::{
-    Container, ContainerState, ContainerTermination, LabelledRole, PARKED_FINALIZER, Pod, RoleLabel,
+    BLOCK_REPLACEMENT_FINALIZER, Container, ContainerState, ContainerTermination, LabelledRole,
+    Pod, RoleLabel,
 };
 
 /// The label in which Kubernetes stores the name of each StatefulSet pod. A Service can use it to
@@ -38,9 +39,9 @@ pub struct StatefulSet {
     /// `status.observedGeneration`. If it is lower than `generation`, the controller has not acted
     /// on the last change yet.
     pub observed_generation: i64,
-    /// `spec.replicas`.
+    /// The desired number of pods (`spec.replicas`).
     pub replicas: u32,
-    /// `spec.ordinals.start`.
+    /// The ordinal of the first pod (`spec.ordinals.start`).
     #[serde(rename = "start")]
     pub start_ordinal: u32,
     pub current_revision: String,
@@ -55,7 +56,8 @@ pub struct StatefulSet {
     #[serde(rename = "omits")]
     pub omitted_fields: OmittedSpecFields,
     pub pod_management: PodManagement,
-    /// `persistentVolumeClaimRetentionPolicy.whenScaled` is `Delete`: a scale-in deletes volumes.
+    /// Whether a scale-in deletes the PVCs of the removed pods
+    /// (`persistentVolumeClaimRetentionPolicy.whenScaled` is `Delete`).
     pub deletes_claims_when_scaled: bool,
     /// `persistentVolumeClaimRetentionPolicy.whenDeleted` is `Delete`: the PVCs are deleted with
     /// the StatefulSet.
@@ -63,10 +65,12 @@ pub struct StatefulSet {
     pub deletes_claims_when_deleted: bool,
     pub service_name: String,
     pub selector: BTreeMap<String, String>,
-    pub claim_templates: Vec<String>,
+    #[serde(rename = "claimTemplates")]
+    pub claim_template_names: Vec<String>,
     /// The controller among the StatefulSet's `ownerReferences`.
     pub owner: Option<ControllerRef>,
-    pub layout: PodLayout,
+    #[serde(rename = "layout")]
+    pub pod_layout: PodLayout,
 }
 
 /// Which optional parts are missing from a StatefulSet's spec. The API server does not fill in
@@ -91,7 +95,7 @@ impl OmittedSpecFields {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ControllerRef {
-    /// `GROUP/VERSION`.
+    /// The owner's `apiVersion`, written as `GROUP/VERSION`.
     pub api_version: String,
     pub kind: String,
     pub name: String,
@@ -114,7 +118,7 @@ impl StatefulSet {
         self.desired_ordinals().any(|desired| desired == ordinal)
     }
 
-    /// The ordinal that a PVC with this name belongs to, by the claim templates.
+    /// The ordinal of the member that owns the PVC named `claim`, according to the claim templates.
     #[must_use]
     pub fn ordinal_of_claim(&self, claim: &str) -> Option<Ordinal> {
         let ordinal_by_template = |template: &String| {
@@ -123,13 +127,15 @@ impl StatefulSet {
                 claim.strip_prefix(template.as_str())?.strip_prefix('-')?,
             )
         };
-        self.claim_templates.iter().find_map(ordinal_by_template)
+        self.claim_template_names
+            .iter()
+            .find_map(ordinal_by_template)
     }
 
     /// The names of the PVCs of one ordinal, according to the claim templates.
     pub fn claim_names(&self, ordinal: Ordinal) -> impl Iterator<Item = String> + use<'_> {
         let pod = ordinal.pod_name(&self.name);
-        self.claim_templates
+        self.claim_template_names
             .iter()
             .map(move |template| format!("{template}-{pod}"))
     }
@@ -143,8 +149,8 @@ impl StatefulSet {
     }
 
     pub fn server_claim_templates(&self) -> impl Iterator<Item = &String> {
-        let mounts = &self.layout.mounts;
-        self.claim_templates.iter().filter(|template| {
+        let mounts = &self.pod_layout.mounts;
+        self.claim_template_names.iter().filter(|template| {
             mounts.is_empty() || mounts.iter().any(|mount| mount.volume == **template)
         })
     }
@@ -187,21 +193,25 @@ pub struct PodLayout {
     /// The PVCs that the pod template refers to by `claimName`, keyed by the database container's
     /// volume name. Unlike PVCs from claim templates, they are shared by all pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub named_claims: BTreeMap<String, String>,
-    /// Each pod has a directory of its own for its data (`subPathExpr`).
+    #[serde(rename = "namedClaims")]
+    pub shared_pvcs_by_volume: BTreeMap<String, String>,
+    /// Whether each pod has a directory of its own for its data (`subPathExpr`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "folderByPod")]
     pub has_subpath_per_pod: bool,
-    /// A `preStop` hook runs before the container gets SIGTERM: it may shut the server down.
+    /// Whether the server's container has a `preStop` hook. The hook runs before SIGTERM, and may
+    /// shut the server down.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "preStop")]
     pub has_pre_stop_hook: bool,
     /// An SQL statement that would promote a replica to primary, if the template's command or
     /// `postStart` hook contains one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub promoting_statement: Option<String>,
+    #[serde(rename = "promotingStatement")]
+    pub promotion_sql_at_startup: Option<String>,
     /// The settings in the template's command, args and env that would bootstrap a new cluster.
-    pub bootstrap_switches: Vec<String>,
+    #[serde(rename = "bootstrapSwitches")]
+    pub bootstrap_settings: Vec<String>,
     /// The Helm chart that created the template, as recognized from its labels, paths and
     /// variables.
     pub chart: Option<Chart>,
@@ -212,7 +222,7 @@ pub struct PodLayout {
     /// The startup probe. The liveness probe does not run until this one has succeeded.
     pub startup_probe: Option<Probe>,
     pub liveness_probe: Option<Probe>,
-    /// A container beside the server forwards SQL clients to it, such as ProxySQL.
+    /// Whether a sidecar such as ProxySQL forwards SQL clients to the server.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "proxied")]
     pub has_sql_proxy: bool,
@@ -283,7 +293,8 @@ pub struct Probe {
 pub enum ProbeHandler {
     /// The probe's command, with its words joined by spaces.
     Exec(String),
-    /// A connection to a port, HTTP or gRPC, with the path if there is one.
+    /// A probe that uses TCP, HTTP or gRPC. Holds the path of an HTTP probe, and is empty for the
+    /// others.
     Network(String),
 }
 
@@ -306,7 +317,8 @@ pub struct Mount {
     /// The PVC that the pod template refers to by `claimName`. `None` if each pod gets its own PVC
     /// from a claim template.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub claim: Option<String>,
+    #[serde(rename = "claim")]
+    pub shared_pvc_name: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -355,7 +367,8 @@ pub struct Claim {
     /// Whether the volume is on the disk of `selected_node`. This is looked up only while that node
     /// is down; `None` means unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub is_local: Option<bool>,
+    #[serde(rename = "isLocal")]
+    pub is_node_local: Option<bool>,
     /// The provisioner that creates volumes for this PVC. If there is none, a lost volume is not
     /// replaced automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -377,7 +390,8 @@ impl Claim {
 #[serde(rename_all = "camelCase")]
 pub struct Node {
     pub name: String,
-    pub ready: NodeReady,
+    #[serde(rename = "ready")]
+    pub readiness: NodeReady,
     #[serde(rename = "cordoned")]
     pub is_cordoned: bool,
     pub taints: Vec<String>,
@@ -463,19 +477,21 @@ impl Service {
 pub struct EndpointSlice {
     pub service: String,
     /// For each pod name, whether that pod receives traffic.
-    pub endpoints: BTreeMap<String, bool>,
+    #[serde(rename = "endpoints")]
+    pub is_ready_by_pod: BTreeMap<String, bool>,
     /// The manually written endpoints that belong to no pod: for each address, whether it receives
     /// traffic.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "addresses")]
-    pub manual_addresses: BTreeMap<String, bool>,
+    pub is_ready_by_manual_address: BTreeMap<String, bool>,
 }
 
 /// An event of one of the cluster's objects that may show a problem.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Event {
-    pub object: String,
+    #[serde(rename = "object")]
+    pub involved_object: String,
     pub reason: String,
     pub message: String,
     pub count: u32,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The finalizer that parks a pod: the Pod object remains after its server has stopped, which keeps
 /// the StatefulSet from creating a replacement.
-pub const PARKED_FINALIZER: &str = "kubectl-mariadb/parked";
+pub const BLOCK_REPLACEMENT_FINALIZER: &str = "kubectl-mariadb/parked";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -19,11 +19,12 @@ pub struct Pod {
     /// For a pod that is being deleted: when its grace period ends.
     #[serde(rename = "deletion")]
     pub deletion_timestamp: Option<Timestamp>,
-    /// The pod has the finalizer [`PARKED_FINALIZER`].
+    /// Whether the pod has [`BLOCK_REPLACEMENT_FINALIZER`], which keeps the StatefulSet from
+    /// replacing it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "parked")]
-    pub has_parked_finalizer: bool,
-    /// `deletionGracePeriodSeconds`.
+    pub has_replacement_blocking_finalizer: bool,
+    /// The grace period of the pod's pending deletion (`deletionGracePeriodSeconds`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "deletionGrace")]
     pub deletion_grace_seconds: Option<u32>,
@@ -40,8 +41,8 @@ pub struct Pod {
     /// Why the pod is not scheduled, as `reason: message` from its `PodScheduled` condition.
     #[serde(rename = "unscheduled")]
     pub unscheduled_reason: Option<String>,
-    /// `status.reason` and message of the pod as a whole: `Evicted: The node was low on resource:
-    /// …`.
+    /// The pod's `status.reason` and `status.message`, such as `Evicted: The node was low on
+    /// resource: …`.
     #[serde(rename = "reason")]
     pub status_reason: Option<String>,
     /// The value of the label `controller-revision-hash`.
@@ -103,10 +104,12 @@ impl Pod {
     }
 
     /// Whether the pod is parked: it was deleted and its server has stopped, but
-    /// [`PARKED_FINALIZER`] keeps the StatefulSet from replacing it.
+    /// [`BLOCK_REPLACEMENT_FINALIZER`] keeps the StatefulSet from replacing it.
     #[must_use]
     pub fn is_parked(&self, container: &str) -> bool {
-        self.has_parked_finalizer && self.deletion_timestamp.is_some() && self.has_ended(container)
+        self.has_replacement_blocking_finalizer
+            && self.deletion_timestamp.is_some()
+            && self.has_ended(container)
     }
 }
 
@@ -209,7 +212,7 @@ pub enum ContainerState {
 pub struct ContainerTermination {
     pub exit_code: i32,
     pub signal: Option<i32>,
-    /// `OOMKilled`, `Error`, `Completed` …
+    /// Why the container terminated, such as `OOMKilled`, `Error` or `Completed`.
     pub reason: String,
     #[serde(rename = "started")]
     pub started_at: Option<Timestamp>,

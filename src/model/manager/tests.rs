@@ -21,7 +21,7 @@ fn a_set_without_an_owner_and_an_object_has_no_operator() {
     for found in [
         Fact::Known(None),
         Fact::Unknown(forbidden),
-        Fact::Unknown(Why::NotAsked),
+        Fact::Unknown(Why::NotRequested),
     ] {
         assert_eq!(
             ClusterManager::detect(&test_stateful_set(3), found),
@@ -41,15 +41,15 @@ fn the_owner_names_the_operator_even_if_its_object_is_forbidden() {
         ("mariadb.mmontes.io/v1alpha1", OperatorApiGroup::Mmontes),
     ] {
         let set = set_owned_by(api_version, "1");
-        assert_eq!(ClusterManager::lookup_api_group(&set), group);
+        assert_eq!(ClusterManager::api_group_to_search(&set), group);
         let why = Why::Forbidden("get mariadbs".into());
         let manager = ClusterManager::detect(&set, Fact::Unknown(why.clone()));
         let operator = manager.operator().unwrap();
         assert_eq!(
             (
-                operator.group,
+                operator.api_group,
                 operator.owns_stateful_set,
-                operator.view.known().err()
+                operator.mariadb_object.as_result().err()
             ),
             (group, true, Some(&why))
         );
@@ -80,6 +80,6 @@ fn an_object_of_the_name_manages_the_set_and_owns_it_only_by_uid() {
                 .map(|operator| operator.owns_stateful_set),
             Some(owns)
         );
-        assert_eq!(manager.operator_view(), Some(&view));
+        assert_eq!(manager.mariadb_object(), Some(&view));
     }
 }

@@ -16,26 +16,29 @@ pub struct OperatorBackup {
     pub uid: String,
     #[serde(rename = "created")]
     pub created_at: Option<Timestamp>,
-    /// `spec.schedule.cron`. `None` if the backup runs once.
+    /// The backup's cron schedule (`spec.schedule.cron`). `None` if the backup runs once.
     pub schedule: Option<String>,
-    /// `spec.schedule.suspend`: the object is only a template, or its schedule is switched off.
+    /// Whether `spec.schedule.suspend` is set: the object is only a template, or its schedule is
+    /// switched off.
     #[serde(rename = "suspended")]
     pub is_suspended: bool,
     /// Where the backup's files are stored, in the form that `backup list` accepts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub storage: Option<String>,
+    #[serde(rename = "storage")]
+    pub storage_location: Option<String>,
     /// The object's `Complete` condition. Up to operator version 26.6, it is `True` even if the Job
     /// failed, and only its reason shows the failure.
     #[serde(rename = "complete")]
     pub complete_condition: Option<Condition>,
     /// `status.lastScheduleTime` of a `PhysicalBackup`: when the last run began, not when it
     /// finished.
-    pub last_scheduled: Option<Timestamp>,
+    #[serde(rename = "lastScheduled")]
+    pub last_scheduled_at: Option<Timestamp>,
     /// When a one-off backup with this object's settings last succeeded. Such a backup runs as a
     /// temporary copy of the object, which is deleted together with its Job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "copySucceeded")]
-    pub one_off_succeeded_at: Option<Timestamp>,
+    pub last_one_off_success_at: Option<Timestamp>,
     /// The backup's Jobs that still exist; Kubernetes keeps only the last few. Empty for a volume
     /// snapshot, which needs no Job.
     pub runs: Fact<Vec<BackupRun>>,
@@ -44,9 +47,9 @@ pub struct OperatorBackup {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum BackupKind {
-    /// `Backup`: a dump.
+    /// An SQL dump, made by a `Backup` object.
     Logical,
-    /// `PhysicalBackup`: mariadb-backup or a volume snapshot.
+    /// A copy made with mariadb-backup or a volume snapshot, by a `PhysicalBackup` object.
     Physical,
 }
 
@@ -98,29 +101,33 @@ pub enum BackupRunState {
 
 impl OperatorBackup {
     /// When a backup last succeeded, according to the object's Jobs, or to its `Complete` condition
-    /// if no Job is left. Success means only that a file was written, not that it can be restored.
+    /// if no Job is left. A one-off backup with this object's settings counts too. Success means
+    /// only that a file was written, not that it can be restored.
     #[must_use]
     pub fn last_success(&self) -> Option<Timestamp> {
-        let job_successes = self.known_runs().iter().filter_map(|run| match run.state {
-            BackupRunState::Succeeded { at } => at,
-            BackupRunState::Running | BackupRunState::Failed { .. } => None,
-        });
+        let job_successes = self
+            .runs_or_empty()
+            .iter()
+            .filter_map(|run| match run.state {
+                BackupRunState::Succeeded { at } => at,
+                BackupRunState::Running | BackupRunState::Failed { .. } => None,
+            });
         let own_success = job_successes.max().or_else(|| {
             let condition = self.complete_condition.as_ref().filter(|condition| {
                 condition.status == Some(true) && !condition.reports_failure()
             })?;
-            condition.since.filter(|_| self.known_runs().is_empty())
+            condition.since.filter(|_| self.runs_or_empty().is_empty())
         });
 
-        own_success.max(self.one_off_succeeded_at)
+        own_success.max(self.last_one_off_success_at)
     }
 
     /// The `(time, reason)` of the newest finished run, if that run failed. If no finished Job is
     /// left, this is taken from the `Complete` condition.
     #[must_use]
-    pub fn last_failure(&self) -> Option<(Option<Timestamp>, String)> {
+    pub fn last_failure_time_and_reason(&self) -> Option<(Option<Timestamp>, String)> {
         let newest = self
-            .known_runs()
+            .runs_or_empty()
             .iter()
             .filter(|run| run.state != BackupRunState::Running)
             .max_by_key(|run| run.started_at);
@@ -144,8 +151,9 @@ impl OperatorBackup {
     /// whose last run failed counts as failed, not as overdue.
     #[must_use]
     pub fn is_overdue_at(&self, now: Timestamp) -> bool {
-        let is_idle =
-            self.runs.known().is_ok() && !self.is_running() && self.last_failure().is_none();
+        let is_idle = self.runs.as_result().is_ok()
+            && !self.is_running()
+            && self.last_failure_time_and_reason().is_none();
         let since = self.last_success().or(self.created_at);
         is_idle
             && self
@@ -157,20 +165,22 @@ impl OperatorBackup {
 
     #[must_use]
     pub fn is_running(&self) -> bool {
-        self.known_runs()
+        self.runs_or_empty()
             .iter()
             .any(|run| run.state == BackupRunState::Running)
     }
 
-    fn known_runs(&self) -> &[BackupRun] {
-        self.runs.known().map_or(&[], Vec::as_slice)
+    fn runs_or_empty(&self) -> &[BackupRun] {
+        self.runs.as_result().map_or(&[], Vec::as_slice)
     }
 }
 
 impl Condition {
-    /// Whether this `Complete` condition reports a failed backup. Its status is ignored, because it
-    /// is unreliable up to operator version 26.6: a failed Job shows as `True` with the reason
-    /// `JobFailed`, and a failed scheduled dump has a wrong reason and the message `Failed`.
+    /// Whether this `Complete` condition reports a failed backup.
+    ///
+    /// The condition's status is ignored, because it is unreliable up to operator version 26.6.
+    /// There, a failed Job shows as `True` with the reason `JobFailed`. A failed scheduled dump has
+    /// a wrong reason and the message `Failed`.
     #[must_use]
     pub fn reports_failure(&self) -> bool {
         (self.reason.ends_with("Failed") || self.message == "Failed")

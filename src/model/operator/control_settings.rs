@@ -9,20 +9,22 @@ use super::MariaDbObject;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OperatorControls {
-    /// `spec.suspend`.
+    /// Whether the operator is paused for this cluster (`spec.suspend`).
     #[serde(rename = "suspended")]
     pub is_suspended: bool,
-    /// `spec.galera.recovery.enabled`, if it is set.
+    /// Whether the operator recovers the Galera cluster automatically
+    /// (`spec.galera.recovery.enabled`). `None` if it is not set.
     #[serde(rename = "recovers")]
     pub recovery_enabled: Option<bool>,
-    /// `spec.galera.recovery.forceClusterBootstrapInPod`.
+    /// The pod that the operator's next recovery must bootstrap
+    /// (`spec.galera.recovery.forceClusterBootstrapInPod`).
     #[serde(rename = "force")]
     pub force_bootstrap_pod: Option<String>,
 }
 
 impl OperatorControls {
     #[must_use]
-    pub fn from_view(view: &MariaDbObject) -> Self {
+    pub fn from_mariadb_object(view: &MariaDbObject) -> Self {
         let spec = &view.spec;
         Self {
             is_suspended: spec.is_suspended,

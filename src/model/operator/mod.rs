@@ -25,13 +25,13 @@ use super::position::GaleraPosition;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum OperatorApiGroup {
-    /// `k8s.mariadb.com`: since v0.0.26.
+    /// The API group `k8s.mariadb.com`, used since operator v0.0.26.
     MariaDb,
-    /// `enterprise.mariadb.com`: the Enterprise Operator.
+    /// The API group `enterprise.mariadb.com`, used by the Enterprise Operator.
     Enterprise,
-    /// `mariadb.mmontes.io`: v0.0.6 to v0.0.25.
+    /// The API group `mariadb.mmontes.io`, used by operator v0.0.6 to v0.0.25.
     Mmontes,
-    /// `database.mmontes.io`: up to v0.0.5.
+    /// The API group `database.mmontes.io`, used up to operator v0.0.5.
     #[serde(rename = "firstMmontes")]
     MmontesDatabase,
 }
@@ -67,7 +67,8 @@ impl OperatorApiGroup {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MariaDbObject {
-    pub group: OperatorApiGroup,
+    #[serde(rename = "group")]
+    pub api_group: OperatorApiGroup,
     pub name: String,
     pub namespace: String,
     pub uid: String,
@@ -101,15 +102,17 @@ pub struct MariaDbSpec {
     /// The ordinal of the desired primary: `primary.podIndex` under `spec.galera` or
     /// `spec.replication`.
     pub primary_index: Option<Ordinal>,
-    /// `primary.autoFailover`; before 25.10 `automaticFailover`.
+    /// Whether the operator fails over automatically (`primary.autoFailover`, named
+    /// `automaticFailover` before 25.10).
     pub auto_failover: Option<bool>,
-    /// `galera.recovery.enabled`.
+    /// Whether the operator recovers the Galera cluster automatically (`galera.recovery.enabled`).
     pub recovery_enabled: Option<bool>,
     /// `galera.recovery.forceClusterBootstrapInPod`: the next recovery bootstraps that pod,
     /// whatever data it has. The operator never clears it.
     #[serde(rename = "forceBootstrapIn")]
     pub force_bootstrap_pod: Option<String>,
-    /// `galera.recovery.minClusterSize`, a number or a percentage.
+    /// The cluster size below which the operator starts a recovery
+    /// (`galera.recovery.minClusterSize`), as a number or a percentage.
     pub min_cluster_size: Option<String>,
     /// `spec.maxScaleRef.name`. If it is set, the operator does no failover of its own.
     #[serde(rename = "maxScale")]
@@ -125,7 +128,8 @@ pub struct MariaDbSpec {
     /// `replication.replica.recovery.enabled`: the operator replaces the data of replicas whose
     /// replication has failed.
     #[serde(default)]
-    pub recovers_replicas: bool,
+    #[serde(rename = "recoversReplicas")]
+    pub is_replica_recovery_enabled: bool,
     /// `spec.maintenance`, while it is enabled (26.6 and later).
     #[serde(default)]
     pub maintenance: Option<MaintenanceMode>,
@@ -136,20 +140,21 @@ pub struct MariaDbSpec {
     /// `spec.pointInTimeRecoveryRef.name`. If it is set, the operator archives the primary's binary
     /// logs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub binary_log_archive: Option<String>,
+    #[serde(rename = "binaryLogArchive")]
+    pub point_in_time_recovery_ref: Option<String>,
 }
 
 /// What the operator's maintenance mode does. The operator enforces it every 10 s.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MaintenanceMode {
-    /// The Services select no pod.
+    /// Whether the cluster's Services select no pod during maintenance.
     #[serde(rename = "cordon")]
     pub is_cordoned: bool,
-    /// Existing connections are closed.
+    /// Whether the operator closes existing connections during maintenance.
     #[serde(rename = "drains")]
     pub drains_connections: bool,
-    /// Every server is read-only.
+    /// Whether the operator makes every server read-only during maintenance.
     pub read_only: bool,
 }
 
@@ -206,17 +211,20 @@ pub struct MariaDbStatus {
     /// The state of the operator's last Galera recovery. The operator keeps it afterwards, so
     /// `Some` does not mean that a recovery is running.
     pub recovery: Option<GaleraRecovery>,
-    /// `status.scaleOutInitialIndex`: set only while a replication scale-out runs.
-    pub scale_out_from: Option<Ordinal>,
+    /// The first ordinal that a running replication scale-out adds (`status.scaleOutInitialIndex`).
+    /// `None` if no scale-out runs.
+    #[serde(rename = "scaleOutFrom")]
+    pub scale_out_initial_index: Option<Ordinal>,
     #[serde(rename = "serverCertificateEnds")]
     pub server_certificate_not_after: Option<Timestamp>,
-    /// `status.pointInTimeRecovery.lastArchivedGtid`.
+    /// The last GTID that the operator has archived
+    /// (`status.pointInTimeRecovery.lastArchivedGtid`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "lastArchived")]
     pub last_archived_gtid: Option<Gtid>,
 }
 
-/// `status.galeraRecovery`.
+/// The state of the operator's Galera recovery (`status.galeraRecovery`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GaleraRecovery {
@@ -232,7 +240,7 @@ pub struct GaleraRecovery {
     pub has_restarted_pods: bool,
 }
 
-/// One entry of `status.galeraRecovery.state`.
+/// The `grastate.dat` of one pod, as the operator recorded it in `status.galeraRecovery.state`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RecordedGrastate {
@@ -330,7 +338,8 @@ impl fmt::Display for OperatorVersion {
 }
 
 impl MariaDbObject {
-    /// The maintenance mode that the operator enforces now: none while it is suspended.
+    /// The maintenance mode that the operator enforces now. `None` if there is none, or if the
+    /// operator is suspended.
     #[must_use]
     pub fn active_maintenance(&self) -> Option<MaintenanceMode> {
         self.spec.maintenance.filter(|_| !self.spec.is_suspended)

@@ -25,7 +25,7 @@ fn operators_of_one_version_give_the_version() {
         );
     }
     assert_eq!(
-        shared_operator_version(&Fact::Unknown(Why::NotAsked)),
-        Fact::Unknown(Why::NotAsked)
+        shared_operator_version(&Fact::Unknown(Why::NotRequested)),
+        Fact::Unknown(Why::NotRequested)
     );
 }

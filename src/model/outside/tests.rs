@@ -14,7 +14,7 @@ fn workload(name: &str, role: WorkloadRole, service: &str, hosts: &str) -> Workl
 }
 
 fn server_set(name: &str, service: &str, hosts: &str) -> Workload {
-    workload(name, WorkloadRole::Servers, service, hosts)
+    workload(name, WorkloadRole::DatabaseServers, service, hosts)
 }
 
 fn labels(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
@@ -39,12 +39,12 @@ fn describe_links(workloads: Vec<Workload>) -> String {
         claim_names: Fact::Known(vec!["data-kept-0".to_owned()]),
     };
 
-    let links = neighbours.find_cluster_links(&Target {
+    let links = neighbours.find_cluster_peers(&Target {
         namespace: "shop".to_owned(),
         name: "a".to_owned(),
     });
 
-    let sets = links.stateful_sets.keys().map(ToString::to_string);
+    let sets = links.hosts_by_stateful_set.keys().map(ToString::to_string);
     let presumed = links
         .presumed_stateful_sets
         .iter()

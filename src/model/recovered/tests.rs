@@ -7,14 +7,15 @@ const FAILED_START_LINES: &str = "2026-11-20 16:07:30 0 [Note] WSREP: Shifting C
 
 #[test]
 fn a_failed_start_leaves_the_position_it_recovered() {
-    let position =
-        unchanged_recovered_position(&format!("{RECOVERED_POSITION_LINE}{FAILED_START_LINES}"))
-            .unwrap();
+    let position = recovered_position_if_still_valid(&format!(
+        "{RECOVERED_POSITION_LINE}{FAILED_START_LINES}"
+    ))
+    .unwrap();
     assert_eq!(
         position.to_string(),
         "72b28e72-e4fc-11f1-865b-c6b6a0870b7b:2113"
     );
-    assert!(unchanged_recovered_position(RECOVERED_POSITION_LINE).is_some());
+    assert!(recovered_position_if_still_valid(RECOVERED_POSITION_LINE).is_some());
 }
 
 #[test]
@@ -36,7 +37,7 @@ fn a_member_ahead_of_the_group_logs_that_before_it_exits() {
 
     assert!(matches!(
         parse_last_start(&format!("{RECOVERED_POSITION_LINE}{FAILED_START_LINES}")),
-        Some(LastStartOutcome::NothingApplied(_))
+        Some(LastStartOutcome::NoWriteSetsApplied(_))
     ));
 
     let log_starting_from = |position: &str| {
@@ -47,7 +48,9 @@ fn a_member_ahead_of_the_group_logs_that_before_it_exits() {
     let given = parse_last_start(&log_starting_from(
         "72b28e72-e4fc-11f1-865b-c6b6a0870b7b:2113",
     ));
-    assert!(matches!(given, Some(LastStartOutcome::NothingApplied(at)) if at.seqno == Some(2113)));
+    assert!(
+        matches!(given, Some(LastStartOutcome::NoWriteSetsApplied(at)) if at.seqno == Some(2113))
+    );
     assert_eq!(
         parse_last_start(&log_starting_from(
             "00000000-0000-0000-0000-000000000000:-1"
@@ -70,8 +73,11 @@ fn what_a_helper_printed_is_a_position_or_one_reason() {
         "{RECOVERED_POSITION_LINE}kubectl-mariadb: exit 0\n"
     ));
     assert_eq!(
-        (found.recovered_by, found.position.known().unwrap().seqno),
-        (RecoveredBy::Helper, Some(2113))
+        (
+            found.recovered_by,
+            found.position.as_result().unwrap().seqno
+        ),
+        (RecoveredBy::HelperPod, Some(2113))
     );
 
     for (log, why) in [
@@ -103,7 +109,11 @@ fn what_a_helper_printed_is_a_position_or_one_reason() {
     ] {
         let position = parse_helper_output(log).position;
         assert!(
-            position.known().unwrap_err().to_string().starts_with(why),
+            position
+                .as_result()
+                .unwrap_err()
+                .to_string()
+                .starts_with(why),
             "{log}: {position:?}"
         );
     }
@@ -116,7 +126,7 @@ fn a_server_that_continued_may_have_applied_more() {
         "2026-11-20 16:07:31 0 [Note] mariadbd: ready for connections.\n",
     ] {
         assert_eq!(
-            unchanged_recovered_position(&format!(
+            recovered_position_if_still_valid(&format!(
                 "{RECOVERED_POSITION_LINE}{sign}{FAILED_START_LINES}"
             )),
             None,
@@ -124,7 +134,7 @@ fn a_server_that_continued_may_have_applied_more() {
         );
         // A later start that failed recovered the position again.
         assert!(
-            unchanged_recovered_position(&format!(
+            recovered_position_if_still_valid(&format!(
                 "{RECOVERED_POSITION_LINE}{sign}{RECOVERED_POSITION_LINE}{FAILED_START_LINES}"
             ))
             .is_some(),
@@ -132,9 +142,9 @@ fn a_server_that_continued_may_have_applied_more() {
         );
     }
 
-    assert_eq!(unchanged_recovered_position(FAILED_START_LINES), None);
+    assert_eq!(recovered_position_if_still_valid(FAILED_START_LINES), None);
     assert_eq!(
-        unchanged_recovered_position("WSREP: Recovered position: nonsense\n"),
+        recovered_position_if_still_valid("WSREP: Recovered position: nonsense\n"),
         None
     );
 }

@@ -24,7 +24,7 @@ fn resolved_source(snapshot: &Snapshot) -> ReplicationSource {
         Ordinal(1),
         &snapshot.members[&Ordinal(1)]
             .server
-            .known()
+            .as_result()
             .unwrap()
             .channels[0],
     )
@@ -40,8 +40,8 @@ fn outside_source(host: &str) -> ReplicationSource {
 fn add_service(snapshot: &mut Snapshot, service: Service, pods: &[&str], addresses: &[&str]) {
     let slice = EndpointSlice {
         service: service.name.clone(),
-        endpoints: pods.iter().map(|pod| ((*pod).to_owned(), true)).collect(),
-        manual_addresses: addresses
+        is_ready_by_pod: pods.iter().map(|pod| ((*pod).to_owned(), true)).collect(),
+        is_ready_by_manual_address: addresses
             .iter()
             .map(|address| ((*address).to_owned(), true))
             .collect(),
@@ -200,7 +200,7 @@ fn two_servers_that_agree_outweigh_every_name() {
 fn external_replicas_are_counted_separately_from_members() {
     let mut snapshot = healthy_replication();
     assert_eq!(external_replica_count(&snapshot, Ordinal(0)), 0);
-    server_report_mut(&mut snapshot, 0).replicas_connected = 4;
+    server_report_mut(&mut snapshot, 0).connected_replica_count = 4;
     assert_eq!(external_replica_count(&snapshot, Ordinal(0)), 2);
 
     let host = |(server_id, host): (u32, &str)| ReplicaHost {
@@ -214,7 +214,7 @@ fn external_replicas_are_counted_separately_from_members() {
     assert_eq!(external_replica_count(&snapshot, Ordinal(0)), 1);
 
     // The one that is not known may be the member that does not respond.
-    snapshot.members.get_mut(&Ordinal(1)).unwrap().server = Fact::Unknown(Why::NotAsked);
+    snapshot.members.get_mut(&Ordinal(1)).unwrap().server = Fact::Unknown(Why::NotRequested);
     server_report_mut(&mut snapshot, 0).replica_hosts =
         [(11, "old-name"), (901, "127.0.0.13")].map(host).to_vec();
     assert_eq!(external_replica_count(&snapshot, Ordinal(0)), 0);

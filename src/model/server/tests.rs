@@ -44,8 +44,8 @@ fn only_an_address_of_the_pod_itself_keeps_clients_away() {
 fn transactions_from_before_the_log_of_a_rebuilt_primary_are_not_errant() {
     let mut replica = server_report_mut(&mut healthy_replication(), 0).clone();
     let mut source = replica.clone();
-    source.gtid = gtids("0-11-9000,0-12-9050", "0-11-9000", "0-12-9050");
-    replica.gtid = gtids("0-10-1716,0-11-9000,0-12-9050", "0-12-9050", "0-12-9050");
+    source.gtid_variables = gtids("0-11-9000,0-12-9050", "0-11-9000", "0-12-9050");
+    replica.gtid_variables = gtids("0-10-1716,0-11-9000,0-12-9050", "0-12-9050", "0-12-9050");
     assert!(replica.needs_source_binlog_start(&source));
 
     for (id, strict, start, is_errant) in [
@@ -55,11 +55,11 @@ fn transactions_from_before_the_log_of_a_rebuilt_primary_are_not_errant() {
         (10, true, None, false),
         (11, false, None, false),
     ] {
-        (replica.server_id, replica.gtid.is_strict_mode) = (id, strict);
+        (replica.server_id, replica.gtid_variables.is_strict_mode) = (id, strict);
         source.binlog.start =
             start.map(|gtid| Fact::Known(BinlogStart::after_gtids([gtid.parse().unwrap()])));
         assert_eq!(
-            !replica.errant_against(&source).is_empty(),
+            !replica.errant_ranges_missing_from(&source).is_empty(),
             is_errant,
             "{id} {strict} {start:?}"
         );
@@ -70,14 +70,14 @@ fn transactions_from_before_the_log_of_a_rebuilt_primary_are_not_errant() {
         BinlogStart::from_event("Gtid_list", "[0-11-5000]").map(Fact::Known),
     );
     assert_eq!(
-        replica.errant_against(&source).len(),
+        replica.errant_ranges_missing_from(&source).len(),
         1,
         "logs that expire hide nothing"
     );
 
-    replica.gtid = gtids("0-10-1716", "", "0-10-1716");
+    replica.gtid_variables = gtids("0-10-1716", "", "0-10-1716");
     assert_eq!(
-        replica.errant_against(&source).len(),
+        replica.errant_ranges_missing_from(&source).len(),
         1,
         "an old primary that has not replicated since"
     );
@@ -100,7 +100,7 @@ fn errant_transactions_are_found_by_what_the_source_can_show() {
         (gtids("0-11-3600", "0-12-3599", "0-11-3600"), ""),
     ] {
         let errant: Vec<String> = old_primary
-            .errant_against(&source)
+            .errant_ranges_missing_from(&source)
             .iter()
             .map(ToString::to_string)
             .collect();

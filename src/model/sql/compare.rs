@@ -25,11 +25,11 @@ pub enum RowMatching {
     ByPosition,
 }
 
-/// A row as each server has it.
+/// One row of a result set, with the values that each server returned for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ComparedRow<'a> {
     /// The row of each server, in the order given. `None` if that server has no such row.
-    pub rows: Vec<Option<&'a [ResultValue]>>,
+    pub values_per_server: Vec<Option<&'a [ResultValue]>>,
     pub is_identical: bool,
 }
 
@@ -50,9 +50,9 @@ pub fn compare_result_sets<'a>(sets: &[&'a ServerResultSet]) -> ComparedResultSe
         .unwrap_or_default();
 
     let to_comparison = |rows: Vec<Vec<Option<&'a [ResultValue]>>>, matching| {
-        let line = |rows: Vec<Option<&'a [ResultValue]>>| ComparedRow {
-            is_identical: rows.windows(2).all(|pair| pair[0] == pair[1]),
-            rows,
+        let line = |values_per_server: Vec<Option<&'a [ResultValue]>>| ComparedRow {
+            is_identical: values_per_server.windows(2).all(|pair| pair[0] == pair[1]),
+            values_per_server,
         };
         ComparedResultSets {
             columns: columns.clone(),

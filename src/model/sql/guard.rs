@@ -9,24 +9,25 @@ use super::piece::{Quoting, SqlToken, SqlTokenKind, tokenize_sql};
 /// Why a statement does not count as read-only.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NotReadOnlyReason {
-    /// The statement begins with this word, which is not allowed. Empty if it begins with no word.
+    /// The statement begins with a word that is not allowed. Holds that word, which is empty if the
+    /// statement begins with no word.
     DisallowedVerb(String),
-    /// `SELECT … INTO OUTFILE` or `DUMPFILE`.
+    /// The statement writes a file with `SELECT … INTO OUTFILE` or `INTO DUMPFILE`.
     WritesFile,
-    /// `FOR UPDATE`, `FOR SHARE`, `LOCK IN SHARE MODE`.
+    /// The statement locks rows with `FOR UPDATE`, `FOR SHARE` or `LOCK IN SHARE MODE`.
     LocksRows,
-    /// A `SET` of something other than `@variables`.
+    /// The statement uses `SET` on something other than a user variable (`@name`).
     SetsNonUserVariable,
     /// The statement has an executable comment (`/*! … */`). Only the server knows whether it would
     /// run the contents.
-    CodeInComment,
+    ExecutableComment,
     /// The text contains several statements. They were not split, because a custom delimiter is in
     /// effect.
     MultipleStatements,
-    /// `WITH` that does not lead to a `SELECT`.
+    /// The statement begins with `WITH`, but its main part is not a `SELECT`.
     CteWithoutSelect,
     /// A quote or comment does not end.
-    Unterminated,
+    UnclosedQuoteOrComment,
 }
 
 impl fmt::Display for NotReadOnlyReason {
@@ -43,10 +44,10 @@ impl fmt::Display for NotReadOnlyReason {
             }
             Self::LocksRows => f.write_str("it locks rows"),
             Self::SetsNonUserVariable => f.write_str("SET may change @variables only"),
-            Self::CodeInComment => f.write_str("some servers run what is in /*! … */"),
+            Self::ExecutableComment => f.write_str("some servers run what is in /*! … */"),
             Self::MultipleStatements => f.write_str("it is more than one statement"),
             Self::CteWithoutSelect => f.write_str("WITH may lead to a SELECT only"),
-            Self::Unterminated => f.write_str("a quote or a comment in it does not end"),
+            Self::UnclosedQuoteOrComment => f.write_str("a quote or a comment in it does not end"),
         }
     }
 }
@@ -59,7 +60,7 @@ impl fmt::Display for NotReadOnlyReason {
 pub fn ensure_read_only(statement: &str, quoting: Quoting) -> Result<(), NotReadOnlyReason> {
     let all: Vec<SqlToken> = tokenize_sql(statement, quoting).collect();
     if all.iter().any(|piece| piece.is_unterminated) {
-        return Err(NotReadOnlyReason::Unterminated);
+        return Err(NotReadOnlyReason::UnclosedQuoteOrComment);
     }
 
     let significant: Vec<SqlToken> = all.into_iter().filter(SqlToken::is_significant).collect();
@@ -67,7 +68,7 @@ pub fn ensure_read_only(statement: &str, quoting: Quoting) -> Result<(), NotRead
         .iter()
         .any(|piece| piece.kind == SqlTokenKind::ExecutableCommentStart)
     {
-        return Err(NotReadOnlyReason::CodeInComment);
+        return Err(NotReadOnlyReason::ExecutableComment);
     }
     if significant.iter().any(|piece| piece.is_symbol(";")) {
         return Err(NotReadOnlyReason::MultipleStatements);

@@ -15,7 +15,7 @@ pub struct SplitStatement {
     /// The line of the input on which the statement begins, starting at 1.
     pub line: usize,
     /// The statement ended with `\G`, which asks for one line per column.
-    pub is_vertical: bool,
+    pub requests_vertical_output: bool,
 }
 
 /// Why an SQL text cannot be split into statements, and on which line.
@@ -31,8 +31,8 @@ pub struct SplitSql {
     pub statements: Vec<SplitStatement>,
     /// The text of a statement that has not ended yet; empty if there is none.
     pub remainder: String,
-    /// `remainder` ends inside quotes or a comment.
-    pub is_unterminated: bool,
+    /// Whether `remainder` ends inside quotes or a comment.
+    pub ends_in_quote_or_comment: bool,
     /// The delimiter that is in effect after this text.
     pub delimiter: String,
 }
@@ -54,17 +54,17 @@ pub fn split_statements(
         statements: Vec::new(),
         statement_start: 0,
         first_word_offset: None,
-        line_cursor: (0, 1),
+        counted_offset_and_line: (0, 1),
     };
 
     let mut processed_end = 0;
     let mut offset = 0;
-    let mut is_unterminated = false;
+    let mut ends_in_quote_or_comment = false;
     for piece in tokenize_sql(text, quoting) {
         // What ended a statement may have been the start of this piece: `\\gselect`.
         offset += piece.text.len();
         while processed_end < offset {
-            is_unterminated = piece.is_unterminated;
+            ends_in_quote_or_comment = piece.is_unterminated;
             processed_end = splitter.process_token(
                 processed_end,
                 SqlToken {
@@ -90,13 +90,13 @@ pub fn split_statements(
 
     let remainder = match splitter.first_word_offset {
         Some(first_word_offset) => text[first_word_offset..].to_owned(),
-        None if is_unterminated => rest.to_owned(),
+        None if ends_in_quote_or_comment => rest.to_owned(),
         None => String::new(),
     };
     Ok(SplitSql {
         statements: splitter.statements,
         remainder,
-        is_unterminated,
+        ends_in_quote_or_comment,
         delimiter: splitter.delimiter,
     })
 }
@@ -110,7 +110,7 @@ struct StatementSplitter<'a> {
     /// The offset of the current statement's first word, once it has one.
     first_word_offset: Option<usize>,
     /// How far lines have been counted, as `(byte offset, line number at that offset)`.
-    line_cursor: (usize, usize),
+    counted_offset_and_line: (usize, usize),
 }
 
 impl StatementSplitter<'_> {
@@ -171,14 +171,19 @@ impl StatementSplitter<'_> {
         Ok(offset + delimiter_in_word.unwrap_or(piece.text.len()))
     }
 
-    fn end_statement(&mut self, offset: usize, length: usize, is_vertical: bool) -> usize {
+    fn end_statement(
+        &mut self,
+        offset: usize,
+        length: usize,
+        requests_vertical_output: bool,
+    ) -> usize {
         if let Some(first_word_offset) = self.first_word_offset.take() {
             let text = self.text[first_word_offset..offset].trim().to_owned();
             let line = self.line_at(first_word_offset);
             self.statements.push(SplitStatement {
                 text,
                 line,
-                is_vertical,
+                requests_vertical_output,
             });
         }
 
@@ -215,9 +220,10 @@ impl StatementSplitter<'_> {
     /// The line number at `offset`. Counting continues from the previous call, so `offset` must
     /// never decrease.
     fn line_at(&mut self, offset: usize) -> usize {
-        let (from, line) = self.line_cursor;
-        self.line_cursor = (offset, line + self.text[from..offset].matches('\n').count());
-        self.line_cursor.1
+        let (from, line) = self.counted_offset_and_line;
+        self.counted_offset_and_line =
+            (offset, line + self.text[from..offset].matches('\n').count());
+        self.counted_offset_and_line.1
     }
 }
 

@@ -88,7 +88,7 @@ const RECORDED_LOGS: &[(LoggedFailureCause, &str, &str)] = &[
         "Can't start server: Bind on TCP/IP port. Got error: 98: Address already in use",
     ),
     (
-        LoggedFailureCause::TransferFailed,
+        LoggedFailureCause::SstFailed,
         "2026-12-18  6:24:21 0 [Warning] WSREP: 0.0 (db-0): State transfer to 1.0 (db-1) failed: Invalid argument\n\
          2026-12-18  6:24:21 0 [ERROR] WSREP: ./gcs/src/gcs_group.cpp:gcs_group_handle_join_msg():1225: Will never receive state. \
          Need to abort.\n\
@@ -103,14 +103,14 @@ const RECORDED_LOGS: &[(LoggedFailureCause, &str, &str)] = &[
          may not contain all the updates.",
     ),
     (
-        LoggedFailureCause::TransferFailed,
+        LoggedFailureCause::SstFailed,
         "WSREP_SST: [ERROR] previous SST script still running... (20261218 16:34:51.621)\n\
          2026-12-18 16:34:51 2 [ERROR] WSREP: Failed to prepare for 'rsync' SST. Unrecoverable.\n\
          2026-12-18 16:34:51 2 [ERROR] WSREP: SST request callback failed. This is unrecoverable, restart required.\n",
         "previous SST script still running... (20261218 16:34:51.621)",
     ),
     (
-        LoggedFailureCause::OwnNameNotResolved,
+        LoggedFailureCause::NodeAddressNotResolved,
         "2026-12-18 16:35:01 0 [Warning] WSREP: Failed to resolve tcp://db-1.db:4567\n\
          2026-12-18 16:35:04 2 [Warning] WSREP: Failed to prepare for incremental state transfer: Failed to open IST listener at \
          tcp://db-1.db:4568', asio error 'Failed to listen: resolve: Host not found (authoritative): System error: 1 (Operation \
@@ -149,7 +149,7 @@ fn known_causes_are_read_from_real_logs() {
     for (cause, log, line) in RECORDED_LOGS {
         let found = parse_start_failure(log).unwrap();
         assert_eq!(
-            (found.cause, found.line.as_str()),
+            (found.cause, found.log_line.as_str()),
             (Some(*cause), *line),
             "{log}"
         );
@@ -159,7 +159,7 @@ fn known_causes_are_read_from_real_logs() {
         parse_start_failure(fixture!("galera-10.11/recover-while-running.log"))
             .unwrap()
             .cause,
-        Some(LoggedFailureCause::DataInUse)
+        Some(LoggedFailureCause::DataDirInUse)
     );
 }
 
@@ -209,7 +209,9 @@ fn an_unknown_cause_is_the_last_relevant_line() {
         ("", None),
     ] {
         assert_eq!(
-            parse_start_failure(log).map(|found| found.line).as_deref(),
+            parse_start_failure(log)
+                .map(|found| found.log_line)
+                .as_deref(),
             line,
             "{log}"
         );

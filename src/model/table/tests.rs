@@ -4,11 +4,11 @@ fn table() -> ComparableTable {
     let primary_key = vec![
         KeyColumn {
             name: "shop`s".to_owned(),
-            form: LiteralForm::Text("utf8mb4".to_owned()),
+            literal_form: LiteralForm::Text("utf8mb4".to_owned()),
         },
         KeyColumn {
             name: "id".to_owned(),
-            form: LiteralForm::Number,
+            literal_form: LiteralForm::Number,
         },
     ];
     ComparableTable {

@@ -132,7 +132,7 @@ pub(crate) fn recorded_galera(servers: [&str; 3]) -> Snapshot {
         );
 
     for (ordinal, _) in (0..).zip(servers).filter(|(_, recorded)| *recorded == "-") {
-        let why = Why::NoSql {
+        let why = Why::SqlUnavailable {
             obstacle: SqlObstacle::NoSocket,
             message: format!("db-{ordinal} takes no connections"),
         };
@@ -182,10 +182,10 @@ fn parse_view_row(row: &str) -> ViewMember {
 pub(crate) fn healthy_replication() -> Snapshot {
     snapshot_from_servers((0..3).map(|ordinal| {
         let mut server = writable_server(ordinal);
-        server.gtid = gtid_variables("0-10-3514", "0-10-3514");
+        server.gtid_variables = gtid_variables("0-10-3514", "0-10-3514");
         if ordinal == 0 {
-            server.gtid.slave_pos = "".parse().unwrap();
-            server.replicas_connected = 2;
+            server.gtid_variables.slave_pos = "".parse().unwrap();
+            server.connected_replica_count = 2;
         } else {
             server.read_only = true;
             server.channels = vec![running_channel_from(0, "0-10-3514")];
@@ -198,19 +198,19 @@ pub(crate) fn healthy_replication() -> Snapshot {
 /// still names db-0, which is back and writable. The Service and the journal name db-1.
 pub(crate) fn replica_left_behind() -> Snapshot {
     let mut snapshot = healthy_replication();
-    server_report_mut(&mut snapshot, 0).replicas_connected = 0;
+    server_report_mut(&mut snapshot, 0).connected_replica_count = 0;
 
     let promoted = server_report_mut(&mut snapshot, 1);
     (promoted.read_only, promoted.channels) = (false, Vec::new());
-    promoted.gtid = gtid_variables("0-11-3676", "0-10-3514");
-    promoted.gtid.binlog_state = "0-10-3514,0-11-3676".parse().unwrap();
+    promoted.gtid_variables = gtid_variables("0-11-3676", "0-10-3514");
+    promoted.gtid_variables.binlog_state = "0-10-3514,0-11-3676".parse().unwrap();
 
     let left_behind = server_report_mut(&mut snapshot, 2);
-    left_behind.gtid = gtid_variables("0-10-3000", "0-10-3000");
+    left_behind.gtid_variables = gtid_variables("0-10-3000", "0-10-3000");
     left_behind.channels[0].io_thread = IoThreadState::No;
 
     point_writer_service_at(&mut snapshot, Some(1));
-    snapshot.objects.recorded_primary = Some(Ordinal(1));
+    snapshot.objects.last_promoted_member = Some(Ordinal(1));
     snapshot
 }
 
@@ -241,11 +241,11 @@ pub(crate) fn replicas_of_external_primary() -> Snapshot {
             external_channel.source_host,
             external_channel.source_server_id,
         ) = ("main.example.org".to_owned(), 900);
-        let gtid = gtid_variables("0-900-3514", "0-900-3514");
+        let gtid_variables = gtid_variables("0-900-3514", "0-900-3514");
         Server {
             read_only: true,
             channels: vec![external_channel],
-            gtid,
+            gtid_variables,
             ..writable_server(ordinal)
         }
     }))
@@ -256,7 +256,7 @@ pub(crate) fn ring_of_three_servers() -> Snapshot {
     snapshot_from_servers((0..3).map(|ordinal| {
         let mut server = writable_server(ordinal);
         server.channels = vec![running_channel_from((ordinal + 2) % 3, "0-10-7")];
-        server.replicas_connected = 1;
+        server.connected_replica_count = 1;
         server
     }))
 }
@@ -264,7 +264,7 @@ pub(crate) fn ring_of_three_servers() -> Snapshot {
 /// One more replica of [`healthy_replication`].
 pub(crate) fn healthy_replica_member(ordinal: u32) -> Member {
     let mut server = writable_server(ordinal);
-    server.gtid = gtid_variables("0-10-3514", "0-10-3514");
+    server.gtid_variables = gtid_variables("0-10-3514", "0-10-3514");
     server.read_only = true;
     server.channels = vec![running_channel_from(0, "0-10-3514")];
     running_member(ordinal, server)
@@ -302,19 +302,19 @@ pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -
             }]),
             endpoint_slices: Fact::Known(vec![EndpointSlice {
                 service: TEST_SET_NAME.to_owned(),
-                endpoints: pods().collect(),
+                is_ready_by_pod: pods().collect(),
                 ..EndpointSlice::default()
             }]),
             nodes: Fact::Known((0..replicas).map(ready_node).collect()),
             events: Fact::Known(Vec::new()),
             manager: ClusterManager::StatefulSet,
             journal_summary: Fact::Known(JournalSummary::default()),
-            recorded_primary: None,
-            scheduled_backup: None,
+            last_promoted_member: None,
+            last_scheduled_backup: None,
         },
         members,
-        last_starts: BTreeMap::new(),
-        failed_starts: Vec::new(),
+        last_start_outcomes: BTreeMap::new(),
+        failing_containers: Vec::new(),
         storage: Box::default(),
         members_outside_stateful_set: Box::default(),
     }
@@ -344,7 +344,12 @@ pub(crate) fn galera_state_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut Ga
 
 /// Mutable access to the files of the member with this ordinal.
 pub(crate) fn member_files_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut DataDirState {
-    match &mut snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().files {
+    match &mut snapshot
+        .members
+        .get_mut(&Ordinal(ordinal))
+        .unwrap()
+        .data_dir
+    {
         Fact::Known(disk_files) => disk_files,
         Fact::Unknown(why) => panic!("the files of db-{ordinal} are unknown: {why}"),
     }
@@ -356,7 +361,7 @@ pub(crate) fn running_member(ordinal: u32, server: Server) -> Member {
     Member {
         pod: Some(running_pod(ordinal)),
         server: Fact::Known(server),
-        files: Fact::Known(files),
+        data_dir: Fact::Known(files),
     }
 }
 
@@ -371,18 +376,22 @@ pub(crate) fn view_member(ordinal: u32, status: &WsrepStatus) -> Option<ViewMemb
 }
 
 /// A Galera member with this status and this members table.
-pub(crate) fn galera_server(ordinal: u32, status: WsrepStatus, view: Vec<ViewMember>) -> Server {
+pub(crate) fn galera_server(
+    ordinal: u32,
+    status: WsrepStatus,
+    last_primary_view_members: Vec<ViewMember>,
+) -> Server {
     let recorded = parse_tsv_variables(fixture!("galera-10.11/healthy-n1-variables.tsv"));
     Server {
         galera: Some(GaleraState {
             status,
-            view,
+            last_primary_view_members,
             cluster_name: "shop".to_owned(),
             node_name: Ordinal(ordinal).pod_name(TEST_SET_NAME),
-            options: parse_provider_options(&recorded["wsrep_provider_options"]),
+            provider_options: parse_provider_options(&recorded["wsrep_provider_options"]),
             desync: false,
             sst_method: "mariabackup".to_owned(),
-            provider: Some("/usr/lib/galera/libgalera_smm.so".to_owned()),
+            provider_path: Some("/usr/lib/galera/libgalera_smm.so".to_owned()),
         }),
         ..writable_server(ordinal)
     }
@@ -404,21 +413,21 @@ pub(crate) fn writable_server(ordinal: u32) -> Server {
             basename: Some("/var/lib/mysql/binlog".to_owned()),
             is_in_innodb: false,
         },
-        gtid: gtid_variables(&format!("0-{}-7", 10 + ordinal), ""),
+        gtid_variables: gtid_variables(&format!("0-{}-7", 10 + ordinal), ""),
         galera: None,
         channels: Vec::new(),
-        replicas_connected: 0,
+        connected_replica_count: 0,
         replica_hosts: Vec::new(),
         error_skipping_settings: Vec::new(),
         semi_sync_timeout_ms: None,
         semi_sync: Default::default(),
         flush_log_at_commit: 1,
         connections: ConnectionCounts {
-            current: 12,
+            connected: 12,
             limit: 151,
         },
         folders: BTreeMap::new(),
-        access: ClientAccessSettings::default(),
+        client_access: ClientAccessSettings::default(),
         has_case_insensitive_names: false,
     }
 }
@@ -471,36 +480,43 @@ pub(crate) fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState 
     });
     let gvwstate = galera.zip(own_uuid).map(|(galera, my_uuid)| Gvwstate {
         my_uuid,
-        view_uuid: galera.view.first().map_or(my_uuid, |member| member.uuid),
+        view_uuid: galera
+            .last_primary_view_members
+            .first()
+            .map_or(my_uuid, |member| member.uuid),
         view_number: galera.status.conf_id.unwrap_or(3),
         is_bootstrap_view: false,
-        members: galera.view.iter().map(|member| (member.uuid, 0)).collect(),
+        segments_by_member: galera
+            .last_primary_view_members
+            .iter()
+            .map(|member| (member.uuid, 0))
+            .collect(),
     });
 
     DataDirState {
         checked_at: noon(),
         datadir: "/var/lib/mysql".to_owned(),
-        is_initialised: true,
+        has_mysql_schema: true,
         is_empty: false,
         grastate: grastate.map_or(StateFile::Absent, StateFile::Parsed),
         gvwstate: gvwstate.map_or(StateFile::Absent, StateFile::Parsed),
-        transfer_markers: Vec::new(),
+        sst_marker_files: Vec::new(),
         sst_process: None,
-        upgrade_info: Some("10.11.19-MariaDB".to_owned()),
-        space: DiskSpace {
-            total: 10 << 30,
-            used: 2 << 30,
-            available: 8 << 30,
+        upgrade_info_file_text: Some("10.11.19-MariaDB".to_owned()),
+        disk_space: DiskSpace {
+            total_bytes: 10 << 30,
+            used_bytes: 2 << 30,
+            available_bytes: 8 << 30,
         },
         data_bytes: Some(2 << 30),
         mount_path: None,
         has_server_exited: false,
-        is_init_server: false,
+        is_temporary_init_server: false,
         is_killed_on_pod_stop: false,
-        has_yet_to_open_databases: false,
+        is_waiting_to_open_databases: false,
         process: ServerProcess::Running {
             pid: 1,
-            state: 'S',
+            proc_stat_state: 'S',
             listening_ports: if own_uuid.is_some() {
                 vec![3306, 4567]
             } else {
@@ -508,7 +524,7 @@ pub(crate) fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState 
             },
         },
         starts_read_only: Some(galera.is_none()),
-        bootstrap_switches: Vec::new(),
+        bootstrap_settings: Vec::new(),
         certificate: None,
         binlog_states: BTreeMap::new(),
         has_innodb_binlog: false,

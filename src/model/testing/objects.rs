@@ -20,7 +20,7 @@ pub(crate) fn running_pod(ordinal: u32) -> Pod {
         uid: Uuid::from_u128(u128::from(ordinal) + 1).to_string(),
         created_at: noon(),
         deletion_timestamp: None,
-        has_parked_finalizer: false,
+        has_replacement_blocking_finalizer: false,
         deletion_grace_seconds: None,
         termination_grace_seconds: Some(30),
         node: Some(format!("node-{ordinal}")),
@@ -71,22 +71,22 @@ pub(crate) fn test_stateful_set(replicas: u32) -> StatefulSet {
         deletes_claims_when_deleted: false,
         service_name: TEST_SET_NAME.to_owned(),
         selector: app_labels(),
-        claim_templates: vec!["data".to_owned()],
+        claim_template_names: vec!["data".to_owned()],
         owner: None,
-        layout: PodLayout {
-            named_claims: BTreeMap::new(),
+        pod_layout: PodLayout {
+            shared_pvcs_by_volume: BTreeMap::new(),
             has_subpath_per_pod: false,
             has_pre_stop_hook: false,
-            promoting_statement: None,
+            promotion_sql_at_startup: None,
             server_container: "mariadb".to_owned(),
             image: "mariadb:10.11".to_owned(),
             mounts: vec![Mount {
                 path: "/var/lib/mysql".to_owned(),
                 volume: "data".to_owned(),
                 source: VolumeSource::Claim,
-                claim: None,
+                shared_pvc_name: None,
             }],
-            bootstrap_switches: Vec::new(),
+            bootstrap_settings: Vec::new(),
             chart: None,
             galera_indicators: Vec::new(),
             other_images: BTreeMap::new(),
@@ -110,7 +110,7 @@ pub(crate) fn healthy_operator_view() -> MariaDbObject {
     };
 
     MariaDbObject {
-        group: OperatorApiGroup::MariaDb,
+        api_group: OperatorApiGroup::MariaDb,
         name: TEST_SET_NAME.to_owned(),
         namespace: "shop".to_owned(),
         uid: Uuid::from_u128(2000).to_string(),
@@ -131,10 +131,10 @@ pub(crate) fn healthy_operator_view() -> MariaDbObject {
             max_scale_ref: None,
             data_plane_image: Some("ghcr.io/mariadb-operator/mariadb-operator:26.10.1".to_owned()),
             replica_bootstrap_backup: None,
-            recovers_replicas: false,
+            is_replica_recovery_enabled: false,
             maintenance: None,
             primary_cluster: None,
-            binary_log_archive: None,
+            point_in_time_recovery_ref: None,
         },
         status: MariaDbStatus {
             conditions: vec![
@@ -168,7 +168,7 @@ pub(crate) fn bound_claim(ordinal: u32) -> Claim {
         access_modes: vec!["ReadWriteOnce".to_owned()],
         volume_name: Some(format!("pv-{ordinal}")),
         selected_node: None,
-        is_local: None,
+        is_node_local: None,
         provisioner: None,
     }
 }
@@ -176,7 +176,7 @@ pub(crate) fn bound_claim(ordinal: u32) -> Claim {
 pub(crate) fn ready_node(ordinal: u32) -> Node {
     Node {
         name: format!("node-{ordinal}"),
-        ready: NodeReady::Yes,
+        readiness: NodeReady::Yes,
         is_cordoned: false,
         taints: Vec::new(),
         zone: None,

@@ -30,7 +30,7 @@ pub(crate) fn operator_managed_replication() -> Snapshot {
         "ReplicationConfigured",
     ));
 
-    let group = view.group;
+    let api_group = view.api_group;
     let name = view.name.clone();
     snapshot.objects.stateful_set.owner = Some(ControllerRef {
         api_version: "k8s.mariadb.com/v1alpha1".to_owned(),
@@ -40,12 +40,12 @@ pub(crate) fn operator_managed_replication() -> Snapshot {
     });
 
     let backups = Fact::Known(Vec::new());
-    let deployments = Fact::Unknown(Why::NotAsked);
+    let deployments = Fact::Unknown(Why::NotRequested);
     let operator = OperatorObjects {
-        group,
+        api_group,
         name,
         owns_stateful_set: true,
-        view: Fact::Known(view),
+        mariadb_object: Fact::Known(view),
         backups,
         deployments,
     };
@@ -62,7 +62,7 @@ pub(crate) fn managing_operator_mut(snapshot: &mut Snapshot) -> &mut OperatorObj
 }
 
 pub(crate) fn operator_view_mut(snapshot: &mut Snapshot) -> &mut MariaDbObject {
-    match &mut managing_operator_mut(snapshot).view {
+    match &mut managing_operator_mut(snapshot).mariadb_object {
         Fact::Known(view) => view,
         Fact::Unknown(why) => panic!("the view is unknown: {why}"),
     }

@@ -7,7 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ReplicationPrimary, primary_by_channels, responding_servers, topmost_sources};
+use super::{
+    ReplicationPrimary, primary_from_topmost_sources, responding_servers, topmost_sources,
+};
 use crate::model::names::Ordinal;
 use crate::model::replica::IoThreadState;
 use crate::model::replication_source::ReplicationSource;
@@ -20,16 +22,16 @@ use crate::model::writer_service::{selected_pod, writer_services};
 /// ring.
 pub struct PrimaryEvidence<'a> {
     servers: BTreeMap<Ordinal, &'a Server>,
-    primary_by_channels: ReplicationPrimary,
+    primary_according_to_replication: ReplicationPrimary,
     /// The pods at the top of a replication chain.
     topmost_source_pods: BTreeSet<Ordinal>,
     /// The pods at the top of a replication chain that currently have a connected replica.
     pods_with_connected_replica: BTreeSet<Ordinal>,
     writable_pods: BTreeSet<Ordinal>,
     /// The pods that are selected by a Service meant for writing.
-    selected_by_services: BTreeSet<Ordinal>,
+    pods_behind_writer_services: BTreeSet<Ordinal>,
     /// The server that was promoted last, according to the journal.
-    recorded_primary: Option<Ordinal>,
+    last_promoted_member: Option<Ordinal>,
 }
 
 impl<'a> PrimaryEvidence<'a> {
@@ -37,18 +39,19 @@ impl<'a> PrimaryEvidence<'a> {
     pub fn from_snapshot(snapshot: &'a Snapshot) -> Self {
         let servers = responding_servers(snapshot);
         let mut ends = topmost_sources(snapshot, |_| true);
-        let mut with_connected_replica = pods_among(&topmost_sources(snapshot, |channel| {
-            channel.io_thread == IoThreadState::Yes
-        }));
+        let mut with_connected_replica =
+            pod_ordinals_of_sources(&topmost_sources(snapshot, |channel| {
+                channel.io_thread == IoThreadState::Yes
+            }));
         if ends.is_empty() {
             // No replica responds, or they belong to another StatefulSet.
             let serving = servers
                 .iter()
-                .filter(|(_, server)| server.replicas_connected > 0);
+                .filter(|(_, server)| server.connected_replica_count > 0);
             ends.extend(serving.map(|(ordinal, _)| ReplicationSource::Pod(*ordinal)));
-            with_connected_replica = pods_among(&ends);
+            with_connected_replica = pod_ordinals_of_sources(&ends);
         }
-        let topmost_source_pods = pods_among(&ends);
+        let topmost_source_pods = pod_ordinals_of_sources(&ends);
 
         let may_be_primary = |ordinal: &Ordinal| {
             let has_no_source = |server: &&Server| server.channels.is_empty();
@@ -63,21 +66,21 @@ impl<'a> PrimaryEvidence<'a> {
             .map(|(ordinal, _)| *ordinal)
             .filter(may_be_primary)
             .collect();
-        let selected_by_services = writer_services(snapshot)
+        let pods_behind_writer_services = writer_services(snapshot)
             .into_iter()
             .filter_map(|service| selected_pod(snapshot, service))
             .filter(may_be_primary)
             .collect();
-        let recorded_primary = snapshot.objects.recorded_primary.filter(may_be_primary);
+        let last_promoted_member = snapshot.objects.last_promoted_member.filter(may_be_primary);
 
         let mut evidence = Self {
-            primary_by_channels: primary_by_channels(&ends),
+            primary_according_to_replication: primary_from_topmost_sources(&ends),
             pods_with_connected_replica: &with_connected_replica & &topmost_source_pods,
             servers,
             topmost_source_pods,
             writable_pods,
-            selected_by_services,
-            recorded_primary,
+            pods_behind_writer_services,
+            last_promoted_member,
         };
         evidence.drop_outdated_evidence();
         evidence
@@ -88,7 +91,7 @@ impl<'a> PrimaryEvidence<'a> {
     pub fn primary(&self) -> ReplicationPrimary {
         let candidates = self.candidates();
         let ends_elsewhere = matches!(
-            self.primary_by_channels,
+            self.primary_according_to_replication,
             ReplicationPrimary::OutsideStatefulSet { .. } | ReplicationPrimary::Unidentified
         );
         let winner = self
@@ -100,14 +103,16 @@ impl<'a> PrimaryEvidence<'a> {
             (None, Some(only)) if candidates.len() == 1 && !ends_elsewhere => {
                 ReplicationPrimary::Pod(*only)
             }
-            (None, _) if self.primary_by_channels == ReplicationPrimary::Unidentified => {
+            (None, _)
+                if self.primary_according_to_replication == ReplicationPrimary::Unidentified =>
+            {
                 ReplicationPrimary::Unidentified
             }
             (None, Some(_)) if ends_elsewhere && self.writable_pods.is_empty() => {
-                self.primary_by_channels.clone()
+                self.primary_according_to_replication.clone()
             }
             (None, Some(_)) => ReplicationPrimary::Ambiguous(candidates),
-            (None, None) => self.primary_by_channels.clone(),
+            (None, None) => self.primary_according_to_replication.clone(),
         }
     }
 
@@ -117,10 +122,10 @@ impl<'a> PrimaryEvidence<'a> {
         let sets = [
             &self.topmost_source_pods,
             &self.writable_pods,
-            &self.selected_by_services,
+            &self.pods_behind_writer_services,
         ];
         let named = sets.into_iter().flatten().copied();
-        named.chain(self.recorded_primary).collect()
+        named.chain(self.last_promoted_member).collect()
     }
 
     /// The server that is meant to be the primary. The first of these that exists is used: the last
@@ -130,18 +135,19 @@ impl<'a> PrimaryEvidence<'a> {
     pub fn intended_primary(&self) -> Option<Ordinal> {
         let single_pod =
             |pods: &BTreeSet<Ordinal>| pods.first().copied().filter(|_| pods.len() == 1);
-        self.recorded_primary
-            .or_else(|| single_pod(&self.selected_by_services))
+        self.last_promoted_member
+            .or_else(|| single_pod(&self.pods_behind_writer_services))
             .or_else(|| single_pod(&(&self.pods_with_connected_replica & &self.writable_pods)))
     }
 
-    /// Whether `pod` is the primary although some evidence points to other servers. That is so if
-    /// all such evidence can be explained as left over from a failover to `pod`.
+    /// Whether the evidence for `pod` as the primary outweighs the evidence for other servers. It
+    /// does if all evidence for the others can be explained as left over from a failover to `pod`.
     fn outweighs_other_candidates(&self, pod: Ordinal) -> bool {
-        let is_unanimous = self.recorded_primary == Some(pod)
-            && self.selected_by_services == BTreeSet::from([pod]);
+        let is_unanimous = self.last_promoted_member == Some(pod)
+            && self.pods_behind_writer_services == BTreeSet::from([pod]);
         if !self.writable_pods.contains(&pod) {
-            let is_only_source = self.primary_by_channels == ReplicationPrimary::Pod(pod);
+            let is_only_source =
+                self.primary_according_to_replication == ReplicationPrimary::Pod(pod);
             return self.writable_pods.is_empty() && (is_unanimous || is_only_source);
         }
 
@@ -149,9 +155,12 @@ impl<'a> PrimaryEvidence<'a> {
             let mut writable_among = pods.intersection(&self.writable_pods);
             writable_among.any(|other| *other != pod)
         };
-        let clients_go_elsewhere = self.selected_by_services.iter().any(|other| *other != pod);
+        let clients_go_elsewhere = self
+            .pods_behind_writer_services
+            .iter()
+            .any(|other| *other != pod);
         is_unanimous
-            || !(has_writable_rival(&self.selected_by_services)
+            || !(has_writable_rival(&self.pods_behind_writer_services)
                 || has_writable_rival(&self.pods_with_connected_replica)
                 || (clients_go_elsewhere && !self.pods_with_connected_replica.contains(&pod)))
     }
@@ -160,29 +169,30 @@ impl<'a> PrimaryEvidence<'a> {
     /// This happens when the primary was changed by hand.
     fn drop_outdated_evidence(&mut self) {
         let named = self
-            .selected_by_services
+            .pods_behind_writer_services
             .iter()
             .copied()
-            .chain(self.recorded_primary);
-        let outdated: Vec<Ordinal> = named.filter(|pod| self.is_outdated(*pod)).collect();
+            .chain(self.last_promoted_member);
+        let outdated: Vec<Ordinal> = named.filter(|pod| self.is_former_primary(*pod)).collect();
 
-        self.selected_by_services
+        self.pods_behind_writer_services
             .retain(|pod| !outdated.contains(pod));
-        self.recorded_primary.take_if(|pod| outdated.contains(pod));
+        self.last_promoted_member
+            .take_if(|pod| outdated.contains(pod));
     }
 
-    fn is_outdated(&self, pod: Ordinal) -> bool {
-        let is_recorded = self.recorded_primary == Some(pod);
+    fn is_former_primary(&self, pod: Ordinal) -> bool {
+        let is_recorded = self.last_promoted_member == Some(pod);
         if self.writable_pods.contains(&pod)
             || self.topmost_source_pods.contains(&pod)
-            || (is_recorded && self.selected_by_services.contains(&pod))
+            || (is_recorded && self.pods_behind_writer_services.contains(&pod))
         {
             return false;
         }
 
         let own_server = self.servers.get(&pod);
         let has_extra_transactions =
-            |one: &Server, other: &Server| !one.errant_against(other).is_empty();
+            |one: &Server, other: &Server| !one.errant_ranges_missing_from(other).is_empty();
         let is_behind = own_server.is_some_and(|own_server| {
             let mut others = self.servers.values();
             others.any(|other| {
@@ -194,7 +204,7 @@ impl<'a> PrimaryEvidence<'a> {
         let is_replaced = self
             .writable_pods
             .intersection(&self.pods_with_connected_replica)
-            .filter(|working| !is_recorded || self.selected_by_services.contains(working))
+            .filter(|working| !is_recorded || self.pods_behind_writer_services.contains(working))
             .any(|working| {
                 own_server.is_none_or(|own_server| {
                     !has_extra_transactions(own_server, self.servers[working])
@@ -204,10 +214,10 @@ impl<'a> PrimaryEvidence<'a> {
     }
 }
 
-/// Whether the operation journal has to be read to determine the primary. That is so without
-/// Galera, if more than one member is not known to be a replica.
+/// Whether the operation journal must be read to determine the primary. This is necessary in a
+/// cluster without Galera in which more than one member is not known to be a replica.
 #[must_use]
-pub fn needs_recorded_primary(snapshot: &Snapshot) -> bool {
+pub fn needs_journal_to_find_primary(snapshot: &Snapshot) -> bool {
     let servers = responding_servers(snapshot);
     let replica_count = servers
         .values()
@@ -218,7 +228,7 @@ pub fn needs_recorded_primary(snapshot: &Snapshot) -> bool {
     !servers.is_empty() && !is_galera && snapshot.members.len() - replica_count > 1
 }
 
-fn pods_among(ends: &BTreeSet<ReplicationSource>) -> BTreeSet<Ordinal> {
+fn pod_ordinals_of_sources(ends: &BTreeSet<ReplicationSource>) -> BTreeSet<Ordinal> {
     let pod = |end: &ReplicationSource| match end {
         ReplicationSource::Pod(ordinal) => Some(*ordinal),
         ReplicationSource::OutsideStatefulSet { .. } | ReplicationSource::Unidentified => None,

@@ -46,11 +46,11 @@ fn the_servers_determine_the_topology() {
             healthy_replication(),
             replication_topology(ReplicationPrimary::Pod(Ordinal(0))),
         ),
-        ("single", single_server_snapshot(), Topology::Single),
+        ("single", single_server_snapshot(), Topology::SingleServer),
         (
             "no replication",
             snapshot_with_sources(&[&[], &[], &[]]),
-            Topology::Independent,
+            Topology::IndependentServers,
         ),
         (
             "chain",
@@ -139,7 +139,7 @@ fn a_member_that_does_not_respond_still_counts() {
 fn an_empty_state_file_is_a_sign_of_galera_unless_the_server_responds() {
     let mut joining = single_server_snapshot();
     member_files_mut(&mut joining, 0).grastate = StateFile::Empty;
-    assert_eq!(Topology::from_snapshot(&joining), Topology::Single);
+    assert_eq!(Topology::from_snapshot(&joining), Topology::SingleServer);
     make_unresponsive(&mut joining, 0);
     assert_eq!(Topology::from_snapshot(&joining), Topology::Galera);
 }
@@ -161,7 +161,7 @@ fn a_ring_is_listed_in_the_order_of_replication() {
 #[test]
 fn one_server_with_replicas_elsewhere_is_a_primary() {
     let mut snapshot = single_server_snapshot();
-    server_report_mut(&mut snapshot, 0).replicas_connected = 2;
+    server_report_mut(&mut snapshot, 0).connected_replica_count = 2;
     assert_eq!(
         Topology::from_snapshot(&snapshot),
         replication_topology(ReplicationPrimary::Pod(Ordinal(0)))

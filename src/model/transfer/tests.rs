@@ -13,8 +13,8 @@ fn set_sst_process(
         side,
         method: "rsync".to_owned(),
         elapsed_seconds,
-        peer: peer.map(str::to_owned),
-        bytes: Some(mib << 20),
+        joiner_host: peer.map(str::to_owned),
+        data_size_bytes: Some(mib << 20),
     });
 }
 
@@ -73,7 +73,7 @@ fn donor_and_joiner_form_a_transfer_with_a_rate() {
 fn an_unobserved_side_of_a_transfer_stays_unknown() {
     let mut snapshot = healthy_galera();
     set_sst_process(&mut snapshot, 2, TransferSide::Joiner, None, 25, 400);
-    snapshot.members.get_mut(&Ordinal(0)).unwrap().files = Fact::Unknown(Why::NotAsked);
+    snapshot.members.get_mut(&Ordinal(0)).unwrap().data_dir = Fact::Unknown(Why::NotRequested);
     let transfer =
         &StateTransfer::find_all(&snapshot, &GaleraComponents::from_snapshot(&snapshot))[0];
     assert_eq!(

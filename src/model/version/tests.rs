@@ -58,7 +58,7 @@ fn a_step_over_a_long_term_series_is_seen() {
         ("11.2.2", "11.4.3", vec![]),
     ] {
         assert_eq!(
-            Version::lts_between(&version(from), &version(to)),
+            Version::lts_series_between(&version(from), &version(to)),
             between,
             "{from} to {to}"
         );

@@ -34,46 +34,49 @@ fn sql_output() -> String {
 #[test]
 fn a_whole_sample_is_read() {
     let sample = parse_sample(&probe_output(&sql_output(), "exit 0"), NOW);
-    let disk = sample.files.known().expect("files");
+    let disk = sample.files.as_result().expect("files");
     assert_eq!(
         disk.process,
         ServerProcess::Running {
             pid: 17,
-            state: 'S',
+            proc_stat_state: 'S',
             listening_ports: vec![3306, 4567]
         }
     );
     assert_eq!(
-        disk.space,
+        disk.disk_space,
         DiskSpace {
-            total: 1_024_000,
-            used: 614_400,
-            available: 358_400
+            total_bytes: 1_024_000,
+            used_bytes: 614_400,
+            available_bytes: 358_400
         }
     );
     assert_eq!(
         (disk.mount_path.as_deref(), disk.data_bytes),
         (Some("/var/lib/mysql/"), Some(593_920))
     );
-    assert_eq!(disk.transfer_markers, ["sst_in_progress"]);
-    assert_eq!(disk.upgrade_info.as_deref(), Some("11.8.6-MariaDB"));
+    assert_eq!(disk.sst_marker_files, ["sst_in_progress"]);
     assert_eq!(
-        disk.bootstrap_switches,
+        disk.upgrade_info_file_text.as_deref(),
+        Some("11.8.6-MariaDB")
+    );
+    assert_eq!(
+        disk.bootstrap_settings,
         ["file /etc/mysql/conf.d/1-bootstrap.cnf"]
     );
     assert!(matches!(&disk.grastate, StateFile::Parsed(state) if state.seqno.is_none()));
     assert_eq!(disk.gvwstate, StateFile::Absent);
 
-    let server = sample.server.known().expect("server");
+    let server = sample.server.as_result().expect("server");
     assert_eq!(
         (
             server.server_id,
             server.read_only,
-            server.replicas_connected
+            server.connected_replica_count
         ),
         (100, false, 2)
     );
-    assert_eq!(server.gtid.binlog_pos.to_string(), "0-100-7");
+    assert_eq!(server.gtid_variables.binlog_pos.to_string(), "0-100-7");
     assert!(server.galera.is_none() && server.channels.is_empty());
 }
 
@@ -108,10 +111,10 @@ fn the_positions_of_a_stopped_server_are_listed_by_log() {
 fn a_server_that_refuses_leaves_the_files_known() {
     let refusal = "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)\nexit 1";
     let sample = parse_sample(&probe_output("", refusal), NOW);
-    assert!(sample.files.known().is_ok());
+    assert!(sample.files.as_result().is_ok());
     assert!(matches!(
         sample.server,
-        Fact::Unknown(Why::NoSql {
+        Fact::Unknown(Why::SqlUnavailable {
             obstacle: SqlObstacle::WrongPassword,
             ..
         })
@@ -139,11 +142,11 @@ fn truncated_output_is_always_noticed() {
     for length in 0..end {
         let truncated = parse_sample(&whole[..length], NOW);
         assert!(
-            truncated.server.known().is_err() && truncated.files.known().is_err(),
+            truncated.server.as_result().is_err() && truncated.files.as_result().is_err(),
             "truncated at {length}"
         );
     }
-    assert!(parse_sample(&whole[..end], NOW).server.known().is_ok());
+    assert!(parse_sample(&whole[..end], NOW).server.as_result().is_ok());
 }
 
 #[test]
@@ -156,24 +159,27 @@ fn a_state_transfer_is_read_from_its_script() {
         (joiner.side, joiner.method.as_str(), joiner.elapsed_seconds),
         (TransferSide::Joiner, "mariabackup", 12)
     );
-    assert_eq!((joiner.bytes, joiner.peer), (Some(41 << 20), None));
+    assert_eq!(
+        (joiner.data_size_bytes, joiner.joiner_host),
+        (Some(41 << 20), None)
+    );
     let donor = parse_state_transfer("donor rsync 7 db-2.db:4444/rsync_sst\n").unwrap();
     assert_eq!(
-        (donor.peer.as_deref(), donor.bytes),
+        (donor.joiner_host.as_deref(), donor.data_size_bytes),
         (Some("db-2.db"), None),
         "not counted is not 0"
     );
     assert_eq!(
         parse_state_transfer("donor rsync 7 [fd00::1]:4444/rsync_sst\n")
             .unwrap()
-            .peer
+            .joiner_host
             .as_deref(),
         Some("fd00::1")
     );
     assert_eq!(
         parse_state_transfer("joiner rsync 7 x\n40960\ttotal\ncut\n")
             .unwrap()
-            .bytes,
+            .data_size_bytes,
         None,
         "half a count is none"
     );
@@ -188,11 +194,11 @@ fn the_script_carries_mount_paths_as_words_of_the_shell() {
         path: path.into(),
         volume: "data".into(),
         source: VolumeSource::Claim,
-        claim: None,
+        shared_pvc_name: None,
     };
     let layout = PodLayout {
         mounts: vec![mount("/data dir"), mount("/it's")],
-        ..crate::model::testing::test_stateful_set(1).layout
+        ..crate::model::testing::test_stateful_set(1).pod_layout
     };
     let text = probe_script(&layout, ProbeMode::Once);
     assert!(text.contains("mounts='/data dir\n/it'\\''s'\n"), "{text}");
@@ -213,23 +219,23 @@ fn only_a_volume_without_a_single_file_is_called_empty() {
         parse_sample(&output.stdout, NOW).files
     };
 
-    assert!(check().known().unwrap().is_empty);
+    assert!(check().as_result().unwrap().is_empty);
     // As a chart leaves a volume whose data was deleted.
     std::fs::create_dir_all(volume.join("data")).unwrap();
     std::fs::create_dir_all(volume.join("lost+found")).unwrap();
-    assert!(check().known().unwrap().is_empty);
+    assert!(check().as_result().unwrap().is_empty);
     // A data directory without system tables may still contain all rows.
     std::fs::write(volume.join("data/ibdata1"), "").unwrap();
     assert!(
         check()
-            .known()
-            .is_ok_and(|disk| !disk.is_initialised && !disk.is_empty)
+            .as_result()
+            .is_ok_and(|disk| !disk.has_mysql_schema && !disk.is_empty)
     );
     std::fs::remove_file(volume.join("data/ibdata1")).unwrap();
     std::fs::write(volume.join("data/dump.sql"), "").unwrap();
     assert!(
         check()
-            .known()
+            .as_result()
             .unwrap_err()
             .to_string()
             .contains("no data directory was found")
@@ -237,8 +243,8 @@ fn only_a_volume_without_a_single_file_is_called_empty() {
     std::fs::create_dir_all(volume.join("data/mysql")).unwrap();
     assert!(
         check()
-            .known()
-            .is_ok_and(|disk| disk.is_initialised && !disk.is_empty)
+            .as_result()
+            .is_ok_and(|disk| disk.has_mysql_schema && !disk.is_empty)
     );
 }
 
@@ -252,12 +258,14 @@ fn the_end_of_an_older_log_is_not_taken_for_that_of_a_log_in_innodb() {
             .args(["-c", &text])
             .output()
             .unwrap();
-        StoredData::from_stopped_server(parse_sample(&output.stdout, NOW).files.known().unwrap())
+        StoredData::from_stopped_server(
+            parse_sample(&output.stdout, NOW).files.as_result().unwrap(),
+        )
     };
 
     std::fs::create_dir(volume.join("mysql")).unwrap();
     std::fs::write(volume.join("binlog.state"), "0-1-7\n").unwrap();
-    assert!(matches!(check(), StoredData::BinlogShutdown(_)));
+    assert!(matches!(check(), StoredData::StoppedAtBinlogPosition(_)));
     std::fs::write(volume.join("binlog-000000.ibb"), "").unwrap();
     assert!(matches!(check(), StoredData::Unknown(why) if why.contains("InnoDB")));
 }
@@ -274,9 +282,9 @@ fn the_pid_file_of_an_sst_donor_is_not_a_transfer_marker() {
             .unwrap();
         parse_sample(&output.stdout, NOW)
             .files
-            .known()
+            .as_result()
             .unwrap()
-            .transfer_markers
+            .sst_marker_files
             .clone()
     };
 

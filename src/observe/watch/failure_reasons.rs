@@ -16,8 +16,8 @@ use crate::observe::{ObserveOptions, logs};
 pub struct FailureReasonCache(BTreeMap<Target, LogReadTask>);
 
 struct LogReadTask {
-    /// The runs whose logs are being read.
-    runs: Vec<logs::FailedRun>,
+    /// The failed container runs whose logs are being read.
+    failed_runs: Vec<logs::FailedRun>,
     failed_starts: Arc<Mutex<Vec<FailingContainer>>>,
     task: JoinHandle<()>,
 }
@@ -47,7 +47,7 @@ impl FailureReasonCache {
         let failed_starts = previous
             .map(|reading| Arc::clone(&reading.failed_starts))
             .unwrap_or_default();
-        if previous.is_none_or(|reading| reading.runs != runs) {
+        if previous.is_none_or(|reading| reading.failed_runs != runs) {
             let task = tokio::spawn(read_failure_reasons(
                 watcher.clone(),
                 snapshot.clone(),
@@ -57,7 +57,7 @@ impl FailureReasonCache {
             self.0.insert(
                 snapshot.target.clone(),
                 LogReadTask {
-                    runs: runs.clone(),
+                    failed_runs: runs.clone(),
                     failed_starts: Arc::clone(&failed_starts),
                     task,
                 },
@@ -67,7 +67,7 @@ impl FailureReasonCache {
         let failed_starts = failed_starts.lock().unwrap_or_else(PoisonError::into_inner);
         let is_still_failing =
             |start: &&FailingContainer| runs.iter().any(|run| run.pod == start.pod);
-        snapshot.failed_starts = failed_starts
+        snapshot.failing_containers = failed_starts
             .iter()
             .filter(is_still_failing)
             .cloned()
@@ -84,6 +84,6 @@ async fn read_failure_reasons(
     let limit = observe_options.pod_timeout;
     let failed_runs = logs::read_failed_run_logs(&watcher.api, &snapshot, limit, None).await;
     logs::add_failure_reasons(&watcher.api, &mut snapshot, failed_runs, limit, None).await;
-    *failed_starts.lock().unwrap_or_else(PoisonError::into_inner) = snapshot.failed_starts;
-    watcher.changed.notify_one();
+    *failed_starts.lock().unwrap_or_else(PoisonError::into_inner) = snapshot.failing_containers;
+    watcher.change_notifier.notify_one();
 }

@@ -36,11 +36,11 @@ use polling::{PollerHandle, PollingMode};
 /// is started for every sample.
 const MAX_OPEN_SESSIONS: usize = 32;
 /// The maximum number of parallel execs when there are too many pods for open sessions.
-const MAX_PARALLEL_CHECKS: usize = 8;
-const MAX_CHECKS_PER_SECOND: u32 = 10;
+const MAX_PARALLEL_SAMPLE_EXECS: usize = 8;
+const MAX_SAMPLE_EXECS_PER_SECOND: u32 = 10;
 /// How long a new view may wait for the first sample of a container that has just started.
 const FIRST_SAMPLE_TIMEOUT: Duration = Duration::from_millis(400);
-/// Changes within this time are combined into one view.
+/// The time within which changes to the watched clusters are combined into one update.
 const DEBOUNCE_INTERVAL: Duration = Duration::from_millis(30);
 
 /// The clusters to watch.
@@ -87,9 +87,10 @@ impl WatchSelection {
 pub struct ClustersView {
     /// The clusters, sorted by namespace and name.
     pub clusters: Vec<Snapshot>,
-    /// Set while the API server does not respond; `clusters` is then the last known state.
+    /// The current outage of the API server, if any. During an outage, `clusters` holds the last
+    /// known state.
     pub outage: Option<WatchInterruption>,
-    /// The missing permission without which no cluster is visible.
+    /// The permission that the user lacks, if that prevents seeing any cluster.
     pub missing_permission: Option<String>,
 }
 
@@ -151,11 +152,11 @@ struct ViewBuilder {
     objects: WatchedObjects,
     nodes: NodeWatches,
     /// The watches of `MariaDB` objects, for the API groups that own a StatefulSet.
-    operators: BTreeMap<OperatorApiGroup, WatchHandle<MariaDbObject>>,
+    mariadb_object_watches: BTreeMap<OperatorApiGroup, WatchHandle<MariaDbObject>>,
     namespace: Option<String>,
     pollers: BTreeMap<ContainerRunKey, PollerHandle>,
     failure_reasons: FailureReasonCache,
-    permits: Arc<Semaphore>,
+    exec_permits: Arc<Semaphore>,
     outages: tokio::sync::watch::Receiver<Option<WatchInterruption>>,
     /// The most recent state of the clusters from a time when the API server was reachable.
     last_view: Option<ClustersView>,
@@ -177,13 +178,13 @@ enum NodeWatches {
     All(WatchHandle<Node>),
 }
 
-/// Identifies one run of a container that is checked; a restart changes the key.
+/// Identifies one run of a polled container. A restart of the container changes the key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct ContainerRunKey {
     pod: PodRef,
-    uid: String,
+    pod_uid: String,
     restarts: u32,
-    since: Option<Timestamp>,
+    running_since: Option<Timestamp>,
 }
 
 impl ViewBuilder {
@@ -199,7 +200,7 @@ impl ViewBuilder {
             api: api.clone(),
             reachability,
             clock: observe_options.clock,
-            changed: Arc::new(Notify::new()),
+            change_notifier: Arc::new(Notify::new()),
         };
 
         let scope = selection.scope();
@@ -241,9 +242,9 @@ impl ViewBuilder {
             events: watcher.watch_events(scope),
         };
 
-        let permits = Arc::new(Semaphore::new(MAX_PARALLEL_CHECKS));
+        let exec_permits = Arc::new(Semaphore::new(MAX_PARALLEL_SAMPLE_EXECS));
         let namespace = scope.namespace().map(str::to_owned);
-        let operators = BTreeMap::new();
+        let mariadb_object_watches = BTreeMap::new();
         let pollers = BTreeMap::new();
         let failure_reasons = FailureReasonCache::default();
         Self {
@@ -252,11 +253,11 @@ impl ViewBuilder {
             sample_interval,
             objects,
             nodes,
-            operators,
+            mariadb_object_watches,
             namespace,
             pollers,
             failure_reasons,
-            permits,
+            exec_permits,
             outages,
             last_view: None,
         }
@@ -325,11 +326,14 @@ impl ViewBuilder {
             && events.has_response();
         extras
             && nodes
-            && self.operators.values().all(WatchHandle::has_response)
+            && self
+                .mariadb_object_watches
+                .values()
+                .all(WatchHandle::has_response)
             && self.has_sampled_all(view)
     }
 
-    /// Whether every server that can be checked has been checked.
+    /// Whether every member with a running database container has been sampled.
     fn has_sampled_all(&self, view: &ClustersView) -> bool {
         !self.observe_options.should_exec
             || !view
@@ -340,14 +344,15 @@ impl ViewBuilder {
     }
 
     async fn wait_for_change(&mut self) {
-        let changed = Arc::clone(&self.watcher.changed);
+        let changed = Arc::clone(&self.watcher.change_notifier);
         tokio::select! {
             () = changed.notified() => sleep(DEBOUNCE_INTERVAL).await,
             _ = self.outages.changed() => {}
         }
     }
 
-    /// Builds the current view. Starts to check new pods, and stops checking those that are gone.
+    /// Builds the current view of the watched clusters. It also starts polling new pods, and stops
+    /// polling those that are gone.
     fn build_view(&mut self) -> ClustersView {
         let outage = self.current_outage();
         if let (Some(outage), Some(last_view)) = (&outage, &self.last_view) {
@@ -423,7 +428,7 @@ impl ViewBuilder {
         sets.into_iter().map(snapshot).collect()
     }
 
-    /// Adds the newest samples to the members that can be checked.
+    /// Adds the newest sample of each running database container to its member in `clusters`.
     fn add_samples(&mut self, clusters: &mut [Snapshot]) {
         if !self.observe_options.should_exec {
             return;
@@ -438,19 +443,19 @@ impl ViewBuilder {
         };
         let total: usize = clusters.iter().map(running).sum();
         let pace = if total <= MAX_OPEN_SESSIONS {
-            PollingMode::Session(self.sample_interval)
+            PollingMode::LongLivedExec(self.sample_interval)
         } else {
             let sample_interval = Duration::from_secs(1) * u32::try_from(total).unwrap_or(u32::MAX)
-                / MAX_CHECKS_PER_SECOND;
-            PollingMode::ExecPerCheck {
+                / MAX_SAMPLE_EXECS_PER_SECOND;
+            PollingMode::ExecPerSample {
                 interval: sample_interval,
-                permits: Arc::clone(&self.permits),
+                permits: Arc::clone(&self.exec_permits),
             }
         };
 
         let mut active_keys = BTreeSet::new();
         for snapshot in clusters {
-            let layout = snapshot.objects.stateful_set.layout.clone();
+            let layout = snapshot.objects.stateful_set.pod_layout.clone();
             for member in snapshot
                 .members
                 .values_mut()
@@ -464,7 +469,10 @@ impl ViewBuilder {
                 else {
                     continue;
                 };
-                let ContainerState::Running { since } = container.state else {
+                let ContainerState::Running {
+                    since: running_since,
+                } = container.state
+                else {
                     continue;
                 };
 
@@ -475,9 +483,9 @@ impl ViewBuilder {
                 };
                 let key = ContainerRunKey {
                     pod: pod_ref.clone(),
-                    uid: pod.uid.clone(),
+                    pod_uid: pod.uid.clone(),
                     restarts: container.restart_count,
-                    since,
+                    running_since,
                 };
                 let poller = self.pollers.entry(key.clone()).or_insert_with(|| {
                     PollerHandle::start(
@@ -490,7 +498,7 @@ impl ViewBuilder {
                 });
                 if let Some(sample) = poller.latest_sample(self.observe_options.pod_timeout) {
                     member.server = sample.server;
-                    member.files = sample.files;
+                    member.data_dir = sample.files;
                 }
                 active_keys.insert(key);
             }
@@ -539,9 +547,9 @@ impl ViewBuilder {
             .map_or(NamespaceScope::AllNamespaces, NamespaceScope::Namespace);
         let watcher = &self.watcher;
         let views = self
-            .operators
+            .mariadb_object_watches
             .entry(group)
-            .or_insert_with(|| watcher.watch_operator_views(scope, group));
+            .or_insert_with(|| watcher.watch_mariadb_objects(scope, group));
         let own = views.objects().map(|views| {
             views
                 .into_iter()
@@ -565,7 +573,7 @@ impl ViewBuilder {
                 }
                 let found: Result<Vec<Vec<Node>>, Why> = watches
                     .values()
-                    .map(|node| node.objects().known().cloned().map_err(Clone::clone))
+                    .map(|node| node.objects().as_result().cloned().map_err(Clone::clone))
                     .collect();
                 Fact::from(found.map(|nodes| nodes.into_iter().flatten().collect()))
             }
@@ -573,7 +581,7 @@ impl ViewBuilder {
     }
 }
 
-/// Whether the member's container runs, so that its server can be checked.
+/// Whether the member's database container is running, so that its server can be queried.
 fn can_be_sampled(member: &Member) -> bool {
-    member.server == Fact::Unknown(Why::NotAsked)
+    member.server == Fact::Unknown(Why::NotRequested)
 }

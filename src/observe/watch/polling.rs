@@ -21,16 +21,18 @@ use crate::observe::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
 /// How a pod is polled, and how often.
 #[derive(Clone)]
 pub enum PollingMode {
-    /// An exec that stays open, with this time from one sample to the next.
-    Session(Duration),
-    /// An exec for each check, when a permit is free, with this time from one check to the next.
-    ExecPerCheck {
+    /// All samples are taken through one exec that stays open. The value is the time between two
+    /// samples.
+    LongLivedExec(Duration),
+    /// Each sample starts a new exec, once one of the `permits` is free. `interval` is the time
+    /// between two samples.
+    ExecPerSample {
         interval: Duration,
         permits: Arc<Semaphore>,
     },
 }
 
-/// A handle to the task that checks one pod repeatedly. Dropping it ends the exec.
+/// A handle to the task that samples one pod repeatedly. Dropping it ends the exec.
 pub struct PollerHandle {
     latest_sample: Arc<Mutex<Option<PodSample>>>,
     started_at: Instant,
@@ -53,7 +55,7 @@ impl PollerHandle {
         polling_mode: PollingMode,
     ) -> Self {
         let latest_sample = Arc::new(Mutex::new(None));
-        let probe_mode = if matches!(polling_mode, PollingMode::Session(_)) {
+        let probe_mode = if matches!(polling_mode, PollingMode::LongLivedExec(_)) {
             ProbeMode::Session
         } else {
             ProbeMode::Once
@@ -73,9 +75,11 @@ impl PollerHandle {
 
         let task = tokio::spawn(async move {
             match polling_mode {
-                PollingMode::Session(interval) => poller.poll_with_sessions(interval).await,
-                PollingMode::ExecPerCheck { interval, permits } => {
-                    poller.poll_with_execs(interval, &permits).await;
+                PollingMode::LongLivedExec(interval) => {
+                    poller.poll_through_long_lived_exec(interval).await;
+                }
+                PollingMode::ExecPerSample { interval, permits } => {
+                    poller.poll_with_exec_per_sample(interval, &permits).await;
                 }
             }
         });
@@ -114,12 +118,12 @@ struct PodPoller {
 impl PodPoller {
     /// Polls the pod through a long-lived exec, and opens a new exec whenever it ends. If an exec
     /// cannot be opened, the pod's state is published as unknown, with that error.
-    async fn poll_with_sessions(&self, interval: Duration) {
+    async fn poll_through_long_lived_exec(&self, interval: Duration) {
         let mut backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
         let mut failures = 0;
         loop {
             let mut samples = 0_u64;
-            let why = self.run_session(interval, &mut samples).await;
+            let why = self.sample_until_exec_ends(interval, &mut samples).await;
             if samples > 0 {
                 backoff.reset();
                 failures = 0;
@@ -142,7 +146,7 @@ impl PodPoller {
     }
 
     /// Takes samples through one exec until it ends, and returns why it ended.
-    async fn run_session(&self, interval: Duration, samples: &mut u64) -> Why {
+    async fn sample_until_exec_ends(&self, interval: Duration, samples: &mut u64) -> Why {
         let limit = self.observe_options.pod_timeout;
         let api: &Api = &self.watcher.api;
         let mut session = match ExecSession::open(
@@ -176,7 +180,7 @@ impl PodPoller {
         }
     }
 
-    async fn poll_with_execs(&self, interval: Duration, permits: &Semaphore) {
+    async fn poll_with_exec_per_sample(&self, interval: Duration, permits: &Semaphore) {
         loop {
             let started_at = Instant::now();
             {
@@ -190,8 +194,8 @@ impl PodPoller {
                 )
                 .await;
                 let has_failed = matches!(
-                    sample.server.known(),
-                    Err(Why::TimedOut(_) | Why::Unreachable(_) | Why::Failed(_))
+                    sample.server.as_result(),
+                    Err(Why::TimedOut(_) | Why::KubeletUnreachable(_) | Why::Failed(_))
                 );
                 if !(has_failed && self.watcher.reachability.wait_until_reachable().await) {
                     self.publish_sample(sample);
@@ -206,6 +210,6 @@ impl PodPoller {
             .latest_sample
             .lock()
             .unwrap_or_else(PoisonError::into_inner) = Some(sample);
-        self.watcher.changed.notify_one();
+        self.watcher.change_notifier.notify_one();
     }
 }

@@ -84,7 +84,7 @@ fn commands_within_a_message_get_the_flags_too() {
             "`kubectl mariadb status -A --context 'prod eu'`",
         ),
     ] {
-        assert_eq!(flags_of_shop().add_to_text(text), expected);
+        assert_eq!(flags_of_shop().add_to_quoted_commands(text), expected);
     }
 
     for unchanged in [
@@ -92,7 +92,7 @@ fn commands_within_a_message_get_the_flags_too() {
         "`kubectl mariadb explain MDB201`",
         "a log line with `kubectl and no end",
     ] {
-        assert_eq!(flags_of_shop().add_to_text(unchanged), unchanged);
+        assert_eq!(flags_of_shop().add_to_quoted_commands(unchanged), unchanged);
     }
 }
 

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::decide::bootstrap_election::{
-    BootstrapEligibility, ElectionCandidate, PositionSource, ReportedPosition,
+    BootstrapEligibility, ElectionCandidate, GaleraPositionOrigin, ReportedPosition,
 };
 use crate::decide::grastate_report::GrastateReport;
 use crate::model::disk::{DataDirState, ServerProcess, StateFile};
@@ -12,7 +12,7 @@ use crate::output::status::UnknownReason;
 
 use super::messages;
 
-/// A member of the cluster, by its ordinal.
+/// A member of a Galera cluster, with its state files and whether it can be bootstrapped.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -23,21 +23,26 @@ pub struct GrastateMember {
     pub pod_exists: bool,
     /// The state files in the member's data directory. `null` if they could not be read.
     pub files: Option<FilesStatus>,
-    pub files_unknown: Option<UnknownReason>,
-    /// The best known position of the member, whether or not it can be trusted.
+    #[serde(rename = "filesUnknown")]
+    pub files_unknown_reason: Option<UnknownReason>,
+    /// The member's Galera position (state UUID and seqno) from the best available source. It is
+    /// given even if it cannot be trusted.
     pub position: Option<PositionStatus>,
     /// Why the member's position is unknown. `null` if the position is known, or if a recovery
     /// showed that the member has none.
-    pub position_unknown: Option<String>,
+    #[serde(rename = "positionUnknown")]
+    pub position_unknown_reason: Option<String>,
     /// Whether the member's data can be used for a bootstrap: `whole` (it is complete), `never` (it
     /// must not be used) or `unread` (it could not be read).
-    pub trust: String,
+    #[serde(rename = "trust")]
+    pub bootstrap_eligibility: String,
     /// The reasons against bootstrapping this member.
     #[serde(rename = "because")]
-    pub objections: Vec<String>,
+    pub bootstrap_objections: Vec<String>,
     /// The data that would be lost by bootstrapping from this member. Empty if nothing would be
     /// lost, and also if the member must not be bootstrapped.
-    pub losses: Vec<String>,
+    #[serde(rename = "losses")]
+    pub losses_if_bootstrapped: Vec<String>,
 }
 
 /// The state files in a data directory.
@@ -47,21 +52,24 @@ pub struct GrastateMember {
 pub struct FilesStatus {
     /// Where the files were read: `container` (in the member's own container) or `helper` (in a
     /// helper pod).
-    pub read_by: String,
+    #[serde(rename = "readBy")]
+    pub read_location: String,
     pub datadir: String,
     /// The state of `grastate.dat`: `absent`, `empty`, `damaged` or `present`.
-    pub grastate: String,
+    #[serde(rename = "grastate")]
+    pub grastate_file_state: String,
     pub uuid: Option<String>,
     /// The seqno in `grastate.dat`; `-1` means unknown. `null` if the file is absent, empty or
     /// damaged.
     pub seqno: Option<String>,
     pub safe_to_bootstrap: Option<bool>,
-    /// The state of `gvwstate.dat`: `absent`, `empty`, `damaged` or `present`. It is present unless
-    /// the server stopped cleanly.
-    pub gvwstate: String,
+    /// The state of `gvwstate.dat`: `absent`, `empty`, `damaged` or `present`. Galera removes this
+    /// file when the server stops cleanly.
+    #[serde(rename = "gvwstate")]
+    pub gvwstate_file_state: String,
     /// The marker files that show a running or interrupted state transfer.
     #[serde(rename = "markers")]
-    pub transfer_markers: Vec<String>,
+    pub sst_marker_files: Vec<String>,
     /// Whether there is a database in the directory.
     #[serde(rename = "initialised")]
     pub is_initialised: bool,
@@ -101,27 +109,32 @@ fn member_status(
 ) -> GrastateMember {
     let member = &report.snapshot.members[&ordinal];
     let trust = match &candidate.eligibility {
-        BootstrapEligibility::Complete => "whole",
+        BootstrapEligibility::Eligible => "whole",
         BootstrapEligibility::Disqualified(_) => "never",
-        BootstrapEligibility::Unread(_) => "unread",
+        BootstrapEligibility::FilesUnreadable(_) => "unread",
     };
     let unread = match &candidate.eligibility {
-        BootstrapEligibility::Unread(why) => Some(why),
+        BootstrapEligibility::FilesUnreadable(why) => Some(why),
         _ => None,
     };
-    let files = member.files.known().ok().filter(|_| unread.is_none());
+    let files = member
+        .data_dir
+        .as_result()
+        .ok()
+        .filter(|_| unread.is_none());
 
     GrastateMember {
         name: report.snapshot.pod_name(ordinal),
         pod_exists: member.pod.is_some(),
-        files: files.map(|disk| FilesStatus::new(disk, report.read_by_helper.contains(&ordinal))),
-        files_unknown: unread.map(Into::into),
+        files: files
+            .map(|disk| FilesStatus::new(disk, report.members_read_by_helper.contains(&ordinal))),
+        files_unknown_reason: unread.map(Into::into),
         position: candidate.known_position().map(|at| PositionStatus {
             uuid: at.uuid.to_string(),
             seqno: at.seqno.to_string(),
-            source: position_source_name(at.source).to_owned(),
+            source: position_source_name(at.origin).to_owned(),
         }),
-        position_unknown: match &candidate.position {
+        position_unknown_reason: match &candidate.position {
             ReportedPosition::Unknown(why)
                 if candidate.may_have_unique_data() && unread.is_none() =>
             {
@@ -129,26 +142,26 @@ fn member_status(
             }
             _ => None,
         },
-        trust: trust.to_owned(),
-        objections: messages::describe_objections(candidate),
-        losses: candidate
-            .losses
+        bootstrap_eligibility: trust.to_owned(),
+        bootstrap_objections: messages::describe_objections(candidate),
+        losses_if_bootstrapped: candidate
+            .data_lost_if_elected
             .iter()
             .map(|loss| messages::describe_loss(report, loss))
             .chain(
                 messages::describe_external_data_loss(report)
-                    .filter(|_| candidate.eligibility == BootstrapEligibility::Complete),
+                    .filter(|_| candidate.eligibility == BootstrapEligibility::Eligible),
             )
             .collect(),
     }
 }
 
-const fn position_source_name(source: PositionSource) -> &'static str {
+const fn position_source_name(source: GaleraPositionOrigin) -> &'static str {
     match source {
-        PositionSource::Sql => "sql",
-        PositionSource::Grastate => "grastate",
-        PositionSource::Recovery => "recovery",
-        PositionSource::StartLog => "startLog",
+        GaleraPositionOrigin::RunningServer => "sql",
+        GaleraPositionOrigin::Grastate => "grastate",
+        GaleraPositionOrigin::WsrepRecover => "recovery",
+        GaleraPositionOrigin::StartupLog => "startLog",
     }
 }
 
@@ -159,22 +172,22 @@ impl FilesStatus {
             |seqno: Option<u64>| seqno.map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
 
         Self {
-            read_by: if is_read_by_helper {
+            read_location: if is_read_by_helper {
                 "helper"
             } else {
                 "container"
             }
             .to_owned(),
             datadir: disk.datadir.clone(),
-            grastate: file_state_name(&disk.grastate).to_owned(),
+            grastate_file_state: file_state_name(&disk.grastate).to_owned(),
             uuid: grastate.map(|state| state.uuid.to_string()),
             seqno: grastate.map(|state| seqno(state.seqno)),
             safe_to_bootstrap: grastate.and_then(|state| state.safe_to_bootstrap),
-            gvwstate: file_state_name(&disk.gvwstate).to_owned(),
-            transfer_markers: disk.transfer_markers.clone(),
-            is_initialised: disk.is_initialised,
+            gvwstate_file_state: file_state_name(&disk.gvwstate).to_owned(),
+            sst_marker_files: disk.sst_marker_files.clone(),
+            is_initialised: disk.has_mysql_schema,
             is_server_running: disk.process != ServerProcess::NotRunning,
-            version: disk.upgrade_info.clone(),
+            version: disk.upgrade_info_file_text.clone(),
         }
     }
 }

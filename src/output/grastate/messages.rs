@@ -6,8 +6,8 @@ use crate::decide::bootstrap_election::outside::{
     ExternalMemberConflict, compare_external_members_with_elected_node,
 };
 use crate::decide::bootstrap_election::{
-    BootstrapEligibility, CandidateLoss, Disqualification, ElectionCandidate, ElectionOutcome,
-    NoElectionReason, OperatorBootstrapChoice, PositionSource, election_exit_code,
+    BootstrapDataLoss, BootstrapEligibility, Disqualification, ElectionCandidate, ElectionOutcome,
+    GaleraPositionOrigin, NoElectionReason, OperatorBootstrapChoice, election_exit_code,
 };
 use crate::decide::finding::{NextCommand, Rule};
 use crate::decide::grastate_report::{GrastateReport, HelperSkipReason};
@@ -18,7 +18,7 @@ use crate::failure::Exit;
 use crate::model::disk::{DataDirState, ServerProcess};
 use crate::model::names::Ordinal;
 
-use super::{ElectionReasonStatus, plugin_command};
+use super::{NoElectionReasonStatus, plugin_command};
 
 /// Joins the pod names of `ordinals` for a sentence: `db-0`, `db-0 and db-1`, `db-0, db-1 and
 /// db-2`.
@@ -49,7 +49,10 @@ pub(super) fn election_headline(report: &GrastateReport) -> String {
                 join_pod_names(report, primary_members)
             )
         }
-        ElectionOutcome::Elected { ordinal, tied } => {
+        ElectionOutcome::Elected {
+            ordinal,
+            tied_members,
+        } => {
             let pod = report.snapshot.pod_name(*ordinal);
             let at = election.candidates[ordinal].known_position();
             let seqno = at.map_or_else(String::new, |at| format!(" with seqno {}", at.seqno));
@@ -58,14 +61,14 @@ pub(super) fn election_headline(report: &GrastateReport) -> String {
                     .unread_members_warning()
             {
                 format!("{pod} can be bootstrapped{seqno}. {caveat}")
-            } else if tied.is_empty() && election.candidates.len() > 1 {
+            } else if tied_members.is_empty() && election.candidates.len() > 1 {
                 format!(
                     "{pod} can be bootstrapped: it is the most advanced member{seqno}, and no known data is lost"
                 )
-            } else if tied.is_empty() {
+            } else if tied_members.is_empty() {
                 format!("{pod} can be bootstrapped{seqno}: it is the only member")
             } else {
-                let others = join_pod_names(report, tied);
+                let others = join_pod_names(report, tied_members);
                 format!(
                     "{pod} can be bootstrapped{seqno}: a tie with {others}, so that none of them loses known data"
                 )
@@ -73,9 +76,9 @@ pub(super) fn election_headline(report: &GrastateReport) -> String {
         }
         ElectionOutcome::Refused(reasons) => {
             let is_final = election_exit_code(&election.outcome) == Exit::Refused;
-            let first = reasons
-                .first()
-                .map_or_else(String::new, |first| reason_status(report, first).message);
+            let first = reasons.first().map_or_else(String::new, |first| {
+                no_election_reason_status(report, first).message
+            });
             if is_final {
                 format!("no member can be bootstrapped: {first}")
             } else {
@@ -85,10 +88,10 @@ pub(super) fn election_headline(report: &GrastateReport) -> String {
     }
 }
 
-pub(super) fn reason_status(
+pub(super) fn no_election_reason_status(
     report: &GrastateReport,
     reason: &NoElectionReason,
-) -> ElectionReasonStatus {
+) -> NoElectionReasonStatus {
     let joined_names = |ordinals: &BTreeSet<Ordinal>| join_pod_names(report, ordinals);
     let pod_names = |ordinals: &BTreeSet<Ordinal>| {
         ordinals
@@ -96,7 +99,7 @@ pub(super) fn reason_status(
             .map(|ordinal| report.snapshot.pod_name(*ordinal))
             .collect()
     };
-    let status = |word: &str, pods, message: String| ElectionReasonStatus {
+    let status = |word: &str, pods, message: String| NoElectionReasonStatus {
         reason: word.to_owned(),
         pods,
         message,
@@ -108,7 +111,7 @@ pub(super) fn reason_status(
             Vec::new(),
             format!("the volumes could not be listed ({why})"),
         ),
-        NoElectionReason::MayBePrimary(reasons_by_ordinal) => {
+        NoElectionReason::UnresponsiveMembersMayBePrimary(reasons_by_ordinal) => {
             let affected: BTreeSet<Ordinal> = reasons_by_ordinal.keys().copied().collect();
             let server = singular_or_plural(&affected, "the server of", "the servers of");
             status(
@@ -120,7 +123,7 @@ pub(super) fn reason_status(
                 ),
             )
         }
-        NoElectionReason::FilesUnread(reasons_by_ordinal) => {
+        NoElectionReason::DataDirsUnreadable(reasons_by_ordinal) => {
             let affected: BTreeSet<Ordinal> = reasons_by_ordinal.keys().copied().collect();
             let message = format!(
                 "the files of {} could not be read, so it is unknown which data only {}",
@@ -154,11 +157,11 @@ pub(super) fn reason_status(
         }
         NoElectionReason::UnelectableMembersAhead {
             ordinals,
-            best,
+            best_electable_member,
             first_seqno,
             last_seqno,
         } => {
-            let best = report.snapshot.pod_name(*best);
+            let best = report.snapshot.pod_name(*best_electable_member);
             let message = format!(
                 "{} must not be used, but {} data that {best}, the most advanced of the others, lacks: {}",
                 joined_names(ordinals),
@@ -196,9 +199,9 @@ fn describe_write_sets(from: u64, to: u64) -> String {
     }
 }
 
-pub(super) fn describe_loss(report: &GrastateReport, loss: &CandidateLoss) -> String {
+pub(super) fn describe_loss(report: &GrastateReport, loss: &BootstrapDataLoss) -> String {
     match loss {
-        CandidateLoss::WriteSets {
+        BootstrapDataLoss::WriteSets {
             members,
             first_seqno,
             last_seqno,
@@ -210,16 +213,16 @@ pub(super) fn describe_loss(report: &GrastateReport, loss: &CandidateLoss) -> St
                 singular_or_plural(members, "has", "have")
             )
         }
-        CandidateLoss::OtherStateUuid { uuid, members } => {
+        BootstrapDataLoss::OtherStateUuid { uuid, members } => {
             format!(
                 "all data that {} with state UUID {}",
-                pod_names_with_has_or_have(report, members),
+                format_pods_have_phrase(report, members),
                 short_uuid(&uuid.to_string())
             )
         }
-        CandidateLoss::Unknown { members } => format!(
+        BootstrapDataLoss::Unknown { members } => format!(
             "whatever only {}: their positions are unknown",
-            pod_names_with_has_or_have(report, members)
+            format_pods_have_phrase(report, members)
         )
         .replace(
             "their positions are",
@@ -228,8 +231,8 @@ pub(super) fn describe_loss(report: &GrastateReport, loss: &CandidateLoss) -> St
     }
 }
 
-/// Describes the data that a bootstrap could lose because only members outside the StatefulSet have
-/// it. `None` unless such members prevented the election.
+/// Describes the possible loss of data that exists only on members outside the StatefulSet. Returns
+/// `None` unless such members prevented the election of a bootstrap node.
 pub(super) fn describe_external_data_loss(report: &GrastateReport) -> Option<String> {
     let ElectionOutcome::Refused(reasons) = &report.election.outcome else {
         return None;
@@ -241,7 +244,7 @@ pub(super) fn describe_external_data_loss(report: &GrastateReport) -> Option<Str
         .then(|| "whatever only members outside of this StatefulSet have".to_owned())
 }
 
-fn pod_names_with_has_or_have(report: &GrastateReport, ordinals: &BTreeSet<Ordinal>) -> String {
+fn format_pods_have_phrase(report: &GrastateReport, ordinals: &BTreeSet<Ordinal>) -> String {
     format!(
         "{} {}",
         join_pod_names(report, ordinals),
@@ -252,8 +255,8 @@ fn pod_names_with_has_or_have(report: &GrastateReport, ordinals: &BTreeSet<Ordin
 /// The reasons against bootstrapping from a data directory, one sentence each.
 pub(super) fn describe_objections(candidate: &ElectionCandidate) -> Vec<String> {
     match &candidate.eligibility {
-        BootstrapEligibility::Complete => Vec::new(),
-        BootstrapEligibility::Unread(why) => vec![why.to_string()],
+        BootstrapEligibility::Eligible => Vec::new(),
+        BootstrapEligibility::FilesUnreadable(why) => vec![why.to_string()],
         BootstrapEligibility::Disqualified(bars) => bars.iter().map(describe_objection).collect(),
     }
 }
@@ -316,7 +319,8 @@ pub(super) fn describe_operator_choice(report: &GrastateReport) -> String {
     }
 }
 
-/// The commands to suggest after the election.
+/// Returns the commands that `galera grastate` suggests running next, depending on whether a
+/// bootstrap node was elected.
 pub(super) fn next_commands(report: &GrastateReport) -> Vec<NextCommand> {
     let name = report.snapshot.target.name.as_str();
     let rerun_with =
@@ -328,10 +332,10 @@ pub(super) fn next_commands(report: &GrastateReport) -> Vec<NextCommand> {
 
     if matches!(
         report.helper_skip_reason,
-        Some(HelperSkipReason::NoTerminal)
+        Some(HelperSkipReason::NoTerminalToConfirm)
     ) {
         let needs_recovery = report
-            .helpers
+            .planned_helpers
             .iter()
             .any(|planned| planned.helper.kind == HelperKind::RecoverPosition);
         return vec![if needs_recovery {
@@ -347,7 +351,7 @@ pub(super) fn next_commands(report: &GrastateReport) -> Vec<NextCommand> {
             let objects = &report.snapshot.objects;
             let members = report.election.candidates.len().to_string();
             let is_unsized =
-                objects.stateful_set.replicas == 0 && objects.manager.operator_view().is_none();
+                objects.stateful_set.replicas == 0 && objects.manager.mariadb_object().is_none();
             let recover = ["galera", "recover", name, "--replicas", &members];
             return vec![plugin_command(if is_unsized {
                 &recover
@@ -380,11 +384,14 @@ pub(super) fn next_commands(report: &GrastateReport) -> Vec<NextCommand> {
         next.extend([recover(), explain(&rules::galera::UNTRUSTED_DIRECTORY)]);
     } else if matches!(
         report.helper_skip_reason,
-        Some(HelperSkipReason::DryRun | HelperSkipReason::Declined)
+        Some(HelperSkipReason::DryRun | HelperSkipReason::DeclinedByUser)
     ) {
         next.push(rerun_with(&[]));
     } else if report.election.are_all_files_read()
-        && !report.election.members_needing_recovery().is_empty()
+        && !report
+            .election
+            .members_needing_position_recovery()
+            .is_empty()
     {
         next.push(rerun_with(&["--recover-positions"]));
     } else {
@@ -396,7 +403,7 @@ pub(super) fn next_commands(report: &GrastateReport) -> Vec<NextCommand> {
 
 /// The warnings to show together with the member that was elected for the bootstrap.
 pub(super) fn election_caveats(report: &GrastateReport) -> Vec<&'static str> {
-    let ElectionOutcome::Elected { tied, .. } = &report.election.outcome else {
+    let ElectionOutcome::Elected { tied_members, .. } = &report.election.outcome else {
         return Vec::new();
     };
 
@@ -404,8 +411,8 @@ pub(super) fn election_caveats(report: &GrastateReport) -> Vec<&'static str> {
     let has_recovered_position = |candidate: &ElectionCandidate| {
         candidate.known_position().is_some_and(|at| {
             matches!(
-                at.source,
-                PositionSource::Recovery | PositionSource::StartLog
+                at.origin,
+                GaleraPositionOrigin::WsrepRecover | GaleraPositionOrigin::StartupLog
             )
         })
     };
@@ -421,7 +428,7 @@ pub(super) fn election_caveats(report: &GrastateReport) -> Vec<&'static str> {
         );
     }
 
-    if !tied.is_empty() {
+    if !tied_members.is_empty() {
         cautions
             .push("equal positions mean equal rows, unless pc.bootstrap or a forced bootstrap was used on more than one of them");
     }
@@ -435,7 +442,7 @@ pub(super) fn election_caveats(report: &GrastateReport) -> Vec<&'static str> {
         .snapshot
         .members
         .values()
-        .any(|member| member.files.known().is_ok_and(has_running_server))
+        .any(|member| member.data_dir.as_result().is_ok_and(has_running_server))
     {
         cautions.push("servers still run on some of these data directories: the files may change at each start");
     }
@@ -443,9 +450,10 @@ pub(super) fn election_caveats(report: &GrastateReport) -> Vec<&'static str> {
     cautions
 }
 
-/// Why helper pods were not created, and which flag would help.
-pub(super) fn describe_helpers_not_created(report: &GrastateReport) -> Option<String> {
-    let count = report.helpers.len();
+/// Returns a message that says why the planned helper pods were not created, and which flag would
+/// help.
+pub(super) fn explain_skipped_helper_pods(report: &GrastateReport) -> Option<String> {
+    let count = report.planned_helpers.len();
     let pods = if count == 1 {
         "one helper pod"
     } else {
@@ -456,13 +464,13 @@ pub(super) fn describe_helpers_not_created(report: &GrastateReport) -> Option<St
         HelperSkipReason::DryRun => Some(format!(
             "dry run: {pods} would be created; nothing was changed"
         )),
-        HelperSkipReason::Denied => Some(format!(
+        HelperSkipReason::DeniedByApiServer => Some(format!(
             "{pods} would be required, but the API server would not accept all of them: none was created"
         )),
-        HelperSkipReason::Declined => Some(format!(
+        HelperSkipReason::DeclinedByUser => Some(format!(
             "{pods} would be required, but you answered no: none was created"
         )),
-        HelperSkipReason::NoTerminal => Some(format!(
+        HelperSkipReason::NoTerminalToConfirm => Some(format!(
             "{pods} would be required, but confirmation requires a terminal: add --yes to create them"
         )),
     }

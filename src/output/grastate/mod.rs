@@ -27,7 +27,8 @@ use super::CommandOutput;
 
 pub use members::{FilesStatus, GrastateMember};
 
-/// The state files of a Galera cluster, and from which member it can be bootstrapped.
+/// The result of `galera grastate`: the state files of each member, and which member can be
+/// bootstrapped.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -46,9 +47,10 @@ pub struct GrastateOutput {
     /// The pod that mariadb-operator would bootstrap. `null` if the operator does not manage the
     /// cluster.
     #[serde(rename = "operator")]
-    pub operator_choice: Option<OperatorChoiceStatus>,
+    pub operator_bootstrap_choice: Option<OperatorChoiceStatus>,
     /// The helper pods that were planned, to read files or to recover positions.
-    pub helpers: Vec<HelperStatus>,
+    #[serde(rename = "helpers")]
+    pub helper_pods: Vec<HelperStatus>,
     /// Why the planned helper pods were not created: `dryRun`, `denied`, `declined` or
     /// `nobodyToAsk`.
     #[serde(rename = "stopped")]
@@ -58,13 +60,14 @@ pub struct GrastateOutput {
     pub helpers_not_created_message: Option<String>,
     /// Why positions were not recovered although `--recover-positions` was set.
     #[serde(rename = "notRecovered")]
-    pub recovery_skip_reason: Option<String>,
+    pub position_recovery_skip_reason: Option<String>,
     /// Helper Jobs that may still exist, because their deletion was not confirmed. Kubernetes stops
     /// them at their deadline.
     #[serde(rename = "left")]
     pub leftover_jobs: Vec<String>,
-    /// Caveats about the result of the election.
-    pub cautions: Vec<String>,
+    /// Warnings about the choice of the member to bootstrap.
+    #[serde(rename = "cautions")]
+    pub election_warnings: Vec<String>,
     /// The commands to run next.
     #[serde(rename = "next")]
     pub next_commands: Vec<String>,
@@ -81,28 +84,29 @@ pub struct GrastateOutput {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ElectionStatus {
-    /// The result of the election: `notNeeded`, `elected` or `refused`.
+    /// The result of choosing a member to bootstrap: `notNeeded`, `elected` or `refused`.
     pub result: String,
     /// The pod that can be bootstrapped.
     pub pod: Option<String>,
-    /// Other pods at the same position as the elected one.
+    /// The other pods that have the same Galera position as the pod that was elected for the
+    /// bootstrap.
     #[serde(rename = "tied")]
     pub tied_pods: Vec<String>,
-    /// The members of the primary component, if one exists. In that case the cluster needs no
-    /// bootstrap, and no member is elected.
+    /// The members of the primary component, if there is one. A cluster with a primary component
+    /// needs no bootstrap, so no member is elected.
     #[serde(rename = "primary")]
-    pub primary_members: Vec<String>,
-    /// The result of the election, as one sentence.
+    pub primary_component_members: Vec<String>,
+    /// One sentence that says which member, if any, was elected for the bootstrap.
     pub message: String,
     /// Why no member can be bootstrapped.
-    pub reasons: Vec<ElectionReasonStatus>,
+    pub reasons: Vec<NoElectionReasonStatus>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "ReasonStatus"))]
-pub struct ElectionReasonStatus {
+pub struct NoElectionReasonStatus {
     /// The reason as one word, for example `Unread`, `Histories` or `PositionUnknown`.
     pub reason: String,
     pub pods: Vec<String>,
@@ -117,7 +121,8 @@ pub struct ElectionReasonStatus {
 pub struct OperatorChoiceStatus {
     /// The pod that the operator would bootstrap. `null` if it would first recover positions.
     pub pod: Option<String>,
-    /// Whether the plugin would choose another pod.
+    /// Whether mariadb-operator would bootstrap a pod that the plugin would not. A pod that is tied
+    /// with the elected one does not count as a difference.
     #[serde(rename = "differs")]
     pub differs_from_election: bool,
     pub message: String,
@@ -144,7 +149,7 @@ pub struct HelperStatus {
     /// `used`.
     pub state: String,
     #[serde(rename = "denied")]
-    pub denial: Option<UnknownReason>,
+    pub rejection_reason: Option<UnknownReason>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -160,7 +165,7 @@ pub struct MountedClaimStatus {
 impl GrastateOutput {
     #[must_use]
     pub fn new(report: &GrastateReport, leftover_jobs: &[String], flags: &InheritedFlags) -> Self {
-        let exit = report_exit_status(report);
+        let exit = grastate_exit_status(report);
         let manager = report.snapshot.objects.manager.operator();
         let next_commands = messages::next_commands(report)
             .iter()
@@ -174,21 +179,21 @@ impl GrastateOutput {
             exit_code: exit.code(),
             election: ElectionStatus::new(report),
             members: members::member_statuses(report),
-            operator_choice: manager
+            operator_bootstrap_choice: manager
                 .is_some_and(|operator| operator.owns_stateful_set)
                 .then(|| OperatorChoiceStatus::new(report)),
-            helpers: report
-                .helpers
+            helper_pods: report
+                .planned_helpers
                 .iter()
-                .map(HelperStatus::planned_helper_converter(report))
+                .map(HelperStatus::converter_from_planned_helper(report))
                 .collect(),
             helpers_not_created_reason: report
                 .helper_skip_reason
-                .map(|stopped| not_created_reason_name(stopped).to_owned()),
-            helpers_not_created_message: messages::describe_helpers_not_created(report),
-            recovery_skip_reason: report.recovery_skip_reason.clone(),
+                .map(|stopped| helper_skip_reason_name(stopped).to_owned()),
+            helpers_not_created_message: messages::explain_skipped_helper_pods(report),
+            position_recovery_skip_reason: report.recovery_skip_reason.clone(),
             leftover_jobs: leftover_jobs.to_vec(),
-            cautions: messages::election_caveats(report)
+            election_warnings: messages::election_caveats(report)
                 .into_iter()
                 .map(str::to_owned)
                 .collect(),
@@ -204,35 +209,37 @@ impl GrastateOutput {
     }
 }
 
-/// The exit code of `galera grastate`. It normally reflects the election's result, but is always 0
-/// after a dry run.
-fn report_exit_status(report: &GrastateReport) -> Exit {
+/// The exit code of `galera grastate`. It normally reflects the election's result. It is 0 if a dry
+/// run skipped the helper pods, unless the API server would reject one of them.
+fn grastate_exit_status(report: &GrastateReport) -> Exit {
     let denials = || {
         report
-            .helpers
+            .planned_helpers
             .iter()
             .filter_map(|planned| match &planned.state {
-                HelperState::Denied(why) => Some(why),
+                HelperState::DeniedInDryRun(why) => Some(why),
                 _ => None,
             })
     };
 
     match report.helper_skip_reason {
         Some(HelperSkipReason::DryRun) => Exit::Ok,
-        Some(HelperSkipReason::Declined) => Exit::Declined,
-        Some(HelperSkipReason::Denied) if denials().any(|why| matches!(why, Why::Forbidden(_))) => {
+        Some(HelperSkipReason::DeclinedByUser) => Exit::Declined,
+        Some(HelperSkipReason::DeniedByApiServer)
+            if denials().any(|why| matches!(why, Why::Forbidden(_))) =>
+        {
             Exit::Forbidden
         }
         _ => bootstrap_election::election_exit_code(&report.election.outcome),
     }
 }
 
-const fn not_created_reason_name(stopped: HelperSkipReason) -> &'static str {
+const fn helper_skip_reason_name(stopped: HelperSkipReason) -> &'static str {
     match stopped {
         HelperSkipReason::DryRun => "dryRun",
-        HelperSkipReason::Denied => "denied",
-        HelperSkipReason::Declined => "declined",
-        HelperSkipReason::NoTerminal => "nobodyToAsk",
+        HelperSkipReason::DeniedByApiServer => "denied",
+        HelperSkipReason::DeclinedByUser => "declined",
+        HelperSkipReason::NoTerminalToConfirm => "nobodyToAsk",
     }
 }
 
@@ -248,7 +255,7 @@ impl ElectionStatus {
             result: "refused".to_owned(),
             pod: None,
             tied_pods: Vec::new(),
-            primary_members: Vec::new(),
+            primary_component_members: Vec::new(),
             message: messages::election_headline(report),
             reasons: Vec::new(),
         };
@@ -256,17 +263,20 @@ impl ElectionStatus {
         match &report.election.outcome {
             ElectionOutcome::NotNeeded { primary_members } => {
                 "notNeeded".clone_into(&mut status.result);
-                status.primary_members = pod_names(primary_members);
+                status.primary_component_members = pod_names(primary_members);
             }
-            ElectionOutcome::Elected { ordinal, tied } => {
+            ElectionOutcome::Elected {
+                ordinal,
+                tied_members,
+            } => {
                 "elected".clone_into(&mut status.result);
                 status.pod = Some(report.snapshot.pod_name(*ordinal));
-                status.tied_pods = pod_names(tied);
+                status.tied_pods = pod_names(tied_members);
             }
             ElectionOutcome::Refused(reasons) => {
                 status.reasons = reasons
                     .iter()
-                    .map(|reason| messages::reason_status(report, reason))
+                    .map(|reason| messages::no_election_reason_status(report, reason))
                     .collect();
             }
         }
@@ -287,9 +297,9 @@ impl OperatorChoiceStatus {
             // Among equals, neither choice loses data.
             ElectionOutcome::Elected {
                 ordinal: elected,
-                tied,
+                tied_members,
             } => ordinal.is_some_and(|operators_choice| {
-                operators_choice != *elected && !tied.contains(&operators_choice)
+                operators_choice != *elected && !tied_members.contains(&operators_choice)
             }),
             ElectionOutcome::Refused(_) => ordinal.is_some(),
             ElectionOutcome::NotNeeded { .. } => false,
@@ -304,14 +314,14 @@ impl OperatorChoiceStatus {
 }
 
 impl HelperStatus {
-    fn planned_helper_converter(report: &GrastateReport) -> impl Fn(&PlannedHelper) -> Self {
+    fn converter_from_planned_helper(report: &GrastateReport) -> impl Fn(&PlannedHelper) -> Self {
         |planned| {
             let PlannedHelper { helper, state } = planned;
-            let (state, denial) = match state {
+            let (state, rejection_reason) = match state {
                 HelperState::Planned => ("planned", None),
-                HelperState::Accepted => ("accepted", None),
-                HelperState::Denied(why) => ("denied", Some(why.into())),
-                HelperState::Used => ("used", None),
+                HelperState::AcceptedInDryRun => ("accepted", None),
+                HelperState::DeniedInDryRun(why) => ("denied", Some(why.into())),
+                HelperState::Finished => ("used", None),
             };
             let claim = |(name, is_writable): &(String, bool)| MountedClaimStatus {
                 name: name.clone(),
@@ -322,18 +332,19 @@ impl HelperStatus {
                 name: helper.name.clone(),
                 pod: report.snapshot.pod_name(helper.ordinal),
                 kind: helper.kind.name().to_owned(),
-                claims: helper.claims.iter().map(claim).collect(),
-                node: helper.node.clone(),
+                claims: helper.pvc_names_and_writability.iter().map(claim).collect(),
+                node: helper.required_node.clone(),
                 image: helper.image.clone(),
-                lifetime_seconds: helper.kind.lifetime().as_secs(),
+                lifetime_seconds: helper.kind.max_lifetime().as_secs(),
                 state: state.to_owned(),
-                denial,
+                rejection_reason,
             }
         }
     }
 }
 
-/// Writes which helper pods are about to be created, before the user is asked.
+/// Writes the list of helper pods that will be created. It is shown before the user is asked to
+/// confirm.
 pub fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut StyledText) {
     screen::render_helper_plan(target, helpers, out);
 }
@@ -345,7 +356,7 @@ impl CommandOutput for GrastateOutput {
         screen::render_grastate(self, wide, out);
     }
 
-    /// The name of the elected pod, if any.
+    /// Returns the name of the pod that was elected for the bootstrap, if any, for `-o name`.
     fn name_lines(&self) -> Vec<String> {
         self.election
             .pod

@@ -66,10 +66,10 @@ fn render_member_table(output: &GrastateOutput, wide: bool, out: &mut StyledText
     let columns = [
         column("POD", 0, |member| Span::plain(&member.name)),
         column("READ BY", 3, |member| {
-            file_cell(member, |files| Some(files.read_by.clone()))
+            state_file_value_cell(member, |files| Some(files.read_location.clone()))
         }),
         column("UUID", 0, |member| {
-            file_cell(member, |files| {
+            state_file_value_cell(member, |files| {
                 files
                     .uuid
                     .as_deref()
@@ -78,42 +78,42 @@ fn render_member_table(output: &GrastateOutput, wide: bool, out: &mut StyledText
         })
         .filter(|_| !wide),
         column("UUID", 0, |member| {
-            file_cell(member, |files| files.uuid.clone())
+            state_file_value_cell(member, |files| files.uuid.clone())
         })
         .filter(|_| wide),
         column("SEQNO", 0, |member| {
-            file_cell(member, |files| {
+            state_file_value_cell(member, |files| {
                 files
                     .seqno
                     .clone()
-                    .or_else(|| Some(format!("({})", files.grastate)))
+                    .or_else(|| Some(format!("({})", files.grastate_file_state)))
             })
         }),
         column("SAFE", 0, |member| {
-            file_cell(member, |files| {
+            state_file_value_cell(member, |files| {
                 files
                     .safe_to_bootstrap
                     .map(|safe| u8::from(safe).to_string())
             })
         }),
         column("VIEW", 1, |member| {
-            file_cell(member, |files| {
-                Some(files.gvwstate.clone()).filter(|text| text != "absent")
+            state_file_value_cell(member, |files| {
+                Some(files.gvwstate_file_state.clone()).filter(|text| text != "absent")
             })
         }),
         column("MARKS", 2, |member| {
-            file_cell(member, |files| {
-                Some(files.transfer_markers.join(",")).filter(|text| !text.is_empty())
+            state_file_value_cell(member, |files| {
+                Some(files.sst_marker_files.join(",")).filter(|text| !text.is_empty())
             })
         }),
         column("POSITION", 0, position_cell),
-        column("TRUST", 0, trust_cell),
+        column("TRUST", 0, bootstrap_eligibility_cell),
         column("DATADIR", 0, |member| {
-            file_cell(member, |files| Some(files.datadir.clone()))
+            state_file_value_cell(member, |files| Some(files.datadir.clone()))
         })
         .filter(|_| wide),
         column("VERSION", 0, |member| {
-            file_cell(member, |files| files.version.clone())
+            state_file_value_cell(member, |files| files.version.clone())
         })
         .filter(|_| wide),
     ];
@@ -135,7 +135,7 @@ fn render_member_table(output: &GrastateOutput, wide: bool, out: &mut StyledText
 
 /// A table cell with a value from the member's files: `?` if they were not read, `-` if there is no
 /// such value.
-fn file_cell(
+fn state_file_value_cell(
     member: &GrastateMember,
     value: impl FnOnce(&super::FilesStatus) -> Option<String>,
 ) -> Span {
@@ -146,15 +146,15 @@ fn file_cell(
 }
 
 fn position_cell(member: &GrastateMember) -> Span {
-    match (&member.position, &member.position_unknown) {
+    match (&member.position, &member.position_unknown_reason) {
         (Some(position), _) => Span::plain(&position.seqno),
         (None, None) if member.files.is_some() => Span::new(TextStyle::Faint, "-"),
         _ => Span::new(TextStyle::Warning, "?"),
     }
 }
 
-fn trust_cell(member: &GrastateMember) -> Span {
-    match member.trust.as_str() {
+fn bootstrap_eligibility_cell(member: &GrastateMember) -> Span {
+    match member.bootstrap_eligibility.as_str() {
         "whole" if member.position.is_some() => Span::new(TextStyle::Good, "whole"),
         "whole" => Span::new(TextStyle::Warning, "recover first"),
         "never" => Span::new(TextStyle::Error, "never"),
@@ -186,9 +186,12 @@ fn render_member_notes(output: &GrastateOutput, out: &mut StyledText) {
                 messages::describe_position_source(&position.source)
             ));
         }
-        clauses.extend(member.position_unknown.clone());
-        clauses.extend(member.objections.iter().cloned());
-        match (&member.losses[..], member.trust.as_str()) {
+        clauses.extend(member.position_unknown_reason.clone());
+        clauses.extend(member.bootstrap_objections.iter().cloned());
+        match (
+            &member.losses_if_bootstrapped[..],
+            member.bootstrap_eligibility.as_str(),
+        ) {
             ([], "whole") if output.has_unread_external_members => {}
             ([], "whole") if member.position.is_some() => {
                 clauses.push("a bootstrap from it loses no known data".to_owned());
@@ -214,13 +217,13 @@ fn render_warnings(output: &GrastateOutput, out: &mut StyledText) {
     for reason in output.election.reasons.iter().skip(1) {
         lines.push((TextStyle::Warning, reason.message.clone()));
     }
-    if let Some(why) = &output.recovery_skip_reason {
+    if let Some(why) = &output.position_recovery_skip_reason {
         lines.push((TextStyle::Warning, format!("not recovered: {why}")));
     }
     if let Some(why) = &output.helpers_not_created_message {
         lines.push((TextStyle::Warning, why.clone()));
     }
-    if let Some(operator) = &output.operator_choice {
+    if let Some(operator) = &output.operator_bootstrap_choice {
         let (label, remark) = if operator.differs_from_election {
             (TextStyle::Error, "; this differs from the election above")
         } else {
@@ -228,7 +231,7 @@ fn render_warnings(output: &GrastateOutput, out: &mut StyledText) {
         };
         lines.push((label, format!("{}{remark}", operator.message)));
     }
-    for caution in &output.cautions {
+    for caution in &output.election_warnings {
         lines.push((TextStyle::Plain, caution.clone()));
     }
 
@@ -246,7 +249,7 @@ fn render_helpers(output: &GrastateOutput, out: &mut StyledText) {
         helper.state == "used" || (helper.state == "denied" && helper.kind == "inspect")
     };
     for helper in output
-        .helpers
+        .helper_pods
         .iter()
         .filter(|helper| !is_reported_elsewhere(helper))
     {
@@ -266,7 +269,7 @@ fn render_helpers(output: &GrastateOutput, out: &mut StyledText) {
             })
             .collect();
         let denied = helper
-            .denial
+            .rejection_reason
             .as_ref()
             .map(|denied| format!(": {}", denied.message))
             .unwrap_or_default();
@@ -293,7 +296,8 @@ fn render_helpers(output: &GrastateOutput, out: &mut StyledText) {
     }
 }
 
-/// Writes which helper pods are about to be created and what they do, before the user is asked.
+/// Writes the list of helper pods that will be created, and what each does. It is shown before the
+/// user is asked to confirm.
 pub(super) fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut StyledText) {
     let kind = helpers
         .first()
@@ -308,7 +312,7 @@ pub(super) fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut 
         HelperKind::RecoverPosition => "to recover positions that the files do not contain",
         HelperKind::WriteStateFile => "to write a recovered position into grastate.dat",
         HelperKind::ResetPosition => "to remove the position from a data directory",
-        HelperKind::TrialStart => "to try a start",
+        HelperKind::TestBootstrapOption => "to try a start",
         HelperKind::CheckImage => "to try an image",
         HelperKind::ReceiveCopy | HelperKind::InstallCopy => "to copy data to a volume",
         HelperKind::BackupStorage => "to reach backups on a volume",
@@ -326,7 +330,7 @@ pub(super) fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut 
 
     for helper in helpers {
         let claims: Vec<String> = helper
-            .claims
+            .pvc_names_and_writability
             .iter()
             .map(|(name, writable)| {
                 format!(
@@ -336,7 +340,7 @@ pub(super) fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut 
             })
             .collect();
         let node = helper
-            .node
+            .required_node
             .as_ref()
             .map(|node| format!(", on node {node}"))
             .unwrap_or_default();
@@ -355,7 +359,7 @@ pub(super) fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut 
             "They write: `mariadbd --wsrep-recover` does InnoDB's crash recovery in each data directory, as every start would. \
              No server may run on these volumes meanwhile: do not change the StatefulSet"
         }
-        HelperKind::TrialStart => "It mounts no data",
+        HelperKind::TestBootstrapOption => "It mounts no data",
         HelperKind::CheckImage => "It mounts no volume, and only prints the version of the server",
         HelperKind::ReceiveCopy | HelperKind::InstallCopy => {
             "It writes to the volume of the new copy, and nowhere else"
@@ -370,7 +374,7 @@ pub(super) fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut 
     let text = format!(
         "{effects}. No Service selects them, they have no token, and they are removed afterwards. If this command dies, Kubernetes ends and \
          removes them within {} s.",
-        kind.lifetime().as_secs() + 60
+        kind.max_lifetime().as_secs() + 60
     );
     out.push_wrapped(Vec::new(), TextStyle::Plain, &text);
 }

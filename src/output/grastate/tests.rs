@@ -43,8 +43,8 @@ fn report_with_positions(snapshot: Snapshot, positions: &[(u32, u64)]) -> Grasta
         election: elect_bootstrap_node(&snapshot, &recovered_positions),
         snapshot,
         recovered_positions,
-        read_by_helper: BTreeSet::from([Ordinal(0)]),
-        helpers: Vec::new(),
+        members_read_by_helper: BTreeSet::from([Ordinal(0)]),
+        planned_helpers: Vec::new(),
         helper_skip_reason: None,
         recovery_skip_reason: None,
     }
@@ -53,7 +53,7 @@ fn report_with_positions(snapshot: Snapshot, positions: &[(u32, u64)]) -> Grasta
 fn render_text(report: &GrastateReport, width: u16, wide: bool) -> String {
     let mut out = StyledText::new(Some(width)).with_wide_tables(wide);
     GrastateOutput::new(report, &[], &InheritedFlags::default()).render(wide, &mut out);
-    out.paint(false)
+    out.to_terminal_string(false)
 }
 
 /// Builds the output of `report`, and asserts that its document matches the schema.
@@ -77,7 +77,7 @@ fn every_outcome_is_a_screen_of_80_columns_and_a_document() {
     let mut half = killed_cluster();
     member_files_mut(&mut half, 2).grastate = StateFile::Empty;
     let mut unread = killed_cluster();
-    unread.members.get_mut(&Ordinal(1)).unwrap().files =
+    unread.members.get_mut(&Ordinal(1)).unwrap().data_dir =
         Fact::Unknown(Why::NotRunning("its node n2 is silent".to_owned()));
     let half = report_with_positions(half, &[(0, 18), (1, 17)]);
     let unread = report_with_positions(unread, &[(0, 18), (2, 18)]);
@@ -108,19 +108,24 @@ fn the_operators_choice_is_shown_if_it_differs() {
         state.safe_to_bootstrap = Some(true);
     }
     let mut report = report_with_positions(snapshot, &[(0, 2386), (1, 2392), (2, 2386)]);
-    assert_eq!(schema_checked_output(&report).operator_choice, None);
+    assert_eq!(
+        schema_checked_output(&report).operator_bootstrap_choice,
+        None
+    );
 
     let operator = OperatorObjects {
-        group: OperatorApiGroup::MariaDb,
+        api_group: OperatorApiGroup::MariaDb,
         name: "db".to_owned(),
         owns_stateful_set: true,
-        view: Fact::Unknown(Why::Forbidden("get mariadbs.k8s.mariadb.com".to_owned())),
-        backups: Fact::Unknown(Why::NotAsked),
-        deployments: Fact::Unknown(Why::NotAsked),
+        mariadb_object: Fact::Unknown(Why::Forbidden("get mariadbs.k8s.mariadb.com".to_owned())),
+        backups: Fact::Unknown(Why::NotRequested),
+        deployments: Fact::Unknown(Why::NotRequested),
     };
     report.snapshot.objects.manager = ClusterManager::Operator(Box::new(operator));
 
-    let operator = schema_checked_output(&report).operator_choice.unwrap();
+    let operator = schema_checked_output(&report)
+        .operator_bootstrap_choice
+        .unwrap();
     assert_eq!(
         (operator.pod.as_deref(), operator.differs_from_election),
         (Some("db-2"), true)
@@ -154,25 +159,25 @@ fn planned_helpers_are_in_the_document_and_their_question_says_what_they_do() {
             std::slice::from_ref(&helper),
             &mut out,
         );
-        questions.push_str(&out.paint(false));
-        let denied = HelperState::Denied(Why::Failed("exceeded quota".to_owned()));
-        report.helpers.push(PlannedHelper {
+        questions.push_str(&out.to_terminal_string(false));
+        let denied = HelperState::DeniedInDryRun(Why::Failed("exceeded quota".to_owned()));
+        report.planned_helpers.push(PlannedHelper {
             helper,
             state: denied,
         });
     }
 
     insta::assert_snapshot!("questions", questions);
-    report.helper_skip_reason = Some(HelperSkipReason::Denied);
+    report.helper_skip_reason = Some(HelperSkipReason::DeniedByApiServer);
     let output = schema_checked_output(&report);
     assert_eq!(
-        output.helpers[0].claims,
+        output.helper_pods[0].claims,
         [MountedClaimStatus {
             name: "data-db-1".to_owned(),
             is_writable: false
         }]
     );
-    assert!(output.helpers[1].claims[0].is_writable);
+    assert!(output.helper_pods[1].claims[0].is_writable);
     assert_eq!(output.exit_status(), Exit::Unobserved);
 }
 

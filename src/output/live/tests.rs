@@ -3,33 +3,33 @@ use super::*;
 #[test]
 fn only_what_differs_is_written_and_nothing_when_nothing_does() {
     let mut live = LiveScreen::default();
-    let first = live.update("one\ntwo\nthree\n", Some(10));
+    let first = live.render_update("one\ntwo\nthree\n", Some(10));
     assert!(
-        first.contains(ENTER_LIVE_SCREEN)
+        first.contains(ENTER_LIVE_SCREEN_CODES)
             && first.contains("\x1b[2J")
             && first.contains("\x1b[3;1H\x1b[2Kthree"),
         "{first:?}"
     );
-    assert_eq!(live.update("one\ntwo\nthree\n", Some(10)), "");
+    assert_eq!(live.render_update("one\ntwo\nthree\n", Some(10)), "");
     assert_eq!(
-        live.update("one\n2\nthree\n", Some(10)),
+        live.render_update("one\n2\nthree\n", Some(10)),
         "\x1b[?2026h\x1b[2;1H\x1b[2K2\x1b[?2026l"
     );
     assert_eq!(
-        live.update("one\n", Some(10)),
+        live.render_update("one\n", Some(10)),
         "\x1b[?2026h\x1b[2;1H\x1b[J\x1b[?2026l"
     );
-    assert_eq!(live.leave(), LEAVE_LIVE_SCREEN);
+    assert_eq!(live.leave(), LEAVE_LIVE_SCREEN_CODES);
     assert_eq!(live.leave(), "");
 }
 
 #[test]
 fn after_a_change_of_size_all_is_written_again() {
     let mut live = LiveScreen::default();
-    live.update("one\ntwo\n", Some(10));
+    live.render_update("one\ntwo\n", Some(10));
     live.invalidate();
     assert!(
-        live.update("one\ntwo\n", Some(10))
+        live.render_update("one\ntwo\n", Some(10))
             .contains("\x1b[2J\x1b[1;1H\x1b[2Kone")
     );
 }

@@ -12,7 +12,7 @@ use crate::output::command_line::InheritedFlags;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Column, Span, StyledText};
 
-/// The unfinished operation of a cluster, and earlier ones.
+/// The operation journal of a cluster: its unfinished operation, if any, and its past operations.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -22,10 +22,12 @@ pub struct JournalStatus {
     /// The name of the StatefulSet.
     pub name: String,
     /// The unfinished operation, if there is one.
-    pub current: Option<CurrentOperation>,
+    #[serde(rename = "current")]
+    pub unfinished_operation: Option<UnfinishedOperationStatus>,
     /// The details that the `stop` command saved when it stopped the cluster. `null` if the cluster
     /// was not stopped with that command.
-    pub stopped: Option<StoppedStatus>,
+    #[serde(rename = "stopped")]
+    pub stop_record: Option<StopRecordStatus>,
     /// The last ten operations, the newest first.
     pub history: Vec<PastOperationStatus>,
     /// The commands that resume or abort the unfinished operation.
@@ -37,19 +39,22 @@ pub struct JournalStatus {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "Current"))]
-pub struct CurrentOperation {
-    /// The command, for example `stop`.
-    pub operation: String,
+pub struct UnfinishedOperationStatus {
+    /// The name of the command that started the operation, for example `stop`.
+    #[serde(rename = "operation")]
+    pub command_name: String,
     #[serde(rename = "aborting")]
     pub is_aborting: bool,
-    /// The client that is running the operation. `null` if no client is; any client can then resume
-    /// it.
-    pub holder: Option<String>,
+    /// The client that is running the operation. `null` if none is running it, so that any client
+    /// can resume it.
+    #[serde(rename = "holder")]
+    pub lock_holder: Option<String>,
     #[serde(rename = "started")]
     pub started_at: Timestamp,
-    /// The last heartbeat of the client, by its own clock.
+    /// When the client that runs the operation last sent a heartbeat, according to that client's
+    /// clock.
     #[serde(rename = "renewed")]
-    pub renewed_at: Timestamp,
+    pub last_heartbeat_at: Timestamp,
     pub steps: Vec<StepStatus>,
     pub can_abort: bool,
 }
@@ -69,16 +74,18 @@ pub struct StepStatus {
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct StoppedStatus {
+#[cfg_attr(test, schemars(rename = "StoppedStatus"))]
+pub struct StopRecordStatus {
     #[serde(rename = "at")]
     pub stopped_at: Timestamp,
     #[serde(rename = "by")]
     pub stopped_by: String,
     /// The pod that was stopped last. The cluster is bootstrapped from it at the next start.
     #[serde(rename = "last")]
-    pub last_pod: String,
+    pub last_stopped_pod: String,
     /// The position in the `grastate.dat` of the pod that stopped last.
-    pub position: Option<String>,
+    #[serde(rename = "position")]
+    pub last_stopped_pod_position: Option<String>,
     pub replicas: u32,
 }
 
@@ -87,7 +94,8 @@ pub struct StoppedStatus {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "PastStatus"))]
 pub struct PastOperationStatus {
-    pub operation: String,
+    #[serde(rename = "operation")]
+    pub command_name: String,
     #[serde(rename = "by")]
     pub run_by: String,
     #[serde(rename = "started")]
@@ -105,7 +113,10 @@ pub struct PastOperationStatus {
 impl JournalStatus {
     #[must_use]
     pub fn new(target: &Target, journal: &journal::Journal, flags: &InheritedFlags) -> Self {
-        let current = journal.current.as_ref().map(current_operation_status);
+        let unfinished_operation = journal
+            .current_operation
+            .as_ref()
+            .map(unfinished_operation_status);
         let operation_command = |verb: &[&str]| {
             let words = ["operation", verb[0], &target.name]
                 .into_iter()
@@ -116,46 +127,51 @@ impl JournalStatus {
             )
         };
 
-        let next_commands = current.as_ref().map_or_else(Vec::new, |current| {
-            let abort: &[&str] = if current.can_abort && !current.is_aborting {
-                &["abort"]
-            } else {
-                &["abort", "--give-up"]
-            };
-            vec![operation_command(&["resume"]), operation_command(abort)]
-        });
+        let next_commands = unfinished_operation
+            .as_ref()
+            .map_or_else(Vec::new, |current| {
+                let abort: &[&str] = if current.can_abort && !current.is_aborting {
+                    &["abort"]
+                } else {
+                    &["abort", "--give-up"]
+                };
+                vec![operation_command(&["resume"]), operation_command(abort)]
+            });
 
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
-            current,
-            stopped: journal.stop_record.as_ref().map(|stopped| StoppedStatus {
-                stopped_at: stopped.stopped_at,
-                stopped_by: stopped.stopped_by.clone(),
-                last_pod: stopped.last_stopped_member.pod_name(&target.name),
-                position: stopped
-                    .grastates
-                    .get(&stopped.last_stopped_member)
-                    .map(|closed| closed.describe()),
-                replicas: stopped.original_ordinals.replicas,
-            }),
+            unfinished_operation,
+            stop_record: journal
+                .stop_record
+                .as_ref()
+                .map(|stopped| StopRecordStatus {
+                    stopped_at: stopped.stopped_at,
+                    stopped_by: stopped.stopped_by.clone(),
+                    last_stopped_pod: stopped.last_stopped_member.pod_name(&target.name),
+                    last_stopped_pod_position: stopped
+                        .grastates
+                        .get(&stopped.last_stopped_member)
+                        .map(|closed| closed.describe()),
+                    replicas: stopped.original_ordinals.replicas,
+                }),
             history: journal.history.iter().map(past_operation_status).collect(),
             next_commands,
         }
     }
 
-    fn render_unfinished(&self, current: &CurrentOperation, out: &mut StyledText) {
+    fn render_unfinished(&self, current: &UnfinishedOperationStatus, out: &mut StyledText) {
         let verb = if current.is_aborting {
-            format!("{}, being reverted", current.operation)
+            format!("{}, being reverted", current.command_name)
         } else {
-            current.operation.clone()
+            current.command_name.clone()
         };
-        let holder = current.holder.as_deref().map_or_else(
+        let holder = current.lock_holder.as_deref().map_or_else(
             || "not being carried out now".to_owned(),
             |who| {
                 format!(
                     "carried out by {who}, last heartbeat {:.0}",
-                    current.renewed_at
+                    current.last_heartbeat_at
                 )
             },
         );
@@ -186,7 +202,7 @@ impl JournalStatus {
     }
 }
 
-fn current_operation_status(operation: &journal::Operation) -> CurrentOperation {
+fn unfinished_operation_status(operation: &journal::Operation) -> UnfinishedOperationStatus {
     let started_steps = operation.started_steps.iter().map(|step| StepStatus {
         id: step.id.clone(),
         state: if step.is_done { "done" } else { "begun" }.to_owned(),
@@ -205,15 +221,15 @@ fn current_operation_status(operation: &journal::Operation) -> CurrentOperation 
         description: step.description.clone(),
     });
 
-    CurrentOperation {
-        operation: operation.goal.command_name().to_owned(),
+    UnfinishedOperationStatus {
+        command_name: operation.goal.command_name().to_owned(),
         is_aborting: operation.is_aborting,
-        holder: operation
-            .holder
+        lock_holder: operation
+            .lock_holder
             .as_ref()
             .map(|holder| holder.user_at_host.clone()),
         started_at: operation.started_at,
-        renewed_at: operation.lock_renewed_at,
+        last_heartbeat_at: operation.lock_renewed_at,
         steps: started_steps.chain(remaining_steps).collect(),
         can_abort: operation.can_abort(),
     }
@@ -221,7 +237,7 @@ fn current_operation_status(operation: &journal::Operation) -> CurrentOperation 
 
 fn past_operation_status(past: &journal::FinishedOperation) -> PastOperationStatus {
     PastOperationStatus {
-        operation: past.goal.command_name().to_owned(),
+        command_name: past.goal.command_name().to_owned(),
         run_by: past.ended_by.clone(),
         started_at: past.started_at,
         ended_at: past.ended_at,
@@ -236,7 +252,7 @@ const fn describe_outcome(past: &PastOperationStatus) -> &'static str {
         _ if past.is_given_up => "given up",
         Outcome::Done => "done",
         Outcome::Aborted => "reverted",
-        Outcome::Orphaned => "its StatefulSet was deleted",
+        Outcome::StatefulSetDeleted => "its StatefulSet was deleted",
         Outcome::Refused => "refused, nothing was changed",
         Outcome::Replaced => "replaced by another operation",
     }
@@ -246,7 +262,7 @@ impl CommandOutput for JournalStatus {
     const KIND: &'static str = "Journal";
 
     fn render(&self, _wide: bool, out: &mut StyledText) {
-        match &self.current {
+        match &self.unfinished_operation {
             Some(current) => self.render_unfinished(current, out),
             None => out.push_line(
                 TextStyle::Plain,
@@ -254,11 +270,14 @@ impl CommandOutput for JournalStatus {
             ),
         }
 
-        if let Some(stopped) = &self.stopped {
-            let position = stopped.position.as_deref().unwrap_or("not read");
+        if let Some(stopped) = &self.stop_record {
+            let position = stopped
+                .last_stopped_pod_position
+                .as_deref()
+                .unwrap_or("not read");
             let text = format!(
                 "stopped {:.0} by {}; {} stopped last: {position}",
-                stopped.stopped_at, stopped.stopped_by, stopped.last_pod
+                stopped.stopped_at, stopped.stopped_by, stopped.last_stopped_pod
             );
             out.push_wrapped(Vec::new(), TextStyle::Plain, &text);
         }
@@ -272,7 +291,7 @@ impl CommandOutput for JournalStatus {
                 let steps = past.step_count.to_string();
                 [
                     &format!("{:.0}", past.ended_at),
-                    &past.operation,
+                    &past.command_name,
                     describe_outcome(past),
                     &steps,
                     &past.run_by,
@@ -293,7 +312,7 @@ impl CommandOutput for JournalStatus {
     }
 }
 
-/// All journals of a namespace.
+/// The operation journals of all clusters in a namespace.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -318,27 +337,31 @@ impl CommandOutput for JournalList {
             drop_priority: 0,
         });
         let row = |journal: &JournalStatus| {
-            let (operation, state, by) = match (&journal.current, journal.history.first()) {
-                (Some(current), _) => {
-                    let done = current
-                        .steps
-                        .iter()
-                        .filter(|step| step.state == "done")
-                        .count();
-                    let state = format!("unfinished, {done} of {} steps", current.steps.len());
-                    (
-                        current.operation.as_str(),
-                        state,
-                        current.holder.clone().unwrap_or_else(|| "–".to_owned()),
-                    )
-                }
-                (None, Some(past)) => (
-                    past.operation.as_str(),
-                    describe_outcome(past).to_owned(),
-                    past.run_by.clone(),
-                ),
-                (None, None) => ("–", "–".to_owned(), "–".to_owned()),
-            };
+            let (operation, state, by) =
+                match (&journal.unfinished_operation, journal.history.first()) {
+                    (Some(current), _) => {
+                        let done = current
+                            .steps
+                            .iter()
+                            .filter(|step| step.state == "done")
+                            .count();
+                        let state = format!("unfinished, {done} of {} steps", current.steps.len());
+                        (
+                            current.command_name.as_str(),
+                            state,
+                            current
+                                .lock_holder
+                                .clone()
+                                .unwrap_or_else(|| "–".to_owned()),
+                        )
+                    }
+                    (None, Some(past)) => (
+                        past.command_name.as_str(),
+                        describe_outcome(past).to_owned(),
+                        past.run_by.clone(),
+                    ),
+                    (None, None) => ("–", "–".to_owned(), "–".to_owned()),
+                };
             [journal.name.as_str(), operation, &state, &by]
                 .map(Span::plain)
                 .to_vec()

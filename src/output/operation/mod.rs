@@ -23,7 +23,7 @@ pub use journal::{JournalList, JournalStatus};
 pub use messages::{OperationMessages, OperationOutput};
 pub use refusal::RefusalOutput;
 
-/// The plan of a command with `--dry-run`.
+/// The steps that a command would carry out, as shown by `--dry-run`.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -32,20 +32,23 @@ pub struct PlanOutput {
     pub namespace: String,
     /// The name of the StatefulSet.
     pub name: String,
-    /// The command, for example `stop`.
-    pub operation: String,
+    /// The name of the planned command, for example `stop`.
+    #[serde(rename = "operation")]
+    pub command_name: String,
     /// The pod, if the command is about one pod.
     pub pod: Option<String>,
-    /// For a switchover or failover: what was checked on each server.
+    /// The results of the safety checks on each server. Only a switchover or a failover has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub servers: Vec<CheckedServer>,
+    #[serde(rename = "servers")]
+    pub checked_servers: Vec<CheckedServer>,
     pub steps: Vec<PlannedStep>,
     /// The data that could be lost. Empty if there is none.
-    pub losses: Vec<String>,
+    #[serde(rename = "losses")]
+    pub possible_data_losses: Vec<String>,
     pub notes: Vec<String>,
     /// Whether the API server checked the plan.
     #[serde(rename = "validated")]
-    pub is_validated: bool,
+    pub is_validated_by_api_server: bool,
     /// The exit code. Not 0 if the API server would reject a step.
     #[serde(skip)]
     pub exit: Exit,
@@ -64,7 +67,7 @@ pub struct PlannedStep {
     /// The API server's response to this step with `--dry-run=server`: `accepted`, or why it would
     /// reject the step. `null` if the step was not sent to the API server.
     #[serde(rename = "server")]
-    pub server_response: Option<String>,
+    pub api_server_response: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -80,15 +83,15 @@ pub struct CheckedServer {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ServerCheck {
     pub name: &'static str,
-    /// The result of the check, as text for display. Scripts should read the values from the
-    /// `status` command instead.
+    /// The result of one safety check on a server, as text for display. Scripts should read the
+    /// values from the `status` command instead.
     pub result: String,
 }
 
 impl From<&ServerScorecard> for CheckedServer {
     fn from(card: &ServerScorecard) -> Self {
         let checks = card
-            .checks
+            .check_names_and_results
             .iter()
             .map(|(name, result)| ServerCheck {
                 name,
@@ -118,28 +121,36 @@ impl PlanOutput {
             id: step.id.clone(),
             description: step.description.clone(),
             is_irreversible: step.is_irreversible,
-            server_response: responses
+            api_server_response: responses
                 .and_then(|responses| responses.get(number).cloned().flatten()),
         };
 
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
-            operation: goal.command_name().to_owned(),
+            command_name: goal.command_name().to_owned(),
             pod: None,
-            servers: plan.scorecards.iter().map(CheckedServer::from).collect(),
+            checked_servers: plan
+                .server_scorecards
+                .iter()
+                .map(CheckedServer::from)
+                .collect(),
             steps: plan.steps.iter().enumerate().map(step).collect(),
-            losses: plan.losses.iter().map(|loss| loss.0.clone()).collect(),
+            possible_data_losses: plan
+                .possible_data_losses
+                .iter()
+                .map(|loss| loss.0.clone())
+                .collect(),
             notes: plan.notes.clone(),
-            is_validated: responses.is_some(),
+            is_validated_by_api_server: responses.is_some(),
             exit: Exit::Ok,
         }
     }
 
-    /// Writes the checks, steps, losses and notes of the plan. They are also shown before the user
-    /// is asked to confirm.
+    /// Writes the plan's safety checks, steps, possible data losses and notes. This text is shown
+    /// in a dry run, and before the user is asked to confirm.
     pub fn render_steps(&self, out: &mut StyledText) {
-        for server in &self.servers {
+        for server in &self.checked_servers {
             out.push_line(
                 TextStyle::Heading,
                 format!("{}, {}", server.pod, server.role),
@@ -158,7 +169,7 @@ impl PlanOutput {
             TextStyle::Heading,
             format!(
                 "{} {}",
-                self.operation,
+                self.command_name,
                 self.pod.as_ref().unwrap_or(&self.name)
             ),
         );
@@ -175,7 +186,7 @@ impl PlanOutput {
                     "irreversible: cannot be undone after this step",
                 );
             }
-            if let Some(server) = &step.server_response {
+            if let Some(server) = &step.api_server_response {
                 out.push_wrapped(
                     vec![Span::plain(indent)],
                     TextStyle::Faint,
@@ -184,7 +195,7 @@ impl PlanOutput {
             }
         }
 
-        for loss in &self.losses {
+        for loss in &self.possible_data_losses {
             out.push_wrapped(
                 vec![Span::new(TextStyle::Error, "lost: ")],
                 TextStyle::Error,
@@ -223,8 +234,9 @@ pub struct OperationReport {
     pub namespace: String,
     /// The name of the StatefulSet.
     pub name: String,
-    /// The command, for example `stop`.
-    pub operation: String,
+    /// The name of the command that started the operation, for example `stop`.
+    #[serde(rename = "operation")]
+    pub command_name: String,
     /// How the operation ended: `done`, `nothingToDo`, `wouldWait`, `aborted`, `declined`,
     /// `notConfirmed`, `interrupted`, `timedOut`, `failed`, `asked`, `onHold`, `givenUp` or
     /// `wouldGiveUp`.
@@ -255,7 +267,7 @@ impl OperationReport {
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
-            operation: operation.to_owned(),
+            command_name: operation.to_owned(),
             outcome: outcome.to_owned(),
             message: message.into(),
             started_steps: Vec::new(),
@@ -316,18 +328,21 @@ impl CommandOutput for OperationReport {
     }
 }
 
-/// A line of `-o jsonl` while an operation is running.
+/// A progress update of a running operation. With `-o jsonl`, each is printed as one line.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "Progress"))]
 pub struct ProgressEvent {
-    /// What happened: `begins` (a step), `waits`, `again` (the cluster is checked again) or
-    /// `willStop`.
-    pub event: String,
+    /// The kind of progress update: `begins` (a step starts), `waits`, `again` (the cluster is
+    /// observed again) or `willStop`.
+    #[serde(rename = "event")]
+    pub event_kind: String,
     pub step: Option<String>,
-    pub number: Option<usize>,
-    pub total: Option<usize>,
+    #[serde(rename = "number")]
+    pub step_number: Option<usize>,
+    #[serde(rename = "total")]
+    pub step_count: Option<usize>,
     pub message: String,
 }
 
@@ -335,10 +350,10 @@ impl ProgressEvent {
     #[must_use]
     pub fn new(event: &OperationEvent<'_>) -> Self {
         let plain = |event: &str, message: &str| Self {
-            event: event.to_owned(),
+            event_kind: event.to_owned(),
             step: None,
-            number: None,
-            total: None,
+            step_number: None,
+            step_count: None,
             message: message.to_owned(),
         };
 
@@ -349,8 +364,8 @@ impl ProgressEvent {
                 step,
             } => Self {
                 step: Some(step.id.clone()),
-                number: Some(*number),
-                total: Some(*total),
+                step_number: Some(*number),
+                step_count: Some(*total),
                 ..plain("begins", &step.description)
             },
             OperationEvent::Waiting { why } => plain("waits", why),
@@ -364,21 +379,24 @@ impl ProgressEvent {
 
     /// Writes the event for users, as it is shown on stderr.
     pub fn render_for_terminal(&self, out: &mut StyledText) {
-        let (prefix, label, text) = self.display_parts();
+        let (prefix, label, text) = self.prefix_style_and_message();
         out.push_wrapped(vec![prefix], label, &text);
     }
 
     /// The event as one line for a log.
     #[must_use]
     pub fn log_line(&self) -> String {
-        let (prefix, _, text) = self.display_parts();
+        let (prefix, _, text) = self.prefix_style_and_message();
         format!("{}{text}", prefix.text)
     }
 
-    fn display_parts(&self) -> (Span, TextStyle, String) {
+    fn prefix_style_and_message(&self) -> (Span, TextStyle, String) {
         let indent = Span::plain("      ");
         let message = self.message.clone();
-        match (self.number.zip(self.total), self.event.as_str()) {
+        match (
+            self.step_number.zip(self.step_count),
+            self.event_kind.as_str(),
+        ) {
             (Some((number, total)), _) => (
                 Span::new(TextStyle::Heading, format!("[{number}/{total}] ")),
                 TextStyle::Plain,

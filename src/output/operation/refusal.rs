@@ -10,7 +10,7 @@ use crate::output::command_line::InheritedFlags;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Span, StyledText};
 
-/// A refusal by a safety check.
+/// The output of a command that a safety check has refused to carry out.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -31,7 +31,7 @@ pub struct RefusalOutput {
     /// Whether some steps were already carried out when the command refused to continue. If so, the
     /// operation is unfinished.
     #[serde(rename = "unfinished")]
-    pub is_unfinished: bool,
+    pub is_operation_unfinished: bool,
     pub exit_code: u8,
 }
 
@@ -40,7 +40,7 @@ impl RefusalOutput {
     pub fn new(
         target: &Target,
         refusal: &Refusal,
-        is_unfinished: bool,
+        is_operation_unfinished: bool,
         flags: &InheritedFlags,
     ) -> Self {
         Self {
@@ -55,7 +55,7 @@ impl RefusalOutput {
                 .iter()
                 .map(|command| flags.format_command(command, &target.namespace))
                 .collect(),
-            is_unfinished,
+            is_operation_unfinished,
             exit_code: Exit::Refused.code(),
         }
     }
@@ -78,7 +78,7 @@ impl CommandOutput for RefusalOutput {
                 .push_line(TextStyle::Command, command.as_str());
         }
 
-        let state = if self.is_unfinished {
+        let state = if self.is_operation_unfinished {
             "The operation is unfinished."
         } else {
             "Nothing was changed."

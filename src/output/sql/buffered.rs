@@ -5,13 +5,13 @@ use crate::api::sql::client::StatementOutcome;
 use crate::model::sql::compare::{ResultValue, ServerResultSet};
 
 /// The maximum number of result rows per server that are kept in memory to compare the servers.
-const MAX_ROWS: usize = 10_000;
-const MAX_BYTES: usize = 16 << 20;
+const MAX_ROWS_PER_SERVER: usize = 10_000;
+const MAX_BYTES_PER_SERVER: usize = 16 << 20;
 
 #[derive(Clone, Debug, Default)]
 pub struct BufferedResults {
     pub statement_results: Vec<BufferedStatementResult>,
-    current_set: Option<ServerResultSet>,
+    unfinished_result_set: Option<ServerResultSet>,
     row_count: usize,
     byte_count: usize,
 }
@@ -20,12 +20,14 @@ impl BufferedResults {
     /// An error message if the results are too large to compare in memory.
     #[must_use]
     pub fn size_limit_error(&self) -> Option<String> {
-        (self.row_count > MAX_ROWS || self.byte_count > MAX_BYTES).then(|| {
-            format!(
-                "the result has more than {MAX_ROWS} rows or {} MiB",
-                MAX_BYTES >> 20
-            )
-        })
+        (self.row_count > MAX_ROWS_PER_SERVER || self.byte_count > MAX_BYTES_PER_SERVER).then(
+            || {
+                format!(
+                    "the result has more than {MAX_ROWS_PER_SERVER} rows or {} MiB",
+                    MAX_BYTES_PER_SERVER >> 20
+                )
+            },
+        )
     }
 
     pub(super) fn begin_statement(&mut self) {
@@ -34,7 +36,7 @@ impl BufferedResults {
     }
 
     pub(super) fn set_columns(&mut self, columns: Vec<String>) {
-        self.current_set = Some(ServerResultSet {
+        self.unfinished_result_set = Some(ServerResultSet {
             columns: Some(columns),
             rows: Vec::new(),
         });
@@ -43,19 +45,22 @@ impl BufferedResults {
     pub(super) fn push_row(&mut self, row: Vec<ResultValue>) {
         self.row_count += 1;
         self.byte_count += row.iter().flatten().map(String::len).sum::<usize>();
-        self.current_set.get_or_insert_default().rows.push(row);
+        self.unfinished_result_set
+            .get_or_insert_default()
+            .rows
+            .push(row);
     }
 
     pub(super) fn end_result_set(&mut self) {
-        let set = self.current_set.take().unwrap_or_default();
+        let set = self.unfinished_result_set.take().unwrap_or_default();
         if let Some(result) = self.statement_results.last_mut() {
-            result.sets.push(set);
+            result.result_sets.push(set);
         }
     }
 
     pub(super) fn end_statement(&mut self, done: &StatementOutcome) {
         if let Some(result) = self.statement_results.last_mut() {
-            result.completion = done.clone();
+            result.outcome = done.clone();
         }
     }
 }

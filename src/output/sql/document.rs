@@ -15,15 +15,15 @@ use crate::failure::{Exit, Failure};
 use crate::model::sql::SplitStatement;
 use crate::output::structured::API_VERSION;
 
-pub const RESULT_KIND: &str = "SqlResult";
-pub const ROW_KIND: &str = "SqlRow";
+pub const RESULT_DOCUMENT_KIND: &str = "SqlResult";
+pub const ROW_DOCUMENT_KIND: &str = "SqlRow";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DocumentSyntax {
     Json,
-    /// YAML blocks, with rows and strings written as in JSON, which is valid YAML.
+    /// YAML in block style. Rows and strings use JSON syntax, which is also valid YAML.
     Yaml,
-    /// One row per line; the last line is the document, without the rows.
+    /// JSON Lines, with one line for each result row. A last line holds the rest of the result.
     JsonLines,
 }
 
@@ -35,7 +35,7 @@ pub struct SqlResult {
     /// The pod that was queried.
     pub server: String,
     pub statements: Vec<StatementResult>,
-    /// Why the run ended early.
+    /// The error that stopped the statements from running to the end, if any.
     pub error: Option<SqlRunError>,
     pub exit_code: u8,
 }
@@ -48,8 +48,8 @@ pub struct StatementResult {
     /// The line of the input on which the statement begins, counted from 1.
     pub line: usize,
     pub result_sets: Vec<ResultSet>,
-    /// The number of rows that the statement changed. `null` if it is not a statement that changes
-    /// rows, or if it was not seen to finish.
+    /// The number of rows that the statement changed. `null` if this kind of statement changes no
+    /// rows, or if the server did not report its completion.
     pub rows_affected: Option<u64>,
     pub warnings: Vec<ServerMessage>,
     pub error: Option<ServerMessage>,
@@ -68,16 +68,18 @@ pub struct ResultSet {
     pub row_count: u64,
 }
 
-/// A row of `-o jsonl`.
+/// One row of an SQL result, as it is printed with `-o jsonl`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SqlRow<'a> {
     pub server: &'a str,
-    /// Number of the statement, from 1.
-    pub statement: u64,
-    /// Number of the result set of that statement, from 1.
-    pub result_set: u64,
+    /// The number of the statement that returned this row, counted from 1.
+    #[serde(rename = "statement")]
+    pub statement_number: u64,
+    /// The number of this row's result set within its statement, counted from 1.
+    #[serde(rename = "resultSet")]
+    pub result_set_number: u64,
     pub columns: &'a [String],
     pub values: &'a [Option<String>],
 }
@@ -139,8 +141,9 @@ pub struct SqlDocumentWriter {
     result_set_count: u64,
     row_count: u64,
     columns: Vec<String>,
-    /// The statements so far, without their rows, for the last line of `-o jsonl`.
-    summary: Vec<StatementResult>,
+    /// The results of the statements that have run, without their rows. They are printed as the
+    /// last line of `-o jsonl`.
+    statement_summaries: Vec<StatementResult>,
 }
 
 impl SqlDocumentWriter {
@@ -154,7 +157,7 @@ impl SqlDocumentWriter {
             result_set_count: 0,
             row_count: 0,
             columns: Vec::new(),
-            summary: Vec::new(),
+            statement_summaries: Vec::new(),
         }
     }
 
@@ -188,7 +191,7 @@ impl SqlDocumentWriter {
                 )
             }
             DocumentSyntax::JsonLines => {
-                self.summary.push(StatementResult {
+                self.statement_summaries.push(StatementResult {
                     statement: statement.text.clone(),
                     line: statement.line,
                     result_sets: Vec::new(),
@@ -223,14 +226,14 @@ impl SqlDocumentWriter {
             DocumentSyntax::JsonLines => {
                 let row = SqlRow {
                     server: &self.server,
-                    statement: self.statement_count,
-                    result_set: self.result_set_count,
+                    statement_number: self.statement_count,
+                    result_set_number: self.result_set_count,
                     columns: &self.columns,
                     values: row,
                 };
                 let line = crate::output::structured::serialize_document(
                     crate::cli::global::OutputFormat::Jsonl,
-                    ROW_KIND,
+                    ROW_DOCUMENT_KIND,
                     &row,
                 );
                 out.push_str(&line.unwrap_or_default());
@@ -262,7 +265,7 @@ impl SqlDocumentWriter {
                 let columns = (position != DocumentPosition::InEmptyResultSet
                     || !self.columns.is_empty())
                 .then(|| self.columns.clone());
-                if let Some(statement) = self.summary.last_mut() {
+                if let Some(statement) = self.statement_summaries.last_mut() {
                     statement.result_sets.push(ResultSet {
                         columns,
                         rows: None,
@@ -330,13 +333,13 @@ impl SqlDocumentWriter {
             DocumentSyntax::JsonLines => {
                 let result = SqlResult {
                     server: self.server.clone(),
-                    statements: std::mem::take(&mut self.summary),
+                    statements: std::mem::take(&mut self.statement_summaries),
                     error,
                     exit_code,
                 };
                 let line = crate::output::structured::serialize_document(
                     crate::cli::global::OutputFormat::Jsonl,
-                    RESULT_KIND,
+                    RESULT_DOCUMENT_KIND,
                     &result,
                 );
                 out.push_str(&line.unwrap_or_default());
@@ -350,11 +353,11 @@ impl SqlDocumentWriter {
         let _ = match self.syntax {
             DocumentSyntax::Json => write!(
                 out,
-                "{{\n  \"apiVersion\": \"{API_VERSION}\",\n  \"kind\": \"{RESULT_KIND}\",\n  \"server\": {server},\n  \"statements\": ["
+                "{{\n  \"apiVersion\": \"{API_VERSION}\",\n  \"kind\": \"{RESULT_DOCUMENT_KIND}\",\n  \"server\": {server},\n  \"statements\": ["
             ),
             DocumentSyntax::Yaml => write!(
                 out,
-                "apiVersion: {API_VERSION}\nkind: {RESULT_KIND}\nserver: {server}\nstatements:"
+                "apiVersion: {API_VERSION}\nkind: {RESULT_DOCUMENT_KIND}\nserver: {server}\nstatements:"
             ),
             DocumentSyntax::JsonLines => Ok(()),
         };
@@ -413,7 +416,7 @@ impl SqlDocumentWriter {
                 )
             }
             DocumentSyntax::JsonLines => {
-                if let Some(statement) = self.summary.last_mut() {
+                if let Some(statement) = self.statement_summaries.last_mut() {
                     (statement.rows_affected, statement.warnings, statement.error) =
                         (affected, warnings, error);
                 }

@@ -7,13 +7,13 @@ use rustyline::config::Configurer as _;
 use rustyline::error::ReadlineError;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-/// The input at one prompt.
+/// What the user entered at one prompt of the SQL shell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PromptInput {
     Line(String),
-    /// Ctrl-C.
+    /// The user pressed Ctrl-C.
     Interrupted,
-    /// Ctrl-D, or the terminal was closed.
+    /// The user pressed Ctrl-D, or the terminal was closed.
     EndOfInput,
 }
 

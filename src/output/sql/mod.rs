@@ -35,7 +35,8 @@ pub enum SqlResultWriter {
 }
 
 impl SqlResultWriter {
-    /// Creates the writer for `format`. `-o wide` ignores the maximum width of tables.
+    /// Creates the writer for the output format `format`. With `-o wide`, tables have no maximum
+    /// width.
     #[must_use]
     pub fn new(format: OutputFormat, pod: &str, table_options: ResultTableOptions) -> Self {
         let document = |syntax| Self::Document(SqlDocumentWriter::new(syntax, pod));
@@ -53,7 +54,7 @@ impl SqlResultWriter {
         }
     }
 
-    /// Called before a statement runs.
+    /// Starts the output of a statement. Call this before the statement runs.
     pub fn begin_statement(&mut self, statement: &SplitStatement, buffer: &mut SqlOutputBuffer) {
         match self {
             Self::Table(table) => table.begin_statement(statement),
@@ -86,7 +87,7 @@ impl SqlResultWriter {
         }
     }
 
-    /// Called when a statement has ended, successfully or not.
+    /// Finishes the output of a statement, whether it succeeded or failed.
     pub fn end_statement(&mut self, done: &StatementOutcome, buffer: &mut SqlOutputBuffer) {
         match self {
             Self::Table(table) => table.end_statement(done, buffer),

@@ -18,8 +18,8 @@ use crate::output::styled::StyledText;
 /// The results of one statement on one server.
 #[derive(Clone, Debug, Default)]
 pub struct BufferedStatementResult {
-    pub sets: Vec<ServerResultSet>,
-    pub completion: StatementOutcome,
+    pub result_sets: Vec<ServerResultSet>,
+    pub outcome: StatementOutcome,
 }
 
 /// The results of all statements on one server, and the failure that ended them early, if any.
@@ -30,7 +30,7 @@ pub struct BufferedServerResults {
     pub failure: Option<Failure>,
 }
 
-/// The results of SQL statements on all servers, compared.
+/// A comparison of the results that the same SQL statements returned on all servers.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -41,7 +41,7 @@ pub struct SqlComparison {
     #[serde(skip)]
     exit: Exit,
     #[serde(skip)]
-    server_results: Vec<BufferedServerResults>,
+    buffered_results: Vec<BufferedServerResults>,
 }
 
 #[derive(Serialize)]
@@ -55,7 +55,7 @@ pub struct StatementComparison {
     /// Whether the statement gave the same result on all servers. `null` if some servers did not
     /// respond and the others agree.
     #[serde(rename = "same")]
-    pub is_same: Option<bool>,
+    pub is_same_on_all_servers: Option<bool>,
     pub differences: Vec<ResultDifference>,
 }
 
@@ -64,11 +64,13 @@ pub struct StatementComparison {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "Difference"))]
 pub struct ResultDifference {
-    /// Number of the result set, from 1.
-    pub result_set: usize,
-    /// Which row differs: its first value if the rows were matched by their first column, otherwise
-    /// its number, counted from 1.
-    pub row: Option<String>,
+    /// The number of the result set that differs, counted from 1.
+    #[serde(rename = "resultSet")]
+    pub result_set_number: usize,
+    /// Identifies the row that differs. If rows were matched by their first column, this is the
+    /// value of that column. Otherwise it is the row number, counted from 1.
+    #[serde(rename = "row")]
+    pub row_key_or_number: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -83,7 +85,10 @@ pub struct ServerResult {
 
 impl SqlComparison {
     #[must_use]
-    pub fn new(statements: &[SplitStatement], server_results: Vec<BufferedServerResults>) -> Self {
+    pub fn new(
+        statements: &[SplitStatement],
+        buffered_results: Vec<BufferedServerResults>,
+    ) -> Self {
         // A result that could not be read outranks a failed statement: exit code 8, then 4, then 1.
         let rank = |exit: &Exit| match exit {
             Exit::Interrupted => 4,
@@ -91,7 +96,7 @@ impl SqlComparison {
             Exit::Unobserved => 2,
             _ => 1,
         };
-        let exits = server_results
+        let exits = buffered_results
             .iter()
             .filter_map(|server| server.failure.as_ref().map(Failure::exit_code));
         let exit = exits.max_by_key(rank).unwrap_or(Exit::Ok);
@@ -99,9 +104,9 @@ impl SqlComparison {
         let compared = statements
             .iter()
             .enumerate()
-            .map(|(number, statement)| compare_statement(number, statement, &server_results))
+            .map(|(number, statement)| compare_statement(number, statement, &buffered_results))
             .collect();
-        let servers = server_results
+        let servers = buffered_results
             .iter()
             .map(|server| server_result(server, statements))
             .collect();
@@ -111,13 +116,14 @@ impl SqlComparison {
             servers,
             exit_code: exit.code(),
             exit,
-            server_results,
+            buffered_results,
         }
     }
 }
 
-/// One result set from every server that has it, as `(pod name, result set)`. `number` is the index
-/// of the statement, and `set` the index among that statement's result sets.
+/// Returns one result set of one statement from each server that has it, as `(pod name, result
+/// set)`. `number` is the index of the statement, and `set` is the index of the result set within
+/// it.
 fn result_sets_by_pod(
     server_results: &[BufferedServerResults],
     number: usize,
@@ -127,7 +133,7 @@ fn result_sets_by_pod(
         let server: &BufferedServerResults = server;
         Some((
             server.pod.as_str(),
-            server.statement_results.get(number)?.sets.get(set)?,
+            server.statement_results.get(number)?.result_sets.get(set)?,
         ))
     };
     server_results.iter().filter_map(with_pod).collect()
@@ -137,7 +143,7 @@ fn max_result_set_count(server_results: &[BufferedServerResults], number: usize)
     server_results
         .iter()
         .filter_map(|server| server.statement_results.get(number))
-        .map(|result| result.sets.len())
+        .map(|result| result.result_sets.len())
         .max()
         .unwrap_or_default()
 }
@@ -152,7 +158,7 @@ fn compare_statement(
         server
             .statement_results
             .get(number)
-            .is_some_and(|result| result.completion.error.is_none())
+            .is_some_and(|result| result.outcome.error.is_none())
     });
 
     for set in 0..max_result_set_count(server_results, number) {
@@ -170,7 +176,7 @@ fn compare_statement(
         {
             let key = match compared.matching {
                 RowMatching::ByFirstColumn => line
-                    .rows
+                    .values_per_server
                     .iter()
                     .flatten()
                     .find_map(|row| row.first().cloned())
@@ -178,13 +184,13 @@ fn compare_statement(
                 RowMatching::SingleRow | RowMatching::ByPosition => Some((at + 1).to_string()),
             };
             differences.push(ResultDifference {
-                result_set: set + 1,
-                row: key,
+                result_set_number: set + 1,
+                row_key_or_number: key,
             });
         }
     }
 
-    let is_same = if differences.is_empty() {
+    let is_same_on_all_servers = if differences.is_empty() {
         is_complete.then_some(true)
     } else {
         Some(false)
@@ -192,7 +198,7 @@ fn compare_statement(
     StatementComparison {
         statement: statement.text.clone(),
         line: statement.line,
-        is_same,
+        is_same_on_all_servers,
         differences,
     }
 }
@@ -203,7 +209,7 @@ fn server_result(server: &BufferedServerResults, statements: &[SplitStatement]) 
             statement: statement.text.clone(),
             line: statement.line,
             result_sets: result
-                .sets
+                .result_sets
                 .iter()
                 .map(|set| ResultSet {
                     columns: set.columns.clone(),
@@ -211,14 +217,14 @@ fn server_result(server: &BufferedServerResults, statements: &[SplitStatement]) 
                     row_count: set.rows.len() as u64,
                 })
                 .collect(),
-            rows_affected: result.completion.rows_affected,
+            rows_affected: result.outcome.rows_affected,
             warnings: result
-                .completion
+                .outcome
                 .warnings
                 .iter()
                 .map(ServerMessage::from)
                 .collect(),
-            error: result.completion.error.as_ref().map(ServerMessage::from),
+            error: result.outcome.error.as_ref().map(ServerMessage::from),
         };
 
     ServerResult {
@@ -251,15 +257,15 @@ impl CommandOutput for SqlComparison {
                 );
             }
 
-            for set in 0..max_result_set_count(&self.server_results, number) {
-                let sets = result_sets_by_pod(&self.server_results, number, set);
+            for set in 0..max_result_set_count(&self.buffered_results, number) {
+                let sets = result_sets_by_pod(&self.buffered_results, number, set);
                 let pods: Vec<&str> = sets.iter().map(|(pod, _)| *pod).collect();
                 let sets: Vec<&ServerResultSet> = sets.into_iter().map(|(_, set)| set).collect();
                 render_result_set(&pods, &compare_result_sets(&sets), out);
             }
 
             let pods: Vec<&str> = self
-                .server_results
+                .buffered_results
                 .iter()
                 .map(|server| server.pod.as_str())
                 .collect();
@@ -267,12 +273,12 @@ impl CommandOutput for SqlComparison {
                 verdict_style_and_text(statement).0,
                 verdict_line(statement, &pods),
             );
-            for (server, warning) in warnings_by_pod(&self.server_results, number) {
+            for (server, warning) in warnings_by_pod(&self.buffered_results, number) {
                 out.push_line(TextStyle::Warning, format!("{server}: {warning}"));
             }
         }
 
-        for server in &self.server_results {
+        for server in &self.buffered_results {
             if let Some(failure) = &server.failure {
                 out.push_line(TextStyle::Error, failure.message.clone());
             }
@@ -280,7 +286,7 @@ impl CommandOutput for SqlComparison {
     }
 
     fn name_lines(&self) -> Vec<String> {
-        self.server_results
+        self.buffered_results
             .iter()
             .map(|server| format!("pod/{}", server.pod))
             .collect()
@@ -300,13 +306,13 @@ fn warnings_by_pod(
             .statement_results
             .get(number)
             .into_iter()
-            .flat_map(|result| &result.completion.warnings);
+            .flat_map(|result| &result.outcome.warnings);
         warnings.map(|warning| (server.pod.as_str(), warning))
     })
 }
 
 fn verdict_style_and_text(comparison: &StatementComparison) -> (TextStyle, &'static str) {
-    match comparison.is_same {
+    match comparison.is_same_on_all_servers {
         Some(true) => (TextStyle::Good, "the same on"),
         Some(false) => (TextStyle::Warning, "lines with * differ between"),
         None => (TextStyle::Faint, "the same on all that responded, of"),
@@ -341,8 +347,11 @@ fn render_result_set(pods: &[&str], compared: &ComparedResultSets, out: &mut Sty
             table.push((true, header_row("")));
             for line in &compared.rows {
                 for (at, name) in compared.columns.iter().enumerate() {
-                    let values: Vec<String> =
-                        line.rows.iter().map(|row| cell_at(row, at)).collect();
+                    let values: Vec<String> = line
+                        .values_per_server
+                        .iter()
+                        .map(|row| cell_at(row, at))
+                        .collect();
                     let is_same = values.windows(2).all(|pair| pair[0] == pair[1]);
                     table.push((
                         is_same,
@@ -355,7 +364,7 @@ fn render_result_set(pods: &[&str], compared: &ComparedResultSets, out: &mut Sty
             table.push((true, header_row(&compared.columns[0])));
             for line in &compared.rows {
                 let key = line
-                    .rows
+                    .values_per_server
                     .iter()
                     .flatten()
                     .find_map(|row| row.first())
@@ -364,7 +373,7 @@ fn render_result_set(pods: &[&str], compared: &ComparedResultSets, out: &mut Sty
                 table.push((
                     line.is_identical,
                     std::iter::once(key)
-                        .chain(line.rows.iter().map(|row| cell_at(row, 1)))
+                        .chain(line.values_per_server.iter().map(|row| cell_at(row, 1)))
                         .collect(),
                 ));
             }
@@ -377,17 +386,17 @@ fn render_result_set(pods: &[&str], compared: &ComparedResultSets, out: &mut Sty
                     .collect(),
             ));
             for line in &compared.rows {
-                table.extend(rows_per_server(pods, line));
+                table.extend(table_rows_for_compared_row(pods, line));
             }
         }
     }
 
-    render_marked_table(&table, out);
+    render_table_marking_differences(&table, out);
 }
 
-/// The table rows for one compared row, as `(is_identical, cells)`. There is a single table row if
-/// all servers agree, otherwise one for each server.
-fn rows_per_server(pods: &[&str], line: &ComparedRow) -> Vec<(bool, Vec<String>)> {
+/// Converts one compared result row into table rows, as `(is_identical, cells)`. It gives one table
+/// row if all servers agree, and otherwise one for each server.
+fn table_rows_for_compared_row(pods: &[&str], line: &ComparedRow) -> Vec<(bool, Vec<String>)> {
     let table_row = |name: &str, row: &Option<&[ResultValue]>| {
         let values = row.map_or(vec!["(no row)".to_owned()], |row| {
             row.iter().map(format_cell).collect()
@@ -395,11 +404,11 @@ fn rows_per_server(pods: &[&str], line: &ComparedRow) -> Vec<(bool, Vec<String>)
         std::iter::once(name.to_owned()).chain(values).collect()
     };
 
-    match line.rows.first() {
+    match line.values_per_server.first() {
         Some(first) if line.is_identical => vec![(true, table_row("all", first))],
         _ => pods
             .iter()
-            .zip(&line.rows)
+            .zip(&line.values_per_server)
             .map(|(pod, row)| (false, table_row(pod, row)))
             .collect(),
     }
@@ -407,7 +416,7 @@ fn rows_per_server(pods: &[&str], line: &ComparedRow) -> Vec<(bool, Vec<String>)
 
 /// Writes a table whose first row is the header. Rows that differ between servers are marked with
 /// `*`.
-fn render_marked_table(table: &[(bool, Vec<String>)], out: &mut StyledText) {
+fn render_table_marking_differences(table: &[(bool, Vec<String>)], out: &mut StyledText) {
     let columns = table
         .iter()
         .map(|(_, cells)| cells.len())

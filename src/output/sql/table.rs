@@ -27,7 +27,7 @@ pub struct ResultTableOptions {
 
 pub struct ResultTable {
     options: ResultTableOptions,
-    /// Whether the statement ends in `\G`.
+    /// Whether the statement ends in `\G`, which asks for one value per line instead of a table.
     is_vertical_requested: bool,
     /// Whether this result set is shown one value per line, because that was requested or a table
     /// would be too wide.
@@ -36,10 +36,10 @@ pub struct ResultTable {
     buffered_rows: Vec<Vec<SqlValue>>,
     buffered_bytes: usize,
     /// How wide each column is, once that is decided.
-    widths: Option<Vec<usize>>,
+    column_widths: Option<Vec<usize>>,
     row_count: u64,
-    printed_set_count: u64,
-    statement_set_count: u64,
+    printed_result_set_count: u64,
+    result_sets_in_statement: u64,
 }
 
 impl ResultTable {
@@ -52,17 +52,17 @@ impl ResultTable {
             columns: Vec::new(),
             buffered_rows: Vec::new(),
             buffered_bytes: 0,
-            widths: None,
+            column_widths: None,
             row_count: 0,
-            printed_set_count: 0,
-            statement_set_count: 0,
+            printed_result_set_count: 0,
+            result_sets_in_statement: 0,
         }
     }
 
     pub fn begin_statement(&mut self, statement: &SplitStatement) {
-        self.is_vertical_requested = statement.is_vertical;
-        self.is_vertical = statement.is_vertical;
-        self.statement_set_count = 0;
+        self.is_vertical_requested = statement.requests_vertical_output;
+        self.is_vertical = statement.requests_vertical_output;
+        self.result_sets_in_statement = 0;
     }
 
     pub fn set_columns(&mut self, columns: Vec<String>) {
@@ -72,7 +72,7 @@ impl ResultTable {
     pub fn push_row(&mut self, row: Vec<SqlValue>, buffer: &mut SqlOutputBuffer) {
         self.buffered_bytes += row.iter().flatten().map(String::len).sum::<usize>();
         self.buffered_rows.push(row);
-        if self.widths.is_some()
+        if self.column_widths.is_some()
             || self.buffered_rows.len() >= MAX_BUFFERED_ROWS
             || self.buffered_bytes >= MAX_BUFFERED_BYTES
         {
@@ -88,7 +88,7 @@ impl ResultTable {
 
         let buffered_rows = std::mem::take(&mut self.buffered_rows);
         self.buffered_bytes = 0;
-        let widths = match self.widths.take() {
+        let widths = match self.column_widths.take() {
             Some(widths) => widths,
             None => self.choose_widths_and_write_header(&buffered_rows, buffer),
         };
@@ -101,7 +101,7 @@ impl ResultTable {
                 self.write_row(&row, &widths, buffer);
             }
         }
-        self.widths = Some(widths);
+        self.column_widths = Some(widths);
     }
 
     pub fn end_result_set(&mut self, buffer: &mut SqlOutputBuffer) {
@@ -110,15 +110,15 @@ impl ResultTable {
             buffer.stderr.push_str("no rows\n");
         }
 
-        self.printed_set_count += u64::from(self.row_count > 0);
-        self.statement_set_count += 1;
+        self.printed_result_set_count += u64::from(self.row_count > 0);
+        self.result_sets_in_statement += 1;
         self.row_count = 0;
-        self.widths = None;
+        self.column_widths = None;
         self.is_vertical = self.is_vertical_requested;
     }
 
     pub fn end_statement(&mut self, done: &StatementOutcome, buffer: &mut SqlOutputBuffer) {
-        if let (0, Some(rows)) = (self.statement_set_count, done.rows_affected) {
+        if let (0, Some(rows)) = (self.result_sets_in_statement, done.rows_affected) {
             let _ = writeln!(
                 buffer.stderr,
                 "{rows} {} affected",
@@ -163,7 +163,7 @@ impl ResultTable {
             .max_width
             .is_some_and(|limit| table_width > limit);
 
-        if self.printed_set_count > 0 && self.row_count == 0 {
+        if self.printed_result_set_count > 0 && self.row_count == 0 {
             buffer.stdout.push('\n');
         }
         if self.options.has_headers && !self.is_vertical {
@@ -222,9 +222,8 @@ impl ResultTable {
             let pad = " ".repeat(widest - name.width());
             let text = match value {
                 None => TextStyle::Faint.paint("NULL", self.options.use_colour),
-                Some(text) => {
-                    quote_null_lookalike(text).unwrap_or_else(|| escape_keeping_lines(text))
-                }
+                Some(text) => quote_null_lookalike(text)
+                    .unwrap_or_else(|| escape_except_newlines_and_tabs(text)),
             };
             let _ = writeln!(
                 buffer.stdout,
@@ -264,8 +263,9 @@ pub fn format_cell(value: &SqlValue) -> String {
     }
 }
 
-/// Adds quotes to a string that could be mistaken for SQL NULL. This applies to `NULL`, and to
-/// `NULL` that is already in quotes, so that the result is unambiguous. `None` for any other text.
+/// Puts quotes around a string that could be mistaken for SQL NULL, and returns `None` for any
+/// other string. The text `NULL` gets quotes. So does an already quoted `NULL`, which keeps the two
+/// distinguishable.
 fn quote_null_lookalike(text: &str) -> Option<String> {
     let bare = text.trim_start_matches('\'');
     let quotes = text.len() - bare.len();
@@ -278,7 +278,7 @@ fn escape_to_one_line(text: &str) -> String {
 }
 
 /// Escapes control characters other than newlines and tabs.
-fn escape_keeping_lines(text: &str) -> String {
+fn escape_except_newlines_and_tabs(text: &str) -> String {
     escape_control_chars(text, |c| matches!(c, '\n' | '\t'))
 }
 

@@ -22,11 +22,11 @@ fn some(text: &str) -> Option<String> {
     Some(text.to_owned())
 }
 
-fn statement_from(text: &str, is_vertical: bool) -> SplitStatement {
+fn statement_from(text: &str, requests_vertical_output: bool) -> SplitStatement {
     SplitStatement {
         text: text.to_owned(),
         line: 1,
-        is_vertical,
+        requests_vertical_output,
     }
 }
 
@@ -96,7 +96,7 @@ fn people_see_what_is_null_and_nothing_drives_their_terminal() {
 
 #[test]
 fn documents_say_the_same_in_every_syntax() {
-    let failure = Failure::new(FailureKind::Interrupted, "interrupted").hint("again");
+    let failure = Failure::new(FailureKind::Interrupted, "interrupted").with_hint("again");
     for failure in [None, Some(&failure)] {
         let json = write_sample_results(OutputFormat::Json, None, failure).stdout;
         schema::assert_matches_schema(&json);

@@ -20,7 +20,7 @@ pub(super) fn render_galera(galera: &GaleraStatus, out: &mut StyledText) {
         > 1;
 
     for component in &galera.components {
-        let others = component.other_members.iter().map(|other| {
+        let others = component.unconfirmed_members.iter().map(|other| {
             let what = if galera.joiners.contains(&other.name) {
                 "joining"
             } else {
@@ -74,9 +74,9 @@ pub(super) fn render_galera(galera: &GaleraStatus, out: &mut StyledText) {
         );
     }
 
-    if let Some(fraction) = galera.paused_fraction {
+    if let Some(fraction) = galera.flow_control_paused_fraction {
         let throttler = galera
-            .throttled_by
+            .top_flow_control_sender
             .as_ref()
             .map(|pod| format!("; {pod} requested most pauses"))
             .unwrap_or_default();
@@ -91,7 +91,7 @@ pub(super) fn render_galera(galera: &GaleraStatus, out: &mut StyledText) {
         );
     }
 
-    if let Some(reach) = &galera.gcache_reach {
+    if let Some(reach) = &galera.largest_gcache_range {
         let text = format!(
             "the last {} write sets, from seqno {} on ({})",
             reach.write_set_count, reach.lowest_seqno, reach.pod
@@ -128,7 +128,7 @@ pub(super) fn render_replication(
             .iter()
             .find(|pod| pod.name == replica.pod)
             .and_then(|pod| pod.server.as_ref());
-        let errant = match &replica.errant {
+        let errant = match &replica.errant_transactions {
             Some(errant) if errant.is_empty() => Span::plain("none"),
             Some(errant) => {
                 let texts: Vec<&str> = errant.iter().map(|errant| errant.text.as_str()).collect();
@@ -168,8 +168,8 @@ pub(super) fn render_last_backup(status: &ClusterStatusReport, out: &mut StyledT
         return render_labelled_line(out, "last backup", TextStyle::Plain, "none known");
     };
 
-    let ago =
-        u64::try_from(status.checked_at.as_second() - backup.as_of.as_second()).unwrap_or_default();
+    let ago = u64::try_from(status.checked_at.as_second() - backup.data_timestamp.as_second())
+        .unwrap_or_default();
     let on = backup
         .host
         .as_ref()

@@ -3,7 +3,8 @@
 
 use super::{ClusterStatusReport, FindingStatus, PodStatus};
 
-/// One sentence for each change between two checks. Empty if nothing relevant has changed.
+/// Returns one sentence for each change between two status reports of a cluster. Empty if nothing
+/// relevant has changed.
 #[must_use]
 pub fn describe_changes(before: &ClusterStatusReport, after: &ClusterStatusReport) -> Vec<String> {
     let mut sentences = Vec::new();

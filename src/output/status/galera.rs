@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::transfer::TransferStatus;
 use crate::model::galera::{
-    Component, GaleraComponents, NoComponentReason, OtherMemberKind, OtherViewMember,
+    Component, GaleraComponents, NoComponentReason, UnconfirmedMemberKind, UnconfirmedViewMember,
     donor_ordinals,
 };
 use crate::model::names::Ordinal;
@@ -27,20 +27,24 @@ pub struct GaleraStatus {
     pub pods_without_component: Vec<String>,
     pub donors: Vec<String>,
     pub joiners: Vec<String>,
-    /// The running state transfers (SST) whose scripts could be seen in the pods.
+    /// The running state transfers (SST). Their details are known only if the SST scripts could be
+    /// seen in the pods.
     pub transfers: Vec<TransferStatus>,
     /// The fraction of time (0 to 1) for which flow control paused writes since the last `FLUSH
     /// STATUS`. This is the highest value among the members.
-    pub paused_fraction: Option<f64>,
+    #[serde(rename = "pausedFraction")]
+    pub flow_control_paused_fraction: Option<f64>,
     /// The member that has sent the most flow control pauses since its server started. `null` if no
     /// member has sent any.
-    pub throttled_by: Option<String>,
+    #[serde(rename = "throttledBy")]
+    pub top_flow_control_sender: Option<String>,
     /// The write sets that a donor still has in its gcache. A member that lacks only these can
     /// rejoin by IST instead of SST.
-    pub gcache_reach: Option<GcacheReach>,
+    #[serde(rename = "gcacheReach")]
+    pub largest_gcache_range: Option<GcacheRange>,
 }
 
-/// Members that are connected to each other.
+/// A Galera component: a group of members that are connected to each other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -49,41 +53,43 @@ pub struct ComponentStatus {
     pub is_primary: bool,
     /// The state UUID of the component. All zeros if the members never agreed on one.
     pub state_uuid: String,
-    /// The pods in this component that report exactly this set of members.
+    /// The pods that belong to this component and report the same membership list.
     pub members: Vec<String>,
-    /// The other members in this view: joiners, pods that do not respond, arbitrators and servers
-    /// outside of the StatefulSet.
+    /// The members that the component lists, but that did not report its membership themselves.
+    /// They are joiners, pods that do not respond, arbitrators and servers outside the StatefulSet.
     #[serde(rename = "others")]
-    pub other_members: Vec<OtherMember>,
+    pub unconfirmed_members: Vec<UnconfirmedMemberStatus>,
 }
 
-/// A member that is listed in a component's view, but did not report that view itself.
+/// A member that a Galera component lists, but that did not itself report belonging to that
+/// component.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct OtherMember {
+#[cfg_attr(test, schemars(rename = "OtherMember"))]
+pub struct UnconfirmedMemberStatus {
     /// The name of the pod or, if the member is not a pod of this StatefulSet, its
     /// `wsrep_node_name`.
     pub name: String,
     pub address: String,
-    pub kind: OtherMemberKindStatus,
+    pub kind: UnconfirmedMemberKindStatus,
 }
 
-/// Why a member that is listed in a component's view did not report that view itself.
+/// Why a member that a Galera component lists did not itself report belonging to that component.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "OtherKind"))]
-pub enum OtherMemberKindStatus {
+pub enum UnconfirmedMemberKindStatus {
     /// An arbitrator (garbd), which votes but has no data.
     Arbitrator,
     /// A pod whose server did not respond: a joiner, a hanging server, or one that has just ended.
     #[serde(rename = "silent")]
     Unresponsive,
-    /// A pod whose server reports another view.
+    /// A pod whose server reports that it belongs to a different Galera component.
     #[serde(rename = "elsewhere")]
     InOtherComponent,
-    /// Not a pod of this StatefulSet.
+    /// A member that is not a pod of this cluster's StatefulSet.
     #[serde(rename = "stranger")]
     OutsideStatefulSet,
 }
@@ -92,7 +98,8 @@ pub enum OtherMemberKindStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct GcacheReach {
+#[cfg_attr(test, schemars(rename = "GcacheReach"))]
+pub struct GcacheRange {
     pub pod: String,
     /// The lowest seqno that the member can send by IST.
     #[serde(rename = "from")]
@@ -102,7 +109,7 @@ pub struct GcacheReach {
     pub write_set_count: String,
 }
 
-/// `wsrep_cluster_status` as the server writes it.
+/// Returns the value of `wsrep_cluster_status`, spelled as the server reports it.
 pub(super) fn cluster_status_name(status: &WsrepStatus) -> &str {
     match &status.cluster_status {
         ClusterStatus::Primary => "Primary",
@@ -113,12 +120,12 @@ pub(super) fn cluster_status_name(status: &WsrepStatus) -> &str {
 }
 
 /// The members that send and receive state transfers.
-pub(super) struct TransferRoles {
+pub(super) struct DonorsAndJoiners {
     pub donors: BTreeSet<Ordinal>,
     pub joiners: BTreeSet<Ordinal>,
 }
 
-impl TransferRoles {
+impl DonorsAndJoiners {
     pub(super) fn from_snapshot(snapshot: &Snapshot, groups: &GaleraComponents) -> Self {
         Self {
             donors: donor_ordinals(snapshot),
@@ -129,7 +136,7 @@ impl TransferRoles {
 
 impl GaleraStatus {
     pub(super) fn new(snapshot: &Snapshot, groups: &GaleraComponents) -> Self {
-        let transfers = TransferRoles::from_snapshot(snapshot, groups);
+        let transfers = DonorsAndJoiners::from_snapshot(snapshot, groups);
         let pod_names = |ordinals: &BTreeSet<Ordinal>| {
             ordinals
                 .iter()
@@ -149,7 +156,7 @@ impl GaleraStatus {
             .filter_map(|(ordinal, member)| {
                 Some((
                     *ordinal,
-                    &member.server.known().ok()?.galera.as_ref()?.status,
+                    &member.server.as_result().ok()?.galera.as_ref()?.status,
                 ))
             })
             .collect();
@@ -178,11 +185,13 @@ impl GaleraStatus {
                 .iter()
                 .map(|transfer| TransferStatus::new(snapshot, transfer))
                 .collect(),
-            paused_fraction: max_of_members(|status| status.flow_control.paused_fraction),
-            throttled_by: throttling
+            flow_control_paused_fraction: max_of_members(|status| {
+                status.flow_control.paused_fraction
+            }),
+            top_flow_control_sender: throttling
                 .max_by_key(|(_, status)| status.flow_control.pauses_sent)
                 .map(|(ordinal, _)| snapshot.pod_name(*ordinal)),
-            gcache_reach: largest_gcache_reach(snapshot, &wsrep_statuses),
+            largest_gcache_range: largest_gcache_range(snapshot, &wsrep_statuses),
         }
     }
 
@@ -197,19 +206,23 @@ impl GaleraStatus {
 
 impl ComponentStatus {
     fn new(snapshot: &Snapshot, component: &Component) -> Self {
-        let other = |other: &OtherViewMember| {
+        let other = |other: &UnconfirmedViewMember| {
             let (kind, pod) = match other.kind {
-                OtherMemberKind::Arbitrator => (OtherMemberKindStatus::Arbitrator, None),
-                OtherMemberKind::Unresponsive(ordinal) => {
-                    (OtherMemberKindStatus::Unresponsive, Some(ordinal))
+                UnconfirmedMemberKind::Arbitrator => {
+                    (UnconfirmedMemberKindStatus::Arbitrator, None)
                 }
-                OtherMemberKind::InOtherView(ordinal) => {
-                    (OtherMemberKindStatus::InOtherComponent, Some(ordinal))
+                UnconfirmedMemberKind::Unresponsive(ordinal) => {
+                    (UnconfirmedMemberKindStatus::Unresponsive, Some(ordinal))
                 }
-                OtherMemberKind::External => (OtherMemberKindStatus::OutsideStatefulSet, None),
+                UnconfirmedMemberKind::InOtherView(ordinal) => {
+                    (UnconfirmedMemberKindStatus::InOtherComponent, Some(ordinal))
+                }
+                UnconfirmedMemberKind::External => {
+                    (UnconfirmedMemberKindStatus::OutsideStatefulSet, None)
+                }
             };
             let name = pod.map_or_else(|| other.name.clone(), |ordinal| snapshot.pod_name(ordinal));
-            OtherMember {
+            UnconfirmedMemberStatus {
                 name,
                 address: other.address.clone(),
                 kind,
@@ -224,17 +237,17 @@ impl ComponentStatus {
                 .iter()
                 .map(|ordinal| snapshot.pod_name(*ordinal))
                 .collect(),
-            other_members: component.other_members.iter().map(other).collect(),
+            unconfirmed_members: component.unconfirmed_members.iter().map(other).collect(),
         }
     }
 
     /// How many members the component reports.
     pub(super) fn size(&self) -> usize {
-        self.members.len() + self.other_members.len()
+        self.members.len() + self.unconfirmed_members.len()
     }
 }
 
-impl OtherMemberKindStatus {
+impl UnconfirmedMemberKindStatus {
     pub(super) const fn description(self) -> &'static str {
         match self {
             Self::Arbitrator => "arbitrator",
@@ -245,10 +258,10 @@ impl OtherMemberKindStatus {
     }
 }
 
-fn largest_gcache_reach(
+fn largest_gcache_range(
     snapshot: &Snapshot,
     wsrep_statuses: &[(Ordinal, &WsrepStatus)],
-) -> Option<GcacheReach> {
+) -> Option<GcacheRange> {
     let primary = wsrep_statuses
         .iter()
         .filter(|(_, status)| status.cluster_status == ClusterStatus::Primary);
@@ -259,7 +272,7 @@ fn largest_gcache_reach(
     });
 
     let (write_sets, from, ordinal) = reach.max_by_key(|(write_sets, ..)| *write_sets)?;
-    Some(GcacheReach {
+    Some(GcacheRange {
         pod: snapshot.pod_name(ordinal),
         lowest_seqno: from.to_string(),
         write_set_count: write_sets.to_string(),

@@ -13,16 +13,17 @@ use crate::output::CommandOutput;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Column, Span, StyledText};
 
-const EXITS_WORST_FIRST: [Exit; 3] = [Exit::Unhealthy, Exit::Forbidden, Exit::Unobserved];
+const EXIT_CODES_WORST_FIRST: [Exit; 3] = [Exit::Unhealthy, Exit::Forbidden, Exit::Unobserved];
 
-/// The state of all clusters that were checked.
+/// The status reports of several clusters.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StatusList {
     /// The clusters, the most severe first.
     pub items: Vec<ClusterStatusReport>,
-    /// Why other clusters may be missing from the list.
+    /// The information that could not be read. Because of it, some clusters may be missing from the
+    /// list.
     #[serde(rename = "unseen")]
     pub unread_facts: Vec<UnreadFact>,
 }
@@ -129,14 +130,14 @@ impl StatusList {
 
 /// The sort key of an exit code. The worst has the lowest rank.
 fn exit_rank(exit: Exit) -> usize {
-    EXITS_WORST_FIRST
+    EXIT_CODES_WORST_FIRST
         .iter()
         .position(|worse| *worse == exit)
-        .unwrap_or(EXITS_WORST_FIRST.len())
+        .unwrap_or(EXIT_CODES_WORST_FIRST.len())
 }
 
-/// The sort key of a cluster state; the worst state has the lowest key. It orders clusters that
-/// have the same exit code, such as those below the `--fail-on` threshold.
+/// Returns the sort key of a cluster state; the worst state has the lowest key. It breaks ties
+/// between clusters that have the same exit code, such as those below the `--fail-on` threshold.
 const fn state_rank(state: ClusterState) -> u8 {
     match state {
         ClusterState::Critical => 0,
@@ -216,7 +217,7 @@ impl CommandOutput for StatusList {
     /// The worst exit code of all clusters.
     fn exit_status(&self) -> Exit {
         let any = |exit| self.items.iter().any(|status| status.exit == exit);
-        EXITS_WORST_FIRST
+        EXIT_CODES_WORST_FIRST
             .into_iter()
             .find(|exit| any(*exit))
             .unwrap_or(Exit::Ok)

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::unknown::{UnknownReason, split_fact};
+use super::unknown::{UnknownReason, value_or_unknown_reason};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::PodLayout;
 use crate::model::manager::{ClusterManager, OperatorObjects};
@@ -11,7 +11,7 @@ use crate::model::operator::{ClusterMode, Condition, MariaDbObject, OperatorBack
 use crate::model::snapshot::Snapshot;
 use crate::output::age::format_age;
 
-/// What manages the StatefulSet.
+/// What manages the cluster's StatefulSet: mariadb-operator, a Helm chart, or neither.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -29,11 +29,11 @@ pub struct ManagerStatus {
 pub enum ManagerKind {
     /// The cluster is managed by mariadb-operator.
     Operator,
-    /// Only Kubernetes manages the cluster: a chart, or a StatefulSet of your own.
+    /// No operator manages the cluster. Its StatefulSet comes from a chart, or was written by hand.
     StatefulSet,
 }
 
-/// A Bitnami chart.
+/// The Bitnami Helm chart that created the StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -48,27 +48,30 @@ pub struct ChartStatus {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OperatorStatus {
     /// API group of the `MariaDB` object.
-    pub group: String,
+    #[serde(rename = "group")]
+    pub api_group: String,
     pub name: String,
     /// Whether the `MariaDB` object owns the StatefulSet. If not, the two only have the same name.
     #[serde(rename = "owns")]
     pub owns_stateful_set: bool,
     /// The version of the running operator, according to its Deployment.
     pub version: Option<String>,
-    /// Why `version` is `null`.
-    pub version_unknown: Option<UnknownReason>,
+    /// Why the version of the operator is unknown. `null` if it is known.
+    #[serde(rename = "versionUnknown")]
+    pub version_unknown_reason: Option<UnknownReason>,
     /// What the `MariaDB` object reports. It may differ from the state of the servers.
     #[serde(rename = "says")]
-    pub reported: Option<OperatorObjectStatus>,
-    /// Why the `MariaDB` object could not be read, if the field `says` is `null`.
+    pub mariadb_object_status: Option<OperatorObjectStatus>,
+    /// Why the `MariaDB` object could not be read. `null` if it was read.
     #[serde(rename = "saysUnknown")]
-    pub reported_unknown: Option<UnknownReason>,
+    pub mariadb_object_unknown_reason: Option<UnknownReason>,
     pub backups: Option<Vec<BackupStatus>>,
-    /// Why `backups` is `null`.
-    pub backups_unknown: Option<UnknownReason>,
+    /// Why the backup objects could not be read. `null` if they were read.
+    #[serde(rename = "backupsUnknown")]
+    pub backups_unknown_reason: Option<UnknownReason>,
 }
 
-/// What the `MariaDB` object reports.
+/// The settings and status of a cluster according to its `MariaDB` object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -89,7 +92,8 @@ pub struct OperatorObjectStatus {
     pub force_bootstrap_pod: Option<String>,
     /// The version of the operator that created the pods. The running operator may be newer. `null`
     /// if unknown.
-    pub data_plane_version: Option<String>,
+    #[serde(rename = "dataPlaneVersion")]
+    pub pod_creator_operator_version: Option<String>,
     pub conditions: Vec<ConditionStatus>,
 }
 
@@ -138,7 +142,7 @@ pub struct BackupStatus {
 
 impl ManagerStatus {
     pub(super) fn new(snapshot: &Snapshot) -> Self {
-        let PodLayout { chart, .. } = &snapshot.objects.stateful_set.layout;
+        let PodLayout { chart, .. } = &snapshot.objects.stateful_set.pod_layout;
         let manager = &snapshot.objects.manager;
         Self {
             kind: if matches!(manager, ClusterManager::Operator(_)) {
@@ -174,15 +178,15 @@ impl ManagerStatus {
             ));
         }
 
-        let version = match (&operator.version, &operator.version_unknown) {
+        let version = match (&operator.version, &operator.version_unknown_reason) {
             (Some(version), _) => format!(" {version}"),
-            (None, Some(unknown)) if unknown.reason != Why::NotAsked.reason_code() => {
+            (None, Some(unknown)) if unknown.reason != Why::NotRequested.reason_code() => {
                 " (version ?)".to_owned()
             }
             (None, _) => String::new(),
         };
         let suspended = if operator
-            .reported
+            .mariadb_object_status
             .as_ref()
             .is_some_and(|reported| reported.is_suspended)
         {
@@ -203,36 +207,40 @@ impl ManagerStatus {
 
 impl OperatorStatus {
     fn new(operator: &OperatorObjects) -> Self {
-        let (version, version_unknown) = split_fact(&operator.version(), ToString::to_string);
-        let (reported, reported_unknown) = split_fact(&operator.view, OperatorObjectStatus::new);
-        let (backups, backups_unknown) = split_fact(&operator.backups, |backups| {
-            backups.iter().map(BackupStatus::new).collect::<Vec<_>>()
-        });
+        let (version, version_unknown_reason) =
+            value_or_unknown_reason(&operator.operator_version(), ToString::to_string);
+        let (mariadb_object_status, mariadb_object_unknown_reason) =
+            value_or_unknown_reason(&operator.mariadb_object, OperatorObjectStatus::new);
+        let (backups, backups_unknown_reason) =
+            value_or_unknown_reason(&operator.backups, |backups| {
+                backups.iter().map(BackupStatus::new).collect::<Vec<_>>()
+            });
 
         Self {
-            group: operator.group.name().to_owned(),
+            api_group: operator.api_group.name().to_owned(),
             name: operator.name.clone(),
             owns_stateful_set: operator.owns_stateful_set,
             version,
-            version_unknown,
-            reported,
-            reported_unknown,
+            version_unknown_reason,
+            mariadb_object_status,
+            mariadb_object_unknown_reason,
             backups,
-            backups_unknown,
+            backups_unknown_reason,
         }
     }
 }
 
 impl OperatorStatus {
-    /// The status of a `MariaDB` object without a StatefulSet. Its backups were not read.
+    /// Creates the operator status for a `MariaDB` object that has no StatefulSet. The status does
+    /// not include backups.
     pub(super) fn without_stateful_set(view: &MariaDbObject) -> Self {
         Self::new(&OperatorObjects {
-            group: view.group,
+            api_group: view.api_group,
             name: view.name.clone(),
             owns_stateful_set: true,
-            view: Fact::Known(view.clone()),
-            backups: Fact::Unknown(Why::NotAsked),
-            deployments: Fact::Unknown(Why::NotAsked),
+            mariadb_object: Fact::Known(view.clone()),
+            backups: Fact::Unknown(Why::NotRequested),
+            deployments: Fact::Unknown(Why::NotRequested),
         })
     }
 
@@ -272,7 +280,9 @@ impl OperatorObjectStatus {
             primary: view.status.current_primary.clone(),
             desired_primary_index: view.spec.primary_index.map(|index| index.0),
             force_bootstrap_pod: view.spec.force_bootstrap_pod.clone(),
-            data_plane_version: view.data_plane_version().map(|version| version.to_string()),
+            pod_creator_operator_version: view
+                .data_plane_version()
+                .map(|version| version.to_string()),
             conditions: view.status.conditions.iter().map(condition).collect(),
         }
     }
@@ -286,7 +296,7 @@ impl BackupStatus {
             schedule: backup.schedule.clone(),
             is_suspended: backup.is_suspended,
             last_success: backup.last_success(),
-            last_failure: backup.last_failure().map(|(_, why)| why),
+            last_failure: backup.last_failure_time_and_reason().map(|(_, why)| why),
         }
     }
 }

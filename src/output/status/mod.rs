@@ -19,13 +19,13 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 pub use self::changes::describe_changes;
+use self::galera::DonorsAndJoiners;
 pub use self::galera::GaleraStatus;
-use self::galera::TransferRoles;
 pub use self::list::StatusList;
 pub use self::manager::ManagerStatus;
 pub use self::pod::{PodStatus, Role};
 pub use self::replication::ReplicationStatus;
-pub use self::unknown::{UnknownReason, UnreadFact, split_fact};
+pub use self::unknown::{UnknownReason, UnreadFact, value_or_unknown_reason};
 pub use watch::StatusHistory;
 
 use super::CommandOutput;
@@ -51,11 +51,11 @@ use crate::model::topology;
 pub enum TopologyStatus {
     Galera,
     Replication,
-    /// One server.
+    /// The cluster consists of a single server.
     Single,
     /// Several servers that do not replicate from each other.
     Independent,
-    /// Too few servers responded.
+    /// The topology is unknown, because too few servers responded.
     Unknown,
 }
 
@@ -64,8 +64,8 @@ impl From<&topology::Topology> for TopologyStatus {
         match topology {
             topology::Topology::Galera => Self::Galera,
             topology::Topology::Replication { .. } => Self::Replication,
-            topology::Topology::Single => Self::Single,
-            topology::Topology::Independent => Self::Independent,
+            topology::Topology::SingleServer => Self::Single,
+            topology::Topology::IndependentServers => Self::Independent,
             topology::Topology::Unknown { .. } => Self::Unknown,
         }
     }
@@ -89,7 +89,7 @@ impl TopologyStatus {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "Status"))]
 pub struct ClusterStatusReport {
-    /// When the check began.
+    /// When the plugin began to observe the cluster for this report.
     #[serde(rename = "taken")]
     pub checked_at: Timestamp,
     pub namespace: String,
@@ -97,9 +97,10 @@ pub struct ClusterStatusReport {
     pub topology: TopologyStatus,
     pub manager: ManagerStatus,
     pub state: ClusterState,
-    /// The verdict in one line, for display. The text may change between releases.
+    /// A one-line summary of the cluster's health, for display. The text may change between
+    /// releases.
     pub headline: String,
-    /// The exit code of this verdict.
+    /// The exit code that corresponds to the cluster's health.
     pub exit_code: u8,
     /// Whether the StatefulSet exists. `false` if there is only a `MariaDB` object.
     #[serde(rename = "setExists")]
@@ -109,7 +110,8 @@ pub struct ClusterStatusReport {
     pub replicas: u32,
     /// The number of pods of the StatefulSet that are Ready.
     pub ready_replicas: u32,
-    /// The versions of the servers that responded, the lowest first. A healthy cluster has one.
+    /// The distinct versions of the servers that responded, the lowest first. In a healthy cluster,
+    /// all servers have the same version.
     pub versions: Vec<String>,
     /// The findings, the most severe first.
     pub findings: Vec<FindingStatus>,
@@ -119,17 +121,18 @@ pub struct ClusterStatusReport {
     pub galera: Option<GaleraStatus>,
     /// The replication state. `null` if the servers do not replicate.
     pub replication: Option<ReplicationStatus>,
-    /// The newest backup of this plugin or of mariadb-operator that is known to be complete. `null`
-    /// if none is known.
+    /// The newest complete backup that this plugin or mariadb-operator made. `null` if none is
+    /// known.
     pub last_backup: Option<LastBackupStatus>,
     #[serde(rename = "unseen")]
     pub unread_facts: Vec<UnreadFact>,
-    /// Present only with `--watch`, while the API server does not respond. All other fields then
-    /// show the last known state.
+    /// Since when the API server has been unreachable, and why. Present only with `--watch`, during
+    /// the outage. All other fields then show the last known state.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "lost")]
     pub connection_loss: Option<ConnectionLossStatus>,
-    /// Whether the state was the same in two checks. Present only with `--settled`.
+    /// Whether two consecutive observations of the cluster found the same state. Present only with
+    /// `--settled`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "settled")]
     pub stability: Option<StabilityStatus>,
@@ -146,13 +149,14 @@ pub struct LastBackupStatus {
     /// The location of the backup: a local path, `pvc/NAME/FILE`, or an object of mariadb-operator.
     #[serde(rename = "place")]
     pub location: String,
-    /// For a local path: the `user@host` that has the file.
+    /// The `user@host` whose machine has the backup file. Set only if the backup is a local file.
     #[serde(rename = "on")]
     pub host: Option<String>,
     /// How the backup was made: `logical` or `physical`.
     pub method: &'static str,
     /// The point in time of the data in the backup.
-    pub as_of: Timestamp,
+    #[serde(rename = "asOf")]
+    pub data_timestamp: Timestamp,
     /// The size of the backup. `null` for mariadb-operator, which does not report it.
     pub size_bytes: Option<u64>,
 }
@@ -163,7 +167,7 @@ impl From<LastBackup> for LastBackupStatus {
             location,
             local_host,
             method,
-            as_of,
+            as_of: data_timestamp,
             size_bytes,
             ..
         } = backup;
@@ -171,7 +175,7 @@ impl From<LastBackup> for LastBackupStatus {
             location,
             host: local_host,
             method: method.name(),
-            as_of,
+            data_timestamp,
             size_bytes,
         }
     }
@@ -187,21 +191,21 @@ pub struct ConnectionLossStatus {
     pub message: String,
 }
 
-/// The comparison of two checks by `--settled`.
+/// The result of `--settled`, which compares two consecutive observations of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "SettledStatus"))]
 pub struct StabilityStatus {
-    /// Whether the cluster is stable: both checks could read everything that is required, and found
-    /// the same state.
+    /// Whether the cluster is stable. That means that two consecutive observations found the same
+    /// state, and that both could read all required information.
     #[serde(rename = "settled")]
     pub is_settled: bool,
-    /// When the first of the two checks began. All other data in the status is from the second
-    /// check.
+    /// When the first of the two observations of the cluster began. All other data in the status is
+    /// from the second observation.
     #[serde(rename = "first")]
     pub first_checked_at: Timestamp,
-    /// What changed between the checks, or is changing.
+    /// What changed between the two observations of the cluster, or is still changing.
     #[serde(rename = "moved")]
     pub changes: Vec<String>,
     /// The required information that could not be read.
@@ -226,10 +230,11 @@ pub struct FindingStatus {
     /// Commands to run next, quoted for a POSIX shell.
     #[serde(rename = "next")]
     pub next_commands: Vec<String>,
-    /// Why a container does not start, from its log. Absent if the log shows no reason, or the
-    /// finding is about something else.
+    /// Why a container does not start, according to its log. Absent if the finding is not about a
+    /// failed start, or if the log shows no reason.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub reason: Option<StartFailureStatus>,
+    #[serde(rename = "reason")]
+    pub start_failure: Option<StartFailureStatus>,
 }
 
 /// Why a container does not start.
@@ -268,7 +273,7 @@ impl ClusterStatusReport {
     ) -> Self {
         let topology = topology::Topology::from_snapshot(snapshot);
         let groups = GaleraComponents::from_snapshot(snapshot);
-        let transfers = TransferRoles::from_snapshot(snapshot, &groups);
+        let transfers = DonorsAndJoiners::from_snapshot(snapshot, &groups);
         let pod = |(ordinal, member): (&Ordinal, &Member)| {
             PodStatus::new(
                 snapshot,
@@ -284,7 +289,7 @@ impl ClusterStatusReport {
         let mut versions: Vec<_> = snapshot
             .members
             .values()
-            .filter_map(|member| member.server.known().ok())
+            .filter_map(|member| member.server.as_result().ok())
             .map(|server| &server.version)
             .collect();
         versions.sort();
@@ -343,8 +348,8 @@ impl ClusterStatusReport {
         self
     }
 
-    /// Adds the result of `--settled`, which compares this check with an earlier one (`first`). If
-    /// the cluster was not stable, exit code 0 becomes 4.
+    /// Adds the result of `--settled`, which compares this report with the earlier snapshot
+    /// `first`. If the cluster was not stable, exit code 0 becomes 4.
     #[must_use]
     pub fn with_stability(mut self, first: &Snapshot, settlement: SnapshotComparison) -> Self {
         let is_settled = settlement.is_stable();
@@ -418,7 +423,7 @@ fn server_role(
     ordinal: Ordinal,
     member: &Member,
     topology: &topology::Topology,
-    transfers: &TransferRoles,
+    transfers: &DonorsAndJoiners,
 ) -> Option<Role> {
     if transfers.joiners.contains(&ordinal) {
         return Some(Role::Joiner);
@@ -427,7 +432,7 @@ fn server_role(
         return Some(Role::Donor);
     }
 
-    let server = member.server.known().ok()?;
+    let server = member.server.as_result().ok()?;
     match topology {
         topology::Topology::Galera => server
             .galera
@@ -437,7 +442,9 @@ fn server_role(
         topology::Topology::Replication { primary } => {
             replication::replication_role(ordinal, server, primary)
         }
-        topology::Topology::Single | topology::Topology::Independent => Some(Role::Single),
+        topology::Topology::SingleServer | topology::Topology::IndependentServers => {
+            Some(Role::Single)
+        }
         topology::Topology::Unknown { .. } => None,
     }
 }
@@ -461,7 +468,7 @@ impl FindingStatus {
                 .iter()
                 .map(|command| flags.format_command(command, &target.namespace))
                 .collect(),
-            reason: finding
+            start_failure: finding
                 .start_error
                 .as_ref()
                 .map(|reason| StartFailureStatus {
@@ -483,7 +490,7 @@ impl CommandOutput for ClusterStatusReport {
     fn name_lines(&self) -> Vec<String> {
         match &self.manager.operator {
             Some(operator) if !self.has_stateful_set => {
-                vec![format!("mariadb.{}/{}", operator.group, self.name)]
+                vec![format!("mariadb.{}/{}", operator.api_group, self.name)]
             }
             _ => vec![format!("statefulset.apps/{}", self.name)],
         }

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::replication::ChannelStatus;
-use super::unknown::{UnknownReason, split_fact};
+use super::unknown::{UnknownReason, value_or_unknown_reason};
 use crate::model::disk::{DataDirState, StateFile};
 use crate::model::kubernetes::{Container, ContainerState, Pod};
 use crate::model::names::Ordinal;
@@ -16,16 +16,16 @@ use crate::model::snapshot::{Member, Snapshot};
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub enum Role {
-    /// A server that others replicate from, and that has no source.
+    /// A server that others replicate from, and that does not itself replicate from any server.
     Primary,
     Replica,
-    /// A member of a Galera component, Primary or not.
+    /// A member of a Galera cluster, whether or not it is in the primary component.
     Member,
     /// Sends a state transfer (SST or IST).
     Donor,
     /// Receives a state transfer (SST or IST).
     Joiner,
-    /// A server with neither a source nor replicas.
+    /// A standalone server, which neither replicates from another server nor has replicas.
     Single,
 }
 
@@ -43,7 +43,7 @@ impl Role {
     }
 }
 
-/// One member of a cluster, as shown by Kubernetes, its server and its files.
+/// The status of one member of a cluster: its pod, its database server and its state files.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -52,7 +52,7 @@ pub struct PodStatus {
     pub ordinal: u32,
     /// Whether this ordinal is among the StatefulSet's desired replicas.
     #[serde(rename = "wanted")]
-    pub is_desired: bool,
+    pub is_within_desired_replicas: bool,
     /// Whether the pod exists.
     pub exists: bool,
     /// The role of the server. `null` if it is unknown, or the server has none.
@@ -72,10 +72,12 @@ pub struct PodStatus {
     pub created_at: Option<Timestamp>,
     pub server: Option<ServerStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub server_unknown: Option<UnknownReason>,
+    #[serde(rename = "serverUnknown")]
+    pub server_unknown_reason: Option<UnknownReason>,
     pub files: Option<PodFilesStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub files_unknown: Option<UnknownReason>,
+    #[serde(rename = "filesUnknown")]
+    pub files_unknown_reason: Option<UnknownReason>,
 }
 
 impl PodStatus {
@@ -87,15 +89,16 @@ impl PodStatus {
     ) -> Self {
         let pod = member.pod.as_ref();
         let container = pod.and_then(|pod| database_container(snapshot, pod));
-        let (server, server_unknown) = split_fact(&member.server, |server| {
+        let (server, server_unknown_reason) = value_or_unknown_reason(&member.server, |server| {
             ServerStatus::new(snapshot, ordinal, server)
         });
-        let (files, files_unknown) = split_fact(&member.files, |disk| PodFilesStatus::from(disk));
+        let (files, files_unknown_reason) =
+            value_or_unknown_reason(&member.data_dir, |disk| PodFilesStatus::from(disk));
 
         Self {
             name: snapshot.pod_name(ordinal),
             ordinal: ordinal.0,
-            is_desired: snapshot.objects.stateful_set.includes_ordinal(ordinal),
+            is_within_desired_replicas: snapshot.objects.stateful_set.includes_ordinal(ordinal),
             exists: pod.is_some(),
             role,
             state: member_state(snapshot, member, role),
@@ -107,27 +110,27 @@ impl PodStatus {
             restarts: container.map(|container| container.restart_count),
             created_at: pod.map(|pod| pod.created_at),
             server,
-            server_unknown,
+            server_unknown_reason,
             files,
-            files_unknown,
+            files_unknown_reason,
         }
     }
 }
 
 fn database_container<'a>(snapshot: &Snapshot, pod: &'a Pod) -> Option<&'a Container> {
-    pod.containers
-        .iter()
-        .find(|container| container.name == snapshot.objects.stateful_set.layout.server_container)
+    pod.containers.iter().find(|container| {
+        container.name == snapshot.objects.stateful_set.pod_layout.server_container
+    })
 }
 
-/// The state of a member in a word or two: that of its server if it responded, otherwise that of
-/// its pod.
+/// Returns the state of a member in a word or two. This is the state of its server if the server
+/// responded, and otherwise the state of its pod.
 fn member_state(snapshot: &Snapshot, member: &Member, role: Option<Role>) -> String {
     let Some(pod) = &member.pod else {
         return "no pod".to_owned();
     };
 
-    if let Ok(server) = member.server.known() {
+    if let Ok(server) = member.server.as_result() {
         return server_state(server);
     }
     if role == Some(Role::Joiner) {
@@ -135,7 +138,7 @@ fn member_state(snapshot: &Snapshot, member: &Member, role: Option<Role>) -> Str
     }
 
     let init_containers =
-        pod.init_containers_awaited_by(&snapshot.objects.stateful_set.layout.server_container);
+        pod.init_containers_awaited_by(&snapshot.objects.stateful_set.pod_layout.server_container);
     pod_state(pod, init_containers, database_container(snapshot, pod))
 }
 
@@ -149,7 +152,7 @@ fn server_state(server: &Server) -> String {
             Other(text) => text.clone(),
         },
         None if server.channels.is_empty() && server.read_only => "read-only".to_owned(),
-        None if server.access.setting_blocking_writes().is_some() => "read-only".to_owned(),
+        None if server.client_access.setting_blocking_writes().is_some() => "read-only".to_owned(),
         None if server.channels.is_empty() => "writable".to_owned(),
         None => super::replication::replica_state(&server.channels).to_owned(),
     }
@@ -203,8 +206,10 @@ pub struct ServerStatus {
     pub galera: Option<GaleraMemberStatus>,
     /// The replication channels of the server.
     pub channels: Vec<ChannelStatus>,
-    pub replicas_connected: u32,
-    pub connections: u32,
+    #[serde(rename = "replicasConnected")]
+    pub connected_replica_count: u32,
+    #[serde(rename = "connections")]
+    pub connection_count: u32,
     pub connections_limit: u32,
 }
 
@@ -248,7 +253,8 @@ pub struct GaleraMemberStatus {
     pub provider_version: String,
 }
 
-/// Flow control of one member since the server's start or the last `FLUSH STATUS`.
+/// The Galera flow control statistics of one member, counted since the server's start or the last
+/// `FLUSH STATUS`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -257,8 +263,10 @@ pub struct FlowControlStatus {
     pub is_active: bool,
     /// The fraction of time (0 to 1) that writes were paused since the last `FLUSH STATUS`.
     pub paused_fraction: f64,
-    pub sent: String,
-    pub received: String,
+    #[serde(rename = "sent")]
+    pub pauses_sent: String,
+    #[serde(rename = "received")]
+    pub pauses_received: String,
 }
 
 impl ServerStatus {
@@ -271,10 +279,10 @@ impl ServerStatus {
             server_id: server.server_id,
             is_read_only: server.read_only,
             gtid: GtidStatus {
-                binlog_pos: server.gtid.binlog_pos.to_string(),
-                slave_pos: server.gtid.slave_pos.to_string(),
-                current_pos: server.gtid.current_pos.to_string(),
-                binlog_state: server.gtid.binlog_state.to_string(),
+                binlog_pos: server.gtid_variables.binlog_pos.to_string(),
+                slave_pos: server.gtid_variables.slave_pos.to_string(),
+                current_pos: server.gtid_variables.current_pos.to_string(),
+                binlog_state: server.gtid_variables.binlog_state.to_string(),
             },
             galera: server.galera.as_ref().map(GaleraMemberStatus::from),
             channels: server
@@ -282,8 +290,8 @@ impl ServerStatus {
                 .iter()
                 .map(|channel| ChannelStatus::new(snapshot, ordinal, channel))
                 .collect(),
-            replicas_connected: server.replicas_connected,
-            connections: server.connections.current,
+            connected_replica_count: server.connected_replica_count,
+            connection_count: server.connections.connected,
             connections_limit: server.connections.limit,
         }
     }
@@ -306,8 +314,8 @@ impl From<&GaleraState> for GaleraMemberStatus {
             flow_control: FlowControlStatus {
                 is_active: status.flow_control.is_active,
                 paused_fraction: status.flow_control.paused_fraction,
-                sent: status.flow_control.pauses_sent.to_string(),
-                received: status.flow_control.pauses_received.to_string(),
+                pauses_sent: status.flow_control.pauses_sent.to_string(),
+                pauses_received: status.flow_control.pauses_received.to_string(),
             },
             cached_downto: status.cached_downto.map(|seqno| seqno.to_string()),
             is_desynced: galera.desync || status.desync_count.is_some_and(|count| count > 0),
@@ -334,9 +342,11 @@ pub struct PodFilesStatus {
     /// The content of `grastate.dat`. `null` if the file is missing, empty or damaged.
     pub grastate: Option<GrastateStatus>,
     /// The marker files that show a running or interrupted state transfer.
-    pub transfer_markers: Vec<String>,
+    #[serde(rename = "transferMarkers")]
+    pub sst_marker_files: Vec<String>,
     /// The settings that would make this container bootstrap a new cluster at its next start.
-    pub bootstrap_switches: Vec<String>,
+    #[serde(rename = "bootstrapSwitches")]
+    pub active_bootstrap_settings: Vec<String>,
 }
 
 /// The content of `grastate.dat`.
@@ -345,7 +355,8 @@ pub struct PodFilesStatus {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GrastateStatus {
     pub uuid: String,
-    /// The saved seqno. `null` stands for -1, which the file always has while the server runs.
+    /// The seqno that is saved in `grastate.dat`. `null` if the file says -1, as it always does
+    /// while the server runs.
     pub seqno: Option<String>,
     pub safe_to_bootstrap: Option<bool>,
 }
@@ -364,13 +375,13 @@ impl From<&DataDirState> for PodFilesStatus {
         Self {
             checked_at: disk.checked_at,
             datadir: disk.datadir.clone(),
-            is_initialised: disk.is_initialised,
-            volume_used_percent: disk.space.used_percent(),
-            volume_used_bytes: disk.space.used.to_string(),
-            volume_total_bytes: disk.space.total.to_string(),
+            is_initialised: disk.has_mysql_schema,
+            volume_used_percent: disk.disk_space.used_percent(),
+            volume_used_bytes: disk.disk_space.used_bytes.to_string(),
+            volume_total_bytes: disk.disk_space.total_bytes.to_string(),
             grastate,
-            transfer_markers: disk.transfer_markers.clone(),
-            bootstrap_switches: disk.bootstrap_switches.clone(),
+            sst_marker_files: disk.sst_marker_files.clone(),
+            active_bootstrap_settings: disk.bootstrap_settings.clone(),
         }
     }
 }

@@ -21,7 +21,8 @@ pub struct ChannelStatus {
     pub name: String,
     pub source_host: String,
     pub source_port: u16,
-    /// The source, if it is a pod of this cluster.
+    /// The pod from which this channel replicates. `null` if the source is not a pod of this
+    /// cluster.
     pub source_pod: Option<String>,
     /// The value of `Slave_IO_Running`: `Yes`, `No`, `Connecting` or `Preparing`.
     pub io_thread: String,
@@ -111,7 +112,8 @@ pub(super) fn replica_state(channels: &[ReplicationChannel]) -> &'static str {
     }
 }
 
-/// The largest lag of all channels; `None` when one is broken.
+/// Returns the highest replication lag among `channels`, in seconds. Returns `None` if any channel
+/// is broken.
 pub(super) fn max_lag(channels: &[ReplicationChannel]) -> Option<u64> {
     channels
         .iter()
@@ -142,8 +144,8 @@ pub(super) fn replication_role(
 pub struct ReplicationStatus {
     /// The pod of the primary. `null` if there is not exactly one, or it is unknown.
     pub primary: Option<String>,
-    /// The candidates for the primary, if there are several: the evidence disagrees, or the servers
-    /// replicate in a ring.
+    /// The pods that could be the primary, if there is more than one. That happens if the evidence
+    /// is contradictory, or if the servers replicate in a ring.
     #[serde(rename = "several")]
     pub possible_primaries: Vec<String>,
     /// The primary as `HOST:PORT`, if it is outside of this StatefulSet.
@@ -165,7 +167,8 @@ pub struct ReplicaStatus {
     pub lag_seconds: Option<u64>,
     /// The transactions that the replica has and the primary lacks. `null` if the primary could not
     /// be queried, or if the cluster does not have exactly one primary.
-    pub errant: Option<Vec<ErrantStatus>>,
+    #[serde(rename = "errant")]
+    pub errant_transactions: Option<Vec<ErrantRangeStatus>>,
 }
 
 /// A range of errant transactions of one server in one domain. The range from `first` to `last` may
@@ -173,28 +176,33 @@ pub struct ReplicaStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct ErrantStatus {
-    pub domain: u32,
-    pub server: u32,
-    pub first: String,
-    pub last: String,
+#[cfg_attr(test, schemars(rename = "ErrantStatus"))]
+pub struct ErrantRangeStatus {
+    #[serde(rename = "domain")]
+    pub domain_id: u32,
+    #[serde(rename = "server")]
+    pub server_id: u32,
+    #[serde(rename = "first")]
+    pub first_sequence_number: String,
+    #[serde(rename = "last")]
+    pub last_sequence_number: String,
     /// The range as text, for display. The text may change between releases.
     pub text: String,
 }
 
-impl From<&ErrantRange> for ErrantStatus {
+impl From<&ErrantRange> for ErrantRangeStatus {
     fn from(errant: &ErrantRange) -> Self {
         let ErrantRange {
-            domain,
-            server,
-            from,
-            to,
+            domain: domain_id,
+            server: server_id,
+            first_sequence,
+            last_sequence,
         } = *errant;
         Self {
-            domain,
-            server,
-            first: from.to_string(),
-            last: to.to_string(),
+            domain_id,
+            server_id,
+            first_sequence_number: first_sequence.to_string(),
+            last_sequence_number: last_sequence.to_string(),
             text: errant.to_string(),
         }
     }
@@ -202,7 +210,7 @@ impl From<&ErrantRange> for ErrantStatus {
 
 impl ReplicationStatus {
     pub(super) fn new(snapshot: &Snapshot, primary: &ReplicationPrimary) -> Self {
-        let server = |ordinal: Ordinal| snapshot.members.get(&ordinal)?.server.known().ok();
+        let server = |ordinal: Ordinal| snapshot.members.get(&ordinal)?.server.as_result().ok();
         let single_primary = if let ReplicationPrimary::Pod(ordinal) = primary {
             Some(*ordinal)
         } else {
@@ -228,7 +236,7 @@ impl ReplicationStatus {
                 pod: snapshot.pod_name(*ordinal),
                 sources: replica.channels.iter().map(source).collect(),
                 lag_seconds: max_lag(&replica.channels),
-                errant: errant.map(|errant| errant.iter().map(Into::into).collect()),
+                errant_transactions: errant.map(|errant| errant.iter().map(Into::into).collect()),
             })
         });
 

@@ -187,7 +187,7 @@ fn render_pod_table(status: &ClusterStatusReport, wide: bool, out: &mut StyledTe
             version_cell,
         ),
         column("RESTARTS", 2, restarts_cell),
-        column("VOLUME", 1, volume_cell),
+        column("VOLUME", 1, volume_usage_cell),
         column("NODE", 4, |_, pod| optional_cell(pod.node.clone())),
         column("AGE", 3, |status, pod| {
             optional_cell(
@@ -199,7 +199,7 @@ fn render_pod_table(status: &ClusterStatusReport, wide: bool, out: &mut StyledTe
         column("IMAGE", 0, |_, pod| optional_cell(pod.image.clone())).filter(|_| wide),
         column("REVISION", 0, |_, pod| optional_cell(pod.revision.clone())).filter(|_| wide),
         column("GCACHE", 0, gcache_cell).filter(|_| wide && is_galera),
-        column("PAUSED", 0, paused_cell).filter(|_| wide && is_galera),
+        column("PAUSED", 0, flow_control_paused_cell).filter(|_| wide && is_galera),
         column("QUEUE", 0, queue_cell).filter(|_| wide && is_galera),
         column("CONNECTIONS", 0, connections_cell).filter(|_| wide),
     ];
@@ -226,7 +226,7 @@ fn optional_cell(value: Option<String>) -> Span {
 
 /// A cell with a value of the pod's server: `?` if it could not be read, `-` if there is no server
 /// or no value.
-fn server_cell(pod: &PodStatus, value: impl FnOnce(&ServerStatus) -> Option<String>) -> Span {
+fn server_value_cell(pod: &PodStatus, value: impl FnOnce(&ServerStatus) -> Option<String>) -> Span {
     match &pod.server {
         Some(server) => optional_cell(value(server)),
         None if is_down(pod) => optional_cell(None),
@@ -238,7 +238,7 @@ fn server_cell(pod: &PodStatus, value: impl FnOnce(&ServerStatus) -> Option<Stri
 fn is_down(pod: &PodStatus) -> bool {
     !pod.exists
         || pod
-            .server_unknown
+            .server_unknown_reason
             .as_ref()
             .is_some_and(|unknown| unknown.reason == "NotRunning")
 }
@@ -247,7 +247,7 @@ fn role_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
     match pod.role {
         Some(role @ (Role::Donor | Role::Joiner)) => Span::new(TextStyle::Warning, role.name()),
         Some(role) => Span::plain(role.name()),
-        None => server_cell(pod, |_| None),
+        None => server_value_cell(pod, |_| None),
     }
 }
 
@@ -262,12 +262,12 @@ fn state_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
 }
 
 fn seqno_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
-    server_cell(pod, |server| server.galera.as_ref()?.seqno.clone())
+    server_value_cell(pod, |server| server.galera.as_ref()?.seqno.clone())
 }
 
 /// The GTID cell: what a replica has applied, or what a primary has logged.
 fn gtid_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
-    server_cell(pod, |server| {
+    server_value_cell(pod, |server| {
         let position = match (
             server.channels.is_empty(),
             server.gtid.binlog_pos.is_empty(),
@@ -281,7 +281,7 @@ fn gtid_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
 }
 
 fn lag_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
-    server_cell(pod, |server| {
+    server_value_cell(pod, |server| {
         let lags: Option<Vec<u64>> = server
             .channels
             .iter()
@@ -292,7 +292,7 @@ fn lag_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
 }
 
 fn version_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
-    server_cell(pod, |server| Some(server.version.clone()))
+    server_value_cell(pod, |server| Some(server.version.clone()))
 }
 
 fn restarts_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
@@ -307,7 +307,7 @@ fn restarts_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
     }
 }
 
-fn volume_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
+fn volume_usage_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
     match pod.files.as_ref().map(|files| files.volume_used_percent) {
         Some(percent) => {
             let label = match percent {
@@ -323,7 +323,7 @@ fn volume_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
 }
 
 fn gcache_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
-    server_cell(pod, |server| {
+    server_value_cell(pod, |server| {
         server
             .galera
             .as_ref()?
@@ -333,8 +333,8 @@ fn gcache_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
     })
 }
 
-fn paused_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
-    server_cell(pod, |server| {
+fn flow_control_paused_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
+    server_value_cell(pod, |server| {
         server
             .galera
             .as_ref()
@@ -343,7 +343,7 @@ fn paused_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
 }
 
 fn queue_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
-    server_cell(pod, |server| {
+    server_value_cell(pod, |server| {
         server
             .galera
             .as_ref()
@@ -352,10 +352,10 @@ fn queue_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
 }
 
 fn connections_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
-    server_cell(pod, |server| {
+    server_value_cell(pod, |server| {
         Some(format!(
             "{}/{}",
-            server.connections, server.connections_limit
+            server.connection_count, server.connections_limit
         ))
     })
 }
@@ -364,12 +364,19 @@ pub(super) fn format_percent(fraction: f64) -> String {
     format!("{:.1}%", fraction * 100.0)
 }
 
-/// Explains the question marks in the table. Pods with the same reason share a line.
+/// Writes why values in the pod table are unknown (shown as `?`). Pods with the same reason share a
+/// line.
 fn render_unknown_reasons(status: &ClusterStatusReport, out: &mut StyledText) {
     let mut pods_by_reason: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for pod in status.pods.iter().filter(|pod| !is_down(pod)) {
-        let server = pod.server_unknown.as_ref().map(|unknown| &unknown.message);
-        let files = pod.files_unknown.as_ref().map(|unknown| &unknown.message);
+        let server = pod
+            .server_unknown_reason
+            .as_ref()
+            .map(|unknown| &unknown.message);
+        let files = pod
+            .files_unknown_reason
+            .as_ref()
+            .map(|unknown| &unknown.message);
         let reasons = match (server, files) {
             (Some(server), Some(files)) if server == files => vec![server.clone()],
             _ => server
@@ -379,7 +386,7 @@ fn render_unknown_reasons(status: &ClusterStatusReport, out: &mut StyledText) {
                 .collect(),
         };
         for reason in reasons {
-            let reason = if reason == Why::NotAsked.to_string() {
+            let reason = if reason == Why::NotRequested.to_string() {
                 format!("{reason} (--no-exec)")
             } else {
                 reason
@@ -411,7 +418,7 @@ fn render_unread_optional_facts(status: &ClusterStatusReport, out: &mut StyledTe
         .collect();
     let failed: Vec<String> = failed
         .iter()
-        .map(|unseen| format!("{} ({})", unseen.fact, unseen.message))
+        .map(|unseen| format!("{} ({})", unseen.information_kind, unseen.message))
         .collect();
 
     let mut parts = Vec::new();

@@ -138,14 +138,14 @@ fn put_in_crash_loop(snapshot: &mut Snapshot, ordinal: u32) {
 
     let why = || Why::NotRunning("the container waits: CrashLoopBackOff".to_owned());
     member.server = Fact::Unknown(why());
-    member.files = Fact::Unknown(why());
+    member.data_dir = Fact::Unknown(why());
 }
 
 #[test]
 fn a_pod_that_does_not_respond() {
     let mut snapshot = healthy_galera();
     make_unresponsive(&mut snapshot, 2);
-    snapshot.members.get_mut(&Ordinal(2)).unwrap().files =
+    snapshot.members.get_mut(&Ordinal(2)).unwrap().data_dir =
         Fact::Unknown(Why::TimedOut(std::time::Duration::from_secs(3)));
     snapshot.objects.nodes = Fact::Unknown(Why::Forbidden("list nodes".to_owned()));
     snapshot.objects.events =
@@ -159,7 +159,7 @@ fn a_member_that_crashes() {
     put_in_crash_loop(&mut snapshot, 1);
     for ordinal in [0, 2] {
         galera_state_mut(&mut snapshot, ordinal)
-            .view
+            .last_primary_view_members
             .retain(|row| row.name != "db-1");
         galera_state_mut(&mut snapshot, ordinal).status.cluster_size = 2;
     }
@@ -171,7 +171,9 @@ fn a_network_partition() {
     let mut snapshot = healthy_galera();
     let view = |snapshot: &mut Snapshot, ordinal: u32, keep: &[&str]| {
         let galera = galera_state_mut(snapshot, ordinal);
-        galera.view.retain(|row| keep.contains(&row.name.as_str()));
+        galera
+            .last_primary_view_members
+            .retain(|row| keep.contains(&row.name.as_str()));
     };
 
     view(&mut snapshot, 0, &["db-0", "db-1"]);
@@ -194,24 +196,24 @@ fn a_state_transfer() {
     donor.state_comment = "Donor/Desynced".to_owned();
     let message = "the server listens on no socket yet".to_owned();
     let joiner = snapshot.members.get_mut(&Ordinal(2)).unwrap();
-    joiner.server = Fact::Unknown(Why::NoSql {
+    joiner.server = Fact::Unknown(Why::SqlUnavailable {
         obstacle: SqlObstacle::NoSocket,
         message,
     });
     joiner.pod.as_mut().unwrap().is_ready = false;
-    member_files_mut(&mut snapshot, 2).transfer_markers = vec!["sst_in_progress".to_owned()];
+    member_files_mut(&mut snapshot, 2).sst_marker_files = vec!["sst_in_progress".to_owned()];
     assert_snapshot!("state_transfer", checked_text_output(&snapshot));
 
     let copying = |side, peer: Option<&str>, mib: u64| {
         let method = "mariabackup".to_owned();
-        let peer = peer.map(str::to_owned);
-        let bytes = Some(mib << 20);
+        let joiner_host = peer.map(str::to_owned);
+        let data_size_bytes = Some(mib << 20);
         Some(SstProcess {
             side,
             method,
             elapsed_seconds: 20,
-            peer,
-            bytes,
+            joiner_host,
+            data_size_bytes,
         })
     };
 
@@ -262,10 +264,14 @@ fn replicas_in_trouble() {
         text: text.to_owned(),
     });
 
-    server_report_mut(&mut snapshot, 2).gtid = gtid_variables("0-12-3516", "0-10-3514");
-    server_report_mut(&mut snapshot, 2).gtid.binlog_state = "0-10-3514,0-12-3516".parse().unwrap();
-    member_files_mut(&mut snapshot, 0).space.used = 97 << 28;
-    member_files_mut(&mut snapshot, 0).space.available = 3 << 28;
+    server_report_mut(&mut snapshot, 2).gtid_variables = gtid_variables("0-12-3516", "0-10-3514");
+    server_report_mut(&mut snapshot, 2)
+        .gtid_variables
+        .binlog_state = "0-10-3514,0-12-3516".parse().unwrap();
+    member_files_mut(&mut snapshot, 0).disk_space.used_bytes = 97 << 28;
+    member_files_mut(&mut snapshot, 0)
+        .disk_space
+        .available_bytes = 3 << 28;
     assert_snapshot!("replicas_in_trouble", checked_text_output(&snapshot));
 }
 
@@ -300,13 +306,13 @@ fn a_user_without_the_permission_to_exec() {
     for member in snapshot.members.values_mut() {
         let why = || Why::Forbidden("create pods/exec in namespace shop".to_owned());
         member.server = Fact::Unknown(why());
-        member.files = Fact::Unknown(why());
+        member.data_dir = Fact::Unknown(why());
     }
     assert_snapshot!("no_exec_permission", checked_text_output(&snapshot));
 
     for member in snapshot.members.values_mut() {
-        member.server = Fact::Unknown(Why::NotAsked);
-        member.files = Fact::Unknown(Why::NotAsked);
+        member.server = Fact::Unknown(Why::NotRequested);
+        member.data_dir = Fact::Unknown(Why::NotRequested);
     }
     assert_snapshot!("not_asked", checked_text_output(&snapshot));
 }
@@ -338,7 +344,7 @@ fn five_pods_with_long_names_fit() {
         }
     }
 
-    snapshot.objects.nodes = Fact::Unknown(Why::NotAsked);
+    snapshot.objects.nodes = Fact::Unknown(Why::NotRequested);
     backdate_pods(&mut snapshot);
     assert_snapshot!("long_names", checked_text_output(&snapshot));
     assert!(

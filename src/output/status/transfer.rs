@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::unknown::{UnknownReason, split_fact};
+use super::unknown::{UnknownReason, value_or_unknown_reason};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::transfer::{ByteSize, StateTransfer};
@@ -27,25 +27,27 @@ pub struct TransferStatus {
     /// if rsync overwrites existing files.
     pub received_bytes: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub received_bytes_unknown: Option<UnknownReason>,
-    /// The size of the data that the donor copies: about the final size.
+    #[serde(rename = "receivedBytesUnknown")]
+    pub received_bytes_unknown_reason: Option<UnknownReason>,
+    /// The size of the data that the donor copies. It approximates the final size of the transfer.
     pub total_bytes: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub total_bytes_unknown: Option<UnknownReason>,
+    #[serde(rename = "totalBytesUnknown")]
+    pub total_bytes_unknown_reason: Option<UnknownReason>,
     /// The average rate since the transfer began. `null` if it has just begun.
     pub bytes_per_second: Option<String>,
-    /// The minimum remaining time at the current average rate, without the time to apply the copied
-    /// data. `null` if unknown, or if no data arrives.
+    /// A lower estimate of the remaining transfer time, based on the average rate so far. It
+    /// excludes the time to apply the copied data. `null` if unknown, or if no data arrives.
     pub seconds_left: Option<u64>,
 }
 
 impl TransferStatus {
     pub(super) fn new(snapshot: &Snapshot, transfer: &StateTransfer) -> Self {
         let name = |ordinal: Option<Ordinal>| ordinal.map(|ordinal| snapshot.pod_name(ordinal));
-        let (received_bytes, received_bytes_unknown) =
-            split_fact(&transfer.received_bytes, ToString::to_string);
-        let (total_bytes, total_bytes_unknown) =
-            split_fact(&transfer.total_bytes, ToString::to_string);
+        let (received_bytes, received_bytes_unknown_reason) =
+            value_or_unknown_reason(&transfer.received_bytes, ToString::to_string);
+        let (total_bytes, total_bytes_unknown_reason) =
+            value_or_unknown_reason(&transfer.total_bytes, ToString::to_string);
 
         Self {
             joiner: name(transfer.joiner),
@@ -53,9 +55,9 @@ impl TransferStatus {
             method: transfer.method.clone(),
             running_seconds: transfer.elapsed_seconds,
             received_bytes,
-            received_bytes_unknown,
+            received_bytes_unknown_reason,
             total_bytes,
-            total_bytes_unknown,
+            total_bytes_unknown_reason,
             bytes_per_second: transfer.bytes_per_second().map(|pace| pace.to_string()),
             seconds_left: transfer.remaining_seconds(),
         }

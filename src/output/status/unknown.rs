@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::decide::MissingFact;
 use crate::model::fact::{Fact, Why};
 
-/// Why a value is `null`.
+/// The reason why a value could not be determined, and is therefore `null` in the output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -28,7 +28,7 @@ impl From<&Why> for UnknownReason {
 
 /// Converts a [`Fact`] into the pair of JSON fields `(value, reason why it is unknown)`. Exactly
 /// one of the two is `Some`.
-pub fn split_fact<T, U>(
+pub fn value_or_unknown_reason<T, U>(
     fact: &Fact<T>,
     convert: impl FnOnce(&T) -> U,
 ) -> (Option<U>, Option<UnknownReason>) {
@@ -45,7 +45,8 @@ pub fn split_fact<T, U>(
 #[cfg_attr(test, schemars(rename = "Unseen"))]
 pub struct UnreadFact {
     /// What could not be read: `server`, `files`, `log`, or a kind of object such as `nodes`.
-    pub fact: String,
+    #[serde(rename = "fact")]
+    pub information_kind: String,
     /// The affected pod. `null` if the information is about the whole cluster.
     pub pod: Option<String>,
     /// Whether this information is required to judge the cluster's health. Optional information
@@ -61,7 +62,7 @@ impl UnreadFact {
     pub fn new(gap: &MissingFact, is_required: bool) -> Self {
         let UnknownReason { reason, message } = (&gap.why).into();
         Self {
-            fact: gap.subject.to_owned(),
+            information_kind: gap.subject.to_owned(),
             pod: gap.pod.clone(),
             is_required,
             reason,

@@ -14,37 +14,38 @@ use crate::output::{CommandOutput, Printer};
 
 /// How many recent changes the live screen shows.
 const MAX_RECENT_CHANGES: usize = 5;
-const KEY_HELP: &str = "q: end · Ctrl-C: interrupt";
+const KEYBOARD_SHORTCUTS_HELP: &str = "q: end · Ctrl-C: interrupt";
 
 /// The state of `status --watch`: the last status of each cluster, and what has changed.
 pub struct StatusHistory {
-    items: Vec<ClusterStatusReport>,
+    latest_reports: Vec<ClusterStatusReport>,
     connection_loss: Option<WatchInterruption>,
     /// Whether to show a list with one row for each cluster, even if there is only one.
     always_shows_list: bool,
     /// The recent changes, as `(time, description)`.
-    recent_changes: VecDeque<(String, String)>,
+    recent_change_times_and_texts: VecDeque<(String, String)>,
     /// The changes that were not printed yet, as `(cluster status, sentences that describe the
-    /// change)`. A cluster's first status has no sentences.
-    pending_changes: Vec<(ClusterStatusReport, Vec<String>)>,
-    has_recorded_first_check: bool,
+    /// change)`. The list of sentences is empty for the first status of a cluster.
+    unprinted_reports_and_changes: Vec<(ClusterStatusReport, Vec<String>)>,
+    has_recorded_first_observation: bool,
 }
 
 impl StatusHistory {
     #[must_use]
     pub const fn new(always_shows_list: bool) -> Self {
         Self {
-            items: Vec::new(),
+            latest_reports: Vec::new(),
             connection_loss: None,
             always_shows_list,
-            recent_changes: VecDeque::new(),
-            pending_changes: Vec::new(),
-            has_recorded_first_check: false,
+            recent_change_times_and_texts: VecDeque::new(),
+            unprinted_reports_and_changes: Vec::new(),
+            has_recorded_first_observation: false,
         }
     }
 
-    /// Records a new check of all clusters.
-    pub fn record_check(
+    /// Records the latest status reports of all watched clusters, and what has changed since the
+    /// previous ones.
+    pub fn record_statuses(
         &mut self,
         items: Vec<ClusterStatusReport>,
         connection_loss: Option<&WatchInterruption>,
@@ -54,58 +55,65 @@ impl StatusHistory {
         };
 
         for new in &items {
-            match self.items.iter().find(|old| is_same_cluster(old, new)) {
+            match self
+                .latest_reports
+                .iter()
+                .find(|old| is_same_cluster(old, new))
+            {
                 Some(old) => {
                     let sentences = describe_changes(old, new);
                     if !sentences.is_empty() {
-                        self.pending_changes.push((new.clone(), sentences));
+                        self.unprinted_reports_and_changes
+                            .push((new.clone(), sentences));
                     }
                 }
-                None if self.has_recorded_first_check => self
-                    .pending_changes
+                None if self.has_recorded_first_observation => self
+                    .unprinted_reports_and_changes
                     .push((new.clone(), vec!["is new".to_owned()])),
-                None => self.pending_changes.push((new.clone(), Vec::new())),
+                None => self
+                    .unprinted_reports_and_changes
+                    .push((new.clone(), Vec::new())),
             }
         }
 
         for old in self
-            .items
+            .latest_reports
             .iter()
             .filter(|old| !items.iter().any(|new| is_same_cluster(old, new)))
         {
-            self.pending_changes
+            self.unprinted_reports_and_changes
                 .push((old.clone(), vec!["the StatefulSet is gone".to_owned()]));
         }
 
-        self.items = items;
+        self.latest_reports = items;
         self.connection_loss = connection_loss.cloned();
-        self.has_recorded_first_check = true;
+        self.has_recorded_first_observation = true;
     }
 
     /// Prints what has changed since the last call. Returns `false` if the output is closed.
     pub fn print_changes(&mut self, printer: &mut Printer) -> bool {
-        let pending_changes = std::mem::take(&mut self.pending_changes);
-        if printer.can_show_live() {
+        let pending_changes = std::mem::take(&mut self.unprinted_reports_and_changes);
+        if printer.can_show_live_screen() {
             for (status, sentences) in pending_changes
                 .iter()
                 .filter(|(_, sentences)| !sentences.is_empty())
             {
                 let at = change_time(status);
-                let cluster_prefix = if self.items.len() > 1 {
+                let cluster_prefix = if self.latest_reports.len() > 1 {
                     format!("{}/{}  ", status.namespace, status.name)
                 } else {
                     String::new()
                 };
-                self.recent_changes.push_back((
+                self.recent_change_times_and_texts.push_back((
                     at.strftime("%H:%M:%S").to_string(),
                     format!("{cluster_prefix}{}", sentences.join("; ")),
                 ));
             }
 
-            while self.recent_changes.len() > MAX_RECENT_CHANGES {
-                self.recent_changes.pop_front();
+            while self.recent_change_times_and_texts.len() > MAX_RECENT_CHANGES {
+                self.recent_change_times_and_texts.pop_front();
             }
-            return !self.has_recorded_first_check || self.draw_live_screen(printer).is_ok();
+            return !self.has_recorded_first_observation || self.draw_live_screen(printer).is_ok();
         }
 
         pending_changes.iter().all(|(status, sentences)| {
@@ -120,11 +128,11 @@ impl StatusHistory {
     }
 
     fn draw_live_screen(&self, printer: &mut Printer) -> std::io::Result<()> {
-        match &self.items[..] {
+        match &self.latest_reports[..] {
             [only] if !self.always_shows_list => {
-                printer.show_live(only, |out| self.render_footer(out))
+                printer.redraw_live_screen(only, |out| self.render_footer(out))
             }
-            several => printer.show_live(&StatusList::new(several.to_vec()), |out| {
+            several => printer.redraw_live_screen(&StatusList::new(several.to_vec()), |out| {
                 self.render_footer(out);
             }),
         }
@@ -133,7 +141,7 @@ impl StatusHistory {
     /// Writes the recent changes and the list of keyboard shortcuts. The newest change comes first,
     /// so that older ones are cut off if the screen is too small.
     fn render_footer(&self, out: &mut StyledText) {
-        if self.items.is_empty() {
+        if self.latest_reports.is_empty() {
             let why = self
                 .connection_loss
                 .as_ref()
@@ -144,22 +152,22 @@ impl StatusHistory {
         }
 
         out.end_line();
-        for (at, what) in self.recent_changes.iter().rev() {
+        for (at, what) in self.recent_change_times_and_texts.iter().rev() {
             out.push_wrapped(
                 vec![Span::new(TextStyle::Faint, format!("{at}  "))],
                 TextStyle::Faint,
                 what,
             );
         }
-        if !self.recent_changes.is_empty() {
+        if !self.recent_change_times_and_texts.is_empty() {
             out.end_line();
         }
-        out.push_line(TextStyle::Faint, KEY_HELP);
+        out.push_line(TextStyle::Faint, KEYBOARD_SHORTCUTS_HELP);
     }
 
     /// Prints the last state on the normal screen, and returns its exit code.
     pub fn finish(self, printer: &mut Printer) -> Exit {
-        let list = StatusList::new(self.items);
+        let list = StatusList::new(self.latest_reports);
         let exit = list.exit_status();
         let exit = if self.connection_loss.is_some() && exit == Exit::Ok {
             Exit::Unobserved
@@ -167,7 +175,7 @@ impl StatusHistory {
             exit
         };
 
-        if printer.can_show_live() {
+        if printer.can_show_live_screen() {
             match &list.items[..] {
                 [only] if !self.always_shows_list => drop(printer.print_result(only)),
                 _ => drop(printer.print_result(&list)),
@@ -193,8 +201,9 @@ fn format_change_line(status: &ClusterStatusReport, sentences: &[String]) -> Str
     )
 }
 
-/// The time to show next to a change. This is normally the time of the check. If the API server
-/// cannot be reached, it is the time at which the connection was lost.
+/// Returns the time to show next to a status change. This is normally the time at which the cluster
+/// was observed. If the API server cannot be reached, it is the time at which the connection was
+/// lost.
 fn change_time(status: &ClusterStatusReport) -> Timestamp {
     status
         .connection_loss

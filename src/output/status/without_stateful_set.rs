@@ -6,24 +6,24 @@ use crate::decide::finding::Severity;
 use crate::decide::verdict::verdict_without_statefulset;
 use crate::decide::{self, MissingFact, MissingFacts};
 use crate::model::fact::Why;
-use crate::model::uncreated_cluster::UncreatedCluster;
+use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::output::command_line::InheritedFlags;
 
 impl ClusterStatusReport {
-    /// Builds the document of a `MariaDB` object that has no StatefulSet.
+    /// Builds the status report for a `MariaDB` object that has no StatefulSet.
     #[must_use]
     pub fn without_stateful_set(
-        unmade: &UncreatedCluster,
+        unmade: &ClusterWithoutStatefulSet,
         fail_on: Option<Severity>,
         flags: &InheritedFlags,
     ) -> Self {
         let target = unmade.target();
         let verdict = verdict_without_statefulset(unmade);
         let exit = decide::verdict_exit_code(&verdict.findings, &MissingFacts::default(), fail_on);
-        let operator = Some(OperatorStatus::without_stateful_set(&unmade.view));
+        let operator = Some(OperatorStatus::without_stateful_set(&unmade.mariadb_object));
 
         Self {
-            checked_at: unmade.taken_at,
+            checked_at: unmade.observed_at,
             topology: TopologyStatus::Unknown,
             manager: ManagerStatus {
                 kind: ManagerKind::Operator,
@@ -33,7 +33,7 @@ impl ClusterStatusReport {
             state: verdict.state,
             exit_code: exit.code(),
             has_stateful_set: false,
-            replicas: unmade.view.spec.replicas,
+            replicas: unmade.mariadb_object.spec.replicas,
             ready_replicas: 0,
             versions: Vec::new(),
             findings: verdict
@@ -67,8 +67,7 @@ impl ClusterStatusReport {
     }
 }
 
-/// The entry for the status report which says that the `MariaDB` objects could not be listed, and
-/// why.
+/// Builds the status report entry that says why the `MariaDB` objects could not be listed.
 pub(super) fn mariadb_listing_error(why: &Why) -> UnreadFact {
     UnreadFact::new(
         &MissingFact {

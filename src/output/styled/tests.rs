@@ -21,7 +21,7 @@ fn render_table(width: u16, has_headers: bool) -> String {
         &columns,
         &[row(["db-0", "Synced", "a-node"]), row(["db-10", "", "b"])],
     );
-    out.paint(false)
+    out.to_terminal_string(false)
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn foreign_text_does_not_drive_the_terminal() {
         TextStyle::Plain,
         "a\u{1b}[31mred\nb\r\u{7}c",
     );
-    assert_eq!(out.paint(false), "- a [31mred\n  b  c\n");
+    assert_eq!(out.to_terminal_string(false), "- a [31mred\n  b  c\n");
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn long_text_hangs_under_its_start_and_words_stay_whole() {
         "one two three four five a-very-long-word-that-does-not-fit six",
     );
     assert_eq!(
-        out.paint(false),
+        out.to_terminal_string(false),
         "error  one two three four five\n       a-very-long-word-that-does-not-fit\n       six\n"
     );
 }

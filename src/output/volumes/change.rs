@@ -14,7 +14,7 @@ use crate::output::status::UnknownReason;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Span, StyledText};
 
-/// A change of volumes: its plan or its result.
+/// The plan or the result of `pvc prune` or `pvc expand`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -29,7 +29,8 @@ pub struct VolumeChange {
     pub outcome: String,
     pub message: String,
     /// Why the command ended early, as a code that `kubectl mariadb explain` explains.
-    pub code: Option<String>,
+    #[serde(rename = "code")]
+    pub refusal_code: Option<String>,
     pub volumes: Vec<ChangedVolume>,
     pub notes: Vec<String>,
     /// The commands to run next.
@@ -61,36 +62,38 @@ pub struct ChangedVolume {
     #[serde(rename = "because")]
     pub reason: String,
     /// The data that would be lost with the PVC, in the form that `--accept-data-loss` accepts.
-    pub loss: Option<String>,
+    #[serde(rename = "loss")]
+    pub data_loss_token: Option<String>,
     /// The reclaim policy of the PVC's `PersistentVolume`: `Delete` or `Retain`.
     pub reclaim_policy: Option<String>,
-    pub reclaim_policy_unknown: Option<UnknownReason>,
+    #[serde(rename = "reclaimPolicyUnknown")]
+    pub reclaim_policy_unknown_reason: Option<UnknownReason>,
     /// The API server's response to this change with `--dry-run=server`: `accepted`, or why it
     /// would reject the change. `null` if the change was not sent to the API server.
     #[serde(rename = "server")]
-    pub server_response: Option<String>,
+    pub api_server_response: Option<String>,
     #[serde(skip)]
-    data_consequence: Option<String>,
+    effect_on_data: Option<String>,
 }
 
 impl ChangedVolume {
     fn new(target: &Target, item: &ClaimReport) -> Self {
-        let (reclaim_policy, reclaim_policy_unknown) = match &item.reclaim_policy {
+        let (reclaim_policy, reclaim_policy_unknown_reason) = match &item.reclaim_policy {
             Fact::Known(policy) => (Some(policy.clone()), None),
-            Fact::Unknown(why) => (None, super::unknown_if_asked(why)),
+            Fact::Unknown(why) => (None, super::unknown_reason_if_requested(why)),
         };
 
         Self {
             name: item.name.clone(),
             uid: item.uid.clone(),
             pod: item.ordinal.pod_name(&target.name),
-            result: result_name(item.state).to_owned(),
+            result: pvc_result_name(item.state).to_owned(),
             reason: item.reason.clone(),
-            loss: item.loss.as_ref().map(|loss| loss.0.clone()),
+            data_loss_token: item.loss_token.as_ref().map(|loss| loss.0.clone()),
             reclaim_policy,
-            reclaim_policy_unknown,
-            server_response: None,
-            data_consequence: item.data_consequence(),
+            reclaim_policy_unknown_reason,
+            api_server_response: None,
+            effect_on_data: item.describe_effect_on_data(),
         }
     }
 
@@ -115,11 +118,11 @@ impl ChangedVolume {
         out.push_wrapped(prefix, TextStyle::Plain, &self.reason);
 
         let indent = || vec![Span::plain("      ")];
-        if let Some(consequence) = &self.data_consequence {
+        if let Some(consequence) = &self.effect_on_data {
             out.push_wrapped(indent(), TextStyle::Faint, consequence);
         }
-        if self.data_consequence.is_some()
-            && let Some(loss) = &self.loss
+        if self.effect_on_data.is_some()
+            && let Some(loss) = &self.data_loss_token
         {
             out.push_wrapped(
                 vec![Span::new(TextStyle::Error, "      lost: ")],
@@ -127,13 +130,13 @@ impl ChangedVolume {
                 loss,
             );
         }
-        if let Some(server) = &self.server_response {
+        if let Some(server) = &self.api_server_response {
             out.push_wrapped(indent(), TextStyle::Faint, &format!("API server: {server}"));
         }
     }
 }
 
-const fn result_name(did: ClaimChangeState) -> &'static str {
+const fn pvc_result_name(did: ClaimChangeState) -> &'static str {
     match did {
         ClaimChangeState::Deleted => "deleted",
         ClaimChangeState::Terminating => "goes",
@@ -153,10 +156,10 @@ const fn outcome_name_and_exit(outcome: PvcOperationOutcome) -> (&'static str, E
         PvcOperationOutcome::Done => ("done", Exit::Ok),
         PvcOperationOutcome::NothingToDo => ("nothingToDo", Exit::Ok),
         PvcOperationOutcome::Planned => ("planned", Exit::Ok),
-        PvcOperationOutcome::Denied => ("denied", Exit::Failed),
-        PvcOperationOutcome::Declined => ("declined", Exit::Declined),
-        PvcOperationOutcome::NoTerminal => ("notConfirmed", Exit::Refused),
-        PvcOperationOutcome::Stopped => ("stopped", Exit::Refused),
+        PvcOperationOutcome::RejectedByApiServer => ("denied", Exit::Failed),
+        PvcOperationOutcome::DeclinedByUser => ("declined", Exit::Declined),
+        PvcOperationOutcome::NoTerminalToConfirm => ("notConfirmed", Exit::Refused),
+        PvcOperationOutcome::StoppedByRefusal => ("stopped", Exit::Refused),
         PvcOperationOutcome::TimedOut => ("timedOut", Exit::TimedOut),
         PvcOperationOutcome::Failed => ("failed", Exit::Failed),
     }
@@ -177,9 +180,9 @@ impl VolumeChange {
             command: command.to_owned(),
             outcome: outcome.to_owned(),
             message: report.message.clone(),
-            code: report.rule.map(|rule| rule.code.to_owned()),
+            refusal_code: report.refusal_rule.map(|rule| rule.code.to_owned()),
             volumes: report
-                .items
+                .claim_reports
                 .iter()
                 .map(|item| ChangedVolume::new(target, item))
                 .collect(),
@@ -225,7 +228,7 @@ impl CommandOutput for VolumeChange {
             _ => TextStyle::Error,
         };
         let code_prefix = self
-            .code
+            .refusal_code
             .as_ref()
             .map(|code| Span::new(TextStyle::Error, format!("{code} ")));
         out.push_wrapped(code_prefix.into_iter().collect(), label, &self.message);
@@ -237,7 +240,7 @@ impl CommandOutput for VolumeChange {
             out.push_plain("  → ")
                 .push_line(TextStyle::Command, command.as_str());
         }
-        if let Some(code) = &self.code {
+        if let Some(code) = &self.refusal_code {
             out.push_plain("Why: ").push_line(
                 TextStyle::Command,
                 format!("kubectl mariadb explain {code}"),
@@ -260,7 +263,7 @@ impl CommandOutput for VolumeChange {
         }
     }
 
-    /// The PVCs that were changed, or would be.
+    /// Returns the names of the PVCs that were changed, or would be changed, for `-o name`.
     fn name_lines(&self) -> Vec<String> {
         let is_changed = |volume: &&ChangedVolume| {
             !matches!(volume.result.as_str(), "kept" | "notReached" | "failed")

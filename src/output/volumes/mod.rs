@@ -17,7 +17,7 @@ use crate::model::names::Target;
 use super::CommandOutput;
 use super::grastate;
 use super::status::UnknownReason;
-use super::status::split_fact;
+use super::status::value_or_unknown_reason;
 use super::style::TextStyle;
 use super::styled::{Column, Span, StyledText};
 
@@ -36,8 +36,9 @@ pub struct VolumeList {
     pub items: Vec<VolumeStatus>,
     /// Why the contents of some volumes were not read, although `--inspect` was given.
     #[serde(rename = "unread")]
-    pub unread_reasons: Vec<String>,
-    /// Kinds of objects that could not be listed. They never change the exit code.
+    pub inspection_skip_reasons: Vec<String>,
+    /// The kinds of Kubernetes objects that could not be listed. Such failures never change the
+    /// exit code.
     #[serde(rename = "unseen")]
     pub unlisted_kinds: Vec<UnlistedKind>,
     /// Helper Jobs that may still exist, because their deletion was not confirmed. Kubernetes stops
@@ -70,7 +71,8 @@ pub struct VolumeStatus {
     pub ownership_evidence: String,
     /// The pods that mount the PVC.
     pub mounted_by: Option<Vec<String>>,
-    pub mounted_by_unknown: Option<UnknownReason>,
+    #[serde(rename = "mountedByUnknown")]
+    pub mounted_by_unknown_reason: Option<UnknownReason>,
     /// The phase of the PVC (`status.phase`).
     pub phase: String,
     /// The requested size.
@@ -79,16 +81,21 @@ pub struct VolumeStatus {
     pub capacity: Option<String>,
     pub storage_class: Option<String>,
     /// The name of the `PersistentVolume`.
-    pub volume: Option<String>,
+    #[serde(rename = "volume")]
+    pub persistent_volume_name: Option<String>,
     pub used_bytes: Option<u64>,
-    pub used_unknown: Option<UnknownReason>,
+    #[serde(rename = "usedUnknown")]
+    pub usage_unknown_reason: Option<UnknownReason>,
     /// The position of the data: `UUID:SEQNO` for Galera, a GTID position for replication, `empty`,
     /// or `noData` if the volume holds no data directory.
-    pub position: Option<String>,
-    pub position_unknown: Option<UnknownReason>,
+    #[serde(rename = "position")]
+    pub data_position: Option<String>,
+    #[serde(rename = "positionUnknown")]
+    pub position_unknown_reason: Option<UnknownReason>,
     /// The reclaim policy of the volume: `Delete` or `Retain`.
     pub reclaim_policy: Option<String>,
-    pub reclaim_policy_unknown: Option<UnknownReason>,
+    #[serde(rename = "reclaimPolicyUnknown")]
+    pub reclaim_policy_unknown_reason: Option<UnknownReason>,
     /// Whether the PVC is needed: `inUse`, `wanted` (required, but not mounted), `mayGo` (left
     /// over, and not needed), `keep` or `beingDeleted`.
     pub verdict: String,
@@ -99,13 +106,14 @@ pub struct VolumeStatus {
     pub reason: Option<String>,
 }
 
-/// A kind of objects that could not be listed.
+/// A kind of Kubernetes object that could not be listed, and why.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "UnseenKind"))]
 pub struct UnlistedKind {
-    pub fact: String,
+    #[serde(rename = "fact")]
+    pub object_kind: String,
     pub reason: String,
     pub message: String,
 }
@@ -114,20 +122,22 @@ impl VolumeStatus {
     fn new(entry: &ClaimEntry) -> Self {
         let ClaimEntry {
             namespace,
-            volume,
+            pvc,
             ownership,
             mounted_by,
             used_bytes,
-            position,
+            data_position,
             reclaim_policy,
             verdict,
         } = entry;
-        let (mounted_by, mounted_by_unknown) = split_fact(mounted_by, |pods: &BTreeSet<String>| {
-            pods.iter().cloned().collect()
-        });
-        let (used_bytes, used_unknown) = split_fact(used_bytes, |used| *used);
-        let (reclaim_policy, reclaim_policy_unknown) = split_fact(reclaim_policy, Clone::clone);
-        let (position, position_unknown) = match position {
+        let (mounted_by, mounted_by_unknown_reason) =
+            value_or_unknown_reason(mounted_by, |pods: &BTreeSet<String>| {
+                pods.iter().cloned().collect()
+            });
+        let (used_bytes, usage_unknown_reason) = value_or_unknown_reason(used_bytes, |used| *used);
+        let (reclaim_policy, reclaim_policy_unknown_reason) =
+            value_or_unknown_reason(reclaim_policy, Clone::clone);
+        let (data_position, position_unknown_reason) = match data_position {
             VolumePosition::Galera { uuid, seqno } => (Some(format!("{uuid}:{seqno}")), None),
             VolumePosition::Gtid(position) => (Some(position.clone()), None),
             VolumePosition::Empty => (Some("empty".to_owned()), None),
@@ -150,25 +160,25 @@ impl VolumeStatus {
 
         Self {
             namespace: namespace.clone(),
-            name: volume.name.clone(),
-            uid: volume.uid.clone(),
+            name: pvc.name.clone(),
+            uid: pvc.uid.clone(),
             cluster: ownership.stateful_set.clone(),
             pod: ownership.ordinal.pod_name(&ownership.stateful_set),
             ordinal: ownership.ordinal.0,
             ownership_evidence: by.to_owned(),
             mounted_by,
-            mounted_by_unknown,
-            phase: volume.phase.clone(),
-            requested_size: volume.requested_size.clone(),
-            capacity: volume.capacity.clone(),
-            storage_class: volume.storage_class.clone(),
-            volume: volume.volume_name.clone(),
+            mounted_by_unknown_reason,
+            phase: pvc.phase.clone(),
+            requested_size: pvc.requested_size.clone(),
+            capacity: pvc.capacity.clone(),
+            storage_class: pvc.storage_class.clone(),
+            persistent_volume_name: pvc.volume_name.clone(),
             used_bytes,
-            used_unknown,
-            position,
-            position_unknown,
+            usage_unknown_reason,
+            data_position,
+            position_unknown_reason,
             reclaim_policy,
-            reclaim_policy_unknown,
+            reclaim_policy_unknown_reason,
             verdict: verdict.to_owned(),
             reason,
         }
@@ -181,7 +191,7 @@ impl VolumeList {
         let unseen = inventory.read_failures.iter().map(|(fact, why)| {
             let UnknownReason { reason, message } = why.into();
             UnlistedKind {
-                fact: (*fact).to_owned(),
+                object_kind: (*fact).to_owned(),
                 reason,
                 message,
             }
@@ -191,7 +201,7 @@ impl VolumeList {
             checked_at: inventory.taken_at,
             namespace: inventory.namespace.clone(),
             items: inventory.entries.iter().map(VolumeStatus::new).collect(),
-            unread_reasons: inventory.skip_reasons.clone(),
+            inspection_skip_reasons: inventory.skip_reasons.clone(),
             unlisted_kinds: unseen.collect(),
             leftover_jobs,
             exit_code: inventory.exit.code(),
@@ -200,7 +210,8 @@ impl VolumeList {
     }
 }
 
-/// Writes which helper pods would read volumes, before the user is asked.
+/// Writes the list of helper pods that would be created to read the volumes. It is shown before the
+/// user is asked to confirm.
 pub fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut StyledText) {
     grastate::render_helper_plan(target, helpers, out);
 }
@@ -214,7 +225,7 @@ fn table_row(item: &VolumeStatus, wide: bool) -> Vec<Span> {
     };
     let used = item.used_bytes.map_or_else(
         || {
-            if item.position.as_deref() == Some("noData") {
+            if item.data_position.as_deref() == Some("noData") {
                 Span::new(TextStyle::Faint, "-")
             } else {
                 unknown()
@@ -222,7 +233,7 @@ fn table_row(item: &VolumeStatus, wide: bool) -> Vec<Span> {
         },
         |bytes| Span::plain(format!("{}Mi", bytes >> 20)),
     );
-    let position = match item.position.as_deref() {
+    let position = match item.data_position.as_deref() {
         None => unknown(),
         Some("noData") => Span::new(TextStyle::Faint, "-"),
         Some("") => Span::new(TextStyle::Faint, "none"),
@@ -268,7 +279,7 @@ fn table_row(item: &VolumeStatus, wide: bool) -> Vec<Span> {
                 .map_or_else(|| Span::new(TextStyle::Faint, "-"), Span::plain),
         );
         row.push(
-            item.volume
+            item.persistent_volume_name
                 .as_ref()
                 .map_or_else(|| Span::new(TextStyle::Faint, "-"), Span::plain),
         );
@@ -352,7 +363,7 @@ impl CommandOutput for VolumeList {
             );
         }
 
-        for why in &self.unread_reasons {
+        for why in &self.inspection_skip_reasons {
             out.push_wrapped(
                 vec![Span::new(TextStyle::Warning, "! ")],
                 TextStyle::Plain,
@@ -374,7 +385,10 @@ impl CommandOutput for VolumeList {
             out.push_wrapped(
                 Vec::new(),
                 TextStyle::Faint,
-                &format!("{} could not be listed: {}", unseen.fact, unseen.message),
+                &format!(
+                    "{} could not be listed: {}",
+                    unseen.object_kind, unseen.message
+                ),
             );
         }
     }
@@ -391,8 +405,8 @@ impl CommandOutput for VolumeList {
     }
 }
 
-/// Converts the reason why a value is unknown for the JSON output. `None` if the value is only
-/// unknown because it was not requested.
-fn unknown_if_asked(why: &Why) -> Option<UnknownReason> {
-    (*why != Why::NotAsked).then(|| why.into())
+/// Converts `why` into the reason for an unknown value that the JSON output shows. Returns `None`
+/// if the value was simply not requested.
+fn unknown_reason_if_requested(why: &Why) -> Option<UnknownReason> {
+    (*why != Why::NotRequested).then(|| why.into())
 }

@@ -4,7 +4,7 @@ use super::*;
 
 /// The name of the server's container.
 fn server_container_name(containers: Value) -> Option<String> {
-    let containers: Vec<LayoutContainer> = serde_json::from_value(containers).unwrap();
+    let containers: Vec<TemplateContainer> = serde_json::from_value(containers).unwrap();
     find_server_container(&containers).map(|container| container.name.clone())
 }
 
@@ -56,11 +56,14 @@ fn the_server_is_found_by_its_program_wherever_it_stands() {
 #[test]
 fn a_server_is_recognized_by_the_program_that_a_command_starts() {
     for (words, program) in [
-        (&["mariadbd", "--user=mysql"][..], ContainerProgram::Server),
-        (&["/usr/sbin/mysqld"], ContainerProgram::Server),
+        (
+            &["mariadbd", "--user=mysql"][..],
+            ContainerProgram::MariaDbServer,
+        ),
+        (&["/usr/sbin/mysqld"], ContainerProgram::MariaDbServer),
         (
             &["docker-entrypoint.sh", "mariadbd"],
-            ContainerProgram::Server,
+            ContainerProgram::MariaDbServer,
         ),
         (
             &[
@@ -70,7 +73,7 @@ fn a_server_is_recognized_by_the_program_that_a_command_starts() {
                 "-c",
                 "x=1\nif [ -e /a ]; then exec gosu mysql mariadbd $x; fi",
             ],
-            ContainerProgram::Server,
+            ContainerProgram::MariaDbServer,
         ),
         (
             &[
@@ -78,7 +81,7 @@ fn a_server_is_recognized_by_the_program_that_a_command_starts() {
                 "-ec",
                 "exec /opt/bitnami/scripts/mariadb/entrypoint.sh /opt/bitnami/scripts/mariadb/run.sh",
             ],
-            ContainerProgram::Server,
+            ContainerProgram::MariaDbServer,
         ),
         (
             &[
@@ -86,7 +89,7 @@ fn a_server_is_recognized_by_the_program_that_a_command_starts() {
                 "-c",
                 "touch /tmp/log; docker-entrypoint.sh mariadbd >>/tmp/log & tail -f /tmp/log",
             ],
-            ContainerProgram::Server,
+            ContainerProgram::MariaDbServer,
         ),
         (
             &["bash", "/etc/mysql/conf.d/start.sh"],
@@ -105,9 +108,9 @@ fn a_server_is_recognized_by_the_program_that_a_command_starts() {
             ContainerProgram::NonServerCommand,
         ),
     ] {
-        let container = LayoutContainer {
+        let container = TemplateContainer {
             command: words.iter().map(|word| (*word).to_owned()).collect(),
-            ..LayoutContainer::default()
+            ..TemplateContainer::default()
         };
         assert_eq!(super::classify_container(&container), program, "{words:?}");
     }

@@ -27,12 +27,13 @@ pub enum SqlSessionError {
     ServerDisconnected { client_error: String },
     /// The server rejected a statement that sets up a session, or that kills another one.
     #[error("the server reports {0}")]
-    Rejected(SqlDiagnostic),
-    /// The status query returned this incomplete row.
+    StatementRejected(SqlDiagnostic),
+    /// The query that reads the status of the last statement returned an incomplete row. Holds that
+    /// row.
     #[error(
         "the status of the last statement cannot be parsed ({0:?}); whether it took effect is not known"
     )]
-    InvalidStatus(Vec<SqlValue>),
+    InvalidStatusRow(Vec<SqlValue>),
 }
 
 impl SqlSessionError {

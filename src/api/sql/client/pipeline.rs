@@ -10,8 +10,9 @@ use crate::model::sql::Quoting;
 use crate::model::sql::split::escape_delimiter_word_in_bytes;
 
 use super::{
-    CLEAR_WARNINGS_SQL, ClientSession, OnError, ResultSource, STATUS_COLUMN, SessionStatus,
-    SqlDiagnostic, SqlLogin, SqlSessionError, StatementOutcome, StatementOutput, parse_diagnostic,
+    CLEAR_WARNINGS_SQL, ClientSession, OnError, ResultSetOrigin, STATUS_QUERY_MARKER_COLUMN,
+    SessionStatus, SqlDiagnostic, SqlLogin, SqlSessionError, StatementOutcome, StatementOutput,
+    parse_diagnostic,
 };
 
 /// The status query that follows each pipelined statement.
@@ -19,13 +20,13 @@ const PIPELINED_STATUS_QUERY: &str =
     "SELECT ROW_COUNT() AS `@@kubectl-mariadb@@` LIMIT 1; SHOW WARNINGS";
 
 pub(super) struct Pipeline {
-    state: ResultSource,
+    current_result_source: ResultSetOrigin,
     /// The outcome of the oldest unfinished statement, as far as it has been read.
     outcome: StatementOutcome,
     /// The status of the session when it was opened.
-    status: SessionStatus,
+    initial_session_status: SessionStatus,
     /// For each unfinished statement, the number of its last line in the client's input.
-    last_lines: VecDeque<u64>,
+    statement_end_line_numbers: VecDeque<u64>,
 }
 
 impl ClientSession {
@@ -48,8 +49,8 @@ impl ClientSession {
         self.pipeline.is_some()
     }
 
-    /// Sends a statement. [`Self::next_output`] returns its results after those of the earlier
-    /// ones.
+    /// Sends a statement without waiting for earlier statements to finish. [`Self::next_output`]
+    /// returns the results in the order in which the statements were sent.
     pub fn enqueue(&mut self, statement: &[u8], quoting: Quoting) {
         let is_insert = statement
             .get(..6)
@@ -61,54 +62,59 @@ impl ClientSession {
         self.send_statement(escape_delimiter_word_in_bytes(statement, quoting));
         self.send_statement(PIPELINED_STATUS_QUERY);
         if let Some(pipeline) = &mut self.pipeline {
-            pipeline.last_lines.push_back(self.lines_sent);
+            pipeline
+                .statement_end_line_numbers
+                .push_back(self.lines_sent);
         }
     }
 }
 
 impl Pipeline {
-    fn new(status: SessionStatus) -> Self {
+    fn new(initial_session_status: SessionStatus) -> Self {
         Self {
-            state: ResultSource::Statement,
+            current_result_source: ResultSetOrigin::Statement,
             outcome: StatementOutcome::default(),
-            status,
-            last_lines: VecDeque::new(),
+            initial_session_status,
+            statement_end_line_numbers: VecDeque::new(),
         }
     }
 
-    /// The next part of the results, if it has arrived.
+    /// Returns the next part of the results of the pipelined statements, or `None` if it has not
+    /// arrived yet.
     pub(super) fn next_output(
         &mut self,
         reader: &mut XmlReader,
         stderr: &[u8],
     ) -> Option<StatementOutput> {
         while let Some(item) = reader.next_item() {
-            match (self.state, item) {
-                (ResultSource::Statement, XmlItem::Columns(columns))
-                    if columns.first().is_some_and(|name| name == STATUS_COLUMN) =>
+            match (self.current_result_source, item) {
+                (ResultSetOrigin::Statement, XmlItem::Columns(columns))
+                    if columns
+                        .first()
+                        .is_some_and(|name| name == STATUS_QUERY_MARKER_COLUMN) =>
                 {
-                    self.state = ResultSource::StatusQuery;
+                    self.current_result_source = ResultSetOrigin::StatusQuery;
                 }
-                (ResultSource::Statement, XmlItem::Columns(columns)) => {
+                (ResultSetOrigin::Statement, XmlItem::Columns(columns)) => {
                     return Some(StatementOutput::Columns(columns));
                 }
-                (ResultSource::Statement, XmlItem::Row(row)) => {
+                (ResultSetOrigin::Statement, XmlItem::Row(row)) => {
                     return Some(StatementOutput::Row(row));
                 }
-                (ResultSource::Statement, XmlItem::EndOfSet) => {
-                    return Some(StatementOutput::EndOfSet);
+                (ResultSetOrigin::Statement, XmlItem::EndOfResultSet) => {
+                    return Some(StatementOutput::EndOfResultSet);
                 }
-                (ResultSource::StatusQuery, XmlItem::Row(row)) => {
+                (ResultSetOrigin::StatusQuery, XmlItem::Row(row)) => {
                     self.outcome.rows_affected =
                         row.first().and_then(|count| count.as_ref()?.parse().ok());
                 }
-                (ResultSource::StatusQuery, XmlItem::EndOfSet) => {
-                    self.state = ResultSource::Warnings;
+                (ResultSetOrigin::StatusQuery, XmlItem::EndOfResultSet) => {
+                    self.current_result_source = ResultSetOrigin::Warnings;
                 }
-                (ResultSource::Warnings, XmlItem::Row(row)) => {
+                (ResultSetOrigin::Warnings, XmlItem::Row(row)) => {
                     self.outcome.warnings.push(parse_diagnostic(row));
                 }
-                (ResultSource::Warnings, XmlItem::EndOfSet) => {
+                (ResultSetOrigin::Warnings, XmlItem::EndOfResultSet) => {
                     return Some(self.end_statement(None));
                 }
                 (_, XmlItem::Columns(_)) => {}
@@ -117,15 +123,15 @@ impl Pipeline {
 
         // stderr may overtake the results of earlier statements.
         let (line, error) = parse_fatal_error(stderr)?;
-        (line <= *self.last_lines.front()?).then(|| self.end_statement(Some(error)))
+        (line <= *self.statement_end_line_numbers.front()?).then(|| self.end_statement(Some(error)))
     }
 
     fn end_statement(&mut self, error: Option<SqlDiagnostic>) -> StatementOutput {
-        self.state = ResultSource::Statement;
-        self.last_lines.pop_front();
+        self.current_result_source = ResultSetOrigin::Statement;
+        self.statement_end_line_numbers.pop_front();
         StatementOutput::Done(StatementOutcome {
             error,
-            session_status: self.status.clone(),
+            session_status: self.initial_session_status.clone(),
             ..std::mem::take(&mut self.outcome)
         })
     }

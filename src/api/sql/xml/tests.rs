@@ -32,8 +32,8 @@ fn expected_items() -> Vec<XmlItem> {
             some(""),
         ]),
         XmlItem::Row(vec![some("2"), None, some(">&"), some("x")]),
-        XmlItem::EndOfSet,
-        XmlItem::EndOfSet,
+        XmlItem::EndOfResultSet,
+        XmlItem::EndOfResultSet,
     ]
 }
 

@@ -7,12 +7,12 @@ use tempfile::TempDir;
 
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::run_in_thread;
-use crate::decide::backup::logs::history::{BinlogCandidate, TransactionHistory};
+use crate::decide::backup::logs::history::{BinlogCandidate, ReplayProgress};
 use crate::decide::backup::logs::scope::BackupScope;
-use crate::decide::backup::logs::{BinlogSource, ReplayBase, RestorableRange};
+use crate::decide::backup::logs::{BinlogSource, ReplayStartPoint, RestorableRange};
 use crate::failure::Failure;
 use crate::model::backup::BackupDescription;
-use crate::model::log_summary::{ServerLog, ServerLogs, StoredLogName};
+use crate::model::log_summary::{ServerBinlogFile, ServerLogs, StoredLogName};
 use crate::model::snapshot::Snapshot;
 
 use super::follow::{BinlogReplayFile, build_binlog_chain};
@@ -22,9 +22,9 @@ use super::{BinlogError, StoredBinlogs};
 
 pub struct BinlogCollection {
     temp_dir: TempDir,
-    candidates: Vec<BinlogCandidate>,
-    /// The local file of each candidate, in the same order.
-    files: Vec<PathBuf>,
+    candidate_logs: Vec<BinlogCandidate>,
+    /// The local path of each candidate binary log, in the same order as the candidates.
+    candidate_log_paths: Vec<PathBuf>,
     /// The start time of the last `backup logs` run that copied binary logs to the storage and
     /// finished.
     last_copied_at: Option<Timestamp>,
@@ -33,14 +33,14 @@ pub struct BinlogCollection {
 }
 
 /// The complete sequence of transactions between a backup and a point in time.
-pub struct BinlogChanges {
+pub struct TransactionsToReplay {
     pub(super) file: BinlogReplayFile,
-    pub history: TransactionHistory,
+    pub history: ReplayProgress,
     /// Which logs the transactions come from, as a phrase for messages.
-    source_phrase: String,
+    origin_description: String,
 }
 
-impl BinlogChanges {
+impl TransactionsToReplay {
     /// Returns progress lines that say where the changes end and what was skipped.
     #[must_use]
     pub fn progress_lines(&self) -> Vec<String> {
@@ -54,10 +54,10 @@ impl BinlogChanges {
         };
         let mut lines = vec![format!(
             "{} continue the backup without a gap: {last}; {next}",
-            self.source_phrase
+            self.origin_description
         )];
 
-        let skipped = self.file.filter.skipped_statements;
+        let skipped = self.file.filter.skipped_statement_count;
         if skipped > 0 {
             lines.push(format!(
                 "warning: logged statements that name no database of the backup are skipped ({skipped}); what their triggers \
@@ -70,11 +70,11 @@ impl BinlogChanges {
 
 /// How far past a backup the collected binary logs reach without a gap.
 struct BinlogCoverage {
-    history: TransactionHistory,
+    history: ReplayProgress,
     file: Option<BinlogReplayFile>,
     last_covered_second: Option<Timestamp>,
     has_all_server_logs: bool,
-    limit_reason: Option<String>,
+    end_of_coverage_reason: Option<String>,
 }
 
 impl BinlogCollection {
@@ -85,8 +85,8 @@ impl BinlogCollection {
     pub fn empty() -> Result<Self, BinlogError> {
         Ok(Self {
             temp_dir: tempfile::tempdir()?,
-            candidates: Vec::new(),
-            files: Vec::new(),
+            candidate_logs: Vec::new(),
+            candidate_log_paths: Vec::new(),
             last_copied_at: None,
             damage_message: None,
         })
@@ -115,7 +115,7 @@ impl BinlogCollection {
                 Ok((summary, _)) => collection.add_candidate(
                     BinlogCandidate {
                         name,
-                        is_live: false,
+                        is_from_running_cluster: false,
                         summary,
                     },
                     file,
@@ -133,8 +133,8 @@ impl BinlogCollection {
     }
 
     fn add_candidate(&mut self, candidate: BinlogCandidate, file: PathBuf) {
-        self.candidates.push(candidate);
-        self.files.push(file);
+        self.candidate_logs.push(candidate);
+        self.candidate_log_paths.push(file);
     }
 
     /// Returns the period to which the backup can be restored with binary logs. If a running
@@ -147,15 +147,15 @@ impl BinlogCollection {
         backup: &BackupDescription,
         cluster: Option<(&Api, &Snapshot)>,
     ) -> Result<RestorableRange, BinlogError> {
-        let base = match ReplayBase::from_backup(backup) {
+        let base = match ReplayStartPoint::from_backup(backup) {
             Ok(base) => base,
             Err(error) => return Ok(RestorableRange::backup_only(backup, error.to_string())),
         };
         let coverage = match self
-            .compute_coverage(TransactionHistory::new(&base, None), None)
+            .compute_coverage(ReplayProgress::new(&base, None), None)
             .await
         {
-            Err(BinlogError::UnusableBase(error)) => {
+            Err(BinlogError::UnusableBaseBackup(error)) => {
                 return Ok(RestorableRange::backup_only(backup, error.to_string()));
             }
             coverage => coverage?,
@@ -171,11 +171,11 @@ impl BinlogCollection {
 
         Ok(
             match LiveBinlogs::list(api, snapshot, backup, &coverage.history).await {
-                Ok(_) if coverage.history.incident_at.is_some() => {
+                Ok(_) if coverage.history.incident_event_time.is_some() => {
                     self.build_restore_window(backup, &coverage, None)
                 }
-                Ok(live) if live.lag_reason.is_some() => {
-                    self.build_restore_window(backup, &coverage, live.lag_reason)
+                Ok(live) if live.possibly_outdated_reason.is_some() => {
+                    self.build_restore_window(backup, &coverage, live.possibly_outdated_reason)
                 }
                 Ok(_) => RestorableRange {
                     until: snapshot.taken_at,
@@ -199,9 +199,9 @@ impl BinlogCollection {
         backup: &BackupDescription,
         until: Timestamp,
         report_progress: impl FnMut(&str),
-    ) -> Result<BinlogChanges, Failure> {
-        let history = TransactionHistory::new(
-            &ReplayBase::for_target_time(backup, until, snapshot.taken_at)?,
+    ) -> Result<TransactionsToReplay, Failure> {
+        let history = ReplayProgress::new(
+            &ReplayStartPoint::for_target_time(backup, until, snapshot.taken_at)?,
             Some(until),
         );
         let scope = Some(BackupScope::from_backup(backup));
@@ -218,7 +218,7 @@ impl BinlogCollection {
             Err(error @ BinlogError::Discontinuity(_)) => {
                 return Err(self
                     .build_restore_window(backup, &stored_coverage, Some(error.to_string()))
-                    .time_too_late_failure(until));
+                    .target_time_too_late_failure(until));
             }
             Err(error) => return Err(error.into()),
         };
@@ -226,7 +226,7 @@ impl BinlogCollection {
         let is_complete = self
             .fetch_server_logs(&live, until, report_progress)
             .await?
-            && live.lag_reason.is_none();
+            && live.possibly_outdated_reason.is_none();
         let combined_coverage = self.compute_coverage(history, scope).await?;
         if combined_coverage.last_covered_second < Some(until)
             && !(is_complete && combined_coverage.has_all_server_logs)
@@ -238,13 +238,15 @@ impl BinlogCollection {
                     &combined_coverage
                 };
             let limit = combined_coverage
-                .limit_reason
+                .end_of_coverage_reason
                 .clone()
-                .filter(|_| best_coverage.limit_reason != combined_coverage.limit_reason)
-                .or(live.lag_reason);
+                .filter(|_| {
+                    best_coverage.end_of_coverage_reason != combined_coverage.end_of_coverage_reason
+                })
+                .or(live.possibly_outdated_reason);
             return Err(self
                 .build_restore_window(backup, best_coverage, limit)
-                .time_too_late_failure(until));
+                .target_time_too_late_failure(until));
         }
 
         let pod = &live.server.pod.name;
@@ -256,9 +258,9 @@ impl BinlogCollection {
         )
     }
 
-    /// Downloads the binary logs of the running cluster into this collection. It stops after the
-    /// first log that has a transaction later than `until`. Returns `true` if it reached the end of
-    /// the logs instead.
+    /// Downloads the binary logs of the running cluster into this collection, up to and including
+    /// the first log with a transaction later than `until`. Returns `true` if no log has such a
+    /// transaction, so that the end of the logs was reached.
     async fn fetch_server_logs(
         &mut self,
         live: &LiveBinlogs<'_>,
@@ -283,7 +285,7 @@ impl BinlogCollection {
             self.add_candidate(
                 BinlogCandidate {
                     name,
-                    is_live: true,
+                    is_from_running_cluster: true,
                     summary,
                 },
                 file,
@@ -300,28 +302,29 @@ impl BinlogCollection {
     /// `scope` is given, the transactions for its databases are also written to a file.
     async fn compute_coverage(
         &self,
-        history: TransactionHistory,
+        history: ReplayProgress,
         scope: Option<BackupScope>,
     ) -> Result<BinlogCoverage, BinlogError> {
-        let candidates = self.candidates.clone();
-        let files = self.files.clone();
+        let candidates = self.candidate_logs.clone();
+        let files = self.candidate_log_paths.clone();
         let last_copied_at = self.last_copied_at;
         run_in_thread(move || {
             let mut file = scope.map(BinlogReplayFile::create).transpose()?;
             let route = build_binlog_chain(&candidates, &files, history, file.as_mut())?;
             Ok(BinlogCoverage {
                 last_covered_second: route.last_covered_second(last_copied_at),
-                has_all_server_logs: route.has_all_live_logs(),
-                limit_reason: route.describe_obstacle(),
-                history: route.history,
+                has_all_server_logs: route.has_applied_all_cluster_logs(),
+                end_of_coverage_reason: route.describe_obstacle(),
+                history: route.progress,
                 file,
             })
         })
         .await
     }
 
-    /// Builds the period to which the backup can be restored, from `coverage`. `cluster_limit` says
-    /// why the binary logs of the running cluster cannot extend that period.
+    /// Builds the time range to which the backup can be restored with the binary logs in
+    /// `coverage`. `cluster_limit` is the reason, if any, why the running cluster's binary logs
+    /// cannot extend the range.
     fn build_restore_window(
         &self,
         backup: &BackupDescription,
@@ -330,17 +333,17 @@ impl BinlogCollection {
     ) -> RestorableRange {
         let from = backup.as_of();
         let stored_until = coverage.last_covered_second.filter(|last| *last >= from);
-        let is_empty = self.candidates.is_empty() && self.damage_message.is_none();
+        let is_empty = self.candidate_logs.is_empty() && self.damage_message.is_none();
         let limits = [
             self.damage_message.clone(),
-            coverage.limit_reason.clone(),
+            coverage.end_of_coverage_reason.clone(),
             cluster_limit,
         ];
         let limits: Vec<String> = limits.into_iter().flatten().collect();
 
         RestorableRange {
             from,
-            stored_until: stored_until.filter(|_| !is_empty),
+            stored_logs_cover_until: stored_until.filter(|_| !is_empty),
             until: stored_until.unwrap_or(from),
             limit_reason: (!limits.is_empty()).then(|| limits.join("; ")),
         }
@@ -348,12 +351,12 @@ impl BinlogCollection {
 }
 
 impl BinlogCoverage {
-    fn into_changes(self, source_phrase: String) -> BinlogChanges {
+    fn into_changes(self, origin_description: String) -> TransactionsToReplay {
         let file = self.file.expect("a scope was given");
-        BinlogChanges {
+        TransactionsToReplay {
             file,
             history: self.history,
-            source_phrase,
+            origin_description,
         }
     }
 }
@@ -362,9 +365,10 @@ impl BinlogCoverage {
 struct LiveBinlogs<'a> {
     server: BinlogServer<'a>,
     logs: ServerLogs,
-    needed_logs: Vec<ServerLog>,
-    /// Set if the cluster may have newer transactions than these logs contain; the text says why.
-    lag_reason: Option<String>,
+    needed_logs: Vec<ServerBinlogFile>,
+    /// The reason why the cluster may have newer transactions than these binary logs contain;
+    /// `None` if the logs are up to date.
+    possibly_outdated_reason: Option<String>,
 }
 
 impl<'a> LiveBinlogs<'a> {
@@ -372,7 +376,7 @@ impl<'a> LiveBinlogs<'a> {
         api: &'a Api,
         snapshot: &Snapshot,
         backup: &BackupDescription,
-        history: &TransactionHistory,
+        history: &ReplayProgress,
     ) -> Result<Self, BinlogError> {
         let source = BinlogSource::choose(snapshot, backup)?;
         let server = BinlogServer {
@@ -380,11 +384,11 @@ impl<'a> LiveBinlogs<'a> {
             pod: PodRef::for_member(&snapshot.objects.stateful_set, source.ordinal),
         };
 
-        let current = match BinlogSource::choose_up_to_date(snapshot, backup) {
+        let current = match BinlogSource::choose_with_latest_commits(snapshot, backup) {
             Ok(_) => server.list_logs(source.is_galera_member()).await,
             Err(error) => Err(error.into()),
         };
-        let (logs, lag_reason) = match current {
+        let (logs, possibly_outdated_reason) = match current {
             Ok(logs) => (logs, None),
             Err(error) => (server.list_logs(false).await?, Some(error.to_string())),
         };
@@ -396,7 +400,7 @@ impl<'a> LiveBinlogs<'a> {
             server,
             logs,
             needed_logs,
-            lag_reason,
+            possibly_outdated_reason,
         })
     }
 }

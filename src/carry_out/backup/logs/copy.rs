@@ -22,7 +22,7 @@ pub async fn copy_logs(
     stored: &StoredBinlogs<'_>,
     mut report_progress: impl FnMut(&str),
 ) -> Result<CopiedBinlogs, BinlogError> {
-    let source = BinlogSource::choose_up_to_date(snapshot, backup)?;
+    let source = BinlogSource::choose_with_latest_commits(snapshot, backup)?;
     let temp_dir = tempfile::tempdir()?;
     let tails = index_stored_logs(stored, temp_dir.path()).await?;
     let server = BinlogServer {

@@ -8,8 +8,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 
 use crate::decide::backup::logs::history::{
-    BinlogCandidate, BinlogChain, BinlogMismatch, BinlogScan, TransactionHistory,
-    TransactionTreatment,
+    BinlogCandidate, BinlogChain, BinlogMismatch, BinlogScan, ReplayProgress, TransactionTreatment,
 };
 use crate::decide::backup::logs::scope::{BackupScope, BinlogEventFilter};
 use crate::model::log_event::{BINLOG_MAGIC, EventKind};
@@ -17,7 +16,7 @@ use crate::model::log_event::{BINLOG_MAGIC, EventKind};
 use super::BinlogError;
 use super::reader::{BinlogFileError, BinlogReader};
 
-/// Events are compressed in pieces of at least this size.
+/// The minimum number of bytes of binary log events that are collected before they are compressed.
 const MIN_BATCH_BYTES: usize = 256 << 10;
 
 /// A temporary, gzip-compressed binary log that collects the transactions to apply. Each source log
@@ -43,7 +42,7 @@ impl BinlogReplayFile {
 pub(super) fn build_binlog_chain<'a>(
     candidates: &'a [BinlogCandidate],
     files: &[PathBuf],
-    history: TransactionHistory,
+    history: ReplayProgress,
     mut changes: Option<&mut BinlogReplayFile>,
 ) -> Result<BinlogChain<'a>, BinlogError> {
     let mut route = BinlogChain::new(candidates, history);

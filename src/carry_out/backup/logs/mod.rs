@@ -18,7 +18,7 @@ use crate::failure::{Failure, FailureKind};
 
 use super::storage::StorageError;
 
-pub use collection::{BinlogChanges, BinlogCollection};
+pub use collection::{BinlogCollection, TransactionsToReplay};
 pub use copy::copy_logs;
 pub use reader::BinlogFileError;
 pub use replay::ReplayError;
@@ -30,7 +30,7 @@ pub enum BinlogError {
     #[error(transparent)]
     Discontinuity(#[from] BinlogReplayError),
     #[error(transparent)]
-    UnusableBase(#[from] UnusableBackupError),
+    UnusableBaseBackup(#[from] UnusableBackupError),
     #[error(transparent)]
     Storage(#[from] StorageError),
     #[error("the binary logs of {pod} cannot be read: {source}")]
@@ -53,7 +53,7 @@ impl From<BinlogError> for Failure {
         match error {
             BinlogError::Discontinuity(error) => error.into(),
             BinlogError::Storage(error) => error.into(),
-            BinlogError::UnusableBase(_) => Self::new(FailureKind::Refused, message),
+            BinlogError::UnusableBaseBackup(_) => Self::new(FailureKind::Refused, message),
             BinlogError::UnreadableOnServer {
                 source: ServerBinlogError::Transfer(error),
                 ..
@@ -62,7 +62,7 @@ impl From<BinlogError> for Failure {
                 Self::new(FailureKind::Other, message)
             }
             BinlogError::TemporaryFile(_) => Self::new(FailureKind::Other, message)
-                .hint("set TMPDIR to a folder with enough space"),
+                .with_hint("set TMPDIR to a folder with enough space"),
         }
     }
 }

@@ -26,7 +26,7 @@ pub enum BinlogFileError {
 
 pub(super) struct BinlogReader {
     input: BufReader<MultiGzDecoder<File>>,
-    event: Vec<u8>,
+    current_event_bytes: Vec<u8>,
     has_checksums: bool,
     /// The uncompressed size of all complete events read so far.
     bytes_read: u64,
@@ -41,7 +41,7 @@ impl BinlogReader {
 
         let mut reader = Self {
             input,
-            event: Vec::new(),
+            current_event_bytes: Vec::new(),
             has_checksums: false,
             bytes_read: BINLOG_MAGIC.len() as u64,
         };
@@ -54,29 +54,29 @@ impl BinlogReader {
         let description = first.filter(|event| event.kind() == EventKind::FormatDescription);
         reader.has_checksums = description
             .ok_or(BinlogFileError::NotABinlog)?
-            .announces_checksums();
+            .file_has_checksums();
 
         Ok(reader)
     }
 
     pub(super) fn current_event(&self) -> Result<LogEvent<'_>, DamagedEvent> {
-        LogEvent::new(&self.event, self.has_checksums)
+        LogEvent::new(&self.current_event_bytes, self.has_checksums)
     }
 
     /// Reads the next event, or returns `None` at the end of the file. A truncated last event also
     /// counts as the end, because the server may still have been writing it.
     pub(super) fn next_event(&mut self) -> Result<Option<LogEvent<'_>>, BinlogFileError> {
-        self.event.clear();
-        self.fill_event_to(EVENT_HEADER_LENGTH)?;
-        let Some(length) = self.event.first_chunk().map(event_length) else {
+        self.current_event_bytes.clear();
+        self.fill_event_buffer(EVENT_HEADER_LENGTH)?;
+        let Some(length) = self.current_event_bytes.first_chunk().map(event_length) else {
             return Ok(None);
         };
         if length < EVENT_HEADER_LENGTH {
             return Err(DamagedEvent.into());
         }
 
-        self.fill_event_to(length)?;
-        if self.event.len() < length {
+        self.fill_event_buffer(length)?;
+        if self.current_event_bytes.len() < length {
             return Ok(None);
         }
 
@@ -88,12 +88,12 @@ impl BinlogReader {
         }
     }
 
-    fn fill_event_to(&mut self, length: usize) -> io::Result<usize> {
-        let missing = (length - self.event.len()) as u64;
+    fn fill_event_buffer(&mut self, length: usize) -> io::Result<usize> {
+        let missing = (length - self.current_event_bytes.len()) as u64;
         self.input
             .by_ref()
             .take(missing)
-            .read_to_end(&mut self.event)
+            .read_to_end(&mut self.current_event_bytes)
     }
 }
 

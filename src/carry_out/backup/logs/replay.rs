@@ -17,7 +17,7 @@ use crate::model::backup::BackupDescription;
 use crate::model::backup::place::BackupLocation;
 use crate::model::snapshot::Snapshot;
 
-use super::{BinlogChanges, BinlogCollection, BinlogError, StoredBinlogs};
+use super::{BinlogCollection, BinlogError, StoredBinlogs, TransactionsToReplay};
 
 const REPLAY_SCRIPT: &str = include_str!("replay.sh");
 
@@ -25,7 +25,7 @@ const REPLAY_SCRIPT: &str = include_str!("replay.sh");
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
     #[error(transparent)]
-    StoredLogs(Box<BinlogError>),
+    StoredLogsUnreadable(Box<BinlogError>),
     /// The changes could not be collected from the stored logs and the servers.
     #[error(transparent)]
     ChangesNotCollected(Failure),
@@ -45,9 +45,9 @@ impl MayBeForbidden for ReplayError {
 }
 
 impl TemporaryServer {
-    /// Rolls the temporary server forward to the time `until`, including that whole second, by
-    /// applying binary logs. It is used within an operation, where the backup is a local file, a
-    /// snapshot, or a file on a PVC that this pod mounts.
+    /// Applies binary logs to roll the temporary server forward to the time `until`, including that
+    /// whole second. The backup at `place` is a local file, a VolumeSnapshot, or a file on a PVC
+    /// that the server's pod mounts.
     ///
     /// # Errors
     /// If the binary logs do not contain all changes, or one cannot be applied.
@@ -69,7 +69,7 @@ impl TemporaryServer {
             }
             BackupLocation::Pvc(on_pvc) => {
                 let store =
-                    PvcStorage::for_reading(api, self.pod.clone()).with_pvc_name(&on_pvc.claim);
+                    PvcStorage::for_reading(api, self.pod.clone()).with_pvc_name(&on_pvc.pvc_name);
                 BinlogCollection::from_stored(
                     &StoredBinlogs::for_backup(&store, &place.path()),
                     |_| {},
@@ -78,7 +78,7 @@ impl TemporaryServer {
             }
             _ => BinlogCollection::empty(),
         };
-        let logs = logs.map_err(|error| ReplayError::StoredLogs(Box::new(error)))?;
+        let logs = logs.map_err(|error| ReplayError::StoredLogsUnreadable(Box::new(error)))?;
 
         let changes = logs
             .changes_until(api, snapshot, backup, until, |_| {})
@@ -92,7 +92,7 @@ impl TemporaryServer {
     ///
     /// # Errors
     /// If a transaction cannot be applied.
-    pub async fn replay_changes(&self, changes: &BinlogChanges) -> Result<(), ReplayError> {
+    pub async fn replay_changes(&self, changes: &TransactionsToReplay) -> Result<(), ReplayError> {
         let Some(last) = &changes.history.last_applied else {
             return Ok(());
         };

@@ -12,21 +12,22 @@ use crate::api::{Api, PodRef};
 use crate::carry_out::backup::SEND_BACKUP_SCRIPT;
 use crate::carry_out::in_pod::{self, PodScriptError};
 use crate::model::log_event::creation_time;
-use crate::model::log_summary::{LogSummary, ServerLog, ServerLogs};
+use crate::model::log_summary::{LogSummary, ServerBinlogFile, ServerLogs};
 
 use super::BinlogError;
 use super::reader::{BinlogFileError, summarize_log};
 
-const BINLOG_SCRIPT: &str = include_str!("binlog.sh");
+const BINLOG_SHELL_FUNCTIONS: &str = include_str!("binlog.sh");
 
-/// The time limit for listing the logs; there may be thousands.
+/// The timeout for listing a server's binary logs. It allows for servers that have thousands of
+/// them.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Why the binary logs of a server cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerBinlogError {
     #[error(transparent)]
-    Listing(#[from] PodScriptError),
+    ListingFailed(#[from] PodScriptError),
     #[error("their list is incomplete")]
     IncompleteListing,
     #[error(transparent)]
@@ -49,7 +50,8 @@ impl BinlogServer<'_> {
     /// have committed.
     pub(super) async fn list_logs(&self, should_sync: bool) -> Result<ServerLogs, BinlogError> {
         let settings = [("sync_wait", if should_sync { "1" } else { "0" })];
-        let script = in_pod::build_sql_script(self.api, &settings, &[BINLOG_SCRIPT], "list_logs");
+        let script =
+            in_pod::build_sql_script(self.api, &settings, &[BINLOG_SHELL_FUNCTIONS], "list_logs");
         let output =
             in_pod::run_script_for_text(self.api, &self.pod, &script, LISTING_TIMEOUT).await;
         let output = output.map_err(|error| self.server_error(error.into()))?;
@@ -57,12 +59,12 @@ impl BinlogServer<'_> {
             .ok_or_else(|| self.server_error(ServerBinlogError::IncompleteListing))
     }
 
-    /// Downloads a binary log to the local gzip file `destination`. Only the first bytes, up to the
-    /// size recorded in `log`, are copied.
+    /// Downloads a binary log to the local gzip file `destination`. Anything that the server
+    /// appended after `log` was listed is left out.
     pub(super) async fn fetch_log(
         &self,
         logs: &ServerLogs,
-        log: &ServerLog,
+        log: &ServerBinlogFile,
         destination: &Path,
     ) -> Result<FetchedLog, BinlogError> {
         let mut was_decrypted = logs.is_encrypted;
@@ -89,11 +91,11 @@ impl BinlogServer<'_> {
 
     async fn download_log(
         &self,
-        log: &ServerLog,
+        log: &ServerBinlogFile,
         should_decrypt: bool,
         destination: &Path,
     ) -> Result<(), BinlogError> {
-        let size = log.size.to_string();
+        let size = log.size_bytes.to_string();
         let settings = [
             ("log", log.name.as_str()),
             ("size", &size),
@@ -107,7 +109,7 @@ impl BinlogServer<'_> {
         let script = in_pod::build_sql_script(
             self.api,
             &settings,
-            &[SEND_BACKUP_SCRIPT, BINLOG_SCRIPT],
+            &[SEND_BACKUP_SCRIPT, BINLOG_SHELL_FUNCTIONS],
             function,
         );
 
@@ -144,11 +146,11 @@ fn parse_listing(output: &str) -> Option<ServerLogs> {
             let head = head
                 .split_whitespace()
                 .map(|byte| u8::from_str_radix(byte, 16).ok());
-            Some(ServerLog {
+            Some(ServerBinlogFile {
                 name: name.to_owned(),
-                size: size.parse().ok()?,
+                size_bytes: size.parse().ok()?,
                 created_at: creation_time(&head.collect::<Option<Vec<u8>>>()?)?,
-                start: start.parse().ok()?,
+                start_position: start.parse().ok()?,
             })
         });
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 use crate::carry_out::backup::storage::Storage;
-use crate::model::log_summary::{BINLOG_FOLDER_EXTENSION, COPIED_UNTIL_FILE, StoredLogName};
+use crate::model::log_summary::{BINLOG_FOLDER_EXTENSION, LAST_COPY_TIME_FILE_NAME, StoredLogName};
 
 use super::BinlogError;
 
@@ -48,7 +48,7 @@ impl<'a> StoredBinlogs<'a> {
     /// Returns the start time of the last finished copy of binary logs to this folder. `None` if no
     /// copy has finished, or the file with that time is damaged.
     pub(super) async fn last_copied_at(&self) -> Result<Option<Timestamp>, BinlogError> {
-        let path = self.path_of(COPIED_UNTIL_FILE);
+        let path = self.path_of(LAST_COPY_TIME_FILE_NAME);
         if self.storage.find_file(&path).await?.is_none() {
             return Ok(None);
         }
@@ -62,7 +62,7 @@ impl<'a> StoredBinlogs<'a> {
         Ok(self
             .storage
             .write_file(
-                &self.path_of(COPIED_UNTIL_FILE),
+                &self.path_of(LAST_COPY_TIME_FILE_NAME),
                 format!("{started_at}\n").as_bytes(),
             )
             .await?)

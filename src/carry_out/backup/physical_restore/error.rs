@@ -16,21 +16,21 @@ pub(super) enum RestoreHelperError {
     #[error(transparent)]
     HelperPod(#[from] HelperPodError),
     #[error(transparent)]
-    Request(#[from] ChangeFailure),
+    RequestFailed(#[from] ChangeFailure),
     #[error(transparent)]
-    Script(#[from] PodScriptError),
+    PodScriptFailed(#[from] PodScriptError),
     #[error(transparent)]
-    MissingIp(#[from] MissingPodIp),
+    MissingPodIp(#[from] MissingPodIp),
     #[error(transparent)]
-    Relay(#[from] RelayError),
+    PodToPodTransferFailed(#[from] RelayError),
     #[error(transparent)]
     Storage(#[from] StorageError),
     #[error(transparent)]
     TemporaryServer(#[from] TemporaryServerError),
     #[error(transparent)]
-    Replay(#[from] ReplayError),
-    #[error("{place} was replaced since the restore began")]
-    BackupReplaced { place: String },
+    BinlogReplayFailed(#[from] ReplayError),
+    #[error("{backup_location} was replaced since the restore began")]
+    BackupReplaced { backup_location: String },
     #[error("the checksum of the archive is unknown")]
     ArchiveChecksumUnknown,
     /// The script that archives the data did not report the version of the server.
@@ -44,11 +44,11 @@ impl MayBeForbidden for RestoreHelperError {
     fn missing_permission(&self) -> Option<&str> {
         match self {
             Self::HelperPod(error) => error.missing_permission(),
-            Self::Request(error) => error.missing_permission(),
-            Self::Relay(error) => error.missing_permission(),
+            Self::RequestFailed(error) => error.missing_permission(),
+            Self::PodToPodTransferFailed(error) => error.missing_permission(),
             Self::Storage(error) => error.missing_permission(),
             Self::TemporaryServer(error) => error.missing_permission(),
-            Self::Replay(error) => error.missing_permission(),
+            Self::BinlogReplayFailed(error) => error.missing_permission(),
             _ => None,
         }
     }

@@ -21,13 +21,13 @@ const SESSION_SETTING_COLUMNS: [&str; 4] = [
     "character_set_client",
     "collation_connection",
 ];
-/// The size of the pieces in which the JSON of the [`DatabaseSwapRecord`]s is inserted into a table. A
-/// piece fits into the smallest common `max_allowed_packet`.
+/// The maximum number of bytes of [`DatabaseSwapRecord`] JSON that one `INSERT` stores. It fits
+/// into the smallest common `max_allowed_packet`.
 const SWAP_RECORD_CHUNK_BYTES: usize = 256 << 10;
 
 impl Restorer<'_> {
-    /// Reads from the server what the table swap of this restore changes in each database. The list
-    /// is empty if the swap has not begun.
+    /// Reads the records that describe what swapping in the restored tables changes in each
+    /// database. They are stored on the server. The list is empty if the swap has not begun.
     pub(super) async fn read_swap_records(
         &self,
         session: &mut RestoreSession,
@@ -54,8 +54,9 @@ impl Restorer<'_> {
         serde_json::from_slice(&json).map_err(|_| unreadable_result_error(&query))
     }
 
-    /// Determines what the table swap will change in each database, and stores that on the server
-    /// for an abort. It replaces `earlier_records`, which an earlier attempt has stored.
+    /// Records on the server what swapping in the restored tables will change in each database, so
+    /// that an abort can undo it. The new records replace `earlier_records`, which come from an
+    /// earlier attempt.
     pub(super) async fn write_swap_records(
         &self,
         session: &mut RestoreSession,
@@ -73,7 +74,7 @@ impl Restorer<'_> {
             }
             records.push(record);
         }
-        self.enable_events_running_elsewhere(&mut records).await;
+        self.mark_events_enabled_elsewhere(&mut records).await;
 
         let table = quote_qualified_name(&self.job.scope.control_database, SWAP_RECORDS_TABLE);
         let json = serde_json::to_vec(&records).expect("a record has only string keys");
@@ -98,7 +99,7 @@ impl Restorer<'_> {
         inventory: &DumpInventory,
         database: &RestoredDatabase,
     ) -> Result<DatabaseSwapRecord, ChangeFailure> {
-        let live_objects = read_database_objects(session, &database.target).await?;
+        let live_objects = read_database_objects(session, &database.name_on_cluster).await?;
         let replaced_objects = database.objects_to_replace_or_drop(inventory, &live_objects);
 
         // The triggers of a table fire in the order of their creation.
@@ -111,7 +112,7 @@ impl Restorer<'_> {
             // With this, `SHOW CREATE VIEW` omits the database name for tables of the same
             // database.
             session
-                .execute(&format!("USE {}", quote_name(&database.target)))
+                .execute(&format!("USE {}", quote_name(&database.name_on_cluster)))
                 .await?;
         }
 
@@ -122,7 +123,9 @@ impl Restorer<'_> {
 
         Ok(DatabaseSwapRecord {
             database: database.clone(),
-            previous_options: session.read_database_options(&database.target).await?,
+            previous_options: session
+                .read_database_options(&database.name_on_cluster)
+                .await?,
             restored_objects: database.objects_to_create(inventory),
             replaced_objects,
             replaced_programs,
@@ -131,7 +134,7 @@ impl Restorer<'_> {
 
     /// Marks a scheduled event as enabled in `records` if it is enabled on another server. This is
     /// needed on Galera, where an event is enabled on one member and disabled on all others.
-    async fn enable_events_running_elsewhere(&self, records: &mut [DatabaseSwapRecord]) {
+    async fn mark_events_enabled_elsewhere(&self, records: &mut [DatabaseSwapRecord]) {
         const DISABLED_ON_REPLICA_CLAUSE: &str = " PRESERVE DISABLE ON SLAVE ";
 
         let programs = records

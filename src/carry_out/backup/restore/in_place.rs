@@ -14,7 +14,7 @@ use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::server::{make_read_only, make_writable};
 use crate::decide::backup::source::CatchUpTarget;
 use crate::decide::operation::lifecycle::task::Task;
-use crate::decide::operation::plan::action_results::SavedDatabases;
+use crate::decide::operation::plan::action_results::PreRestoreDump;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::decide::restore::scope::{RestoreScope, RestoreSelection};
@@ -60,15 +60,15 @@ impl StepExecutor<'_> {
         ordinal: Ordinal,
         names: &[String],
         file: &str,
-    ) -> Result<SavedDatabases, ChangeFailure> {
+    ) -> Result<PreRestoreDump, ChangeFailure> {
         let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
         let mut existing = read_server_contents(self.api, &pod, &CatchUpTarget::Nothing).await?;
         existing
             .databases
             .retain(|database| names.contains(&database.name));
         if existing.databases.is_empty() {
-            return Ok(SavedDatabases {
-                dump: None,
+            return Ok(PreRestoreDump {
+                file_info: None,
                 databases: Vec::new(),
             });
         }
@@ -83,14 +83,14 @@ impl StepExecutor<'_> {
             .map_err(|why| ChangeFailure::Rejected(why.to_string()))?;
         task.contents = existing;
         task.contents.has_only_replaced_tables = true;
-        task.options.is_write_free = true;
+        task.options.has_no_concurrent_writes = true;
 
         let backup = task
             .create_local_file(Path::new(file), |_| {})
             .await
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
-        Ok(SavedDatabases {
-            dump: Some(backup.file),
+        Ok(PreRestoreDump {
+            file_info: Some(backup.file),
             databases: names,
         })
     }
@@ -125,7 +125,7 @@ impl StepExecutor<'_> {
             return Ok(RestoreStepResult::Done(Vec::new()));
         };
 
-        let planned_job = match &self.task {
+        let planned_job = match &self.operation_details {
             Some(Task::InPlaceRestore(restoring)) => {
                 restoring.job.as_ref().filter(|job| job.dump_path == file)
             }
@@ -158,18 +158,18 @@ impl StepExecutor<'_> {
 }
 
 /// Builds a restore job that loads a whole dump made by this plugin, without selecting or renaming
-/// anything. The dump is either a safety copy of replaced data, or the backup of a restore that an
-/// older plugin release began.
+/// anything. It is used to load the safety copy of replaced data, and to resume restores that an
+/// older release of the plugin started.
 async fn build_full_restore_job(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     (file, dump): (&str, &BackupFileInfo),
-    survey: PreRestoreState,
+    pre_restore_state: PreRestoreState,
 ) -> Result<RestoreJob, RestoreStepError> {
     let read_options = DumpReadOptions::default();
     let inventory = scan_unchanged_dump(file, dump, &read_options).await?;
     let selection = RestoreSelection::default();
-    let scope = RestoreScope::new("unused", &selection, &inventory, &survey)
+    let scope = RestoreScope::new("unused", &selection, &inventory, &pre_restore_state)
         .map_err(|error| ChangeFailure::Rejected(format!("{file} cannot be loaded: {error}")))?;
 
     let situation = RestoreInputs {
@@ -177,12 +177,12 @@ async fn build_full_restore_job(
         dump: dump.clone(),
         read_options,
         inventory,
-        survey,
+        pre_restore_state,
         selection,
         scope,
     };
     let mut job = RestoreJob::new(&situation, snapshot, ordinal);
-    job.accounts.clear();
+    job.accounts_to_create.clear();
     Ok(job)
 }
 
@@ -205,9 +205,12 @@ impl Restorer<'_> {
         inventory: &Arc<DumpInventory>,
     ) -> Result<Vec<String>, RestoreStepError> {
         for database in &self.job.scope.databases {
-            let name = quote_name(&database.target);
-            match session.read_database_options(&database.target).await? {
-                Some(options) if database.is_replaced => {
+            let name = quote_name(&database.name_on_cluster);
+            match session
+                .read_database_options(&database.name_on_cluster)
+                .await?
+            {
+                Some(options) if database.is_replaced_entirely => {
                     session
                         .execute(&format!("CREATE OR REPLACE DATABASE {name} {options}"))
                         .await?;

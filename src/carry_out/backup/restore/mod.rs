@@ -22,7 +22,7 @@ use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepRes
 use crate::decide::operation::restore::staged::StagedRestore;
 use crate::decide::restore::job::{RestoreJob, TemporarySetting};
 use crate::decide::restore::script::{LoadTask, LoadTaskTranslator};
-use crate::decide::restore::swap::RestoreMarker;
+use crate::decide::restore::swap::RestoreProgressMarker;
 use crate::model::backup::BackupFileInfo;
 use crate::model::dump::inventory::DumpInventory;
 use crate::model::dump::{DumpError, DumpReadOptions, OutgoingStatement};
@@ -43,27 +43,27 @@ const REPLICA_APPLY_TIMEOUT_SECONDS: u32 = 3600;
 #[derive(Debug, thiserror::Error)]
 enum RestoreStepError {
     #[error(transparent)]
-    Load(#[from] LoadError),
+    LoadFailed(#[from] LoadError),
     #[error("a request has failed")]
-    Request(ChangeFailure),
+    RequestFailed(ChangeFailure),
 }
 
 impl From<ChangeFailure> for RestoreStepError {
     fn from(denied: ChangeFailure) -> Self {
-        Self::Request(denied)
+        Self::RequestFailed(denied)
     }
 }
 
 impl From<RestoreStepError> for ChangeFailure {
     fn from(error: RestoreStepError) -> Self {
         match error {
-            RestoreStepError::Request(denied) => denied,
-            RestoreStepError::Load(error) => Self::Rejected(error.to_string()),
+            RestoreStepError::RequestFailed(denied) => denied,
+            RestoreStepError::LoadFailed(error) => Self::Rejected(error.to_string()),
         }
     }
 }
 
-/// Runs the steps of one logical restore on the server that it is loaded into.
+/// Runs the steps of a logical restore on the server that receives the dump.
 struct Restorer<'a> {
     api: &'a Api,
     snapshot: &'a Snapshot,
@@ -81,7 +81,7 @@ impl StepExecutor<'_> {
         ordinal: Ordinal,
         step: RestoreStep,
     ) -> Result<RestoreStepResult, ChangeFailure> {
-        let Some(Task::StagedRestore(restore)) = &self.task else {
+        let Some(Task::StagedRestore(restore)) = &self.operation_details else {
             return Err(ChangeFailure::Rejected(
                 "the journal describes no restore".to_owned(),
             ));
@@ -89,11 +89,14 @@ impl StepExecutor<'_> {
         let restorer = self.restorer(snapshot, ordinal, &restore.job);
 
         match restorer.run_step(restore, step).await {
-            Err(RestoreStepError::Load(error @ LoadError::Rejected { .. }))
-                if step < RestoreStep::Finish && !swap::is_lock_error(&error) =>
+            Err(RestoreStepError::LoadFailed(error @ LoadError::Rejected { .. }))
+                if step < RestoreStep::DropStagingAfterSuccess && !swap::is_lock_error(&error) =>
             {
-                Ok(RestoreStepResult::Rejected(
-                    restore.job.scope.with_target_names(&error.to_string()),
+                Ok(RestoreStepResult::StatementRejected(
+                    restore
+                        .job
+                        .scope
+                        .replace_temporary_database_names(&error.to_string()),
                 ))
             }
             result => result.map_err(ChangeFailure::from),
@@ -124,34 +127,40 @@ impl Restorer<'_> {
         step: RestoreStep,
     ) -> Result<RestoreStepResult, RestoreStepError> {
         use RestoreStep::{
-            AppendRows, DiscardStaging, Finish, LoadIntoStaging, SaveReplacedTables,
-            SaveRevertedTables, SwapBack, SwapTables,
+            AppendRows, DropStagingAfterAbort, DropStagingAfterSuccess, LoadIntoStaging,
+            SaveReplacedTables, SaveRevertedTables, SwapTables, SwapTablesBack,
         };
 
         let mut session = RestoreSession::open(self.api, &self.pod).await?;
         let marker = self.read_progress_marker(&mut session).await?;
-        if matches!(step, LoadIntoStaging | SwapTables | AppendRows | SwapBack) {
+        if matches!(
+            step,
+            LoadIntoStaging | SwapTables | AppendRows | SwapTablesBack
+        ) {
             self.set_temporary_settings(|setting| &setting.temporary_value)
                 .await?;
         }
 
         let go_back_to =
-            |earlier_step| RestoreStepResult::ContinueAt(Some(earlier_step), Vec::new());
+            |earlier_step| RestoreStepResult::ContinueAtStep(Some(earlier_step), Vec::new());
         let remarks = match (step, marker) {
             (LoadIntoStaging, Some(_))
-            | (SaveRevertedTables, None | Some(RestoreMarker::Staged)) => Vec::new(),
+            | (SaveRevertedTables, None | Some(RestoreProgressMarker::Staged)) => Vec::new(),
             (SwapTables | SaveReplacedTables | AppendRows, None) => {
                 return Ok(go_back_to(LoadIntoStaging));
             }
             // Only an earlier attempt of this step may have dropped the marker.
-            (Finish, None) if !restore.is_retrying_final_step => {
+            (DropStagingAfterSuccess, None) if !restore.is_retrying_final_step => {
                 return Ok(go_back_to(LoadIntoStaging));
             }
-            (SaveReplacedTables | AppendRows | Finish, Some(RestoreMarker::Staged)) => {
+            (
+                SaveReplacedTables | AppendRows | DropStagingAfterSuccess,
+                Some(RestoreProgressMarker::Staged),
+            ) => {
                 return Ok(go_back_to(SwapTables));
             }
-            (SaveRevertedTables | DiscardStaging, Some(RestoreMarker::Swapped)) => {
-                return Ok(go_back_to(SwapBack));
+            (SaveRevertedTables | DropStagingAfterAbort, Some(RestoreProgressMarker::Swapped)) => {
+                return Ok(go_back_to(SwapTablesBack));
             }
             (LoadIntoStaging, None) => self
                 .load_into_staging(&mut session)
@@ -163,13 +172,13 @@ impl Restorer<'_> {
                     .await?
             }
             (AppendRows, _) => self.append_rows(&mut session).await?,
-            (SwapBack, marker) => self.undo_table_swap(&mut session, marker).await?,
+            (SwapTablesBack, marker) => self.undo_table_swap(&mut session, marker).await?,
             (SaveRevertedTables, _) => {
                 return Ok(self
                     .save_reverted_tables(&mut session, &restore.output_file_for_step(step))
                     .await?);
             }
-            (Finish | DiscardStaging, _) => {
+            (DropStagingAfterSuccess | DropStagingAfterAbort, _) => {
                 self.drop_scratch_databases(&mut session).await?;
                 self.revert_settings(&mut session).await?
             }
@@ -183,17 +192,18 @@ impl Restorer<'_> {
     async fn read_progress_marker(
         &self,
         session: &mut RestoreSession,
-    ) -> Result<Option<RestoreMarker>, ChangeFailure> {
+    ) -> Result<Option<RestoreProgressMarker>, ChangeFailure> {
         let tables = session
             .list_tables(&self.job.scope.control_database)
             .await?;
-        let is_present =
-            |marker: &RestoreMarker| tables.iter().any(|table| table == marker.table_name());
-        Ok(RestoreMarker::ALL.into_iter().find(is_present))
+        let is_present = |marker: &RestoreProgressMarker| {
+            tables.iter().any(|table| table == marker.table_name())
+        };
+        Ok(RestoreProgressMarker::ALL.into_iter().find(is_present))
     }
 
-    /// Returns the list of objects in the dump. A resumed restore has to scan the file to get it,
-    /// and fails if the file has changed.
+    /// Returns the list of objects in the dump. A resumed restore no longer has the list, so it
+    /// scans the dump file again. That scan fails if the file has changed.
     async fn load_inventory(&self) -> Result<Arc<DumpInventory>, LoadError> {
         let RestoreJob {
             dump_path,
@@ -243,7 +253,7 @@ impl Restorer<'_> {
     ) -> Result<(), ChangeFailure> {
         for setting in &self.job.temporary_settings {
             let member = self.snapshot.members.get(&setting.ordinal);
-            if member.is_some_and(|member| member.server.known().is_ok()) {
+            if member.is_some_and(|member| member.server.as_result().is_ok()) {
                 let pod = PodRef::for_member(&self.snapshot.objects.stateful_set, setting.ordinal);
                 let statement = format!("SET GLOBAL {} = {}", setting.name, select_value(setting));
                 execute_idempotent(self.api, &pod, &[statement]).await?;
@@ -267,7 +277,7 @@ impl Restorer<'_> {
         for setting in other_servers_settings {
             let pod = PodRef::for_member(&self.snapshot.objects.stateful_set, setting.ordinal);
             let member = self.snapshot.members.get(&setting.ordinal);
-            let Some(server) = member.and_then(|member| member.server.known().ok()) else {
+            let Some(server) = member.and_then(|member| member.server.as_result().ok()) else {
                 remarks.push(format!(
                     "{} does not respond. Unless it restarts, run SET GLOBAL {} = {} there.",
                     pod.name, setting.name, setting.original_value

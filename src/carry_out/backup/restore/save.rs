@@ -61,7 +61,7 @@ impl Restorer<'_> {
         let mut records = self.read_swap_records(session).await?;
         for record in &mut records {
             record.replaced_programs.clear();
-            record.database.is_replaced = false;
+            record.database.is_replaced_entirely = false;
         }
 
         let staging_databases = records
@@ -82,7 +82,7 @@ impl Restorer<'_> {
                      after the swap. Drop the databases {0}* when you do not need them.",
                     self.job.scope.control_database
                 ));
-                Ok(RestoreStepResult::ContinueAt(None, remarks))
+                Ok(RestoreStepResult::ContinueAtStep(None, remarks))
             }
             Err(other) => Err(other),
         }
@@ -102,16 +102,16 @@ impl Restorer<'_> {
         // These tables match no position of the binary log.
         task.has_binlog = false;
         task.galera_position = None;
-        task.options.is_write_free = true;
+        task.options.has_no_concurrent_writes = true;
         task.contents.has_only_replaced_tables = true;
         task.contents.lower_case_table_names =
             self.job.read_options.has_case_insensitive_names.into();
 
         for name in databases {
-            let tables = session.list_tables(&name).await?.len() as u64;
+            let table_count = session.list_tables(&name).await?.len() as u64;
             task.contents.databases.push(Database {
                 name,
-                tables,
+                table_count,
                 data_bytes: None,
             });
         }
@@ -127,17 +127,21 @@ impl Restorer<'_> {
         let from = scratch_file.clone();
         let to = file.to_owned();
         let written =
-            run_in_thread(move || write_saved_file(saved, Path::new(&from), Path::new(&to))).await;
+            run_in_thread(move || write_translated_dump(saved, Path::new(&from), Path::new(&to)))
+                .await;
         remove_local_backup(Path::new(&scratch_file));
         backup.file = written.map_err(|error| {
             ChangeFailure::Rejected(format!("{file} cannot be written: {error}"))
         })?;
 
         for database in &mut backup.contents.databases {
-            database.name = self.job.scope.with_target_names(&database.name);
+            database.name = self
+                .job
+                .scope
+                .replace_temporary_database_names(&database.name);
         }
         for part in &mut backup.omissions {
-            *part = self.job.scope.with_target_names(part);
+            *part = self.job.scope.replace_temporary_database_names(part);
         }
 
         let described = LocalStorage.write_description(file, &backup).await;
@@ -147,7 +151,7 @@ impl Restorer<'_> {
 }
 
 /// Rewrites the dump `from` into the file `to`, in the format that the name of `to` implies.
-fn write_saved_file(
+fn write_translated_dump(
     saved: ScratchDumpTranslator,
     from: &Path,
     to: &Path,

@@ -5,11 +5,11 @@ use futures::future::try_join_all;
 
 use crate::api::writes::ChangeFailure;
 use crate::decide::restore::accounts::system_rows_query;
-use crate::decide::restore::programs::{ProgramScript, RestoreDestination};
+use crate::decide::restore::programs::{RestoreDestination, StoredProgramScript};
 use crate::decide::restore::script::LoadTask;
 use crate::decide::restore::survey::PreRestoreState;
-use crate::decide::restore::swap::RestoreMarker;
-use crate::model::dump::inventory::{DumpInventory, SYSTEM_TABLES};
+use crate::decide::restore::swap::RestoreProgressMarker;
+use crate::model::dump::inventory::{DumpInventory, ROUTINE_AND_ACCOUNT_TABLES};
 use crate::model::dump::meaning::ObjectKind;
 use crate::model::dump::{OutgoingStatement, quote_name, quote_qualified_name};
 use crate::model::sql::quote_string;
@@ -20,8 +20,8 @@ use super::{RestoreStepError, Restorer};
 
 /// The name of the table in which a restore stores what its table swap changes in each database.
 pub(super) const SWAP_RECORDS_TABLE: &str = "records";
-/// The name of the table that shows whether a restore has appended its rows to existing tables. A
-/// row is inserted into it in the same transaction.
+/// The name of the marker table that shows whether a restore has already appended the dump's rows
+/// to existing tables. The marker row is inserted in the same transaction as those rows.
 pub(super) const APPEND_MARKER_TABLE: &str = "appended";
 
 impl Restorer<'_> {
@@ -36,7 +36,7 @@ impl Restorer<'_> {
         self.drop_scratch_databases(session).await?;
         self.create_scratch_databases(session).await?;
 
-        for round in LoadTask::staging_rounds(self.job, &inventory) {
+        for round in LoadTask::parallel_staging_task_groups(self.job, &inventory) {
             let passes = round
                 .into_iter()
                 .map(|pass| self.load_part_of_dump(&inventory, pass, Vec::new()));
@@ -44,8 +44,10 @@ impl Restorer<'_> {
         }
         self.test_stored_programs(session, &inventory).await?;
 
-        let marker =
-            quote_qualified_name(&scope.control_database, RestoreMarker::Staged.table_name());
+        let marker = quote_qualified_name(
+            &scope.control_database,
+            RestoreProgressMarker::Staged.table_name(),
+        );
         session
             .execute(&format!(
                 "CREATE TABLE {marker} (id INT PRIMARY KEY) ENGINE=InnoDB"
@@ -76,7 +78,9 @@ impl Restorer<'_> {
 
         for database in &scope.databases {
             // Tables inherit the character set of their database.
-            let options = session.read_database_options(&database.target).await?;
+            let options = session
+                .read_database_options(&database.name_on_cluster)
+                .await?;
             let options = options.as_deref().unwrap_or("");
             for name in [
                 scope.staging_database_name(database),
@@ -98,13 +102,20 @@ impl Restorer<'_> {
         let scope = &self.job.scope;
         let mut survey = PreRestoreState::default();
         for database in &scope.databases {
-            let objects = read_database_objects(session, &database.target).await?;
-            survey.databases.insert(database.target.clone(), objects);
+            let objects = read_database_objects(session, &database.name_on_cluster).await?;
+            survey
+                .databases
+                .insert(database.name_on_cluster.clone(), objects);
         }
 
-        let script = ProgramScript::new(scope, inventory, &survey, RestoreDestination::Staging);
+        let script =
+            StoredProgramScript::new(scope, inventory, &survey, RestoreDestination::Staging);
         if !script.is_empty() {
-            let parts = [script.preparation, script.triggers, script.other_programs];
+            let parts = [
+                script.preparation_statements,
+                script.trigger_statements,
+                script.view_routine_event_statements,
+            ];
             self.run_script(parts.concat()).await?;
         }
 
@@ -139,7 +150,7 @@ impl Restorer<'_> {
             ];
             self.load_part_of_dump(
                 &inventory,
-                LoadTask::Append,
+                LoadTask::AppendToExistingTables,
                 epilogue.map(OutgoingStatement::from).into(),
             )
             .await?;
@@ -171,7 +182,7 @@ impl Restorer<'_> {
         }
 
         let mut remarks = Vec::new();
-        for table in SYSTEM_TABLES {
+        for table in ROUTINE_AND_ACCOUNT_TABLES {
             let columns_in = |database: &str| {
                 format!(
                     "SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = {} AND TABLE_NAME = '{table}'",

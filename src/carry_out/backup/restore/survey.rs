@@ -6,7 +6,7 @@ use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::schemas::ServerSchemas;
 use crate::decide::restore::survey::{
-    LiveDatabaseObjects, LiveObject, PreRestoreState, RestoreServerSettings,
+    ExistingDatabaseObject, LiveDatabaseObjects, PreRestoreState, RestoreServerSettings,
 };
 use crate::model::dump::inventory::{ObjectKey, is_user_database};
 use crate::model::dump::meaning::{Account, ObjectKind};
@@ -36,13 +36,13 @@ pub async fn survey_cluster(
     let pod = PodRef::for_member(&snapshot.objects.stateful_set, target);
     let contents = async {
         let mut session = RestoreSession::open(api, &pod).await?;
-        read_contents(api, &pod, &mut session, detailed_databases).await
+        read_server_contents(api, &pod, &mut session, detailed_databases).await
     };
 
     let responding = snapshot
         .members
         .iter()
-        .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)));
+        .filter_map(|(ordinal, member)| Some((*ordinal, member.server.as_result().ok()?)));
     let settings = responding.map(async |(ordinal, server)| {
         let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
         Ok((
@@ -58,7 +58,7 @@ pub async fn survey_cluster(
     })
 }
 
-async fn read_contents(
+async fn read_server_contents(
     api: &Api,
     pod: &PodRef,
     session: &mut RestoreSession,
@@ -75,7 +75,7 @@ async fn read_contents(
         .into_iter()
         .filter(|it| is_user_database(&it.name))
     {
-        survey.has_tables |= database.tables > 0;
+        survey.has_tables |= database.table_count > 0;
         let objects = if detailed_databases.contains(&database.name.as_str()) {
             read_database_objects(session, &database.name).await?
         } else {
@@ -96,7 +96,7 @@ async fn read_contents(
     let filters = status
         .iter()
         .flat_map(|row| [row.get("Binlog_Do_DB"), row.get("Binlog_Ignore_DB")]);
-    survey.filters_binary_log = filters.flatten().flatten().any(|names| !names.is_empty());
+    survey.has_binlog_database_filter = filters.flatten().flatten().any(|names| !names.is_empty());
 
     Ok(survey)
 }
@@ -120,7 +120,7 @@ pub(super) async fn read_database_objects(
 
     let parse_object = |[kind, name, detail, position]: [String; 4]| {
         let kind = ObjectKind::parse(&mut Tokens::new(kind.as_bytes(), Quoting::default()))?;
-        let object = LiveObject {
+        let object = ExistingDatabaseObject {
             trigger_order: position.parse().ok()?,
             is_innodb: kind == ObjectKind::Table && detail == "InnoDB",
             needs_trust_function_creators: kind == ObjectKind::Function && detail == "unsafe",

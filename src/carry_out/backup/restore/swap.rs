@@ -9,12 +9,12 @@ use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::loader::LoadError;
 use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepResult};
 use crate::decide::restore::accounts::account_statements;
-use crate::decide::restore::programs::{ProgramScript, RestoreDestination};
+use crate::decide::restore::programs::{RestoreDestination, StoredProgramScript};
 use crate::decide::restore::survey::{LiveDatabaseObjects, PreRestoreState};
 use crate::decide::restore::swap::{
-    DatabaseSwapRecord, MisdirectedForeignKey, RestoreMarker, TableSwap,
-    drop_obsolete_programs_script, recreate_program_scripts, swap_tables_script,
-    target_database_literals, with_quoted_target_names,
+    DatabaseSwapRecord, MisdirectedForeignKey, RestoreProgressMarker, TableSwap,
+    drop_obsolete_programs_script, replace_temporary_names_in_sql, scripts_to_recreate_programs,
+    swap_tables_script, target_database_literals,
 };
 use crate::model::dump::inventory::DumpInventory;
 use crate::model::dump::tokens::decode_text;
@@ -35,7 +35,7 @@ const SWAP_RETRY_PAUSE: Duration = Duration::from_secs(1);
 const BLOCKING_TRANSACTION_GRACE_PERIOD: Duration = Duration::from_secs(5);
 const SWAP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Whether a statement has failed only because clients hold its tables.
+/// Whether a statement failed with a lock wait timeout or a deadlock.
 pub(super) fn is_lock_error(error: &LoadError) -> bool {
     matches!(error, LoadError::Rejected { code, .. } if LOCK_ERROR_CODES.contains(code))
 }
@@ -46,20 +46,21 @@ impl Restorer<'_> {
     pub(super) async fn swap_tables(
         &self,
         session: &mut RestoreSession,
-        marker: RestoreMarker,
+        marker: RestoreProgressMarker,
     ) -> Result<RestoreStepResult, RestoreStepError> {
         let scope = &self.job.scope;
         let inventory = self.load_inventory().await?;
         let mut records = self.read_swap_records(session).await?;
-        let programs = ProgramScript::new(
+        let programs = StoredProgramScript::new(
             scope,
             &inventory,
             &PreRestoreState::default(),
             RestoreDestination::Live,
         );
 
-        if marker == RestoreMarker::Staged {
-            self.recreate_missing_programs(session, &records).await?;
+        if marker == RestoreProgressMarker::Staged {
+            self.recreate_dropped_triggers_and_views(session, &records)
+                .await?;
             records = self
                 .write_swap_records(session, &inventory, &records)
                 .await?;
@@ -67,7 +68,7 @@ impl Restorer<'_> {
                 let options = session
                     .read_database_options(&scope.staging_database_name(database))
                     .await?;
-                self.set_database_options(session, &database.target, options)
+                self.set_database_options(session, &database.name_on_cluster, options)
                     .await?;
             }
             // A view on a view requires its definer. Grants on tables fail now, and are repeated.
@@ -78,33 +79,42 @@ impl Restorer<'_> {
             .iter()
             .map(|record| record.forward_swap(scope))
             .collect();
-        if marker == RestoreMarker::Staged {
+        if marker == RestoreProgressMarker::Staged {
             let rename_script = swap_tables_script(
                 scope,
                 &exchanges,
-                (RestoreMarker::Staged, RestoreMarker::Swapped),
+                (
+                    RestoreProgressMarker::Staged,
+                    RestoreProgressMarker::Swapped,
+                ),
             );
             let script = [
-                &programs.preparation[..],
+                &programs.preparation_statements[..],
                 &rename_script,
-                &programs.triggers,
+                &programs.trigger_statements,
             ]
             .concat();
-            self.rename_with_retries(session, &records, script, RestoreMarker::Staged)
+            self.rename_with_retries(session, &records, script, RestoreProgressMarker::Staged)
                 .await?;
         } else {
-            self.run_script([&programs.preparation[..], &programs.triggers].concat())
-                .await?;
+            self.run_script(
+                [
+                    &programs.preparation_statements[..],
+                    &programs.trigger_statements,
+                ]
+                .concat(),
+            )
+            .await?;
         }
         self.repair_references_after_rename(session).await?;
 
         let remaining_script = [
             drop_obsolete_programs_script(&exchanges),
-            programs.other_programs,
+            programs.view_routine_event_statements,
         ]
         .concat();
         if !remaining_script.is_empty() {
-            self.run_script([programs.preparation, remaining_script].concat())
+            self.run_script([programs.preparation_statements, remaining_script].concat())
                 .await?;
         }
         self.verify_swap(session, &records).await?;
@@ -114,7 +124,7 @@ impl Restorer<'_> {
             .iter()
             .all(|record| record.replaced_objects.is_empty())
         {
-            return Ok(RestoreStepResult::ContinueAt(
+            return Ok(RestoreStepResult::ContinueAtStep(
                 Some(RestoreStep::AppendRows),
                 remarks,
             ));
@@ -127,7 +137,7 @@ impl Restorer<'_> {
     pub(super) async fn undo_table_swap(
         &self,
         session: &mut RestoreSession,
-        marker: Option<RestoreMarker>,
+        marker: Option<RestoreProgressMarker>,
     ) -> Result<Vec<String>, RestoreStepError> {
         let scope = &self.job.scope;
         if marker.is_none() {
@@ -136,43 +146,47 @@ impl Restorer<'_> {
 
         let records = self.read_swap_records(session).await?;
 
-        if marker == Some(RestoreMarker::Swapped) {
+        if marker == Some(RestoreProgressMarker::Swapped) {
             let live = self.read_live_databases(session, &records).await?;
             let backward = records
                 .iter()
-                .map(|record| record.reverse_swap(scope, &live[&record.database.target]));
+                .map(|record| record.reverse_swap(scope, &live[&record.database.name_on_cluster]));
             let exchanges: Vec<TableSwap<'_>> = backward.collect();
             let rename_script = swap_tables_script(
                 scope,
                 &exchanges,
-                (RestoreMarker::Swapped, RestoreMarker::Reverted),
+                (
+                    RestoreProgressMarker::Swapped,
+                    RestoreProgressMarker::Reverted,
+                ),
             );
-            self.rename_with_retries(session, &[], rename_script, RestoreMarker::Swapped)
+            self.rename_with_retries(session, &[], rename_script, RestoreProgressMarker::Swapped)
                 .await?;
         }
 
         for record in &records {
             self.set_database_options(
                 session,
-                &record.database.target,
+                &record.database.name_on_cluster,
                 record.previous_options.clone(),
             )
             .await?;
         }
         self.repair_references_after_rename(session).await?;
 
-        let mut remarks = if marker == Some(RestoreMarker::Staged) {
-            self.recreate_missing_programs(session, &records).await?
+        let mut remarks = if marker == Some(RestoreProgressMarker::Staged) {
+            self.recreate_dropped_triggers_and_views(session, &records)
+                .await?
         } else {
             let live = self.read_live_databases(session, &records).await?;
             let backward = records
                 .iter()
-                .map(|record| record.reverse_swap(scope, &live[&record.database.target]));
+                .map(|record| record.reverse_swap(scope, &live[&record.database.name_on_cluster]));
             let obsolete = drop_obsolete_programs_script(&backward.collect::<Vec<_>>());
-            self.run_program_scripts(
+            self.run_stored_program_scripts(
                 [
                     vec![obsolete],
-                    recreate_program_scripts(&records, |_, _| true),
+                    scripts_to_recreate_programs(&records, |_, _| true),
                 ]
                 .concat(),
             )
@@ -183,7 +197,7 @@ impl Restorer<'_> {
             .iter()
             .filter(|record| record.previous_options.is_none())
         {
-            let name = &record.database.target;
+            let name = &record.database.name_on_cluster;
             if read_database_objects(session, name).await?.is_empty() {
                 session
                     .execute(&format!("DROP DATABASE IF EXISTS {}", quote_name(name)))
@@ -192,7 +206,7 @@ impl Restorer<'_> {
         }
 
         // Another client, such as an operator, may have created them since the plan was made.
-        if !self.job.accounts.is_empty() && !records.is_empty() {
+        if !self.job.accounts_to_create.is_empty() && !records.is_empty() {
             remarks.push("Accounts that the restore has created stay.".to_owned());
         }
         if self.has_appended_rows(session).await? {
@@ -202,15 +216,17 @@ impl Restorer<'_> {
         Ok(remarks)
     }
 
-    /// Runs a script that renames tables, and retries it while clients hold locks on them. It only
-    /// retries while the restore's progress is still `marker_before`, which proves that nothing was
-    /// renamed. Between attempts, the dropped triggers in `records` are recreated.
+    /// Runs a script that renames tables, and retries it while clients hold locks on them.
+    ///
+    /// A retry requires that the restore's progress marker still equals `marker_before`, which
+    /// proves that nothing was renamed. Between attempts, the dropped triggers in `records` are
+    /// recreated.
     async fn rename_with_retries(
         &self,
         session: &mut RestoreSession,
         records: &[DatabaseSwapRecord],
         script: Vec<OutgoingStatement>,
-        marker_before: RestoreMarker,
+        marker_before: RestoreProgressMarker,
     ) -> Result<(), RestoreStepError> {
         let started_at = Instant::now();
         loop {
@@ -223,7 +239,8 @@ impl Restorer<'_> {
             if !is_rejected || self.read_progress_marker(session).await? != Some(marker_before) {
                 return Err(error.into());
             }
-            self.recreate_missing_programs(session, records).await?;
+            self.recreate_dropped_triggers_and_views(session, records)
+                .await?;
 
             if !is_lock_error(&error) {
                 return Err(error.into());
@@ -262,13 +279,13 @@ impl Restorer<'_> {
 
     /// Recreates the triggers and views that were dropped in preparation for a table rename, after
     /// that rename has failed.
-    async fn recreate_missing_programs(
+    async fn recreate_dropped_triggers_and_views(
         &self,
         session: &mut RestoreSession,
         records: &[DatabaseSwapRecord],
     ) -> Result<Vec<String>, RestoreStepError> {
         let live = self.read_live_databases(session, records).await?;
-        self.run_program_scripts(recreate_program_scripts(records, |database, key| {
+        self.run_stored_program_scripts(scripts_to_recreate_programs(records, |database, key| {
             !live[database].contains_key(key)
         }))
         .await
@@ -277,7 +294,7 @@ impl Restorer<'_> {
     /// Runs one script per stored program. If the server rejects a script, the remaining ones still
     /// run. Returns a remark for each rejected program, whose name is taken from the `location` of
     /// the failed statement.
-    async fn run_program_scripts(
+    async fn run_stored_program_scripts(
         &self,
         mut scripts: Vec<Vec<OutgoingStatement>>,
     ) -> Result<Vec<String>, RestoreStepError> {
@@ -320,7 +337,7 @@ impl Restorer<'_> {
     ) -> Result<BTreeMap<String, LiveDatabaseObjects>, ChangeFailure> {
         let mut live = BTreeMap::new();
         for record in records {
-            let name = &record.database.target;
+            let name = &record.database.name_on_cluster;
             live.insert(name.clone(), read_database_objects(session, name).await?);
         }
         Ok(live)
@@ -373,11 +390,12 @@ impl Restorer<'_> {
             let query = format!(
                 "SELECT TABLE_NAME, COLUMN_NAME, COLUMN_DEFAULT FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = {} \
                  AND LOCATE('`{control}', COLUMN_DEFAULT)",
-                quote_string(&database.target)
+                quote_string(&database.name_on_cluster)
             );
             for [table, column, default] in session.query_rows(&query).await? {
-                let table = quote_qualified_name(&database.target, &table);
-                let default = decode_text(&with_quoted_target_names(scope, default.as_bytes()));
+                let table = quote_qualified_name(&database.name_on_cluster, &table);
+                let default =
+                    decode_text(&replace_temporary_names_in_sql(scope, default.as_bytes()));
                 session
                     .execute(&format!(
                         "ALTER TABLE {table} ALTER {} SET DEFAULT ({default})",
@@ -404,13 +422,13 @@ impl Restorer<'_> {
         } in records
         {
             // The server drops an event whose time has passed.
-            let missing = restored_objects
-                .iter()
-                .find(|key| key.kind != Event && !live[&database.target].contains_key(key));
+            let missing = restored_objects.iter().find(|key| {
+                key.kind != Event && !live[&database.name_on_cluster].contains_key(key)
+            });
             if let Some(key) = missing {
                 return Err(ChangeFailure::Rejected(format!(
                     "{} lacks {}.{} after the swap",
-                    self.pod.name, database.target, key.name
+                    self.pod.name, database.name_on_cluster, key.name
                 )));
             }
         }
@@ -485,11 +503,11 @@ async fn find_foreign_keys_to_repair(
             quote_string(&table)
         );
         keys.push(MisdirectedForeignKey {
-            table: (database.to_owned(), table),
+            child_database_and_table: (database.to_owned(), table),
             name: constraint,
-            parent: (parent_database, parent),
-            columns: (child_columns, parent_columns),
-            indexes: session.query_column(&index_query).await?,
+            parent_database_and_table: (parent_database, parent),
+            child_and_parent_columns: (child_columns, parent_columns),
+            non_unique_indexes: session.query_column(&index_query).await?,
             on_update,
             on_delete,
         });

@@ -35,7 +35,7 @@ pub(super) async fn detect_method_in_storage<S: Storage + ?Sized>(
 ) -> Result<Option<BackupCreationMethod>, StorageError> {
     let mut head = FileHeadWriter(Vec::new());
     match storage.read_file(path, &mut head).await {
-        Ok(_) | Err(StorageError::Destination(_)) => {}
+        Ok(_) | Err(StorageError::DestinationWriteFailed(_)) => {}
         Err(error) => return Err(error),
     }
 

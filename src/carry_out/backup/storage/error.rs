@@ -17,7 +17,7 @@ pub enum StorageError {
     #[error("{0} does not exist")]
     NotFound(String),
     #[error("{0} exists already")]
-    Exists(String),
+    AlreadyExists(String),
     /// The backup itself is damaged, incomplete, or not a backup at all.
     #[error("{0}")]
     UnusableBackup(String),
@@ -29,15 +29,15 @@ pub enum StorageError {
     Delete { name: String, source: io::Error },
     /// A file was read from the storage, but writing it to its destination failed.
     #[error("the copy cannot be written: {0}")]
-    Destination(#[source] io::Error),
+    DestinationWriteFailed(#[source] io::Error),
     #[error(transparent)]
-    Request(#[from] ChangeFailure),
+    RequestFailed(#[from] ChangeFailure),
     #[error(transparent)]
-    Script(#[from] PodScriptError),
+    PodScriptFailed(#[from] PodScriptError),
     #[error(transparent)]
     Transfer(#[from] TransferError),
     #[error(transparent)]
-    Relay(#[from] RelayError),
+    PodToPodTransferFailed(#[from] RelayError),
     #[error(transparent)]
     VolumeSnapshot(#[from] VolumeSnapshotError),
     /// The script that receives a file ended without an error, before all of it was sent.
@@ -47,7 +47,7 @@ pub enum StorageError {
     ChecksumUnknown { path: String },
     /// The Jobs of a backup of mariadb-operator could not be listed.
     #[error("{0}")]
-    RunsUnknown(Why),
+    BackupJobsNotListed(Why),
     #[error("the object store says: {0}")]
     Rejected(String),
     #[error("the object store cannot be reached: {0}")]
@@ -71,7 +71,7 @@ impl StorageError {
         match self {
             Self::InvalidSettings { hint, .. } => Some(hint),
             Self::NotFound(_) => Some("`backup list` shows the backups in a folder"),
-            Self::Exists(_) => Some("name a file that does not exist"),
+            Self::AlreadyExists(_) => Some("name a file that does not exist"),
             Self::UnusableBackup(_) => {
                 Some("if this repeats, do not rely on this backup: make a new one")
             }
@@ -93,11 +93,11 @@ impl StorageError {
 impl MayBeForbidden for StorageError {
     fn missing_permission(&self) -> Option<&str> {
         match self {
-            Self::Request(error) => error.missing_permission(),
+            Self::RequestFailed(error) => error.missing_permission(),
             Self::Transfer(error) => error.missing_permission(),
-            Self::Relay(error) => error.missing_permission(),
+            Self::PodToPodTransferFailed(error) => error.missing_permission(),
             Self::VolumeSnapshot(error) => error.missing_permission(),
-            Self::RunsUnknown(why) => why.missing_permission(),
+            Self::BackupJobsNotListed(why) => why.missing_permission(),
             _ => None,
         }
     }

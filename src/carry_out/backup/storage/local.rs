@@ -90,7 +90,7 @@ impl Storage for LocalStorage {
             }
             hasher.update(&buffer[..length]);
             sink.write_all(&buffer[..length])
-                .map_err(StorageError::Destination)?;
+                .map_err(StorageError::DestinationWriteFailed)?;
             // Lets Ctrl-C and time limits take effect.
             tokio::task::yield_now().await;
         }
@@ -190,7 +190,9 @@ pub async fn download_backup(
     let mut part = PartialFile::create(destination).map_err(write_error(destination))?;
     let mut sink = CountingWriter::new(&mut part.file, report_bytes);
     let checksum = match storage.read_file(&file.name, &mut sink).await {
-        Err(StorageError::Destination(error)) => return Err(write_error(destination)(error)),
+        Err(StorageError::DestinationWriteFailed(error)) => {
+            return Err(write_error(destination)(error));
+        }
         read => read?,
     };
 

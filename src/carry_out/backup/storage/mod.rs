@@ -31,7 +31,8 @@ pub struct FileChecksum {
     pub sha256: String,
 }
 
-/// A local disk, a PVC, a bucket, or the VolumeSnapshots of a namespace.
+/// A place where backups are stored: a local disk, a PVC, a bucket, or the VolumeSnapshots of a
+/// namespace.
 #[async_trait(?Send)]
 pub trait Storage {
     /// Returns the name of the file at `path` for messages.
@@ -83,7 +84,7 @@ pub trait Storage {
     async fn delete_folder(&self, folder: &str) -> Result<(), StorageError>;
 
     /// Removes what an unfinished [`FileWriter`] left behind.
-    async fn discard_unfinished(&self) {}
+    async fn discard_unfinished_file(&self) {}
 
     /// Whether the paths of this storage are paths on this machine.
     fn is_local(&self) -> bool {

@@ -22,7 +22,7 @@ use super::object::ObjectStoreEnvironment;
 /// files.
 pub struct OperatorBackupStorage<'a> {
     api: &'a Api,
-    object: &'a OperatorBackupName,
+    object_name: &'a OperatorBackupName,
     manifest: Value,
 }
 
@@ -31,39 +31,39 @@ impl<'a> OperatorBackupStorage<'a> {
     ///
     /// # Errors
     /// If it exists in no API group of the operator, or cannot be read.
-    pub async fn read(api: &'a Api, object: &'a OperatorBackupName) -> Result<Self, Failure> {
+    pub async fn read(api: &'a Api, object_name: &'a OperatorBackupName) -> Result<Self, Failure> {
         let namespace = api.namespace();
-        let kind = object.kind;
+        let kind = object_name.kind;
         for group in OperatorApiGroup::ALL {
             match read_object(
                 api,
                 ResourceKind::Backups(group, kind),
                 namespace,
-                &object.name,
+                &object_name.name,
             )
             .await
             {
                 Ok(manifest) => {
                     return Ok(Self {
                         api,
-                        object,
+                        object_name,
                         manifest,
                     });
                 }
                 Err(ChangeFailure::NotFound) => {}
                 // A role for the current operator need not cover its other API groups.
                 Err(ChangeFailure::Forbidden(_)) if group != OperatorApiGroup::MariaDb => {}
-                Err(denied) => return Err(StorageError::Request(denied).into()),
+                Err(denied) => return Err(StorageError::RequestFailed(denied).into()),
             }
         }
 
         let kind = kind.kind_name();
-        let name = &object.name;
+        let name = &object_name.name;
         let message = format!(
-            "there is no {kind} {name} in namespace {namespace}, and no local file {object}"
+            "there is no {kind} {name} in namespace {namespace}, and no local file {object_name}"
         );
         Err(Failure::new(FailureKind::NotFound, message)
-            .hint("`backup show` lists the backup objects of a cluster"))
+            .with_hint("`backup show` lists the backup objects of a cluster"))
     }
 
     /// Returns the folder in which the object stores its backups.
@@ -71,13 +71,14 @@ impl<'a> OperatorBackupStorage<'a> {
     /// # Errors
     /// If its storage is not a PVC, a bucket or a VolumeSnapshot.
     pub fn backup_folder(&self) -> Result<BackupLocation, Failure> {
-        storage_folder(self.object, &self.manifest["spec"]).map_err(|error| {
+        storage_folder(self.object_name, &self.manifest["spec"]).map_err(|error| {
             Failure::new(FailureKind::Usage, error.to_string())
-                .hint("create a PVC for that volume, and name pvc/NAME/FILE")
+                .with_hint("create a PVC for that volume, and name pvc/NAME/FILE")
         })
     }
 
-    /// Finds the newest complete backup among the `files` of the object's folder.
+    /// Finds the newest complete backup among `files`, which are the files in the folder of the
+    /// operator's backup object.
     ///
     /// # Errors
     /// If there is none, or the Jobs that show which files are complete cannot be listed.
@@ -89,17 +90,17 @@ impl<'a> OperatorBackupStorage<'a> {
         let unreadable = || {
             Failure::new(
                 FailureKind::Other,
-                format!("{} is not readable", self.object),
+                format!("{} is not readable", self.object_name),
             )
         };
         let mut backup =
-            parse_operator_backup(&self.manifest, self.object.kind).ok_or_else(unreadable)?;
+            parse_operator_backup(&self.manifest, self.object_name.kind).ok_or_else(unreadable)?;
 
         let jobs =
             list_backup_runs(self.api, NamespaceScope::Namespace(self.api.namespace())).await;
         let jobs = jobs
-            .known()
-            .map_err(|why| StorageError::RunsUnknown(why.clone()))?;
+            .as_result()
+            .map_err(|why| StorageError::BackupJobsNotListed(why.clone()))?;
         let own_runs = jobs
             .values()
             .flatten()
@@ -108,7 +109,7 @@ impl<'a> OperatorBackupStorage<'a> {
         backup.runs = Fact::Known(runs.clone());
 
         let history = BackupRunHistory {
-            object: self.object,
+            backup_object: self.object_name,
             runs: &runs,
             single_run_succeeded_at: backup.last_success().filter(|_| backup.schedule.is_none()),
         };
@@ -118,9 +119,11 @@ impl<'a> OperatorBackupStorage<'a> {
             .filter(|_| may_have_files);
 
         let newest = newest.ok_or_else(|| {
-            let message = format!("{} has no complete backup in {folder}", self.object);
-            Failure::new(FailureKind::NotFound, message)
-                .hint(format!("`backup list {}` shows its files", self.object))
+            let message = format!("{} has no complete backup in {folder}", self.object_name);
+            Failure::new(FailureKind::NotFound, message).with_hint(format!(
+                "`backup list {}` shows its files",
+                self.object_name
+            ))
         })?;
         Ok(folder.join(&newest.name))
     }
@@ -136,10 +139,10 @@ impl<'a> OperatorBackupStorage<'a> {
         mut environment: ObjectStoreEnvironment,
     ) -> Result<ObjectStoreEnvironment, Failure> {
         let access = parse_bucket_settings(&self.manifest["spec"]);
-        let named_by = self.object.to_string();
+        let named_by = self.object_name.to_string();
 
         let has_credentials = access
-            .secret_variables
+            .env_variables_from_secrets
             .iter()
             .any(|(name, _)| !name.contains("SSE"));
         environment.variables.retain(|name, _| {
@@ -148,10 +151,10 @@ impl<'a> OperatorBackupStorage<'a> {
         });
         environment.home.take_if(|_| has_credentials);
 
-        for (name, value) in access.variables {
+        for (name, value) in access.env_variables {
             environment.variables.insert(name.to_owned(), value);
         }
-        for (name, key) in &access.secret_variables {
+        for (name, key) in &access.env_variables_from_secrets {
             let value = read_secret_key(self.api, key, &named_by).await?;
             let value = String::from_utf8_lossy(&value).trim().to_owned();
             environment.variables.insert((*name).to_owned(), value);

@@ -12,19 +12,21 @@ use crate::api::transfer::{FileTransferError, find_reported_value, receive_file}
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod::{self, PodScriptError};
 use crate::carry_out::relay::{MissingPodIp, RelayError, run_receiving_script};
-use crate::decide::helper::{BACKUPS_MOUNT_PATH, HELPER_CONTAINER, HelperKind};
+use crate::decide::helper::{BACKUPS_MOUNT_PATH, HELPER_CONTAINER_NAME, HelperKind};
 use crate::model::backup::{BackupDescription, StoredBackupFile, parse_description_json};
 use crate::model::kubernetes::Pod;
 
 use super::{FileChecksum, FileWriter, Storage, StorageError, description_json, parse_description};
 
 const PVC_SCRIPT: &str = include_str!("claim.sh");
-/// How many folder entries one exec lists, because the output of an exec is limited.
+/// The number of entries in one page of a folder listing. Listings are paged because the output of
+/// an exec is limited.
 const LISTING_PAGE_SIZE: &str = "500";
 /// The maximum total size of the backup descriptions in one page of a folder listing. A page must
 /// fit into the 1 MiB that an exec may return.
 const LISTING_PAGE_BYTES: &str = "500000";
-/// The time limit for everything except reading or writing a whole backup.
+/// The time limit for a command in the helper pod. It does not apply to reading or writing a whole
+/// backup.
 const SHORT_COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The backups on a PVC, accessed through a helper pod that mounts it.
@@ -32,11 +34,14 @@ pub struct PvcStorage<'a> {
     api: &'a Api,
     pub(in crate::carry_out) pod: PodRef,
     pub(in crate::carry_out) ip: String,
-    /// `pvc/NAME/` for messages, if the name is known.
+    /// The prefix `pvc/NAME/` with which paths are shown in messages. It is empty if the PVC's name
+    /// is unknown.
     display_prefix: String,
 }
 
 impl<'a> PvcStorage<'a> {
+    /// Creates the storage for the PVC that the helper pod `pod` mounts.
+    ///
     /// # Errors
     /// If the pod has no IP address.
     pub fn new(api: &'a Api, pod: Pod) -> Result<Self, MissingPodIp> {
@@ -46,7 +51,7 @@ impl<'a> PvcStorage<'a> {
         let pod = PodRef {
             namespace: api.namespace().to_owned(),
             name: pod.name,
-            container: HELPER_CONTAINER.to_owned(),
+            container: HELPER_CONTAINER_NAME.to_owned(),
         };
 
         Ok(Self {
@@ -55,7 +60,8 @@ impl<'a> PvcStorage<'a> {
         })
     }
 
-    /// Creates a storage that is only read, and therefore needs no IP address.
+    /// Creates a storage for reading only. Unlike writing, reading does not need the helper pod's
+    /// IP address.
     #[must_use]
     pub const fn for_reading(api: &'a Api, pod: PodRef) -> Self {
         Self {
@@ -66,7 +72,7 @@ impl<'a> PvcStorage<'a> {
         }
     }
 
-    /// Sets the name of the PVC for messages.
+    /// Sets the PVC name that is shown in messages.
     #[must_use]
     pub fn with_pvc_name(self, claim: &str) -> Self {
         Self {
@@ -108,7 +114,7 @@ impl<'a> PvcStorage<'a> {
             self.api,
             &self.pod,
             &script,
-            HelperKind::BackupStorage.lifetime(),
+            HelperKind::BackupStorage.max_lifetime(),
         )
         .await?;
         Ok(())
@@ -135,7 +141,7 @@ impl<'a> PvcStorage<'a> {
             self.api,
             &self.pod,
             &script,
-            HelperKind::BackupStorage.lifetime(),
+            HelperKind::BackupStorage.max_lifetime(),
         )
         .await
     }
@@ -172,7 +178,7 @@ impl Storage for PvcStorage<'_> {
         }
     }
 
-    /// Fails if `path` names a file instead of a folder.
+    /// Lists the backups in the folder `path`. Fails if `path` names a file instead of a folder.
     async fn list_backups(&self, path: &str) -> Result<Vec<StoredBackupFile>, StorageError> {
         let files = self.list_files(path).await?;
         if files.is_empty() && !path.is_empty() && self.find_file(path).await?.is_some() {
@@ -213,7 +219,9 @@ impl Storage for PvcStorage<'_> {
                 size: received.size,
                 sha256: received.sha256,
             }),
-            Err(FileTransferError::Local(error)) => Err(StorageError::Destination(error)),
+            Err(FileTransferError::Local(error)) => {
+                Err(StorageError::DestinationWriteFailed(error))
+            }
             Err(FileTransferError::Remote(error)) => Err(error.into()),
         }
     }
@@ -245,7 +253,7 @@ impl Storage for PvcStorage<'_> {
             storage: self,
             path: path.to_owned(),
             chunks,
-            receiver: Box::pin(receiver),
+            receiving_script: Box::pin(receiver),
         }))
     }
 
@@ -271,7 +279,7 @@ struct PvcFileWriter<'a> {
     chunks: ChunkWriter,
     /// The running script that receives the file in the pod. This future is only polled inside the
     /// methods of the writer.
-    receiver: LocalBoxFuture<'a, Result<String, RelayError>>,
+    receiving_script: LocalBoxFuture<'a, Result<String, RelayError>>,
 }
 
 #[async_trait(?Send)]
@@ -279,8 +287,8 @@ impl FileWriter for PvcFileWriter<'_> {
     async fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
         tokio::select! {
             biased;
-            ended = &mut self.receiver => ended?,
-            written = self.chunks.write(bytes) => return written.map_err(StorageError::Destination),
+            ended = &mut self.receiving_script => ended?,
+            written = self.chunks.write(bytes) => return written.map_err(StorageError::DestinationWriteFailed),
         };
         Err(StorageError::ReceiverEndedEarly {
             pod: self.storage.pod.name.clone(),
@@ -289,9 +297,9 @@ impl FileWriter for PvcFileWriter<'_> {
 
     /// Finishes the file. The script verifies its size and checksum against those that were sent.
     async fn finish(self: Box<Self>) -> Result<(), StorageError> {
-        let (received, sent) = join(self.receiver, self.chunks.finish()).await;
+        let (received, sent) = join(self.receiving_script, self.chunks.finish()).await;
         received?;
-        sent.map_err(StorageError::Destination)?;
+        sent.map_err(StorageError::DestinationWriteFailed)?;
         self.storage.run_long_command(&self.path, "publish").await?;
         Ok(())
     }

@@ -29,7 +29,8 @@ use crate::model::quantity::Quantity;
 use super::{FileChecksum, FileWriter, Storage, StorageError};
 
 const DESCRIPTION_ANNOTATION: &str = "kubectl-mariadb/backup";
-/// The size limit for a description. All annotations of an object together are limited to 256 KiB.
+/// The size limit for the backup description that is stored in an annotation of a VolumeSnapshot.
+/// All annotations of an object together are limited to 256 KiB.
 const MAX_DESCRIPTION_BYTES: usize = 200_000;
 /// How long commits may stay blocked while waiting for the storage to take the snapshot.
 const COMMIT_BLOCK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -54,15 +55,15 @@ const BLOCK_COMMITS_SQL: [&str; 3] = [
 const POSITION_QUERY: &str = "SELECT UNIX_TIMESTAMP(), @@GLOBAL.gtid_current_pos, @@GLOBAL.gtid_binlog_pos, (SELECT VARIABLE_VALUE FROM \
                         information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_LAST_COMMITTED')";
 /// Flushes the data directory to disk, because a snapshot misses what is only in the node's memory.
-const SYNC_COMMAND: &str = "sync -f \"$datadir\" && echo \"$done\"";
+const FLUSH_TO_DISK_COMMAND: &str = "sync -f \"$datadir\" && echo \"$done\"";
 
-/// Why a VolumeSnapshot was not made, or none can be listed.
+/// An error while creating or listing VolumeSnapshots.
 #[derive(Debug, thiserror::Error)]
 pub enum VolumeSnapshotError {
     #[error(transparent)]
-    Request(#[from] ChangeFailure),
+    RequestFailed(#[from] ChangeFailure),
     #[error(transparent)]
-    Sync(#[from] PodScriptError),
+    FlushToDiskFailed(#[from] PodScriptError),
     #[error(
         "this Kubernetes has no VolumeSnapshots: they require a CSI driver and the snapshot controller"
     )]
@@ -75,13 +76,13 @@ pub enum VolumeSnapshotError {
     TimedOut,
     /// The snapshot controller or the API server keeps reporting this error.
     #[error("{0}")]
-    Persistent(String),
+    PersistentFailure(String),
 }
 
 impl MayBeForbidden for VolumeSnapshotError {
     fn missing_permission(&self) -> Option<&str> {
         match self {
-            Self::Request(error) => error.missing_permission(),
+            Self::RequestFailed(error) => error.missing_permission(),
             _ => None,
         }
     }
@@ -92,26 +93,27 @@ pub struct PendingVolumeSnapshot<'a> {
     api: &'a Api,
     name: &'a str,
     snapshot_class: Option<&'a str>,
-    check_interval: Duration,
+    poll_interval: Duration,
     /// The uid of the VolumeSnapshot, as long as it exists and is not complete.
-    incomplete_uid: RefCell<Option<String>>,
+    incomplete_snapshot_uid: RefCell<Option<String>>,
 }
 
 impl<'a> PendingVolumeSnapshot<'a> {
-    /// `snapshot_class` names the VolumeSnapshotClass; `None` selects the default one.
+    /// Prepares to create the VolumeSnapshot `name`. `snapshot_class` names the
+    /// VolumeSnapshotClass; `None` selects the default one.
     #[must_use]
     pub const fn new(
         api: &'a Api,
         name: &'a str,
         snapshot_class: Option<&'a str>,
-        check_interval: Duration,
+        poll_interval: Duration,
     ) -> Self {
         Self {
             api,
             name,
             snapshot_class,
-            check_interval,
-            incomplete_uid: RefCell::new(None),
+            poll_interval,
+            incomplete_snapshot_uid: RefCell::new(None),
         }
     }
 
@@ -125,9 +127,10 @@ impl<'a> PendingVolumeSnapshot<'a> {
         mut report_progress: impl FnMut(&str),
     ) -> Result<BackupDescription, VolumeSnapshotError> {
         self.create_object(claim, true).await?;
-        let omissions = task.unreplicated_row_notes().await;
+        let omissions = task.notes_on_unreplicated_rows().await;
 
-        let script = in_pod::build_plain_script(&[("datadir", datadir)], &[], SYNC_COMMAND);
+        let script =
+            in_pod::build_plain_script(&[("datadir", datadir)], &[], FLUSH_TO_DISK_COMMAND);
         let sync =
             || in_pod::run_script_for_text(self.api, &task.pod, &script, COMMIT_BLOCK_TIMEOUT);
         // Sync once in advance, so that little remains to be written under the lock.
@@ -137,7 +140,7 @@ impl<'a> PendingVolumeSnapshot<'a> {
         let locked = async {
             let backup = block_commits(task, &mut connection).await?;
             sync().await?;
-            self.incomplete_uid
+            self.incomplete_snapshot_uid
                 .replace(self.create_object(claim, false).await?);
             let mut errors = PersistentErrorDetector::new(ERROR_TIMEOUT_WHILE_LOCKED);
             loop {
@@ -145,9 +148,9 @@ impl<'a> PendingVolumeSnapshot<'a> {
                 if !object["status"]["creationTime"].is_null() {
                     break;
                 }
-                errors.record_check(reported_error(&object))?;
+                errors.record_poll_result(reported_error(&object))?;
                 connection.execute(SESSION_TIMEOUTS_SQL).await?;
-                sleep(self.check_interval.min(Duration::from_millis(100))).await;
+                sleep(self.poll_interval.min(Duration::from_millis(100))).await;
             }
 
             // This fails unless the session has held the lock all the time.
@@ -231,8 +234,8 @@ impl<'a> PendingVolumeSnapshot<'a> {
                     "still waiting, because this error may pass: {error}"
                 ));
             }
-            errors.record_check(error)?;
-            sleep(self.check_interval).await;
+            errors.record_poll_result(error)?;
+            sleep(self.poll_interval).await;
         }
     }
 
@@ -247,7 +250,7 @@ impl<'a> PendingVolumeSnapshot<'a> {
         let text =
             Some(json!(backup).to_string()).filter(|text| text.len() <= MAX_DESCRIPTION_BYTES);
         let text = text.unwrap_or_else(|| json!(backup.without_databases()).to_string());
-        let patch = json!({"metadata": {"uid": self.incomplete_uid.borrow().clone(), "annotations": {DESCRIPTION_ANNOTATION: text}}});
+        let patch = json!({"metadata": {"uid": self.incomplete_snapshot_uid.borrow().clone(), "annotations": {DESCRIPTION_ANNOTATION: text}}});
         apply_merge_patch(
             self.api,
             ResourceKind::VolumeSnapshots,
@@ -257,14 +260,14 @@ impl<'a> PendingVolumeSnapshot<'a> {
         )
         .await?;
 
-        self.incomplete_uid.take();
+        self.incomplete_snapshot_uid.take();
         Ok(backup)
     }
 
     /// Deletes the VolumeSnapshot unless it is complete. If the deletion fails, the snapshot is
     /// listed as incomplete.
     pub async fn delete_if_incomplete(&self) {
-        if let Some(uid) = self.incomplete_uid.take() {
+        if let Some(uid) = self.incomplete_snapshot_uid.take() {
             let _ = delete_object(
                 self.api,
                 ResourceKind::VolumeSnapshots,
@@ -280,20 +283,22 @@ impl<'a> PendingVolumeSnapshot<'a> {
 
 /// Distinguishes a transient error from a persistent one.
 struct PersistentErrorDetector {
-    limit: Duration,
+    tolerated_duration: Duration,
     failing_since: Option<Instant>,
 }
 
 impl PersistentErrorDetector {
-    const fn new(limit: Duration) -> Self {
+    const fn new(tolerated_duration: Duration) -> Self {
         Self {
-            limit,
+            tolerated_duration,
             failing_since: None,
         }
     }
 
-    /// Fails once there has been an error at every check for longer than the limit.
-    fn record_check(&mut self, error: Option<String>) -> Result<(), VolumeSnapshotError> {
+    /// Records the error that the latest poll found, if any. Fails once every poll has found an
+    /// error for longer than the tolerated duration, or at once if the error is about the snapshot
+    /// class.
+    fn record_poll_result(&mut self, error: Option<String>) -> Result<(), VolumeSnapshotError> {
         let Some(error) = error else {
             self.failing_since = None;
             return Ok(());
@@ -304,8 +309,8 @@ impl PersistentErrorDetector {
         let lacks_class = ["snapshot class", "snapshotclass"]
             .iter()
             .any(|words| error.to_lowercase().contains(words));
-        if lacks_class || since.elapsed() > self.limit {
-            return Err(VolumeSnapshotError::Persistent(error));
+        if lacks_class || since.elapsed() > self.tolerated_duration {
+            return Err(VolumeSnapshotError::PersistentFailure(error));
         }
         Ok(())
     }
@@ -355,7 +360,7 @@ async fn block_commits(
         .and_then(|server_time| jiff::Timestamp::from_second(server_time).ok());
 
     let transferred = TransferredBackup {
-        dump: BackupFileInfo {
+        file_info: BackupFileInfo {
             compression: None,
             size_bytes: 0,
             sha256: None,

@@ -11,15 +11,15 @@ pub struct StreamWriter(pub Box<dyn Write + Send>);
 #[async_trait(?Send)]
 impl FileWriter for StreamWriter {
     async fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
-        self.0.write_all(bytes).map_err(write_error)
+        self.0.write_all(bytes).map_err(stdout_write_error)
     }
 
     async fn finish(mut self: Box<Self>) -> Result<(), StorageError> {
-        self.0.flush().map_err(write_error)
+        self.0.flush().map_err(stdout_write_error)
     }
 }
 
-fn write_error(source: io::Error) -> StorageError {
+fn stdout_write_error(source: io::Error) -> StorageError {
     let name = "stdout".to_owned();
     StorageError::Write { name, source }
 }

@@ -16,7 +16,7 @@ use crate::commands::backup::{
 };
 use crate::commands::operation::begin::begin_cluster_operation;
 use crate::decide::operation::lifecycle::intent::Intent;
-use crate::decide::operation::restore::{RestoreRequest, target_server};
+use crate::decide::operation::restore::{RestoreRequest, choose_restore_server};
 use crate::decide::restore::forecast::predict_dump_inventory;
 use crate::decide::restore::job::RestoreInputs;
 use crate::decide::restore::scope::RestoreScope;
@@ -30,7 +30,7 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
-use crate::process::{Process, run_async, until_interrupted};
+use crate::process::{Process, run_async, run_until_interrupted};
 
 use super::{absolute_path_string, ensure_binlogs_cover_time};
 
@@ -45,11 +45,11 @@ pub(super) fn run_logical_restore(
 ) -> Exit {
     let mut temporary_files = Vec::new();
     let prepared = LocalRestoreFiles::from_args(args, process).and_then(|files| {
-        let backup_place = spool_stdin(args, &files, process, &mut temporary_files)?;
+        let backup_location = spool_stdin(args, &files, process, &mut temporary_files)?;
         let mut preparation = LogicalRestorePreparation {
             request,
             args,
-            backup_place,
+            backup_location,
             files,
             temporary_files: &mut temporary_files,
         };
@@ -82,7 +82,7 @@ pub(super) fn run_logical_restore(
 
 /// The local files that a restore writes.
 struct LocalRestoreFiles {
-    save_to: PathBuf,
+    pre_restore_backup_path: PathBuf,
     /// The path for a local dump file, if the backup must first be converted or downloaded.
     dump_path: PathBuf,
 }
@@ -104,26 +104,31 @@ impl LocalRestoreFiles {
         };
 
         let default_name = PathBuf::from(format!("{name}.before-{time}.sql.zst"));
-        let save_to = match (&args.save_to, &args.from) {
+        let pre_restore_backup_path = match (&args.save_to, &args.from) {
             (Some(file), _) => file.clone(),
             (None, BackupLocation::Local(backup)) if is_directory_writable(backup) => {
                 backup.with_file_name(default_name)
             }
             (None, _) => default_name,
         };
-        ensure_can_create_file(&save_to)?;
-        FileFormat::from_file_name(&save_to.to_string_lossy())
+        ensure_can_create_file(&pre_restore_backup_path)?;
+        FileFormat::from_file_name(&pre_restore_backup_path.to_string_lossy())
             .map_err(|error| Failure::new(FailureKind::Usage, error.to_string()))?;
-        if args.cluster_change.write.dry_run == DryRun::None && !is_directory_writable(&save_to) {
+        if args.cluster_change.write.dry_run == DryRun::None
+            && !is_directory_writable(&pre_restore_backup_path)
+        {
             let failure = Failure::new(
                 FailureKind::Usage,
-                format!("{} cannot be written", save_to.display()),
+                format!("{} cannot be written", pre_restore_backup_path.display()),
             );
-            return Err(failure.hint("name a file for what is replaced with --save-to"));
+            return Err(failure.with_hint("name a file for what is replaced with --save-to"));
         }
 
-        let dump_path = save_to.with_file_name(format!("{name}.dump-{time}"));
-        Ok(Self { save_to, dump_path })
+        let dump_path = pre_restore_backup_path.with_file_name(format!("{name}.dump-{time}"));
+        Ok(Self {
+            pre_restore_backup_path,
+            dump_path,
+        })
     }
 }
 
@@ -147,7 +152,7 @@ fn spool_stdin(
             FailureKind::Usage,
             "with --from -, stdin cannot confirm the plan",
         );
-        return Err(failure.hint("read the plan with --dry-run, then add --yes"));
+        return Err(failure.with_hint("read the plan with --dry-run, then add --yes"));
     }
 
     let file = files
@@ -168,7 +173,7 @@ fn spool_stdin(
     Ok(BackupLocation::Local(file))
 }
 
-/// What a restore loads.
+/// The input of a logical restore: a dump file, or only the description of a backup.
 enum RestoreSource {
     Dump(PathBuf, Option<BackupDescription>),
     /// Only the description of the backup, without a dump. This is used in a dry run, which neither
@@ -179,7 +184,7 @@ enum RestoreSource {
 struct LogicalRestorePreparation<'a> {
     request: &'a CommandLine,
     args: &'a RestoreArgs,
-    backup_place: BackupLocation,
+    backup_location: BackupLocation,
     files: LocalRestoreFiles,
     /// Local copies and extracts of the backup. They are deleted at the end, unless `operation
     /// resume` may need them.
@@ -211,21 +216,21 @@ impl LogicalRestorePreparation<'_> {
         ))
         .await?;
 
-        let mut description = None;
-        let dump_and_cluster_contents = match target_server(&snapshot) {
+        let mut backup_description = None;
+        let dump_and_cluster_contents = match choose_restore_server(&snapshot) {
             Err(refusal) => Err(refusal),
             Ok(server) => {
-                let source = Box::pin(self.fetch_source(&site, printer)).await?;
-                description = match &source {
+                let source = Box::pin(self.fetch_restore_source(&site, printer)).await?;
+                backup_description = match &source {
                     RestoreSource::Dump(_, backup) => backup.clone(),
                     RestoreSource::DescriptionOnly(backup) => Some(backup.clone()),
                 };
                 let reading = self.inspect_dump_and_server(&site, &snapshot, server, source);
-                Ok(until_interrupted(process.signals, Box::pin(reading)).await?)
+                Ok(run_until_interrupted(process.signals, Box::pin(reading)).await?)
             }
         };
 
-        let (source_name, backup_time) = match description
+        let (backup_source_name, backup_time) = match backup_description
             .as_ref()
             .filter(|backup| backup.origin.is_some())
         {
@@ -237,20 +242,20 @@ impl LogicalRestorePreparation<'_> {
             None => (self.args.from.to_string(), String::new()),
         };
         Ok(RestoreRequest {
-            flags: format!(
+            backup_selection_flags: format!(
                 " --from {}{}",
                 self.args.from,
                 self.args.selection().to_flags()
             ),
-            source_name,
+            backup_source_name,
             backup_time,
-            description,
-            old_data_file: absolute_path_string(&self.files.save_to)?,
+            backup_description,
+            pre_restore_dump_path: absolute_path_string(&self.files.pre_restore_backup_path)?,
             dump_and_cluster_contents,
         })
     }
 
-    async fn fetch_source(
+    async fn fetch_restore_source(
         &mut self,
         site: &ClusterHandle<'_>,
         printer: &mut Printer,
@@ -261,8 +266,10 @@ impl LogicalRestorePreparation<'_> {
         };
         let storages = site.storage_opener(&beside);
         let is_sql = match (
-            &self.backup_place,
-            storages.describe_backup(&self.backup_place).await,
+            &self.backup_location,
+            storages
+                .read_backup_description(&self.backup_location)
+                .await,
         ) {
             (_, Ok(backup)) => backup.method == BackupCreationMethod::Logical,
             // Reading the file gives a more precise error, unless it is a directory.
@@ -273,11 +280,11 @@ impl LogicalRestorePreparation<'_> {
         if is_sql && self.args.to_time.is_none() {
             let folder = self.files.dump_path.with_file_name("");
             let local = storages
-                .fetch_local_backup(&self.backup_place, &folder, printer)
+                .fetch_local_backup(&self.backup_location, &folder, printer)
                 .await;
             let mut local = local.map_err(|failure| self.refuse_unusable_backup(failure))?;
             local.keep_on_disk();
-            if !matches!(self.backup_place, BackupLocation::Local(_)) {
+            if !matches!(self.backup_location, BackupLocation::Local(_)) {
                 self.temporary_files.push(local.path.clone());
             }
             return Ok(RestoreSource::Dump(
@@ -287,7 +294,9 @@ impl LogicalRestorePreparation<'_> {
         }
 
         if self.args.cluster_change.write.dry_run != DryRun::None {
-            let backup = storages.describe_backup(&self.backup_place).await?;
+            let backup = storages
+                .read_backup_description(&self.backup_location)
+                .await?;
             ensure_binlogs_cover_time(site, self.request, self.args, printer).await?;
             return Ok(RestoreSource::DescriptionOnly(backup));
         }
@@ -298,11 +307,12 @@ impl LogicalRestorePreparation<'_> {
             .into_iter()
             .map(str::to_owned)
             .collect();
-        let local_copy = AccessibleBackup::prepare(&self.backup_place, &storages, printer).await?;
+        let local_copy =
+            AccessibleBackup::prepare(&self.backup_location, &storages, printer).await?;
         let extraction = DumpExtraction {
-            source: &local_copy,
+            backup: &local_copy,
             output_path: &self.files.dump_path,
-            to_time: self.args.to_time,
+            recovery_target_time: self.args.to_time,
             databases: &databases,
         };
         let backup = extraction
@@ -317,10 +327,10 @@ impl LogicalRestorePreparation<'_> {
 
     /// Turns the failure to read a missing or damaged local backup into a refusal.
     fn refuse_unusable_backup(&self, failure: Failure) -> Failure {
-        match self.backup_place {
+        match self.backup_location {
             BackupLocation::Local(_) if failure.kind != FailureKind::Interrupted => {
                 Failure::new(FailureKind::Refused, failure.message)
-                    .hint("choose another backup; nothing was changed")
+                    .with_hint("choose another backup; nothing was changed")
             }
             _ => failure,
         }
@@ -335,7 +345,7 @@ impl LogicalRestorePreparation<'_> {
     ) -> Result<RestoreInputs, Failure> {
         let has_case_insensitive_names = snapshot.members[&server]
             .server
-            .known()
+            .as_result()
             .is_ok_and(|server| server.has_case_insensitive_names);
         let mut selection = self.args.selection();
         if has_case_insensitive_names {
@@ -364,7 +374,7 @@ impl LogicalRestorePreparation<'_> {
             .chain(&selection.target_database)
             .map(String::as_str)
             .collect();
-        let survey = survey_cluster(&site.api, snapshot, server, &names)
+        let pre_restore_state = survey_cluster(&site.api, snapshot, server, &names)
             .await
             .map_err(|denied| {
                 Failure::new(
@@ -382,18 +392,20 @@ impl LogicalRestorePreparation<'_> {
             .chars()
             .take(RESTORE_ID_LENGTH)
             .collect();
-        let scope = RestoreScope::new(&id, &selection, &inventory, &survey).map_err(|error| {
-            Failure::new(
-                FailureKind::Usage,
-                format!("{} cannot be restored: {error}", self.args.from),
-            )
-        })?;
+        let scope = RestoreScope::new(&id, &selection, &inventory, &pre_restore_state).map_err(
+            |error| {
+                Failure::new(
+                    FailureKind::Usage,
+                    format!("{} cannot be restored: {error}", self.args.from),
+                )
+            },
+        )?;
         Ok(RestoreInputs {
             dump_path,
             dump,
             read_options,
             inventory,
-            survey,
+            pre_restore_state,
             selection,
             scope,
         })

@@ -65,26 +65,30 @@ async fn prepare_physical_restore(
             FailureKind::Usage,
             "--method physical keeps the old data on PVCs",
         )
-        .hint("leave out --save-to"));
+        .with_hint("leave out --save-to"));
     }
     if args.selection() != RestoreSelection::default() || args.reads_stdin() {
         let failure = Failure::new(
             FailureKind::Usage,
             "--method physical replaces all databases and accounts by those of a stored backup",
         );
-        return Err(failure
-            .hint("leave it out for -D, --table, --into, --replace, --accounts and --from -"));
+        return Err(failure.with_hint(
+            "leave it out for -D, --table, --into, --replace, --accounts and --from -",
+        ));
     }
 
     let site =
         ClusterHandle::find(request, args.cluster_change.target.as_ref(), None, process).await?;
-    let backup = site.describe_backup(&args.from).await?.without_databases();
+    let backup = site
+        .read_backup_description(&args.from)
+        .await?
+        .without_databases();
     if backup.method == BackupCreationMethod::Logical {
         return Err(Failure::new(
             FailureKind::Usage,
             format!("{} is a dump in SQL", args.from),
         )
-        .hint("leave out --method physical"));
+        .with_hint("leave out --method physical"));
     }
     ensure_binlogs_cover_time(&site, request, args, printer).await?;
 
@@ -102,32 +106,32 @@ async fn prepare_physical_restore(
     };
     if let (Some(local_copy), Some(_)) = (&local_copy, args.to_time) {
         local_copy
-            .download_stored_logs(&site.storage_opener(&HelperPodArgs::default()))
+            .download_stored_binlogs(&site.storage_opener(&HelperPodArgs::default()))
             .await?;
     }
 
-    let location = match local_copy
+    let backup_location = match local_copy
         .as_ref()
         .map_or(&args.from, |local_copy| &local_copy.readable_location)
     {
         BackupLocation::Local(file) => absolute_path_string(file)?,
         place => place.to_string(),
     };
-    let state_uuid = process
+    let new_state_uuid = process
         .session()
         .parse()
         .map_err(|problem| Failure::new(FailureKind::Other, format!("no state UUID: {problem}")))?;
 
     Ok((
         PhysicalRestoreRequest {
-            point: RestorePoint {
-                location,
+            restore_point: RestorePoint {
+                backup_location,
                 backup,
-                until: args.to_time,
+                replay_binlogs_until: args.to_time,
             },
             backup_argument: args.from.to_string(),
-            members: args.replicas,
-            state_uuid,
+            member_count: args.replicas,
+            new_state_uuid,
         },
         local_copy,
     ))
@@ -145,7 +149,8 @@ fn absolute_path_string(path: &Path) -> Result<String, Failure> {
     })
 }
 
-/// Fails if the binary logs do not reach from the backup to the time that the user has named.
+/// Fails if the binary logs do not cover the whole period from the backup to the requested restore
+/// time.
 async fn ensure_binlogs_cover_time(
     site: &ClusterHandle<'_>,
     request: &CommandLine,
@@ -154,8 +159,14 @@ async fn ensure_binlogs_cover_time(
 ) -> Result<(), Failure> {
     if let Some(until) = args.to_time {
         let beside = HelperPodArgs::default();
-        Box::pin(site.changes_until(&args.from, until, &beside, request.pod_timeout, printer))
-            .await?;
+        Box::pin(site.collect_binlog_changes_until(
+            &args.from,
+            until,
+            &beside,
+            request.pod_timeout,
+            printer,
+        ))
+        .await?;
     }
     Ok(())
 }

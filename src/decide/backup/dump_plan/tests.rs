@@ -44,11 +44,11 @@ fn floats_are_exact_on_a_frozen_server_and_named_on_a_live_one() {
             "SELECT `id`, CAST(`v``` AS DOUBLE), row_start, row_end FROM `track` FOR SYSTEM_TIME ALL"
         ]
     );
-    assert!(frozen.omissions.is_empty());
+    assert!(frozen.omission_notes.is_empty());
 
     let live = plan_dump(&catalog, false);
     assert!(live.exact_float_queries.is_empty());
-    assert!(live.omissions[0].contains("FLOAT values in geo.place.v`, geo.track.v` ("));
+    assert!(live.omission_notes[0].contains("FLOAT values in geo.place.v`, geo.track.v` ("));
 }
 
 #[test]
@@ -60,9 +60,9 @@ fn one_table_versioned_by_transaction_omits_all_histories() {
         ]),
         false,
     );
-    assert!(!plan.includes_history);
+    assert!(!plan.includes_row_history);
     assert_eq!(
-        plan.omissions,
+        plan.omission_notes,
         ["the history of geo.a", "the history of geo.b"]
     );
 }
@@ -82,7 +82,7 @@ fn a_disabled_scheduler_omits_only_the_events() {
     catalog.is_event_scheduler_disabled = true;
     let plan = plan_dump(&catalog, false);
     assert_eq!(plan.event_dump_mode, EventDumpMode::Omitted);
-    assert!(plan.omissions[0].starts_with("the events geo.tidy,"));
+    assert!(plan.omission_notes[0].starts_with("the events geo.tidy,"));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use crate::model::changes::LoggedTransaction;
 use crate::model::gtid::{Gtid, GtidList};
 use crate::model::log_summary::{LogSummary, StoredLogName};
 
-use super::ReplayBase;
+use super::ReplayStartPoint;
 
 const ONE_SECOND: SignedDuration = SignedDuration::from_secs(1);
 
@@ -21,15 +21,15 @@ const ONE_SECOND: SignedDuration = SignedDuration::from_secs(1);
 pub struct BinlogCandidate {
     pub name: StoredLogName,
     /// Whether the log comes from the running cluster, and not from the stored copies.
-    pub is_live: bool,
+    pub is_from_running_cluster: bool,
     pub summary: LogSummary,
 }
 
 impl BinlogCandidate {
-    /// Returns `is_live` and the server id. Files with the same key are consecutive parts of one
-    /// server's binary log.
-    const fn series_key(&self) -> (bool, u32) {
-        (self.is_live, self.name.server_id)
+    /// Returns a key that is equal for all files of one server's binary log: whether the file comes
+    /// from the running cluster, and the server id.
+    const fn server_log_key(&self) -> (bool, u32) {
+        (self.is_from_running_cluster, self.name.server_id)
     }
 }
 
@@ -39,8 +39,11 @@ impl BinlogCandidate {
 pub enum BinlogMismatch {
     #[error("belongs to another cluster: there, {} is from {}", .0.gtid, .0.time)]
     OtherCluster(LoggedTransaction),
-    #[error("does not contain {reached}, and continues with {found}")]
-    Diverged { reached: Gtid, found: Gtid },
+    #[error("does not contain {reached_gtid}, and continues with {found_gtid}")]
+    Diverged {
+        reached_gtid: Gtid,
+        found_gtid: Gtid,
+    },
     #[error("does not contain {0}")]
     PositionNotFound(GtidList),
     #[error("does not continue {0}: transactions are missing")]
@@ -51,64 +54,65 @@ pub enum BinlogMismatch {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnusableBackupError {
     #[error("the backup already contains {}, from {}: choose a later time, or an older backup", .0.gtid, .0.time)]
-    TooNew(LoggedTransaction),
+    NewerThanTargetTime(LoggedTransaction),
     #[error(
         "the GTID position of the backup is older than its data: {} follows it, and is from {}. A dump of a replica \
          without log_slave_updates has such a position",
         .0.gtid, .0.time
     )]
-    StalePosition(LoggedTransaction),
+    PositionOlderThanData(LoggedTransaction),
 }
 
 /// The progress of a point-in-time restore: the GTID position reached by following the transactions
 /// after a backup, and where to stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TransactionHistory {
+pub struct ReplayProgress {
     pub position: GtidList,
     /// The last transaction that is applied, or `None` if there is none after the backup.
     pub last_applied: Option<LoggedTransaction>,
     /// The first transaction after the requested time, or `None` if none was found.
     pub first_excluded: Option<LoggedTransaction>,
     /// An upper bound for the commit time of all transactions up to `position`.
-    committed_by: Timestamp,
+    commit_time_upper_bound: Timestamp,
     /// The latest time of any applied transaction.
     newest_commit_at: Option<Timestamp>,
     /// The time of an incident event, by which the server reports that it failed to log a change.
     /// No later transaction is applied.
-    pub incident_at: Option<Timestamp>,
-    until: Option<Timestamp>,
-    earliest_next_commit: Option<Timestamp>,
+    pub incident_event_time: Option<Timestamp>,
+    target_time: Option<Timestamp>,
+    min_next_commit_time: Option<Timestamp>,
 }
 
-impl TransactionHistory {
-    /// Starts a history at `base`. `until` is the last second to apply; `None` applies everything.
+impl ReplayProgress {
+    /// Creates the progress of a replay that starts at `base`. `target_time` is the last second to
+    /// apply; `None` applies everything.
     #[must_use]
-    pub fn new(base: &ReplayBase, until: Option<Timestamp>) -> Self {
+    pub fn new(base: &ReplayStartPoint, target_time: Option<Timestamp>) -> Self {
         Self {
             position: base.position.clone(),
             last_applied: None,
             first_excluded: None,
-            committed_by: base.committed_by,
+            commit_time_upper_bound: base.commit_time_upper_bound,
             newest_commit_at: None,
-            incident_at: None,
-            until,
-            earliest_next_commit: base.earliest_next_commit,
+            incident_event_time: None,
+            target_time,
+            min_next_commit_time: base.min_next_commit_time,
         }
     }
 
     /// Returns the position reached so far, as the starting point for further binary logs.
     #[must_use]
-    pub fn to_replay_base(&self) -> ReplayBase {
-        ReplayBase {
+    pub fn to_replay_base(&self) -> ReplayStartPoint {
+        ReplayStartPoint {
             position: self.position.clone(),
-            committed_by: self.committed_by,
-            earliest_next_commit: None,
+            commit_time_upper_bound: self.commit_time_upper_bound,
+            min_next_commit_time: None,
         }
     }
 
     #[must_use]
     pub const fn has_ended(&self) -> bool {
-        self.first_excluded.is_some() || self.incident_at.is_some()
+        self.first_excluded.is_some() || self.incident_event_time.is_some()
     }
 
     /// Whether reading can continue in `log` from the position reached so far, without missing a
@@ -116,7 +120,7 @@ impl TransactionHistory {
     fn can_continue_with(&self, log: &LogSummary) -> bool {
         let reached = |domain: &u32| self.position.0.get(domain).map(|gtid| gtid.sequence);
         let has_start = log
-            .start
+            .start_position
             .0
             .values()
             .all(|gtid| reached(&gtid.domain) >= Some(gtid.sequence));
@@ -124,12 +128,13 @@ impl TransactionHistory {
         // The log of a rebuilt server does not record where it begins.
         let unlisted = || {
             let unlisted = log
-                .first_sequences
+                .first_sequence_by_domain
                 .iter()
-                .filter(|(domain, _)| !log.start.0.contains_key(domain));
+                .filter(|(domain, _)| !log.start_position.0.contains_key(domain));
             unlisted.filter_map(|(domain, first)| Some((reached(domain)?, *first)))
         };
-        let overlaps = !log.start.is_empty() || unlisted().any(|(reached, first)| reached >= first);
+        let overlaps =
+            !log.start_position.is_empty() || unlisted().any(|(reached, first)| reached >= first);
         has_start && overlaps && unlisted().all(|(reached, first)| reached + 1 >= first)
     }
 }
@@ -141,7 +146,7 @@ pub enum TransactionTreatment {
     Skip,
     /// Neither this transaction nor the rest of the file is applied.
     StopReading,
-    /// Nothing of this file is applied.
+    /// The whole binary log file is rejected, so none of its transactions is applied.
     Reject(BinlogMismatch),
 }
 
@@ -149,23 +154,24 @@ pub enum TransactionTreatment {
 #[derive(Debug)]
 pub struct BinlogScan {
     candidate_index: usize,
-    history: TransactionHistory,
+    progress: ReplayProgress,
     log_created_at: Timestamp,
     /// How many complete transactions were not read yet.
-    unread_transactions: u64,
+    unread_transaction_count: u64,
     /// The GTID domains in which reading has caught up with the position reached so far.
     caught_up_domains: BTreeSet<u32>,
     /// Whether this log is known to contain a GTID of the position reached so far, which proves
     /// that it continues from there.
-    contains_position: bool,
+    contains_reached_position: bool,
     /// Logs with a higher priority. Reading switches to one of them as soon as that leaves no gap
     /// in the transactions.
     preferred_logs: Vec<LogSummary>,
-    has_yielded_to_preferred: bool,
+    stopped_for_preferred_log: bool,
 }
 
 impl BinlogScan {
-    /// Returns the index of the candidate that is being read.
+    /// Returns the index of the binary log file that is being read, in the list of all candidate
+    /// files.
     #[must_use]
     pub const fn candidate_index(&self) -> usize {
         self.candidate_index
@@ -179,100 +185,104 @@ impl BinlogScan {
         &mut self,
         change: &LoggedTransaction,
     ) -> Result<TransactionTreatment, UnusableBackupError> {
-        if self.unread_transactions == 0 || self.contains_position && self.history.has_ended() {
+        if self.unread_transaction_count == 0
+            || self.contains_reached_position && self.progress.has_ended()
+        {
             return Ok(TransactionTreatment::StopReading);
         }
-        if self.contains_position
+        if self.contains_reached_position
             && self
                 .preferred_logs
                 .iter()
-                .any(|log| self.history.can_continue_with(log))
+                .any(|log| self.progress.can_continue_with(log))
         {
-            self.has_yielded_to_preferred = true;
+            self.stopped_for_preferred_log = true;
             return Ok(TransactionTreatment::StopReading);
         }
-        self.unread_transactions -= 1;
+        self.unread_transaction_count -= 1;
 
         let gtid = change.gtid;
         if !self.caught_up_domains.contains(&gtid.domain) {
-            match self.history.position.0.get(&gtid.domain).copied() {
+            match self.progress.position.0.get(&gtid.domain).copied() {
                 Some(reached) if gtid.sequence < reached.sequence || gtid == reached => {
-                    return self.skip_known_transaction(change, gtid == reached);
+                    return self.skip_already_applied_transaction(change, gtid == reached);
                 }
                 // The log of a rebuilt server has no earlier transaction of this domain.
-                Some(reached)
-                    if !self.contains_position || gtid.sequence != reached.sequence + 1 =>
+                Some(reached_gtid)
+                    if !self.contains_reached_position
+                        || gtid.sequence != reached_gtid.sequence + 1 =>
                 {
                     return Ok(TransactionTreatment::Reject(BinlogMismatch::Diverged {
-                        reached,
-                        found: gtid,
+                        reached_gtid,
+                        found_gtid: gtid,
                     }));
                 }
                 _ => drop(self.caught_up_domains.insert(gtid.domain)),
             }
         }
 
-        self.extend_history(change)
+        self.record_new_transaction(change)
     }
 
     /// Skips a transaction that the backup or an earlier log already contains. Rejects the log
     /// instead if the transaction's time shows that it comes from another cluster.
-    fn skip_known_transaction(
+    fn skip_already_applied_transaction(
         &mut self,
         change: &LoggedTransaction,
         is_last: bool,
     ) -> Result<TransactionTreatment, UnusableBackupError> {
-        let history = &self.history;
+        let history = &self.progress;
         // A cluster that was created again has the same GTIDs for later transactions.
-        if self.log_created_at.min(change.time) > history.committed_by {
+        if self.log_created_at.min(change.time) > history.commit_time_upper_bound {
             return Ok(TransactionTreatment::Reject(BinlogMismatch::OtherCluster(
                 change.clone(),
             )));
         }
         if is_last {
             if history.last_applied.is_none()
-                && history.until.is_some_and(|until| change.time > until)
+                && history.target_time.is_some_and(|until| change.time > until)
             {
-                return Err(UnusableBackupError::TooNew(change.clone()));
+                return Err(UnusableBackupError::NewerThanTargetTime(change.clone()));
             }
             self.caught_up_domains.insert(change.gtid.domain);
-            self.contains_position = true;
+            self.contains_reached_position = true;
         }
 
         Ok(TransactionTreatment::Skip)
     }
 
-    fn extend_history(
+    fn record_new_transaction(
         &mut self,
         change: &LoggedTransaction,
     ) -> Result<TransactionTreatment, UnusableBackupError> {
-        let history = &mut self.history;
+        let history = &mut self.progress;
         if history.has_ended() {
             return Ok(TransactionTreatment::Skip);
         }
-        if history.until.is_some_and(|until| change.time > until) {
+        if history.target_time.is_some_and(|until| change.time > until) {
             history.first_excluded = Some(change.clone());
             return Ok(TransactionTreatment::Skip);
         }
         if history.last_applied.is_none()
             && history
-                .earliest_next_commit
+                .min_next_commit_time
                 .is_some_and(|limit| change.time < limit)
         {
-            return Err(UnusableBackupError::StalePosition(change.clone()));
+            return Err(UnusableBackupError::PositionOlderThanData(change.clone()));
         }
 
         history.position.0.insert(change.gtid.domain, change.gtid);
         history.newest_commit_at = history.newest_commit_at.max(Some(change.time));
-        history.committed_by = history.committed_by.max(change.time);
+        history.commit_time_upper_bound = history.commit_time_upper_bound.max(change.time);
         history.last_applied = Some(change.clone());
         Ok(TransactionTreatment::Apply)
     }
 
-    /// Records an incident event, by which the log says that a change is missing here.
+    /// Records that the binary log has an incident event at the time `at`. With such an event, the
+    /// server reports that it failed to log a change.
     pub fn record_incident(&mut self, at: Timestamp) {
-        if self.contains_position && !self.history.has_ended() {
-            self.history.incident_at = Some(at);
+        if self.contains_reached_position && !self.progress.has_ended() {
+            self.progress.incident_event_time = Some(at);
         }
     }
 }
@@ -286,35 +296,35 @@ impl BinlogScan {
 pub struct BinlogChain<'a> {
     candidates: &'a [BinlogCandidate],
     /// The indexes of the unread candidates, the preferred ones first.
-    unread_indexes: Vec<usize>,
+    unread_candidate_indexes: Vec<usize>,
     /// The indexes in `candidates` of the logs that were applied up to their last transaction.
     fully_applied_indexes: BTreeSet<usize>,
     rejected_logs: Vec<(usize, BinlogMismatch)>,
-    pub history: TransactionHistory,
+    pub progress: ReplayProgress,
 }
 
 impl<'a> BinlogChain<'a> {
     #[must_use]
-    pub fn new(candidates: &'a [BinlogCandidate], history: TransactionHistory) -> Self {
-        let mut unread_indexes: Vec<usize> = (0..candidates.len()).collect();
-        unread_indexes.retain(|index| {
+    pub fn new(candidates: &'a [BinlogCandidate], progress: ReplayProgress) -> Self {
+        let mut unread_candidate_indexes: Vec<usize> = (0..candidates.len()).collect();
+        unread_candidate_indexes.retain(|index| {
             let log = &candidates[*index].summary;
-            log.transaction_count > 0 || !log.start.is_empty()
+            log.transaction_count > 0 || !log.start_position.is_empty()
         });
-        unread_indexes.sort_by_cached_key(|index| {
+        unread_candidate_indexes.sort_by_cached_key(|index| {
             let candidate = &candidates[*index];
             (
                 Reverse(log_priority(candidates, candidate)),
-                candidate.name.number,
+                candidate.name.file_number,
             )
         });
 
         Self {
             candidates,
-            unread_indexes,
+            unread_candidate_indexes,
             fully_applied_indexes: BTreeSet::new(),
             rejected_logs: Vec::new(),
-            history,
+            progress,
         }
     }
 
@@ -322,27 +332,27 @@ impl<'a> BinlogChain<'a> {
     /// is reached, or if no log continues from the current position.
     #[must_use]
     pub fn start_next_scan(&self) -> Option<BinlogScan> {
-        if self.history.has_ended() {
+        if self.progress.has_ended() {
             return None;
         }
 
         let can_enter = |index: &usize| {
-            self.history
+            self.progress
                 .can_continue_with(&self.candidates[*index].summary)
         };
-        let rank = self.unread_indexes.iter().position(can_enter)?;
-        let candidate = &self.candidates[self.unread_indexes[rank]];
+        let rank = self.unread_candidate_indexes.iter().position(can_enter)?;
+        let candidate = &self.candidates[self.unread_candidate_indexes[rank]];
 
-        let mut series = BTreeSet::from([candidate.series_key()]);
-        let higher_ranked = self.unread_indexes[..rank]
+        let mut series = BTreeSet::from([candidate.server_log_key()]);
+        let higher_ranked = self.unread_candidate_indexes[..rank]
             .iter()
             .map(|index| &self.candidates[*index]);
-        let preferred_logs = higher_ranked.filter(|other| series.insert(other.series_key()));
+        let preferred_logs = higher_ranked.filter(|other| series.insert(other.server_log_key()));
 
         let log = &candidate.summary;
-        let is_reached = |gtid: &&Gtid| self.history.position.0.get(&gtid.domain) == Some(*gtid);
+        let is_reached = |gtid: &&Gtid| self.progress.position.0.get(&gtid.domain) == Some(*gtid);
         let caught_up_domains: BTreeSet<u32> = log
-            .start
+            .start_position
             .0
             .values()
             .filter(is_reached)
@@ -350,14 +360,14 @@ impl<'a> BinlogChain<'a> {
             .collect();
 
         Some(BinlogScan {
-            candidate_index: self.unread_indexes[rank],
-            history: self.history.clone(),
+            candidate_index: self.unread_candidate_indexes[rank],
+            progress: self.progress.clone(),
             log_created_at: log.created_at,
-            unread_transactions: log.transaction_count,
-            contains_position: !caught_up_domains.is_empty(),
+            unread_transaction_count: log.transaction_count,
+            contains_reached_position: !caught_up_domains.is_empty(),
             caught_up_domains,
             preferred_logs: preferred_logs.map(|other| other.summary.clone()).collect(),
-            has_yielded_to_preferred: false,
+            stopped_for_preferred_log: false,
         })
     }
 
@@ -365,22 +375,22 @@ impl<'a> BinlogChain<'a> {
     /// `rejection` is the reason if the log was rejected while it was read.
     pub fn finish_scan(&mut self, scan: BinlogScan, rejection: Option<BinlogMismatch>) -> bool {
         let candidate = &self.candidates[scan.candidate_index];
-        let is_unconnected = !scan.contains_position && scan.history != self.history;
+        let is_unconnected = !scan.contains_reached_position && scan.progress != self.progress;
         let rejection = rejection.or_else(|| {
-            is_unconnected.then(|| BinlogMismatch::PositionNotFound(self.history.position.clone()))
+            is_unconnected.then(|| BinlogMismatch::PositionNotFound(self.progress.position.clone()))
         });
-        if !scan.has_yielded_to_preferred {
-            self.unread_indexes
+        if !scan.stopped_for_preferred_log {
+            self.unread_candidate_indexes
                 .retain(|index| *index != scan.candidate_index);
         }
 
         let Some(mismatch) = rejection else {
-            self.history = scan.history;
-            if scan.contains_position
+            self.progress = scan.progress;
+            if scan.contains_reached_position
                 && candidate
                     .summary
-                    .end
-                    .matches_in_own_domains(&self.history.position)
+                    .end_position
+                    .matches_in_own_domains(&self.progress.position)
             {
                 self.fully_applied_indexes.insert(scan.candidate_index);
             }
@@ -388,9 +398,9 @@ impl<'a> BinlogChain<'a> {
         };
 
         // Drop the later files of this series too: one might begin with the right GTID by chance.
-        self.unread_indexes.retain(|index| {
+        self.unread_candidate_indexes.retain(|index| {
             let other = &self.candidates[*index];
-            other.series_key() != candidate.series_key()
+            other.server_log_key() != candidate.server_log_key()
                 || other.summary.created_at < candidate.summary.created_at
         });
         self.rejected_logs.push((scan.candidate_index, mismatch));
@@ -402,21 +412,21 @@ impl<'a> BinlogChain<'a> {
     fn fully_applied_last_log(&self, is_live: bool) -> Option<&LogSummary> {
         let candidates = self.candidates.iter().enumerate();
         let (index, tail) = candidates
-            .filter(|(_, candidate)| candidate.is_live == is_live)
+            .filter(|(_, candidate)| candidate.is_from_running_cluster == is_live)
             .max_by_key(|(_, candidate)| {
                 (
                     log_priority(self.candidates, candidate),
-                    candidate.name.number,
+                    candidate.name.file_number,
                 )
             })?;
 
-        (self.fully_applied_indexes.contains(&index) && self.history.incident_at.is_none())
+        (self.fully_applied_indexes.contains(&index) && self.progress.incident_event_time.is_none())
             .then_some(&tail.summary)
     }
 
     /// Whether the binary logs that were read from the running cluster are applied up to their end.
     #[must_use]
-    pub fn has_all_live_logs(&self) -> bool {
+    pub fn has_applied_all_cluster_logs(&self) -> bool {
         self.fully_applied_last_log(true).is_some()
     }
 
@@ -433,9 +443,9 @@ impl<'a> BinlogChain<'a> {
             }
         });
 
-        let next = self.history.first_excluded.as_ref().map(|next| next.time);
+        let next = self.progress.first_excluded.as_ref().map(|next| next.time);
         stored
-            .max(self.history.newest_commit_at)
+            .max(self.progress.newest_commit_at)
             .max(next)?
             .checked_sub(ONE_SECOND)
             .ok()
@@ -445,23 +455,27 @@ impl<'a> BinlogChain<'a> {
     /// transactions are missing, or the server failed to log a change.
     #[must_use]
     pub fn describe_obstacle(&self) -> Option<String> {
-        if let Some(at) = self.history.incident_at {
+        if let Some(at) = self.progress.incident_event_time {
             return Some(format!("the server could not log a change at {at}"));
         }
 
         let is_relevant = |index: usize| {
-            self.fully_applied_last_log(self.candidates[index].is_live)
+            self.fully_applied_last_log(self.candidates[index].is_from_running_cluster)
                 .is_none()
         };
         let unreached = self
-            .unread_indexes
+            .unread_candidate_indexes
             .iter()
-            .map(|index| (*index, BinlogMismatch::Gap(self.history.position.clone())));
+            .map(|index| (*index, BinlogMismatch::Gap(self.progress.position.clone())));
         let mut mismatches = self.rejected_logs.iter().cloned().chain(unreached);
         let (index, mismatch) = mismatches.find(|(index, _)| is_relevant(*index))?;
 
-        let BinlogCandidate { name, is_live, .. } = &self.candidates[index];
-        Some(if *is_live {
+        let BinlogCandidate {
+            name,
+            is_from_running_cluster,
+            ..
+        } = &self.candidates[index];
+        Some(if *is_from_running_cluster {
             format!("{} of the cluster {mismatch}", name.log_name)
         } else {
             format!("the stored log {} {mismatch}", name.file_name())
@@ -477,7 +491,7 @@ fn log_priority(
     let progress = |candidate: &BinlogCandidate| {
         let sequences = candidate
             .summary
-            .end
+            .end_position
             .0
             .values()
             .map(|gtid| u128::from(gtid.sequence));
@@ -486,9 +500,9 @@ fn log_priority(
 
     let series = candidates
         .iter()
-        .filter(|candidate| candidate.series_key() == ranked.series_key());
+        .filter(|candidate| candidate.server_log_key() == ranked.server_log_key());
     (
-        ranked.is_live,
+        ranked.is_from_running_cluster,
         series.map(progress).max(),
         ranked.name.server_id,
     )

@@ -10,7 +10,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::model::backup::{BackupCreationMethod, BackupDescription, BackupOrigin};
 use crate::model::binary_log::BinlogStart;
 use crate::model::gtid::{Gtid, GtidList};
-use crate::model::log_summary::{LogSummary, ServerLog, ServerLogs, StoredLogName};
+use crate::model::log_summary::{LogSummary, ServerBinlogFile, ServerLogs, StoredLogName};
 use crate::model::names::Ordinal;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
@@ -18,18 +18,18 @@ use crate::model::topology::{ReplicationPrimary, Topology};
 
 /// The longest time between the start of a dump and the moment at which it takes its consistent
 /// snapshot.
-const MAX_SNAPSHOT_DELAY: SignedDuration = SignedDuration::from_secs(60);
+const MAX_DUMP_SNAPSHOT_DELAY: SignedDuration = SignedDuration::from_secs(60);
 
 /// The point from which binary logs must continue: the position of a backup, or the end of its
 /// stored logs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReplayBase {
+pub struct ReplayStartPoint {
     pub position: GtidList,
     /// An upper bound for the commit time of all transactions up to `position`.
-    pub committed_by: Timestamp,
-    /// A plausibility check for an uncertain `position`: the next transaction must not be older
-    /// than this time. `None` if the position is certain.
-    pub earliest_next_commit: Option<Timestamp>,
+    pub commit_time_upper_bound: Timestamp,
+    /// The earliest plausible time of the transaction that follows `position`. An older transaction
+    /// shows that the recorded position is wrong. `None` if the position is certain.
+    pub min_next_commit_time: Option<Timestamp>,
 }
 
 /// Why binary logs cannot be applied on top of a backup.
@@ -38,27 +38,33 @@ pub enum BinlogReplayError {
     #[error("{0} is in the future: the changes until then are not known")]
     TimeInFuture(Timestamp),
     #[error(
-        "the backup shows the databases as of {as_of}, which is after {until}: choose an older backup"
+        "the backup shows the databases as of {backup_time}, which is after {target_time}: choose an older backup"
     )]
-    TimeBeforeBackup { as_of: Timestamp, until: Timestamp },
+    TimeBeforeBackup {
+        backup_time: Timestamp,
+        target_time: Timestamp,
+    },
     #[error(
         "binary logs continue only backups of `backup create` and `backup schedule`, which record their position"
     )]
-    PositionNotRecorded,
+    BackupKindRecordsNoPosition,
     #[error(
         "the backup contains no GTID position: its server has no binary log or, for a dump, does not log what it \
          replicates (log_slave_updates)"
     )]
-    NoPosition,
+    BackupWithoutGtidPosition,
     #[error(
-        "the changes since the backup are in the binary logs of {origin}, and not in those of {cluster}"
+        "the changes since the backup are in the binary logs of {backup_cluster}, and not in those of {cluster}"
     )]
-    OtherCluster { origin: String, cluster: String },
+    BackupOfOtherCluster {
+        backup_cluster: String,
+        cluster: String,
+    },
     #[error(
         "the changes since the backup would be in the binary logs of {0}, which does not respond, has none, or logs only \
          its own changes (log_slave_updates)"
     )]
-    NoSourceServer(String),
+    NoUsableBinlogSource(String),
     #[error(
         "the binary log of {0} is in InnoDB (binlog_storage_engine), which cannot be read as files"
     )]
@@ -66,13 +72,13 @@ pub enum BinlogReplayError {
     #[error(
         "{pod} has not reached {position}, the position of the backup: the cluster was restored or created again"
     )]
-    PositionNotReached { pod: String, position: GtidList },
+    ServerBehindBackup { pod: String, position: GtidList },
     #[error(
-        "the binary log of {pod} {start}, and is required from {position} on: the changes in between are missing"
+        "the binary log of {pod} {binlog_start}, and is required from {position} on: the changes in between are missing"
     )]
     Purged {
         pod: String,
-        start: BinlogStart,
+        binlog_start: BinlogStart,
         position: GtidList,
     },
     #[error(
@@ -98,7 +104,7 @@ impl BinlogReplayError {
     pub const fn is_permanent(&self) -> bool {
         matches!(
             self,
-            Self::PositionNotReached { .. }
+            Self::ServerBehindBackup { .. }
                 | Self::Purged { .. }
                 | Self::BinlogReset { .. }
                 | Self::LogNameReused { .. }
@@ -116,14 +122,14 @@ impl From<BinlogReplayError> for Failure {
     }
 }
 
-impl ReplayBase {
+impl ReplayStartPoint {
     /// Returns the point at which a backup was made.
     ///
     /// # Errors
     /// If the GTID position of the backup is unknown.
     pub fn from_backup(backup: &BackupDescription) -> Result<Self, BinlogReplayError> {
         if backup.origin.is_none() || backup.method == BackupCreationMethod::Offline {
-            return Err(BinlogReplayError::PositionNotRecorded);
+            return Err(BinlogReplayError::BackupKindRecordsNoPosition);
         }
 
         let position = backup
@@ -132,47 +138,48 @@ impl ReplayBase {
             .and_then(|gtid| gtid.parse::<GtidList>().ok());
         let position = position
             .filter(|position| !position.is_empty())
-            .ok_or(BinlogReplayError::NoPosition)?;
+            .ok_or(BinlogReplayError::BackupWithoutGtidPosition)?;
 
         if backup.method != BackupCreationMethod::Logical {
             return Ok(Self {
                 position,
-                committed_by: backup.ended_at,
-                earliest_next_commit: None,
+                commit_time_upper_bound: backup.ended_at,
+                min_next_commit_time: None,
             });
         }
 
         // Earlier releases recorded the position of any binary log, even of an incomplete one.
         let is_certain = backup.contents.has_all_databases.is_some();
-        let latest_snapshot = backup.started_at.checked_add(MAX_SNAPSHOT_DELAY);
+        let latest_snapshot = backup.started_at.checked_add(MAX_DUMP_SNAPSHOT_DELAY);
         Ok(Self {
             position,
-            committed_by: latest_snapshot
+            commit_time_upper_bound: latest_snapshot
                 .map_or(backup.ended_at, |latest| latest.min(backup.ended_at)),
-            earliest_next_commit: backup
+            min_next_commit_time: backup
                 .started_at
-                .checked_sub(MAX_SNAPSHOT_DELAY)
+                .checked_sub(MAX_DUMP_SNAPSHOT_DELAY)
                 .ok()
                 .filter(|_| !is_certain),
         })
     }
 
-    /// Returns the point at which a backup was made, for a restore up to the second `until`.
+    /// Returns the point at which a backup was made, for a restore up to the second `target_time`.
     ///
     /// # Errors
-    /// If the position of the backup is unknown, or `until` is before the backup or after `now`.
+    /// If the position of the backup is unknown, or `target_time` is before the backup or after
+    /// `now`.
     pub fn for_target_time(
         backup: &BackupDescription,
-        until: Timestamp,
+        target_time: Timestamp,
         now: Timestamp,
     ) -> Result<Self, BinlogReplayError> {
-        if until > now {
-            return Err(BinlogReplayError::TimeInFuture(until));
+        if target_time > now {
+            return Err(BinlogReplayError::TimeInFuture(target_time));
         }
-        if until < backup.as_of() {
+        if target_time < backup.as_of() {
             return Err(BinlogReplayError::TimeBeforeBackup {
-                as_of: backup.as_of(),
-                until,
+                backup_time: backup.as_of(),
+                target_time,
             });
         }
 
@@ -183,9 +190,9 @@ impl ReplayBase {
     #[must_use]
     pub fn advanced_past(&self, log: &LogSummary) -> Self {
         Self {
-            position: self.position.max_per_domain(&log.end),
-            committed_by: self.committed_by.max(log.last_activity()),
-            earliest_next_commit: None,
+            position: self.position.max_per_domain(&log.end_position),
+            commit_time_upper_bound: self.commit_time_upper_bound.max(log.last_activity_at()),
+            min_next_commit_time: None,
         }
     }
 }
@@ -198,13 +205,13 @@ pub struct BinlogSource<'a> {
     server: &'a Server,
     /// When the server's StatefulSet was created.
     cluster_created_at: Option<Timestamp>,
-    base: ReplayBase,
+    start_point: ReplayStartPoint,
 }
 
 impl<'a> BinlogSource<'a> {
-    /// Chooses the server to read binary logs from. With replication, it is the primary. In a
-    /// Galera cluster, it is the member that was backed up, because each member may have GTIDs of
-    /// its own.
+    /// Chooses the server to read binary logs from. With replication, it is the primary if that
+    /// responds and has a binary log. Otherwise it is the server that was backed up. In a Galera
+    /// cluster no other member is used, because each member may have GTIDs of its own.
     ///
     /// # Errors
     /// If no server can have the changes made after the backup.
@@ -212,7 +219,7 @@ impl<'a> BinlogSource<'a> {
         snapshot: &'a Snapshot,
         backup: &BackupDescription,
     ) -> Result<Self, BinlogReplayError> {
-        let base = ReplayBase::from_backup(backup)?;
+        let start_point = ReplayStartPoint::from_backup(backup)?;
         let target = &snapshot.target;
         let is_this_cluster = |origin: &&BackupOrigin| {
             origin.namespace == target.namespace && origin.name == target.name
@@ -221,13 +228,13 @@ impl<'a> BinlogSource<'a> {
             .origin
             .as_ref()
             .filter(is_this_cluster)
-            .ok_or_else(|| BinlogReplayError::OtherCluster {
-                origin: backup.describe_cluster(),
+            .ok_or_else(|| BinlogReplayError::BackupOfOtherCluster {
+                backup_cluster: backup.describe_cluster(),
                 cluster: target.to_string(),
             })?;
 
         let server_with_binlog = |ordinal: Ordinal| {
-            let server = snapshot.members.get(&ordinal)?.server.known().ok()?;
+            let server = snapshot.members.get(&ordinal)?.server.as_result().ok()?;
             server.binlog.is_enabled.then_some((ordinal, server))
         };
         let topology = Topology::from_snapshot(snapshot);
@@ -240,22 +247,24 @@ impl<'a> BinlogSource<'a> {
         let backed_up = Ordinal::from_pod_name(&target.name, &origin.pod)
             .and_then(server_with_binlog)
             .filter(|(_, server)| {
-                server.binlog.logs_replica_updates || topology == Topology::Single
+                server.binlog.logs_replica_updates || topology == Topology::SingleServer
             });
         let (ordinal, server) = primary
             .or(backed_up)
-            .ok_or_else(|| BinlogReplayError::NoSourceServer(origin.pod.clone()))?;
+            .ok_or_else(|| BinlogReplayError::NoUsableBinlogSource(origin.pod.clone()))?;
 
         let pod = snapshot.pod_name(ordinal);
         if server.binlog.is_in_innodb {
             return Err(BinlogReplayError::BinlogInInnoDb(pod));
         }
 
-        let after_backup = BinlogStart::after_gtids(base.position.0.values().copied());
-        if server.galera.is_none() && !after_backup.has_all_after(&server.gtid.current_pos) {
-            return Err(BinlogReplayError::PositionNotReached {
+        let after_backup = BinlogStart::after_gtids(start_point.position.0.values().copied());
+        if server.galera.is_none()
+            && !after_backup.has_all_transactions_after(&server.gtid_variables.current_pos)
+        {
+            return Err(BinlogReplayError::ServerBehindBackup {
                 pod,
-                position: base.position,
+                position: start_point.position,
             });
         }
 
@@ -264,7 +273,7 @@ impl<'a> BinlogSource<'a> {
             pod,
             server,
             cluster_created_at: snapshot.objects.stateful_set.created_at,
-            base,
+            start_point,
         })
     }
 
@@ -273,7 +282,7 @@ impl<'a> BinlogSource<'a> {
     ///
     /// # Errors
     /// If [`Self::choose`] fails, or if only a replica has the logs.
-    pub fn choose_up_to_date(
+    pub fn choose_with_latest_commits(
         snapshot: &'a Snapshot,
         backup: &BackupDescription,
     ) -> Result<Self, BinlogReplayError> {
@@ -301,37 +310,40 @@ impl<'a> BinlogSource<'a> {
     pub fn files_after<'l>(
         &self,
         logs: &'l ServerLogs,
-        reached: &ReplayBase,
-    ) -> Result<&'l [ServerLog], BinlogReplayError> {
+        reached: &ReplayStartPoint,
+    ) -> Result<&'l [ServerBinlogFile], BinlogReplayError> {
         let pod = self.pod.clone();
         let position = reached.position.clone();
         let oldest = logs
             .files
             .first()
-            .ok_or_else(|| BinlogReplayError::NoSourceServer(pod.clone()))?;
+            .ok_or_else(|| BinlogReplayError::NoUsableBinlogSource(pod.clone()))?;
 
         let observed = self
             .server
             .binlog
             .start
             .as_ref()
-            .and_then(|start| start.known().ok());
-        let oldest_start = BinlogStart::after_gtids(oldest.start.0.values().copied());
+            .and_then(|start| start.as_result().ok());
+        let oldest_start = BinlogStart::after_gtids(oldest.start_position.0.values().copied());
         let mut starts = [observed.cloned(), Some(oldest_start)]
             .into_iter()
             .flatten();
-        if let Some(start) = starts.find(|start| !start.has_all_after(&position)) {
+        if let Some(binlog_start) =
+            starts.find(|start| !start.has_all_transactions_after(&position))
+        {
             return Err(BinlogReplayError::Purged {
                 pod,
-                start,
+                binlog_start,
                 position,
             });
         }
 
         // A log that was created later cannot contain the last transaction. It can only follow it,
         // on a server that was idle and has purged its earlier logs.
-        let is_old = |created: Timestamp| created <= reached.committed_by;
-        let follows = oldest.start == position && self.cluster_created_at.is_some_and(is_old);
+        let is_old = |created: Timestamp| created <= reached.commit_time_upper_bound;
+        let follows =
+            oldest.start_position == position && self.cluster_created_at.is_some_and(is_old);
         if !is_old(oldest.created_at) && !follows {
             return Err(BinlogReplayError::BinlogReset {
                 pod,
@@ -342,7 +354,7 @@ impl<'a> BinlogSource<'a> {
 
         // After a failover, the histories may have diverged before `reached`.
         let is_common = |gtid: &Gtid| {
-            let in_backup = self.base.position.0.get(&gtid.domain);
+            let in_backup = self.start_point.position.0.get(&gtid.domain);
             in_backup.is_some_and(|last| gtid.sequence <= last.sequence)
                 || position.0.get(&gtid.domain).is_some_and(|last| {
                     gtid.server == last.server && gtid.sequence <= last.sequence
@@ -352,7 +364,7 @@ impl<'a> BinlogSource<'a> {
         let first = logs
             .files
             .iter()
-            .rposition(|file| file.start.0.values().all(is_common));
+            .rposition(|file| file.start_position.0.values().all(is_common));
         Ok(&logs.files[first.unwrap_or(0)..])
     }
 
@@ -364,11 +376,11 @@ impl<'a> BinlogSource<'a> {
         &self,
         logs: &'l ServerLogs,
         stored: &StoredBinlogIndex,
-    ) -> Result<Vec<&'l ServerLog>, BinlogReplayError> {
+    ) -> Result<Vec<&'l ServerBinlogFile>, BinlogReplayError> {
         let reached = stored
             .last_logs
             .iter()
-            .fold(self.base.clone(), |base, tail| {
+            .fold(self.start_point.clone(), |base, tail| {
                 base.advanced_past(&tail.summary)
             });
         let own_tail = stored
@@ -381,7 +393,7 @@ impl<'a> BinlogSource<'a> {
             let name = StoredLogName::new(logs.server_id, &file.name);
             let stored_before = own_tail
                 .zip(name)
-                .filter(|(tail, name)| name.number <= tail.name.number);
+                .filter(|(tail, name)| name.file_number <= tail.name.file_number);
             let is_current = match stored_before {
                 Some((tail, _)) if file.created_at > tail.summary.created_at => {
                     return Err(BinlogReplayError::LogNameReused {
@@ -389,7 +401,9 @@ impl<'a> BinlogSource<'a> {
                         log: file.name.clone(),
                     });
                 }
-                Some((tail, name)) if name == tail.name => file.size <= tail.uncompressed_size,
+                Some((tail, name)) if name == tail.name => {
+                    file.size_bytes <= tail.uncompressed_size
+                }
                 Some((_, name)) => stored.names.contains(&name),
                 None => false,
             };
@@ -422,7 +436,7 @@ pub struct LastStoredBinlog {
 pub struct RestorableRange {
     pub from: Timestamp,
     /// The last second that the stored logs cover.
-    pub stored_until: Option<Timestamp>,
+    pub stored_logs_cover_until: Option<Timestamp>,
     pub until: Timestamp,
     /// Why no later time than `until` can be restored, if that is before the present.
     pub limit_reason: Option<String>,
@@ -434,7 +448,7 @@ impl RestorableRange {
     pub fn backup_only(backup: &BackupDescription, limit_reason: String) -> Self {
         Self {
             from: backup.as_of(),
-            stored_until: None,
+            stored_logs_cover_until: None,
             until: backup.as_of(),
             limit_reason: Some(limit_reason),
         }
@@ -442,7 +456,7 @@ impl RestorableRange {
 
     /// Returns the error for a requested time `until` that is later than the last restorable time.
     #[must_use]
-    pub fn time_too_late_failure(&self, until: Timestamp) -> Failure {
+    pub fn target_time_too_late_failure(&self, until: Timestamp) -> Failure {
         let limit = self
             .limit_reason
             .as_ref()
@@ -453,7 +467,7 @@ impl RestorableRange {
                 "the binary logs reach from {} to {}, and not to {until}{limit}",
                 self.from, self.until
             );
-            Failure::new(FailureKind::Refused, message).hint(format!(
+            Failure::new(FailureKind::Refused, message).with_hint(format!(
                 "--to-time {} restores the last second that they cover",
                 self.until
             ))
@@ -463,7 +477,7 @@ impl RestorableRange {
                 self.from
             );
             Failure::new(FailureKind::Refused, message)
-                .hint("choose a newer backup, or leave out --to-time")
+                .with_hint("choose a newer backup, or leave out --to-time")
         }
     }
 }

@@ -9,8 +9,8 @@ use crate::model::backup::{BackupCreationMethod, BackupDescription};
 use crate::model::log_event::{DamagedEvent, EventKind, LogEvent, LoggedStatement};
 use crate::model::sql::piece::{Quoting, SqlToken, SqlTokenKind, tokenize_sql};
 
-/// Replaces the default database of a logged statement if the backup lacks that database. A
-/// statement that relies on its default database then fails.
+/// The database name that is given to a logged statement whose default database is not in the
+/// backup. If the statement relies on its default database, it then fails.
 const PLACEHOLDER_DATABASE: &[u8] = b"information_schema";
 /// How many bytes at the start of a statement are examined to classify it.
 const STATEMENT_HEAD_BYTES: usize = 4096;
@@ -19,11 +19,11 @@ const STATEMENT_HEAD_BYTES: usize = 4096;
 /// only these.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupScope {
-    /// A copy of all files.
+    /// The backup is a copy of all files of the server.
     WholeServer,
     /// A dump of all databases. Databases that are created later belong to it too.
     AllDatabases,
-    Databases(Vec<String>),
+    SelectedDatabases(Vec<String>),
 }
 
 impl BackupScope {
@@ -32,7 +32,7 @@ impl BackupScope {
         let contents = &backup.contents;
         match (backup.method, contents.has_all_databases) {
             (BackupCreationMethod::Logical, Some(true)) => Self::AllDatabases,
-            (BackupCreationMethod::Logical, _) => Self::Databases(
+            (BackupCreationMethod::Logical, _) => Self::SelectedDatabases(
                 contents
                     .databases
                     .iter()
@@ -46,14 +46,14 @@ impl BackupScope {
     /// Whether the scope includes all user databases.
     #[must_use]
     pub const fn has_all_user_databases(&self) -> bool {
-        !matches!(self, Self::Databases(_))
+        !matches!(self, Self::SelectedDatabases(_))
     }
 
     fn has_rows_of(&self, database: &[u8]) -> bool {
         match self {
             Self::WholeServer => true,
             Self::AllDatabases => database != b"mysql",
-            Self::Databases(names) => names.iter().any(|name| name.as_bytes() == database),
+            Self::SelectedDatabases(names) => names.iter().any(|name| name.as_bytes() == database),
         }
     }
 }
@@ -63,15 +63,15 @@ impl BackupScope {
 pub struct BinlogEventFilter {
     scope: BackupScope,
     /// How many statements were skipped because they name no database of the backup.
-    pub skipped_statements: u64,
+    pub skipped_statement_count: u64,
     /// Buffered context events, which are kept or dropped together with the statement that follows
     /// them.
     pending_context_events: Vec<u8>,
     skipped_table_ids: BTreeSet<[u8; 6]>,
-    /// The most recent rows event that is kept, in two forms: unchanged, and with the
+    /// The most recent rows event that passed the filter: first unchanged, then with the
     /// end-of-statement flag set. The second form is written if all later rows events of the
     /// statement are skipped.
-    pending_rows_event: Option<(Vec<u8>, Vec<u8>)>,
+    pending_rows_event_versions: Option<(Vec<u8>, Vec<u8>)>,
 }
 
 impl BinlogEventFilter {
@@ -79,10 +79,10 @@ impl BinlogEventFilter {
     pub const fn new(scope: BackupScope) -> Self {
         Self {
             scope,
-            skipped_statements: 0,
+            skipped_statement_count: 0,
             pending_context_events: Vec::new(),
             skipped_table_ids: BTreeSet::new(),
-            pending_rows_event: None,
+            pending_rows_event_versions: None,
         }
     }
 
@@ -122,13 +122,13 @@ impl BinlogEventFilter {
 
         if !self.skipped_table_ids.contains(&event.table_id()?) {
             let rows = (event.bytes.to_vec(), event.with_statement_end_flag());
-            if let Some((unchanged, _)) = self.pending_rows_event.replace(rows) {
+            if let Some((unchanged, _)) = self.pending_rows_event_versions.replace(rows) {
                 out.extend(unchanged);
             }
         }
 
         if event.ends_statement() {
-            if let Some((_, as_end)) = self.pending_rows_event.take() {
+            if let Some((_, as_end)) = self.pending_rows_event_versions.take() {
                 out.extend(as_end);
             }
             self.skipped_table_ids.clear();
@@ -147,17 +147,17 @@ impl BinlogEventFilter {
         let subject = classify_statement(&statement.text);
         let mut is_changed = false;
 
-        if let BackupScope::Databases(names) = &self.scope
+        if let BackupScope::SelectedDatabases(names) = &self.scope
             && !self.scope.has_rows_of(statement.database)
         {
             if subject == StatementSubject::Data && !mentions_database(&statement.text, names) {
-                self.skipped_statements += 1;
+                self.skipped_statement_count += 1;
                 return Ok(());
             }
             (statement.database, is_changed) = (PLACEHOLDER_DATABASE, true);
         }
         if subject == StatementSubject::Accounts {
-            (statement.text, is_changed) = (Cow::Owned(ignoring_errors(&statement)), true);
+            (statement.text, is_changed) = (Cow::Owned(wrap_to_ignore_errors(&statement)), true);
         }
 
         out.extend(pending_context);
@@ -223,7 +223,7 @@ fn mentions_database(text: &[u8], names: &[String]) -> bool {
 
 /// Wraps an account statement so that it ignores errors: the account or table that it names may not
 /// be in the backup.
-fn ignoring_errors(statement: &LoggedStatement) -> Vec<u8> {
+fn wrap_to_ignore_errors(statement: &LoggedStatement) -> Vec<u8> {
     let begin: &[u8] = b"BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;\n";
     [begin, &statement.text, b"\n; END"].concat()
 }

@@ -67,6 +67,6 @@ fn every_table_of_the_dump_must_have_been_created() {
     let orders = BTreeSet::from([("shop".to_owned(), "orders".to_owned())]);
 
     assert!(dumped.has_system_tables);
-    assert_eq!(dumped.ensure_loaded(&orders), Ok(()));
-    assert!(dumped.ensure_loaded(&BTreeSet::new()).is_err());
+    assert_eq!(dumped.ensure_all_tables_loaded(&orders), Ok(()));
+    assert!(dumped.ensure_all_tables_loaded(&BTreeSet::new()).is_err());
 }

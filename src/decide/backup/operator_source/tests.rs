@@ -45,13 +45,13 @@ fn endpoint_ca_and_keys_come_from_the_object() {
         "tls": {"enabled": true, "caSecretKeyRef": reference("ca")},
     }}}));
     assert_eq!(
-        access.variables,
+        access.env_variables,
         [("AWS_ENDPOINT_URL", "https://minio:9000".to_owned())]
     );
     assert_eq!(
         (
-            access.secret_variables[0].0,
-            &*access.secret_variables[0].1.key
+            access.env_variables_from_secrets[0].0,
+            &*access.env_variables_from_secrets[0].1.key
         ),
         ("AWS_ACCESS_KEY_ID", "id")
     );
@@ -80,7 +80,7 @@ fn files_of_failed_runs_and_of_other_objects_are_ignored() {
     };
     let newest = |runs: &[BackupRun], single_run_succeeded_at| {
         let history = BackupRunHistory {
-            object: &nightly_backup_object(),
+            backup_object: &nightly_backup_object(),
             runs,
             single_run_succeeded_at,
         };

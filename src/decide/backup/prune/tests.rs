@@ -14,7 +14,7 @@ fn stored_backup(cluster: &str, days: i64, databases: &[&str]) -> StoredBackupFi
     backup.file.size_bytes = 100;
     let database = |name: &&str| Database {
         name: (*name).to_owned(),
-        tables: 1,
+        table_count: 1,
         data_bytes: None,
     };
     backup.contents.databases = databases.iter().map(database).collect();

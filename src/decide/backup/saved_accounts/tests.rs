@@ -8,29 +8,35 @@ fn parse_grantee(name: &str) -> Grantee {
     }
 }
 
-fn sample_relations() -> Vec<(Grantee, GranteeRelation)> {
+fn sample_relations() -> Vec<(Grantee, GranteeProperty)> {
     let existing = "root@% healthcheck@::1 repl@% app@% crm@% ann@% owner@% reader other"
         .split(' ')
-        .map(|name| (name, GranteeRelation::Exists));
+        .map(|name| (name, GranteeProperty::Exists));
     let related = [
-        ("root@%", GranteeRelation::GlobalAccess),
-        ("root@%", GranteeRelation::HasRole("reader".to_owned())),
-        ("app@%", GranteeRelation::DatabaseAccess("sh%".to_owned())),
+        ("root@%", GranteeProperty::GlobalAccess),
+        ("root@%", GranteeProperty::HasRole("reader".to_owned())),
+        ("app@%", GranteeProperty::DatabaseAccess("sh%".to_owned())),
         (
             "app@%",
-            GranteeRelation::TableAccess(QualifiedName::new("shop", "gone")),
+            GranteeProperty::TableAccess(QualifiedName::new("shop", "gone")),
         ),
         (
             "app@%",
-            GranteeRelation::TableAccess(QualifiedName::new("shop", "orders")),
+            GranteeProperty::TableAccess(QualifiedName::new("shop", "orders")),
         ),
-        ("crm@%", GranteeRelation::DatabaseAccess("crm".to_owned())),
-        ("crm@%", GranteeRelation::HasRole("other".to_owned())),
-        ("reader", GranteeRelation::DatabaseAccess("shop".to_owned())),
-        ("ann@%", GranteeRelation::HasRole("reader".to_owned())),
-        ("ann@%", GranteeRelation::HasRole("other".to_owned())),
-        ("owner@%", GranteeRelation::DefinerIn("shop".to_owned())),
-        ("dropped@%", GranteeRelation::DefinerIn("shop".to_owned())),
+        ("crm@%", GranteeProperty::DatabaseAccess("crm".to_owned())),
+        ("crm@%", GranteeProperty::HasRole("other".to_owned())),
+        ("reader", GranteeProperty::DatabaseAccess("shop".to_owned())),
+        ("ann@%", GranteeProperty::HasRole("reader".to_owned())),
+        ("ann@%", GranteeProperty::HasRole("other".to_owned())),
+        (
+            "owner@%",
+            GranteeProperty::DefinerInDatabase("shop".to_owned()),
+        ),
+        (
+            "dropped@%",
+            GranteeProperty::DefinerInDatabase("shop".to_owned()),
+        ),
     ];
     existing
         .chain(related)
@@ -40,7 +46,7 @@ fn sample_relations() -> Vec<(Grantee, GranteeRelation)> {
 
 fn with_selection<T>(work: impl FnOnce(&AccountSelection<'_>) -> T) -> T {
     work(&AccountSelection {
-        relations: &sample_relations(),
+        grantee_relations: &sample_relations(),
         databases: &["shop".to_owned()],
         managed_users: &["repl".to_owned()],
     })
@@ -75,7 +81,7 @@ fn grants_on_absent_tables_are_left_out() {
     let tables = [QualifiedName::new("shop", "orders")].into();
 
     let (sql, omissions) =
-        with_selection(|it| it.build_statements(&grantees, &definitions, &tables));
+        with_selection(|it| it.build_sql_and_notes(&grantees, &definitions, &tables));
     assert_eq!(
         sql,
         "CREATE ROLE IF NOT EXISTS `reader`;\n\

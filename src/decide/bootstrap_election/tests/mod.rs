@@ -49,7 +49,7 @@ fn killed_cluster() -> Snapshot {
 
 fn recovered_positions(positions: [Option<&str>; 3]) -> BTreeMap<Ordinal, RecoveredPosition> {
     let recovered_at = |text: &str| RecoveredPosition {
-        recovered_by: RecoveredBy::Helper,
+        recovered_by: RecoveredBy::HelperPod,
         position: Fact::Known(GaleraPosition::parse(text).unwrap()),
     };
     (0..)
@@ -69,13 +69,17 @@ fn ordinals(numbers: &[u32]) -> BTreeSet<Ordinal> {
 fn elected(ordinal: u32, tied: &[u32]) -> ElectionOutcome {
     ElectionOutcome::Elected {
         ordinal: Ordinal(ordinal),
-        tied: ordinals(tied),
+        tied_members: ordinals(tied),
     }
 }
 
 fn make_files_unreadable(snapshot: &mut Snapshot, ordinal: u32) -> Why {
     let why = Why::NotRunning("container mariadb waits: CrashLoopBackOff".to_owned());
-    snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().files = Fact::Unknown(why.clone());
+    snapshot
+        .members
+        .get_mut(&Ordinal(ordinal))
+        .unwrap()
+        .data_dir = Fact::Unknown(why.clone());
     why
 }
 
@@ -92,10 +96,10 @@ fn a_clean_stop_in_order_elects_the_last_to_leave() {
         election.operator_choice,
         OperatorBootstrapChoice::BySafeToBootstrap(Ordinal(0))
     );
-    let losses = &election.candidates[&Ordinal(2)].losses;
+    let losses = &election.candidates[&Ordinal(2)].data_lost_if_elected;
     assert_eq!(
         *losses,
-        [CandidateLoss::WriteSets {
+        [BootstrapDataLoss::WriteSets {
             members: ordinals(&[0, 1]),
             first_seqno: 57,
             last_seqno: 58
@@ -136,14 +140,17 @@ fn after_a_crash_positions_must_be_recovered_and_then_the_furthest_is_elected() 
             0, 1, 2
         ]))])
     );
-    assert_eq!(election.members_needing_recovery(), ordinals(&[0, 1, 2]));
+    assert_eq!(
+        election.members_needing_position_recovery(),
+        ordinals(&[0, 1, 2])
+    );
 
     let position_at = |seqno: u64| format!("{STATE_UUID}:{seqno}");
     let low = position_at(2386);
     let high = position_at(2392);
     let some = recovered_positions([Some(&low), None, Some(&low)]);
     assert_eq!(
-        elect_bootstrap_node(&snapshot, &some).members_needing_recovery(),
+        elect_bootstrap_node(&snapshot, &some).members_needing_position_recovery(),
         ordinals(&[1])
     );
 
@@ -153,14 +160,14 @@ fn after_a_crash_positions_must_be_recovered_and_then_the_furthest_is_elected() 
     );
     assert_eq!(all.outcome, elected(1, &[]));
     assert_eq!(
-        all.candidates[&Ordinal(0)].losses,
-        [CandidateLoss::WriteSets {
+        all.candidates[&Ordinal(0)].data_lost_if_elected,
+        [BootstrapDataLoss::WriteSets {
             members: ordinals(&[1]),
             first_seqno: 2387,
             last_seqno: 2392
         }]
     );
-    assert!(all.members_needing_recovery().is_empty());
+    assert!(all.members_needing_position_recovery().is_empty());
 }
 
 #[test]
@@ -200,21 +207,21 @@ fn an_incomplete_copy_is_never_elected_and_never_blocks_an_election() {
         let mut snapshot = killed_cluster();
         match mark {
             0 => {
-                member_files_mut(&mut snapshot, 2).transfer_markers =
+                member_files_mut(&mut snapshot, 2).sst_marker_files =
                     vec!["sst_in_progress".to_owned()];
             }
             1 => member_files_mut(&mut snapshot, 2).grastate = StateFile::Empty,
-            _ => member_files_mut(&mut snapshot, 2).is_initialised = false,
+            _ => member_files_mut(&mut snapshot, 2).has_mysql_schema = false,
         }
         let election = elect_bootstrap_node(
             &snapshot,
             &recovered_positions([Some(&full), Some(&full), None]),
         );
         assert_eq!(election.outcome, elected(0, &[1]), "{mark}");
-        assert_eq!(election.candidates[&Ordinal(2)].losses, []);
+        assert_eq!(election.candidates[&Ordinal(2)].data_lost_if_elected, []);
         assert!(
             !elect_bootstrap_node(&snapshot, &no_recoveries())
-                .members_needing_recovery()
+                .members_needing_position_recovery()
                 .contains(&Ordinal(2))
         );
     }
@@ -225,19 +232,19 @@ fn an_incomplete_copy_is_never_elected_and_never_blocks_an_election() {
 fn a_killed_donor_is_not_an_incomplete_copy() {
     let full = format!("{STATE_UUID}:18");
     let mut snapshot = killed_cluster();
-    member_files_mut(&mut snapshot, 0).transfer_markers = vec!["wsrep_sst.pid".to_owned()];
+    member_files_mut(&mut snapshot, 0).sst_marker_files = vec!["wsrep_sst.pid".to_owned()];
     assert_eq!(
         elect_bootstrap_node(&snapshot, &recovered_positions([Some(&full), None, None])).candidates
             [&Ordinal(0)]
             .eligibility,
-        BootstrapEligibility::Complete
+        BootstrapEligibility::Eligible
     );
 }
 
 #[test]
 fn an_incomplete_copy_is_not_elected_even_if_all_others_are_unreadable() {
     let mut snapshot = killed_cluster();
-    member_files_mut(&mut snapshot, 2).transfer_markers = vec![".sst".to_owned()];
+    member_files_mut(&mut snapshot, 2).sst_marker_files = vec![".sst".to_owned()];
     let whys = [0, 1].map(|ordinal| {
         (
             Ordinal(ordinal),
@@ -251,7 +258,9 @@ fn an_incomplete_copy_is_not_elected_even_if_all_others_are_unreadable() {
     );
     assert_eq!(
         election.outcome,
-        ElectionOutcome::Refused(vec![NoElectionReason::FilesUnread(BTreeMap::from(whys))])
+        ElectionOutcome::Refused(vec![NoElectionReason::DataDirsUnreadable(BTreeMap::from(
+            whys
+        ))])
     );
     assert!(!election.are_all_files_read());
 }
@@ -280,8 +289,8 @@ fn different_state_uuids_prevent_an_election() {
 
     let other = OTHER_STATE_UUID.parse().unwrap();
     assert_eq!(
-        election.candidates[&Ordinal(0)].losses,
-        [CandidateLoss::OtherStateUuid {
+        election.candidates[&Ordinal(0)].data_lost_if_elected,
+        [BootstrapDataLoss::OtherStateUuid {
             uuid: other,
             members: ordinals(&[2])
         }]
@@ -313,10 +322,9 @@ fn unreadable_files_or_unknown_volumes_prevent_an_election() {
     let why = make_files_unreadable(&mut snapshot, 1);
     assert_eq!(
         elect_bootstrap_node(&snapshot, &no_recoveries()).outcome,
-        ElectionOutcome::Refused(vec![NoElectionReason::FilesUnread(BTreeMap::from([(
-            Ordinal(1),
-            why
-        )]))])
+        ElectionOutcome::Refused(vec![NoElectionReason::DataDirsUnreadable(BTreeMap::from(
+            [(Ordinal(1), why)]
+        ))])
     );
 
     let mut snapshot = stopped_cluster([
@@ -351,7 +359,7 @@ fn an_untrusted_member_that_is_ahead_prevents_an_election() {
             61,
             ElectionOutcome::Refused(vec![NoElectionReason::UnelectableMembersAhead {
                 ordinals: ordinals(&[2]),
-                best: Ordinal(0),
+                best_electable_member: Ordinal(0),
                 first_seqno: 59,
                 last_seqno: 61,
             }]),
@@ -391,7 +399,7 @@ fn an_untrusted_member_that_is_ahead_prevents_an_election() {
     );
 
     for member in all.members.values_mut() {
-        let Fact::Known(disk) = &mut member.files else {
+        let Fact::Known(disk) = &mut member.data_dir else {
             panic!("files")
         };
         disk.gvwstate = StateFile::Empty;
@@ -469,7 +477,7 @@ fn a_primary_component_needs_no_election() {
     let timed_out = Why::TimedOut(Duration::from_secs(3));
     let may_be = BTreeMap::from([(Ordinal(0), timed_out.clone()), (Ordinal(1), timed_out)]);
     assert!(
-        reasons.contains(&NoElectionReason::MayBePrimary(may_be)),
+        reasons.contains(&NoElectionReason::UnresponsiveMembersMayBePrimary(may_be)),
         "{reasons:?}"
     );
 }
@@ -484,8 +492,8 @@ fn the_position_of_a_running_server_is_read_by_sql() {
     assert_eq!(
         election.candidates[&Ordinal(2)]
             .known_position()
-            .map(|position| position.source),
-        Some(PositionSource::Sql)
+            .map(|position| position.origin),
+        Some(GaleraPositionOrigin::RunningServer)
     );
     assert_eq!(election.outcome, elected(2, &[]));
 }
@@ -498,7 +506,7 @@ fn a_data_directory_on_no_volume_counts_as_unread() {
         &grastate_text(STATE_UUID, 56, 0),
     ]);
     let disk = member_files_mut(&mut snapshot, 2);
-    (disk.is_initialised, disk.grastate) = (false, StateFile::Absent);
+    (disk.has_mysql_schema, disk.grastate) = (false, StateFile::Absent);
     assert_eq!(
         elect_bootstrap_node(&snapshot, &no_recoveries()).outcome,
         elected(0, &[])
@@ -511,7 +519,7 @@ fn a_data_directory_on_no_volume_counts_as_unread() {
         panic!("a choice")
     };
     assert!(
-        matches!(&reasons[..], [NoElectionReason::FilesUnread(whys)] if whys.contains_key(&Ordinal(2))),
+        matches!(&reasons[..], [NoElectionReason::DataDirsUnreadable(whys)] if whys.contains_key(&Ordinal(2))),
         "{reasons:?}"
     );
 }

@@ -135,8 +135,8 @@ fn snapshot_of_directories(
     // Parsing the recorded servers again for each case would take most of the time.
     static BASE: LazyLock<(Snapshot, DataDirState)> = LazyLock::new(|| {
         let running = healthy_galera().members[&Ordinal(0)]
-            .files
-            .known()
+            .data_dir
+            .as_result()
             .unwrap()
             .clone();
         (snapshot_from_servers((0..5).map(writable_server)), running)
@@ -160,22 +160,22 @@ fn snapshot_of_directories(
         if !directory.has_gvwstate {
             disk.gvwstate = StateFile::Absent;
         }
-        disk.transfer_markers = if directory.has_transfer_markers {
+        disk.sst_marker_files = if directory.has_transfer_markers {
             vec!["sst_in_progress".to_owned()]
         } else {
             Vec::new()
         };
-        disk.is_initialised = directory.is_initialised;
+        disk.has_mysql_schema = directory.is_initialised;
         disk.process = if directory.is_running {
             ServerProcess::Running {
                 pid: 1,
-                state: 'S',
+                proc_stat_state: 'S',
                 listening_ports: vec![4567],
             }
         } else {
             ServerProcess::NotRunning
         };
-        member.files = if directory.is_readable {
+        member.data_dir = if directory.is_readable {
             Fact::Known(disk)
         } else {
             Fact::Unknown(why)
@@ -187,10 +187,10 @@ fn snapshot_of_directories(
             gtid: None,
         };
         let recovery = match directory.recovery_kind {
-            1 => Some((RecoveredBy::Helper, Fact::Known(position))),
-            2 => Some((RecoveredBy::StartLog, Fact::Known(position))),
+            1 => Some((RecoveredBy::HelperPod, Fact::Known(position))),
+            2 => Some((RecoveredBy::PodStartScript, Fact::Known(position))),
             3 => Some((
-                RecoveredBy::Helper,
+                RecoveredBy::HelperPod,
                 Fact::Unknown(Why::Failed("it failed".to_owned())),
             )),
             _ => None,
@@ -216,7 +216,7 @@ proptest! {
     fn no_choice_loses_a_known_row_mixes_histories_or_trusts_a_half_copy(made in proptest::collection::vec(any_directory(), 1..5)) {
         let (snapshot, recovered) = snapshot_of_directories(&made);
         let election = elect_bootstrap_node(&snapshot, &recovered);
-        let ElectionOutcome::Elected { ordinal, tied } = &election.outcome else {
+        let ElectionOutcome::Elected { ordinal, tied_members } = &election.outcome else {
             // A refusal gives the reason, and what may be lost includes what is missing.
             let refused = matches!(&election.outcome, ElectionOutcome::Refused(reasons) if !reasons.is_empty());
             prop_assert!(refused, "{election:#?}");
@@ -231,8 +231,8 @@ proptest! {
         // This must be true of the real data, not only of what the election assumed.
         let ahead: Vec<&GeneratedDirectory> = others().filter(|other| other.history == chosen.history && other.seqno > chosen.seqno).collect();
         prop_assert!(ahead.is_empty(), "{ahead:?} is ahead of {chosen:?}");
-        prop_assert!(election.candidates[ordinal].losses.is_empty());
-        for tied in tied {
+        prop_assert!(election.candidates[ordinal].data_lost_if_elected.is_empty());
+        for tied in tied_members {
             prop_assert_eq!(made[tied.0 as usize].seqno, chosen.seqno);
             prop_assert!(made[tied.0 as usize].is_electable());
         }
@@ -243,7 +243,7 @@ proptest! {
     fn recovery_is_offered_only_for_directories_at_rest_and_after_all_were_read(made in proptest::collection::vec(any_directory(), 1..5)) {
         let (snapshot, recovered) = snapshot_of_directories(&made);
         let election = elect_bootstrap_node(&snapshot, &recovered);
-        for ordinal in election.members_needing_recovery() {
+        for ordinal in election.members_needing_position_recovery() {
             let made = &made[ordinal.0 as usize];
             prop_assert!(made.is_readable && !made.is_running && !made.is_incomplete() && made.recovery_kind != 1 && made.recovery_kind != 3, "{made:?}");
         }
@@ -262,8 +262,8 @@ proptest! {
         let (snapshot, recovered) = snapshot_of_directories(&made);
         let outcome = elect_bootstrap_node(&snapshot, &recovered).outcome;
         let highest = seqnos.iter().map(|(seqno, _)| *seqno).max().unwrap();
-        let ElectionOutcome::Elected { ordinal, tied } = outcome else { return Err(TestCaseError::fail(format!("{outcome:?}"))) };
+        let ElectionOutcome::Elected { ordinal, tied_members } = outcome else { return Err(TestCaseError::fail(format!("{outcome:?}"))) };
         prop_assert_eq!(made[ordinal.0 as usize].seqno, highest);
-        prop_assert_eq!(tied.len() + 1, seqnos.iter().filter(|(seqno, _)| *seqno == highest).count());
+        prop_assert_eq!(tied_members.len() + 1, seqnos.iter().filter(|(seqno, _)| *seqno == highest).count());
     }
 }

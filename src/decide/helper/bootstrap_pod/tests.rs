@@ -13,7 +13,7 @@ fn pod_from_container(
     container: Value,
 ) -> Result<Value, PodTemplateError> {
     let mut container = container;
-    container["name"] = json!(set.layout.server_container);
+    container["name"] = json!(set.pod_layout.server_container);
     let template =
         json!({"metadata": {"labels": {"app": "db"}}, "spec": {"containers": [container]}});
     build_bootstrap_pod(
@@ -39,7 +39,7 @@ fn the_pod_equals_the_template_except_for_the_bootstrap_switch() {
     let template = json!({
         "metadata": {"labels": {"app": "db"}},
         "spec": {
-            "containers": [{"name": set.layout.server_container, "command": ["bash", "/start.sh"], "volumeMounts": [{"name": "data"}]}],
+            "containers": [{"name": set.pod_layout.server_container, "command": ["bash", "/start.sh"], "volumeMounts": [{"name": "data"}]}],
             "volumes": [{"name": "config", "configMap": {"name": "db"}}], "terminationGracePeriodSeconds": 60,
         },
     });
@@ -68,7 +68,7 @@ fn the_pod_equals_the_template_except_for_the_bootstrap_switch() {
         .map(|volume| &volume["name"])
         .collect();
     assert!(
-        claims.contains(&&json!("config")) && claims.contains(&&json!(set.claim_templates[0])),
+        claims.contains(&&json!("config")) && claims.contains(&&json!(set.claim_template_names[0])),
         "{claims:?}"
     );
     assert!(
@@ -203,7 +203,7 @@ fn a_server_with_its_own_defaults_file_gets_the_switch_as_an_argument() {
 #[test]
 fn the_bitnami_image_gets_its_bootstrap_variable_and_the_member_name() {
     let mut set = galera_stateful_set();
-    set.layout.chart = Some(Chart {
+    set.pod_layout.chart = Some(Chart {
         kind: ChartKind::BitnamiGalera,
         version: None,
     });

@@ -101,9 +101,12 @@ fn an_inspect_helper_is_read_only_and_inherits_only_what_it_needs() {
     );
     assert_eq!(mounts[0]["subPath"], "mysql");
     assert!(
-        helper.claims.iter().all(|(_, written)| !written),
+        helper
+            .pvc_names_and_writability
+            .iter()
+            .all(|(_, written)| !written),
         "{:?}",
-        helper.claims
+        helper.pvc_names_and_writability
     );
     assert_eq!(helper.mount_paths, ["/var/lib/mysql", "/extra"]);
 
@@ -167,9 +170,11 @@ fn a_recovery_helper_has_the_server_settings_but_not_its_start_command() {
         "of one type, or the API server refuses it"
     );
     assert!(
-        helper.claims.contains(&("data-db-2".to_owned(), true)),
+        helper
+            .pvc_names_and_writability
+            .contains(&("data-db-2".to_owned(), true)),
         "{:?}",
-        helper.claims
+        helper.pvc_names_and_writability
     );
 }
 
@@ -193,7 +198,7 @@ fn recovery_may_write_to_the_data_and_not_to_a_volume_of_configuration() {
     snapshot
         .objects
         .stateful_set
-        .claim_templates
+        .claim_template_names
         .push("galera".to_owned());
     let mut template = sample_pod_template();
     let mounts = template["spec"]["containers"][1]["volumeMounts"]
@@ -215,7 +220,7 @@ fn recovery_may_write_to_the_data_and_not_to_a_volume_of_configuration() {
 
     let written = |claim: &str| {
         helper
-            .claims
+            .pvc_names_and_writability
             .iter()
             .find(|(name, _)| name == claim)
             .map(|(_, written)| *written)
@@ -224,7 +229,7 @@ fn recovery_may_write_to_the_data_and_not_to_a_volume_of_configuration() {
         (written("data-db-1"), written("galera-db-1")),
         (Some(true), Some(false)),
         "{:?}",
-        helper.claims
+        helper.pvc_names_and_writability
     );
 }
 
@@ -253,7 +258,7 @@ fn no_selector_of_the_set_finds_a_helper_and_no_set_adopts_it() {
         );
 
         let spec = &helper.job_manifest["spec"];
-        let lifetime = json!(kind.lifetime().as_secs());
+        let lifetime = json!(kind.max_lifetime().as_secs());
         assert_eq!(
             (
                 &spec["activeDeadlineSeconds"],
@@ -301,11 +306,11 @@ fn helper_names_fit_for_any_length_of_the_stateful_set_name() {
     // The claims keep the whole name.
     assert!(
         helper
-            .claims
+            .pvc_names_and_writability
             .iter()
             .any(|(claim, _)| *claim == format!("data-{}-4000000000", set.name)),
         "{:?}",
-        helper.claims
+        helper.pvc_names_and_writability
     );
 }
 
@@ -342,7 +347,7 @@ fn a_tag_is_kept_where_no_digest_is_known() {
     snapshot.members.get_mut(&Ordinal(0)).unwrap().pod = None;
     let helper = build_helper(HelperKind::Inspect, 0, &snapshot);
     assert_eq!(
-        (helper.image.as_str(), helper.node),
+        (helper.image.as_str(), helper.required_node),
         ("mariadb:10.11", None)
     );
     assert_eq!(
@@ -371,7 +376,7 @@ fn data_without_a_claim_has_no_helper() {
 
 fn put_in_crash_loop(snapshot: &mut Snapshot, ordinal: u32) {
     let member = snapshot.members.get_mut(&Ordinal(ordinal)).unwrap();
-    member.files = Fact::Unknown(Why::NotRunning("it waits".to_owned()));
+    member.data_dir = Fact::Unknown(Why::NotRunning("it waits".to_owned()));
     member.server = Fact::Unknown(Why::NotRunning("it waits".to_owned()));
     member.pod.as_mut().unwrap().containers[0].state = ContainerState::Waiting {
         reason: "CrashLoopBackOff".to_owned(),
@@ -383,7 +388,7 @@ fn planned_and_impossible(plan: &HelperPlan) -> (Vec<u32>, Vec<(u32, &str)>) {
     let helpers = plan.helpers.iter().map(|helper| helper.ordinal.0).collect();
     (
         helpers,
-        plan.obstacles
+        plan.obstacle_by_member
             .iter()
             .map(|(ordinal, why)| (ordinal.0, why.as_str()))
             .collect(),
@@ -394,7 +399,7 @@ fn planned_and_impossible(plan: &HelperPlan) -> (Vec<u32>, Vec<(u32, &str)>) {
 fn helpers_are_planned_only_for_unread_volumes_that_can_be_mounted() {
     let template = sample_pod_template();
     let inspected = |snapshot: &Snapshot| {
-        plan_inspections(
+        plan_file_reading_helpers(
             snapshot,
             HelperBuilder {
                 set: &snapshot.objects.stateful_set,
@@ -418,7 +423,7 @@ fn helpers_are_planned_only_for_unread_volumes_that_can_be_mounted() {
     let Fact::Known(nodes) = &mut snapshot.objects.nodes else {
         panic!("known")
     };
-    nodes[1].ready = NodeReady::Unresponsive { since: None };
+    nodes[1].readiness = NodeReady::Unresponsive { since: None };
     let Fact::Known(claims) = &mut snapshot.objects.claims else {
         panic!("known")
     };
@@ -466,7 +471,7 @@ fn a_volume_that_only_one_pod_can_use_is_not_read_while_a_pod_uses_it() {
     });
 
     let set = &snapshot.objects.stateful_set;
-    let plan = plan_inspections(
+    let plan = plan_file_reading_helpers(
         &snapshot,
         HelperBuilder {
             set,
@@ -487,9 +492,9 @@ fn no_helper_is_created_for_a_volume_on_a_node_that_does_not_respond() {
         snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().pod = None;
     }
 
-    let node = |name: &str, ready| Node {
+    let node = |name: &str, readiness| Node {
         name: name.to_owned(),
-        ready,
+        readiness,
         is_cordoned: false,
         taints: Vec::new(),
         zone: None,
@@ -502,7 +507,7 @@ fn no_helper_is_created_for_a_volume_on_a_node_that_does_not_respond() {
         ),
     ]);
 
-    let plan = plan_inspections(
+    let plan = plan_file_reading_helpers(
         &snapshot,
         HelperBuilder {
             set: &snapshot.objects.stateful_set,
@@ -526,12 +531,12 @@ fn no_helper_is_created_for_a_volume_on_a_node_that_does_not_respond() {
 fn no_position_is_recovered_beside_a_running_container() {
     let template = sample_pod_template();
     let mut snapshot = healthy_galera();
-    let known = snapshot.members[&Ordinal(2)].files.clone();
+    let known = snapshot.members[&Ordinal(2)].data_dir.clone();
     put_in_crash_loop(&mut snapshot, 2);
-    snapshot.members.get_mut(&Ordinal(2)).unwrap().files = known;
+    snapshot.members.get_mut(&Ordinal(2)).unwrap().data_dir = known;
 
     let to_recover: BTreeSet<Ordinal> = [1, 2].map(Ordinal).into();
-    let plan = plan_recoveries(
+    let plan = plan_position_recovery_helpers(
         &snapshot,
         HelperBuilder {
             set: &snapshot.objects.stateful_set,
@@ -600,7 +605,10 @@ fn a_write_helper_mounts_only_the_data_directory() {
         .unwrap();
 
     let spec = &helper.job_manifest["spec"]["template"]["spec"];
-    assert_eq!(helper.claims, [("data-db-1".to_owned(), true)]);
+    assert_eq!(
+        helper.pvc_names_and_writability,
+        [("data-db-1".to_owned(), true)]
+    );
     assert_eq!(
         (
             spec["volumes"].as_array().unwrap().len(),

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::super::{HelperBuilder, HelperKind, confirm_seed_finished};
+use super::super::{HelperBuilder, HelperKind, confirm_copy_task_finished};
 use super::sample_pod_template;
 use crate::model::names::Ordinal;
 use crate::model::testing::test_stateful_set;
@@ -15,13 +15,18 @@ fn a_seed_helper_writes_only_to_the_new_volume() {
         set: &set,
         pod_template: &template,
     };
-    let helper = template.seed_helper(Ordinal(3), "/var/lib/mysql").unwrap();
+    let helper = template
+        .new_member_seeding_helper(Ordinal(3), "/var/lib/mysql")
+        .unwrap();
 
     assert_eq!(
         (helper.kind, helper.name.as_str()),
         (HelperKind::ReceiveCopy, "db-3-seed")
     );
-    assert_eq!(helper.claims, [("data-db-3".to_owned(), true)]);
+    assert_eq!(
+        helper.pvc_names_and_writability,
+        [("data-db-3".to_owned(), true)]
+    );
 
     let spec = &helper.job_manifest["spec"]["template"]["spec"];
     // Crash recovery of a copy requires the resources of the server, but no password.
@@ -47,7 +52,7 @@ fn a_seed_helper_writes_only_to_the_new_volume() {
 #[test]
 fn only_the_final_line_of_the_script_confirms_a_copy() {
     assert_eq!(
-        confirm_seed_finished(
+        confirm_copy_task_finished(
             "kubectl-mariadb: listening\ncompleted OK!\nkubectl-mariadb: finished\n"
         ),
         Ok(())
@@ -55,12 +60,12 @@ fn only_the_final_line_of_the_script_confirms_a_copy() {
 
     let refused = "kubectl-mariadb: listening\nkubectl-mariadb: refused: the copy ended before it was complete\n";
     assert_eq!(
-        confirm_seed_finished(refused).unwrap_err().to_string(),
+        confirm_copy_task_finished(refused).unwrap_err().to_string(),
         "the copy ended before it was complete"
     );
 
     let killed =
-        confirm_seed_finished("kubectl-mariadb: listening\nInnoDB: Starting crash recovery\n")
+        confirm_copy_task_finished("kubectl-mariadb: listening\nInnoDB: Starting crash recovery\n")
             .unwrap_err()
             .to_string();
     assert!(
@@ -68,7 +73,7 @@ fn only_the_final_line_of_the_script_confirms_a_copy() {
         "{killed}"
     );
     assert!(
-        confirm_seed_finished("")
+        confirm_copy_task_finished("")
             .unwrap_err()
             .to_string()
             .ends_with("last output: nothing")

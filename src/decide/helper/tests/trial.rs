@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::super::{HelperBuilder, HelperKind};
 use super::sample_pod_template;
 use crate::decide::helper::BootstrapTestResult;
-use crate::decide::helper::server_option::trial_result_from_log;
+use crate::decide::helper::server_option::parse_bootstrap_test_log;
 use crate::model::names::Ordinal;
 use crate::model::testing::healthy_galera;
 
@@ -117,11 +117,11 @@ fn a_trial_start_has_the_start_program_and_nothing_that_it_could_harm() {
 fn only_an_error_of_the_server_proves_that_the_option_reached_it() {
     let refused = "2026-01-02 4:00:00 0 [ERROR] mariadbd: Error while setting value 'kubectl-mariadb-trial' to 'binlog_format'";
     assert_eq!(
-        trial_result_from_log(refused),
+        parse_bootstrap_test_log(refused),
         Some(BootstrapTestResult::OptionRead)
     );
     assert_eq!(
-        trial_result_from_log(
+        parse_bootstrap_test_log(
             "starting with --binlog-format=kubectl-mariadb-trial\nwaiting for db-1"
         ),
         None
@@ -131,7 +131,7 @@ fn only_an_error_of_the_server_proves_that_the_option_reached_it() {
         "mysqld (server 10.6.12) starting as process 7 ...",
     ] {
         assert!(
-            matches!(trial_result_from_log(started), Some(BootstrapTestResult::OptionNotRead(why)) if why.contains("as process")),
+            matches!(parse_bootstrap_test_log(started), Some(BootstrapTestResult::OptionNotRead(why)) if why.contains("as process")),
             "{started}"
         );
     }

@@ -8,12 +8,13 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::decide::can_stop::{
-    LeaveMode, OptionalPodInfo, StopReasonKind, StopScope, ToleratedLoad, decide_stop,
+    MemberShutdownMode, PodBudgetsAndVolumes, PodStopRequest, StopReasonSeverity, ToleratedLoad,
+    decide_stop,
 };
 use crate::decide::component::verify_component_allowing_arbitrator;
 use crate::decide::disputed_primary::ambiguous_primary_refusal;
 use crate::decide::exit::database_container;
-use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::decide::stability::compare_snapshots;
 use crate::model::fact::{Fact, Why};
@@ -56,7 +57,7 @@ pub enum ExpectedTopology {
     /// All servers replicate from a server outside of the StatefulSet.
     #[serde(rename = "replicas")]
     ExternalPrimary,
-    /// One server.
+    /// The cluster consists of a single server.
     #[serde(rename = "single")]
     SingleServer,
     /// The topology cannot be determined, because the server of this pod is down and the other
@@ -74,11 +75,13 @@ impl ExpectedTopology {
         snapshot: &Snapshot,
         verb: &str,
         excluded: &BTreeSet<Ordinal>,
-    ) -> Result<Self, CheckFailure> {
+    ) -> Result<Self, PreconditionFailure> {
         let name = &snapshot.target.name;
         let refuse_as = |what: &str| {
             let refusal = Refusal::new(&rules::UNSUPPORTED_TOPOLOGY, format!("{name} is {what}"));
-            Err(refusal.suggest_plugin(&format!("status {name}")).into())
+            Err(refusal
+                .suggest_plugin_command(&format!("status {name}"))
+                .into())
         };
 
         if let Some(refusal) = ambiguous_primary_refusal(snapshot) {
@@ -128,8 +131,8 @@ impl ExpectedTopology {
             Topology::Replication { .. } => refuse_as(
                 "a replication cluster whose replicas do not all replicate from one primary in the StatefulSet",
             ),
-            Topology::Single => Ok(Self::SingleServer),
-            Topology::Independent => {
+            Topology::SingleServer => Ok(Self::SingleServer),
+            Topology::IndependentServers => {
                 refuse_as("no cluster: its servers do not replicate from each other")
             }
             Topology::Unknown { .. } => Err(Why::Failed(
@@ -139,7 +142,8 @@ impl ExpectedTopology {
         }
     }
 
-    /// The primary, if it is a pod of the StatefulSet. It is replaced last.
+    /// The ordinal of the primary, if it is a pod of the StatefulSet. That pod is the last one to
+    /// be replaced.
     #[must_use]
     pub const fn primary(self) -> Option<Ordinal> {
         match self {
@@ -273,7 +277,7 @@ impl ExpectedTopology {
             }
         };
         let primary_position =
-            responding_server(first, primary).map(|server| &server.gtid.binlog_pos);
+            responding_server(first, primary).map(|server| &server.gtid_variables.binlog_pos);
         let primary_position = primary_position.ok_or_else(|| {
             WaitReason::new(format!(
                 "the GTID position of {} some seconds ago is unknown",
@@ -291,7 +295,7 @@ impl ExpectedTopology {
                 continue;
             };
             let is_behind = primary_position.0.values().any(|gtid| {
-                let applied = replica.gtid.slave_pos.0.get(&gtid.domain);
+                let applied = replica.gtid_variables.slave_pos.0.get(&gtid.domain);
                 applied.is_none_or(|applied| applied.sequence < gtid.sequence)
             });
             if is_behind {
@@ -306,9 +310,10 @@ impl ExpectedTopology {
         Ok(())
     }
 
-    /// Returns the reason why this member must not be stopped now, even though the cluster is
-    /// healthy (safety D1, D2, D7). In a cluster of two members this is always `None`, because a
-    /// graceful shutdown of one member leaves the other one Primary.
+    /// Returns the reason why this member of a healthy cluster must not be stopped now, if any
+    /// (safety D1, D2, D7). Always returns `None` for the primary, and in a cluster of fewer than
+    /// three members: a graceful shutdown of one of two Galera members leaves the other one
+    /// Primary.
     #[must_use]
     pub fn reason_not_to_stop(self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
         if snapshot.objects.stateful_set.replicas < 3 || self.primary() == Some(ordinal) {
@@ -317,20 +322,20 @@ impl ExpectedTopology {
 
         let ordinals = BTreeSet::from([ordinal]);
         // A server that replicates from this one waits for it to return, and then continues.
-        let leave_mode = if self.is_replica(ordinal) {
-            LeaveMode::Restart
+        let shutdown_mode = if self.is_replica(ordinal) {
+            MemberShutdownMode::Restart
         } else {
-            LeaveMode::PossiblyAbrupt
+            MemberShutdownMode::PossiblyAbrupt
         };
-        let scope = StopScope {
+        let scope = PodStopRequest {
             ordinals,
-            includes_nodes: false,
-            tolerated_load: ToleratedLoad::Burst,
-            leave_mode,
+            stops_nodes_too: false,
+            tolerated_load: ToleratedLoad::FullLoad,
+            shutdown_mode,
         };
-        let pod_context = OptionalPodInfo {
-            budgets: Fact::Unknown(Why::NotAsked),
-            local_volumes: Fact::Unknown(Why::NotAsked),
+        let pod_context = PodBudgetsAndVolumes {
+            disruption_budgets: Fact::Unknown(Why::NotRequested),
+            local_volumes: Fact::Unknown(Why::NotRequested),
         };
 
         let decision = decide_stop(snapshot, &scope, &pod_context);
@@ -339,7 +344,7 @@ impl ExpectedTopology {
             .into_iter()
             .chain(decision.pod_reasons.into_values().flatten());
         reasons
-            .find(|reason| reason.kind != StopReasonKind::Note)
+            .find(|reason| reason.severity != StopReasonSeverity::Note)
             .map(|reason| format!("{}: {}", snapshot.pod_name(ordinal), reason.text))
     }
 
@@ -362,21 +367,21 @@ impl ExpectedTopology {
 fn single_member_restart_refusal(snapshot: &Snapshot, verb: &str) -> Refusal {
     let name = &snapshot.target.name;
     single_member_refusal(name, verb, "stop and start it")
-        .suggest_plugin(&format!("stop {name}"))
-        .suggest_plugin(&format!("start {name}"))
+        .suggest_plugin_command(&format!("stop {name}"))
+        .suggest_plugin_command(&format!("start {name}"))
 }
 
 /// The refusal to upgrade a Galera cluster of one member to `image`. `None` for any other cluster.
 pub fn refuse_single_member_upgrade(snapshot: &Snapshot, image: &str) -> Option<Refusal> {
     let set = &snapshot.objects.stateful_set;
     let name = &set.name;
-    let container = &set.layout.server_container;
+    let container = &set.pod_layout.server_container;
 
     // `start` would bring back what was stopped, with the image that it had.
     (set.replicas < 2 && Topology::from_snapshot(snapshot) == Topology::Galera).then(|| {
         single_member_refusal(name, "upgrade", "change its image and recover it")
             .suggest_kubectl(&format!("set image statefulset/{name} {container}={image}"))
-            .suggest_plugin(&format!("galera recover {name}"))
+            .suggest_plugin_command(&format!("galera recover {name}"))
     })
 }
 
@@ -429,7 +434,7 @@ fn verify_server_responds(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), W
 
     member
         .server
-        .known()
+        .as_result()
         .map(drop)
         .map_err(|why| WaitReason::new(format!("{name}: {why}")))
 }
@@ -481,9 +486,9 @@ fn has_internal_replication(snapshot: &Snapshot) -> bool {
     })
 }
 
-/// Describes the first replica that is behind: in the `second` snapshot it has still not applied
-/// the transactions that it had received in the `first`. Used when the primary is outside the
-/// StatefulSet, so that its position cannot be read.
+/// Describes the first replica that, in `second`, has still not applied the transactions that it
+/// had received in `first`. Used when the primary is outside the StatefulSet, where its position
+/// cannot be read.
 #[must_use]
 pub fn describe_lagging_replica(first: &Snapshot, second: &Snapshot) -> Option<String> {
     second
@@ -495,12 +500,12 @@ pub fn describe_lagging_replica(first: &Snapshot, second: &Snapshot) -> Option<S
             let channel = earlier
                 .channels
                 .iter()
-                .find(|channel| !later.gtid.slave_pos.covers(&channel.gtid_io_pos))?;
+                .find(|channel| !later.gtid_variables.slave_pos.covers(&channel.gtid_io_pos))?;
             let name = second.pod_name(ordinal);
             let received = &channel.gtid_io_pos;
             Some(format!(
                 "{name} is at {} and has not applied {received} yet",
-                later.gtid.slave_pos
+                later.gtid_variables.slave_pos
             ))
         })
 }

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use crate::decide::can_stop::{
-    OptionalPodInfo, StopReason, StopReasonKind, StopScope, decide_stop,
+    PodBudgetsAndVolumes, PodStopRequest, StopReason, StopReasonSeverity, decide_stop,
 };
 use crate::decide::exit::missing_facts;
-use crate::decide::operation::plan::waiting::{CONTROLLER_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::waiting::{STATEFUL_SET_CONTROLLER_TIMEOUT, wait_decision};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::{Fact, SqlObstacle, Why};
@@ -43,9 +43,9 @@ pub fn refuse_if_bootstrapped_alone(
     is_restarted: impl Fn(&Ordinal) -> bool,
 ) -> Option<Refusal> {
     let groups = GaleraComponents::from_snapshot(snapshot);
-    let mut lone_components = groups
-        .primary_components()
-        .filter(|component| component.ordinals.len() == 1 && component.other_members.is_empty());
+    let mut lone_components = groups.primary_components().filter(|component| {
+        component.ordinals.len() == 1 && component.unconfirmed_members.is_empty()
+    });
     let ordinal = *lone_components.find_map(|component| {
         component
             .ordinals
@@ -59,19 +59,22 @@ pub fn refuse_if_bootstrapped_alone(
         let summary = format!("{pod} bootstrapped a cluster of its own after its restart, instead of joining the others");
         Refusal::new(&rules::BOOTSTRAPPED_APART, summary)
             .with_evidence([format!("wsrep_cluster_size on {pod}: 1"), "no other pod is restarted".to_owned()])
-            .suggest_plugin(&format!("status {name}"))
+            .suggest_plugin_command(&format!("status {name}"))
     })
 }
 
-/// The reasons why `can-stop` would refuse to stop these pods, ignoring PodDisruptionBudgets and
-/// volumes.
+/// Returns the reasons why `can-stop` would refuse to stop these pods, ignoring
+/// PodDisruptionBudgets and volumes.
 ///
 /// # Errors
-/// No reason was found, but some information that the check needs could not be read.
-pub fn reasons_against_stop(snapshot: &Snapshot, scope: &StopScope) -> Result<Vec<String>, Why> {
-    let pod_context = OptionalPodInfo {
-        budgets: Fact::Unknown(Why::NotAsked),
-        local_volumes: Fact::Unknown(Why::NotAsked),
+/// If no reason was found, but required information about the cluster could not be read.
+pub fn reasons_against_stop(
+    snapshot: &Snapshot,
+    scope: &PodStopRequest,
+) -> Result<Vec<String>, Why> {
+    let pod_context = PodBudgetsAndVolumes {
+        disruption_budgets: Fact::Unknown(Why::NotRequested),
+        local_volumes: Fact::Unknown(Why::NotRequested),
     };
     let decision = decide_stop(snapshot, scope, &pod_context);
 
@@ -92,10 +95,12 @@ pub fn reasons_against_stop(snapshot: &Snapshot, scope: &StopScope) -> Result<Ve
     };
 
     let objections: Vec<String> = all_reasons()
-        .filter(|(_, reason)| reason.kind == StopReasonKind::ForbidsStop)
+        .filter(|(_, reason)| reason.severity == StopReasonSeverity::Blocker)
         .map(describe)
         .collect();
-    match all_reasons().find(|(_, reason)| reason.kind == StopReasonKind::MissingInformation) {
+    match all_reasons()
+        .find(|(_, reason)| reason.severity == StopReasonSeverity::MissingInformation)
+    {
         Some(unknown) if objections.is_empty() => Err(Why::Failed(describe(unknown))),
         _ => Ok(objections),
     }
@@ -108,28 +113,28 @@ pub fn deletion_grace_seconds(member: &Member) -> Option<u32> {
     // A hanging server may have open databases, and some file systems do not report their locks.
     let has_no_socket = matches!(
         &member.server,
-        Fact::Unknown(Why::NoSql {
+        Fact::Unknown(Why::SqlUnavailable {
             obstacle: SqlObstacle::NoSocket,
             ..
         })
     );
     let is_waiting_for_members = has_no_socket
         && member
-            .files
-            .known()
-            .is_ok_and(|disk| disk.has_yet_to_open_databases);
+            .data_dir
+            .as_result()
+            .is_ok_and(|disk| disk.is_waiting_to_open_databases);
     is_waiting_for_members.then_some(1)
 }
 
-/// Whether a member is in the process of joining: at least one is not Synced yet, and every
-/// unresponsive server is known to be starting. A join that then completes proves that all members
-/// can reach each other.
+/// Whether a Galera member is joining the cluster. True if at least one expected member is not
+/// known to be Synced, and every unresponsive server is not running, has no socket yet, or is
+/// starting. A join that then completes proves that all members can reach each other.
 pub fn is_member_joining(snapshot: &Snapshot) -> bool {
     let is_starting = |why: &Why| {
         matches!(
             why,
             Why::NotRunning(_)
-                | Why::NoSql {
+                | Why::SqlUnavailable {
                     obstacle: SqlObstacle::NoSocket | SqlObstacle::Starting,
                     ..
                 }
@@ -138,7 +143,7 @@ pub fn is_member_joining(snapshot: &Snapshot) -> bool {
     let servers = || {
         snapshot
             .expected_members()
-            .map(|(_, member)| member.server.known())
+            .map(|(_, member)| member.server.as_result())
     };
     let is_synced = |server: &Server| {
         server
@@ -172,7 +177,7 @@ pub fn wait_for_controller(snapshot: &Snapshot) -> Option<Decision> {
     (set.observed_generation < set.generation).then(|| {
         wait_decision(
             "the StatefulSet controller has not seen the last change yet",
-            CONTROLLER_TIMEOUT,
+            STATEFUL_SET_CONTROLLER_TIMEOUT,
         )
     })
 }
@@ -189,11 +194,13 @@ pub fn pod_outside_ordinal_range(snapshot: &Snapshot, range: OrdinalRange) -> Op
         .next_back()
 }
 
-/// Refuses if another client has changed what this operation relies on, or waits if the controller
-/// has not seen the last change.
+/// Returns a refusal if another client has changed what the operation relies on. Returns a decision
+/// to wait if the StatefulSet controller has not processed the last change yet.
 pub fn check_external_changes(snapshot: &Snapshot, memo: &Memo) -> Option<Decision> {
     let set = &snapshot.objects.stateful_set;
-    if let Some(refusal) = refuse_changed_range(snapshot, memo, ScalingBack::Suggested) {
+    if let Some(refusal) =
+        refuse_if_ordinal_range_changed(snapshot, memo, RevertScaleAdvice::Suggested)
+    {
         return Some(Decision::Refuse(refusal));
     }
     if let Some(decision) = operator_settings::check_settings_unchanged(snapshot, memo) {
@@ -220,31 +227,33 @@ pub fn check_external_changes(snapshot: &Snapshot, memo: &Memo) -> Option<Decisi
     })
 }
 
-/// Whether a refusal suggests the command that reverts another client's change of `replicas`.
+/// Whether a refusal should advise the user to revert another client's change of `replicas`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum ScalingBack {
-    /// The change may have been a mistake.
+pub enum RevertScaleAdvice {
+    /// Suggest reverting the change of `replicas`, because it may have been a mistake.
     Suggested,
-    /// Servers may have started by now, and may be the running cluster.
+    /// Do not suggest reverting the change of `replicas`. Servers may have started by now, and may
+    /// be the running cluster.
     Unsafe,
 }
 
-/// The refusal if the StatefulSet has a range that this operation neither found nor wrote.
-pub fn refuse_changed_range(
+/// Refuses if another client has changed the StatefulSet's `replicas` or `ordinals.start` during
+/// the operation.
+pub fn refuse_if_ordinal_range_changed(
     snapshot: &Snapshot,
     memo: &Memo,
-    scaling_back: ScalingBack,
+    scaling_back: RevertScaleAdvice,
 ) -> Option<Refusal> {
     let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
-    if memo.expected_ranges.contains(&current_range) {
+    if memo.expected_ordinal_ranges.contains(&current_range) {
         return None;
     }
 
     let written_range = memo
-        .expected_ranges
+        .expected_ordinal_ranges
         .last()
         .copied()
-        .unwrap_or(memo.original_range);
+        .unwrap_or(memo.original_ordinal_range);
     let describe = |range: OrdinalRange| {
         format!(
             "replicas {}, ordinals.start {}",
@@ -259,16 +268,17 @@ pub fn refuse_changed_range(
     )
     .with_evidence([format!("this operation wrote: {}", describe(written_range)), format!("the StatefulSet has now: {}", describe(current_range))]);
 
-    let refusal =
-        if current_range.start == written_range.start && scaling_back == ScalingBack::Suggested {
-            refusal.suggest_kubectl(&format!(
-                "scale statefulset/{name} --replicas={}",
-                written_range.replicas
-            ))
-        } else {
-            refusal
-        };
-    Some(refusal.suggest_plugin(&format!("operation resume {name}")))
+    let refusal = if current_range.start == written_range.start
+        && scaling_back == RevertScaleAdvice::Suggested
+    {
+        refusal.suggest_kubectl(&format!(
+            "scale statefulset/{name} --replicas={}",
+            written_range.replicas
+        ))
+    } else {
+        refusal
+    };
+    Some(refusal.suggest_plugin_command(&format!("operation resume {name}")))
 }
 
 /// The reason why Kubernetes would not recreate this member's pod, if any. With the `OrderedReady`

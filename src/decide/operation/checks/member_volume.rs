@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::decide::data_volume::node_holding_data;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::volumes as rules;
 use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
@@ -28,7 +28,7 @@ enum NodeAvailability {
 }
 
 fn node_availability(snapshot: &Snapshot, name: &str) -> Result<NodeAvailability, Why> {
-    let nodes = snapshot.objects.nodes.known().map_err(Clone::clone)?;
+    let nodes = snapshot.objects.nodes.as_result().map_err(Clone::clone)?;
     let Some(node) = nodes.iter().find(|node| node.name == name) else {
         return Ok(NodeAvailability::Lost(format!(
             "node {name}: it no longer exists"
@@ -41,7 +41,7 @@ fn node_availability(snapshot: &Snapshot, name: &str) -> Result<NodeAvailability
         )));
     }
 
-    Ok(if node.ready == NodeReady::Yes {
+    Ok(if node.readiness == NodeReady::Yes {
         NodeAvailability::Ready
     } else {
         NodeAvailability::NotReady
@@ -49,7 +49,7 @@ fn node_availability(snapshot: &Snapshot, name: &str) -> Result<NodeAvailability
 }
 
 fn member_claims(snapshot: &Snapshot, ordinal: Ordinal) -> Result<Vec<&Claim>, Why> {
-    let all_claims = snapshot.objects.claims.known().map_err(Clone::clone)?;
+    let all_claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;
     let names: Vec<String> = snapshot.objects.stateful_set.claim_names(ordinal).collect();
     Ok(all_claims
         .iter()
@@ -57,7 +57,7 @@ fn member_claims(snapshot: &Snapshot, ordinal: Ordinal) -> Result<Vec<&Claim>, W
         .collect())
 }
 
-/// The nodes of the member: that of its pod, and those of its volumes.
+/// The names of the Kubernetes nodes on which the member's pod and volumes are.
 fn member_nodes(snapshot: &Snapshot, ordinal: Ordinal) -> Result<Vec<String>, Why> {
     let mut node_names =
         Vec::from_iter(member_pod(snapshot, ordinal).and_then(|pod| pod.node.clone()));
@@ -74,11 +74,11 @@ fn member_nodes(snapshot: &Snapshot, ordinal: Ordinal) -> Result<Vec<String>, Wh
 pub fn ensure_volume_reachable(
     snapshot: &Snapshot,
     ordinal: Ordinal,
-) -> Result<ClaimUids, CheckFailure> {
+) -> Result<ClaimUids, PreconditionFailure> {
     let name = snapshot.pod_name(ordinal);
     // Without permission to read nodes, a lost node shows only as a helper pod that cannot be
     // scheduled.
-    let nodes = if snapshot.objects.nodes.known().is_ok() {
+    let nodes = if snapshot.objects.nodes.as_result().is_ok() {
         member_nodes(snapshot, ordinal)?
     } else {
         Vec::new()
@@ -108,7 +108,7 @@ pub fn ensure_volume_reachable(
                 let refusal =
                     Refusal::new(&rules::NODE_UNAVAILABLE, summary).with_evidence([proof]);
                 return Err(refusal
-                    .suggest_plugin(&format!("rebuild {name} --new-volume"))
+                    .suggest_plugin_command(&format!("rebuild {name} --new-volume"))
                     .into());
             }
             NodeAvailability::NotReady => return Err(node_not_ready_refusal(&name, &node).into()),
@@ -119,7 +119,10 @@ pub fn ensure_volume_reachable(
 }
 
 /// Finds the PVCs that were lost with their node, for a rebuild with `--new-volume`.
-pub fn find_lost_claims(snapshot: &Snapshot, ordinal: Ordinal) -> Result<ClaimUids, CheckFailure> {
+pub fn find_lost_claims(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+) -> Result<ClaimUids, PreconditionFailure> {
     let name = snapshot.pod_name(ordinal);
     let mut lost_claims = ClaimUids::new();
     for claim in member_claims(snapshot, ordinal)? {
@@ -168,7 +171,9 @@ pub fn find_lost_claims(snapshot: &Snapshot, ordinal: Ordinal) -> Result<ClaimUi
         });
         let evidence: Vec<String> = evidence.collect();
         let refusal = Refusal::new(&rules::VOLUME_NOT_REPLACEABLE, summary).with_evidence(evidence);
-        return Err(refusal.suggest_plugin(&format!("rebuild {name}")).into());
+        return Err(refusal
+            .suggest_plugin_command(&format!("rebuild {name}"))
+            .into());
     }
 
     Ok(lost_claims)
@@ -211,8 +216,8 @@ pub fn delete_lost_claims_steps(
         .collect())
 }
 
-/// Refuses to delete a PVC that was considered lost if its node has come back, because its data is
-/// available again.
+/// Refuses to delete a PVC whose lost node has come back. The data on the PVC is then available
+/// again.
 pub fn node_returned_refusal(
     snapshot: &Snapshot,
     ordinal: Ordinal,
@@ -233,7 +238,7 @@ pub fn node_returned_refusal(
             let summary = format!("the node {node} is back, and with it the volume of {name}");
             return Ok(Some(
                 Refusal::new(&rules::VOLUME_NOT_REPLACEABLE, summary)
-                    .suggest_plugin(&format!("rebuild {name}")),
+                    .suggest_plugin_command(&format!("rebuild {name}")),
             ));
         }
     }
@@ -263,7 +268,7 @@ pub fn ensure_claims_replaced(
 }
 
 pub fn reclaim_policy_note(snapshot: &Snapshot, lost_claims: &ClaimUids) -> Option<String> {
-    let claims = snapshot.objects.claims.known().ok()?;
+    let claims = snapshot.objects.claims.as_result().ok()?;
     let old_volumes: Vec<&str> = claims
         .iter()
         .filter(|claim| lost_claims.get(&claim.name) == Some(&claim.uid))

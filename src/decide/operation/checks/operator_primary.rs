@@ -57,7 +57,7 @@ impl ExpectedTopology {
         let step = Step::new(
             format!("make {new_primary} the primary"),
             description,
-            Action::OperatorSwitchover { to },
+            Action::RequestOperatorSwitchover { to },
         );
 
         Some((
@@ -69,13 +69,13 @@ impl ExpectedTopology {
         ))
     }
 
-    /// The warning that a switchover by mariadb-operator can make replicas miss rows, if clients
-    /// write to the pods directly.
+    /// Returns a warning that a switchover by mariadb-operator can make replicas miss rows that
+    /// clients write directly to the pods.
     ///
-    /// The operator makes the new primary writable first, and then starts the replicas at the
-    /// position that it has reached by then. Clients of the operator's Service arrive only after
-    /// that. (Observed with 25.10.4: one replica lost 436 acknowledged rows, with both threads
-    /// running and no lag.)
+    /// The operator makes the new primary writable first. It then starts the replicas at the
+    /// position that the primary has reached by that time. Clients of the operator's Service arrive
+    /// only later, and are not affected. (Observed with 25.10.4: one replica lost 436 acknowledged
+    /// rows, with both threads running and no lag.)
     #[must_use]
     pub fn operator_switchover_warning(
         self,

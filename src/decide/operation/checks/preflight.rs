@@ -20,19 +20,19 @@ use crate::decide::manager;
 use crate::decide::manager::refusals::owner_refusal;
 use crate::decide::manager::rollout::is_rolling_out;
 
-/// Operations support only pod ordinals below this limit. A snapshot always lists the pods of all
-/// these ordinals, but would miss a pod with a higher ordinal that is still stopping.
+/// The exclusive upper limit of the pod ordinals that operations support. A snapshot always lists
+/// the pods below it, but would miss a pod with a higher ordinal that is still stopping.
 pub const ORDINAL_LIMIT: u32 = 9;
 
 /// What the preflight checks have to know about a request.
 pub struct PreflightRequest {
     pub goal: Goal,
     pub target_ordinal: Option<Ordinal>,
-    pub desired_members: Option<u32>,
+    pub desired_member_count: Option<u32>,
     /// The number of members that the user gave for a StatefulSet that is scaled to 0.
-    pub requested_members: Option<u32>,
-    /// Whether Services are pointed to another pod.
-    pub repoints_services: bool,
+    pub member_count_from_user: Option<u32>,
+    /// Whether the operation changes the selectors of Services to another pod.
+    pub changes_service_selectors: bool,
     /// The command as the user types it.
     pub command_line: String,
 }
@@ -83,7 +83,7 @@ fn refuse_competing_controller(
         return Some(refusal);
     }
     if let Some(gitops) = controllers
-        .gitops
+        .gitops_owner
         .as_ref()
         .filter(|_| !controllers.is_gitops_paused)
     {
@@ -101,7 +101,7 @@ fn refuse_competing_controller(
         &controllers.vertical_autoscalers,
     ]
     .into_iter()
-    .filter_map(|found| found.known().ok());
+    .filter_map(|found| found.as_result().ok());
     let autoscalers: Vec<&Autoscaler> = listed.flatten().collect();
     if autoscalers.is_empty() {
         return None;
@@ -132,9 +132,9 @@ fn refuse_if_gitops_reverts_selector(
     snapshot: &Snapshot,
     controllers: &OtherControllers,
 ) -> Option<Refusal> {
-    if !request.repoints_services
+    if !request.changes_service_selectors
         || controllers.is_gitops_paused
-        || manager::operator_manages_roles(snapshot)
+        || manager::operator_manages_replication_roles(snapshot)
     {
         return None;
     }
@@ -151,7 +151,7 @@ fn refuse_if_gitops_reverts_selector(
     let mut services = snapshot
         .objects
         .services
-        .known()
+        .as_result()
         .ok()?
         .iter()
         .filter(|service| {
@@ -172,8 +172,8 @@ fn refuse_if_gitops_reverts_selector(
     ))
 }
 
-/// The refusal because a GitOps tool would revert `change`. `object` is the object that the tool
-/// applies.
+/// Builds the refusal of an operation whose `change` a GitOps tool would revert. `object` is the
+/// Kubernetes object that the tool applies.
 fn gitops_refusal(
     request: &PreflightRequest,
     gitops: &GitOpsOwner,
@@ -208,7 +208,7 @@ fn gitops_refusal(
     )
     .with_evidence([evidence])
     .suggest_kubectl(&pause_command)
-    .suggest_plugin(&format!("{} --gitops-paused", request.command_line))
+    .suggest_plugin_command(&format!("{} --gitops-paused", request.command_line))
 }
 
 /// The update strategy under which every new pod gets the newest revision.
@@ -232,10 +232,10 @@ fn unfinished_rollout_refusal(request: &PreflightRequest, snapshot: &Snapshot) -
             UNPARTITIONED_ROLLING_UPDATE => {
                 refusal.suggest_kubectl(&format!("rollout status sts {name}"))
             }
-            UpdateStrategy::OnDelete if manager::declared_mode(snapshot).is_some() => {
-                refusal.suggest_plugin(&format!("wait {name} --for=healthy"))
+            UpdateStrategy::OnDelete if manager::declared_cluster_mode(snapshot).is_some() => {
+                refusal.suggest_plugin_command(&format!("wait {name} --for=healthy"))
             }
-            _ => refusal.suggest_plugin(&format!("upgrade {name}")),
+            _ => refusal.suggest_plugin_command(&format!("upgrade {name}")),
         };
     }
 
@@ -268,7 +268,7 @@ fn unfinished_rollout_refusal(request: &PreflightRequest, snapshot: &Snapshot) -
             refusal.suggest_kubectl(&format!("delete pod {}", outdated_pods.join(" ")))
         }
     };
-    refusal.suggest_plugin(&request.command_line)
+    refusal.suggest_plugin_command(&request.command_line)
 }
 
 /// The refusal if the StatefulSet's own spec or status rules out the operation.
@@ -287,22 +287,22 @@ fn refuse_unsuitable_stateful_set(
             format!("the StatefulSet {name} is being deleted"),
         ));
     }
-    if !set.layout.bootstrap_switches.is_empty() {
+    if !set.pod_layout.bootstrap_settings.is_empty() {
         return Some(
             Refusal::new(
                 &rules::TEMPLATE_BOOTSTRAPS,
                 format!("the pod template of {name} bootstraps a new cluster at every start"),
             )
             .with_evidence(
-                set.layout
-                    .bootstrap_switches
+                set.pod_layout
+                    .bootstrap_settings
                     .iter()
                     .map(|switch| format!("pod template: {switch}")),
             ),
         );
     }
 
-    let members = request.requested_members.unwrap_or(set.replicas);
+    let members = request.member_count_from_user.unwrap_or(set.replicas);
     if set.start_ordinal.saturating_add(members) > ORDINAL_LIMIT {
         let summary = format!(
             "{name} has an ordinal above {}, which `{verb}` does not support",
@@ -316,8 +316,8 @@ fn refuse_unsuitable_stateful_set(
 
     // A replica can keep mariadb-operator from finishing a rollout. It then has to be rebuilt, and
     // gets the newest revision.
-    let may_block_rollout =
-        goal == Goal::Rebuild && manager::declared_mode(snapshot) == Some(ClusterMode::Replication);
+    let may_block_rollout = goal == Goal::Rebuild
+        && manager::declared_cluster_mode(snapshot) == Some(ClusterMode::Replication);
     let completes_rollout = (goal.elects_bootstrap_node() || goal == Goal::PhysicalRestore)
         && set.update_strategy == UNPARTITIONED_ROLLING_UPDATE;
     if goal != Goal::Upgrade && is_rolling_out(snapshot) && !completes_rollout && !may_block_rollout
@@ -363,10 +363,13 @@ fn refuse_unsafe_storage(request: &PreflightRequest, snapshot: &Snapshot) -> Opt
     let folder = ordinals()
         .flat_map(|ordinal| snapshot.server_folders(ordinal))
         .find(|folder| match folder.medium {
-            StorageMedium::HostPath { is_pinned, .. } => needs_pvcs || !is_pinned,
+            StorageMedium::HostPath {
+                is_pod_pinned_to_node,
+                ..
+            } => needs_pvcs || !is_pod_pinned_to_node,
             StorageMedium::Remote(_) => needs_pvcs && folder.contents == FolderContents::Data,
             StorageMedium::Claim(_)
-            | StorageMedium::PodVolume(_)
+            | StorageMedium::EphemeralVolume(_)
             | StorageMedium::ContainerLayer => false,
         })?;
 
@@ -443,12 +446,15 @@ fn refuse_ungraceful_shutdown(request: &PreflightRequest, snapshot: &Snapshot) -
         Goal::Stop => true,
         Goal::Restart | Goal::Upgrade | Goal::Rebuild => set.replicas == 2,
         Goal::Scale => {
-            set.replicas > 1 && request.desired_members.is_some_and(|members| members < 2)
+            set.replicas > 1
+                && request
+                    .desired_member_count
+                    .is_some_and(|members| members < 2)
         }
         _ => false,
     };
     if !needs_graceful_shutdown
-        || set.layout.has_pre_stop_hook
+        || set.pod_layout.has_pre_stop_hook
         || Topology::from_snapshot(snapshot) != Topology::Galera
     {
         return None;
@@ -456,8 +462,8 @@ fn refuse_ungraceful_shutdown(request: &PreflightRequest, snapshot: &Snapshot) -
 
     let is_killed = |member: &Member| {
         member
-            .files
-            .known()
+            .data_dir
+            .as_result()
             .is_ok_and(|disk| disk.is_killed_on_pod_stop)
     };
     let (killed_ordinal, _) = snapshot
@@ -493,7 +499,7 @@ pub fn refuse_pending_deletion_of_selected_pvcs(
     snapshot: &Snapshot,
     is_selected: impl Fn(Ordinal) -> bool,
 ) -> Result<Option<Refusal>, Why> {
-    let claims = snapshot.objects.claims.known().map_err(Clone::clone)?;
+    let claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;
     let selected_claims = claims.iter().filter(|claim| {
         snapshot
             .objects

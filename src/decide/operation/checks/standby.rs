@@ -26,7 +26,7 @@ pub fn refuse_restore_into_standby(snapshot: &Snapshot) -> Option<Refusal> {
     );
     let mut refusal = Refusal::new(&STANDBY, summary);
     for (ordinal, member) in &snapshot.members {
-        let Ok(server) = member.server.known() else {
+        let Ok(server) = member.server.as_result() else {
             continue;
         };
         let pod = snapshot.pod_name(*ordinal);

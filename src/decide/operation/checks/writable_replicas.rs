@@ -18,8 +18,8 @@ pub fn starts_writable(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     let files = snapshot
         .members
         .get(&ordinal)
-        .and_then(|member| member.files.known().ok());
-    !manager::operator_manages_roles(snapshot)
+        .and_then(|member| member.data_dir.as_result().ok());
+    !manager::operator_manages_replication_roles(snapshot)
         && files.is_some_and(|disk| disk.starts_read_only == Some(false))
 }
 
@@ -56,7 +56,7 @@ pub fn refuse_if_replica_turns_writable(
     Some(
         Refusal::new(&rules::REPLICA_RESTARTS_WRITABLE, summary)
             .with_evidence(evidence)
-            .suggest_plugin("explain MDB742"),
+            .suggest_plugin_command("explain MDB742"),
     )
 }
 
@@ -65,7 +65,7 @@ pub fn refuse_if_replica_turns_writable(
 pub fn writable_replicas_note(snapshot: &Snapshot, topology: ExpectedTopology) -> Option<String> {
     let is_writable_replica = |ordinal: &Ordinal| {
         topology.is_replica(*ordinal)
-            && !manager::operator_manages_roles(snapshot)
+            && !manager::operator_manages_replication_roles(snapshot)
             && responding_server(snapshot, *ordinal).is_some_and(|server| !server.read_only)
     };
     let pods: Vec<String> = snapshot
@@ -98,7 +98,7 @@ pub fn read_only_replica_step(
 ) -> Option<Step> {
     let primary = topology
         .primary()
-        .filter(|_| !manager::operator_manages_roles(snapshot))?;
+        .filter(|_| !manager::operator_manages_replication_roles(snapshot))?;
     responding_server(snapshot, primary).filter(|server| !server.read_only)?;
     let ordinal = snapshot.members.keys().copied().find(|ordinal| {
         *ordinal != primary

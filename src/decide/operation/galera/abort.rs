@@ -6,24 +6,29 @@ use super::progress::{BootstrapProgress, RecoveryProgress};
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, StartedStep, Step};
-use crate::decide::operation::procedure::undo::{GaleraRevert, plan_galera_revert};
+use crate::decide::operation::procedure::undo::{GaleraRevertInputs, plan_galera_revert};
 
-/// Decides what to revert next.
+/// Decides what the abort of a Galera bootstrap reverts next.
 pub fn plan_bootstrap_abort(
     snapshot: &Snapshot,
     memo: &Memo,
     progress: &BootstrapProgress,
     started_steps: &[StartedStep],
 ) -> Decision {
-    let galera = GaleraRevert {
+    let galera = GaleraRevertInputs {
         state_uuid: progress.bootstrap_node.map(|node| node.state_uuid),
         has_stopped_members: false,
-        grastate_steps: steps_to_restore_grastates(snapshot, &progress.recovery, started_steps),
+        steps_to_restore_grastate: steps_to_restore_grastates(
+            snapshot,
+            &progress.recovery,
+            started_steps,
+        ),
     };
     plan_galera_revert(snapshot, memo, started_steps, galera)
 }
 
-/// The steps that restore changed state files, before a server may start on them.
+/// The steps of an abort that restore the changed `grastate.dat` files. They must run before any
+/// server starts on that data.
 fn steps_to_restore_grastates(
     snapshot: &Snapshot,
     recovery: &RecoveryProgress,
@@ -31,7 +36,7 @@ fn steps_to_restore_grastates(
 ) -> Vec<Step> {
     let written = started_steps
         .iter()
-        .filter(|step| !step.is_reversal)
+        .filter(|step| !step.undoes_earlier_step)
         .filter_map(|step| match &step.undo_action {
             Some(Action::WriteGrastate {
                 ordinal,
@@ -41,7 +46,8 @@ fn steps_to_restore_grastates(
             _ => None,
         });
 
-    let unrestored = written.filter(|(ordinal, ..)| !recovery.restored_grastates.contains(ordinal));
+    let unrestored =
+        written.filter(|(ordinal, ..)| !recovery.members_with_restored_grastate.contains(ordinal));
     unrestored
         .map(|(ordinal, datadir, change)| {
             let pod = snapshot.pod_name(ordinal);

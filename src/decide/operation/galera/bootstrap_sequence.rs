@@ -11,13 +11,13 @@ use std::collections::BTreeSet;
 use crate::decide::component::verify_component_allowing_external_members;
 use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::plan::waiting::{
-    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
+    CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
 };
 use crate::decide::recover::{RecoveryStrategy, choose_recovery_strategy};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
 use crate::decide::rules::operations as rules;
-use crate::model::galera::{GaleraComponents, OtherMemberKind};
+use crate::model::galera::{GaleraComponents, UnconfirmedMemberKind};
 use crate::model::grastate::Grastate;
 use crate::model::kubernetes::{ContainerState, Pod};
 use crate::model::member_lookup::galera_state_of;
@@ -29,11 +29,12 @@ use crate::model::wsrep::ClusterStatus;
 use super::hold_traffic::pause_for_data_check_step;
 use super::progress::{BootstrapProgress, RecoveryProgress};
 use super::recover::before_election::steps_to_read_data_directories;
-use super::recover::grastates_at_start;
+use super::recover::grastates_after_planned_changes;
 use super::single_member::{self, is_single_member};
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::operation::checks::gates::{
-    ScalingBack, check_external_changes, pod_outside_ordinal_range, refuse_changed_range,
+    RevertScaleAdvice, check_external_changes, pod_outside_ordinal_range,
+    refuse_if_ordinal_range_changed,
 };
 use crate::decide::operation::checks::member_volume;
 use crate::decide::operation::galera::init_containers::handle_blocking_init_container;
@@ -43,21 +44,24 @@ use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::procedure::OperationSummary;
 use crate::decide::stop_record::{BootstrapNode, StoppedGrastate};
 
-/// The bootstrap pod, if it exists.
+/// Finds the temporary pod that bootstraps the cluster from the data of member `ordinal`, if it
+/// exists.
 fn find_bootstrap_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
     let pod = snapshot.members.get(&ordinal)?.pod.as_ref()?;
     (pod.name == bootstrap_pod_name(&snapshot.target.name, ordinal)).then_some(pod)
 }
 
-/// Like [`check_external_changes`], but a recovery that has started no server yet does not suggest
-/// scaling back.
+/// Refuses or waits if the cluster was changed during a bootstrap, as [`check_external_changes`]
+/// does. If a recovery has started no server yet, the refusal does not suggest reverting a change
+/// of `replicas`.
 pub fn check_changes_during_bootstrap(
     snapshot: &Snapshot,
     memo: &Memo,
     progress: &BootstrapProgress,
 ) -> Option<Decision> {
     if progress.is_recovery_before_bootstrap()
-        && let Some(refusal) = refuse_changed_range(snapshot, memo, ScalingBack::Unsafe)
+        && let Some(refusal) =
+            refuse_if_ordinal_range_changed(snapshot, memo, RevertScaleAdvice::Unsafe)
     {
         return Some(Decision::Refuse(refusal));
     }
@@ -151,12 +155,12 @@ fn decide_until_all_joined(
     })
 }
 
-/// Whether the container's entrypoint does the bootstrap itself, according to the test start in a
-/// helper pod. Such an entrypoint waits for all members and then picks the bootstrap node from
-/// their state files, so the plugin only prepares those files.
+/// Whether the startup test in a helper pod showed that the container's entrypoint bootstraps the
+/// cluster itself. Such an entrypoint waits for all members and then picks the bootstrap node from
+/// their state files. The plugin then only prepares those files.
 const fn is_bootstrapped_by_entrypoint(progress: &BootstrapProgress) -> bool {
     matches!(
-        progress.trial_result,
+        progress.startup_test_result,
         Some(BootstrapTestResult::Inconclusive(_))
     ) && !progress.has_bootstrapped
 }
@@ -178,11 +182,11 @@ fn decide_after_starting_all_members(
     (current_range.replicas > 0).then(|| {
         match verify_component_allowing_external_members(
             snapshot,
-            &memo.original_range.ordinals().collect(),
+            &memo.original_ordinal_range.ordinals().collect(),
             bootstrap_node.state_uuid,
         ) {
             Ok(()) => Decision::Done,
-            Err(why) => wait_decision(why, JOIN_TIMEOUT),
+            Err(why) => wait_decision(why, MEMBER_JOIN_TIMEOUT),
         }
     })
 }
@@ -198,11 +202,15 @@ fn decide_without_bootstrap_pod(
     current_range: OrdinalRange,
     ended_pod: Option<&Pod>,
 ) -> Decision {
-    let all_joiners = all_joiners_range(memo, bootstrap_node, progress.recovery.host_name_ordinal);
+    let all_joiners = ordinals_joining_bootstrap_pod(
+        memo,
+        bootstrap_node,
+        progress.recovery.borrowed_host_name_ordinal,
+    );
     let limit = if current_range == all_joiners {
         CONVERGENCE_TIMEOUT
     } else {
-        JOIN_TIMEOUT
+        MEMBER_JOIN_TIMEOUT
     };
 
     match verify_component_allowing_external_members(
@@ -276,7 +284,7 @@ fn decide_after_primary_component_lost(
                 return Decision::Refuse(Refusal::from_finding(&finding));
             }
             RecoveryStrategy::NotNeeded
-            | RecoveryStrategy::Rebuild(_)
+            | RecoveryStrategy::RebuildMembers(_)
             | RecoveryStrategy::Bootstrap { .. } => {}
         }
     }
@@ -309,25 +317,29 @@ fn decide_after_primary_component_lost(
 }
 
 /// The steps that discard the elected bootstrap node and reread all data directories for a new
-/// election. `ended_bootstrap_pod` is the ordinal of a finished bootstrap pod that must be deleted
-/// first, if there is one.
-pub fn steps_to_repeat_election(memo: &Memo, ended_bootstrap_pod: Option<Ordinal>) -> Vec<Step> {
+/// election. `bootstrap_pod_to_delete` is the ordinal of a finished bootstrap pod that must be
+/// deleted first, if there is one.
+pub fn steps_to_repeat_election(
+    memo: &Memo,
+    bootstrap_pod_to_delete: Option<Ordinal>,
+) -> Vec<Step> {
     let description = "discard the election: the server of the bootstrap node has ended, and no member is Primary";
     let mut steps = vec![Step::new(
         "begin again",
         description,
         Action::DiscardElection {
-            ended_bootstrap_pod,
+            bootstrap_pod_to_delete,
         },
     )];
     steps.extend(steps_to_read_data_directories(
-        memo.original_range.ordinals().collect(),
+        memo.original_ordinal_range.ordinals().collect(),
     ));
     steps
 }
 
-/// Refuses to bootstrap a third time after the cluster went down following each of two bootstraps,
-/// because it would fail in the same way. `pod` is the bootstrap pod, if its server has exited.
+/// Builds the refusal to bootstrap a third time, after the cluster went down following both earlier
+/// bootstraps. A third one would fail in the same way. `pod` is the bootstrap pod, if its server
+/// has exited.
 fn repeated_failure_refusal(snapshot: &Snapshot, pod: Option<&Pod>) -> Refusal {
     let name = &snapshot.target.name;
     let summary = match pod {
@@ -345,20 +357,20 @@ fn repeated_failure_refusal(snapshot: &Snapshot, pod: Option<&Pod>) -> Refusal {
         Some(pod) => refusal
             .with_evidence(describe_server_exit(snapshot, pod))
             .suggest_kubectl(&format!("logs {}", pod.name)),
-        None => refusal.suggest_plugin(&format!("status {name}")),
+        None => refusal.suggest_plugin_command(&format!("status {name}")),
     };
-    refusal.suggest_plugin(&format!("operation resume {name}"))
+    refusal.suggest_plugin_command(&format!("operation resume {name}"))
 }
 
-/// The members that join while the bootstrap pod runs: those above the bootstrap node, or those
-/// below it if there are more of them. The member whose host name the bootstrap pod has borrowed
-/// cannot run beside it.
-pub fn all_joiners_range(
+/// Returns the range of members that join while the bootstrap pod runs. It is the larger of the two
+/// ranges above and below the bootstrap node. The lower range starts after `borrowed_host`, because
+/// that member cannot run while the bootstrap pod uses its host name.
+pub fn ordinals_joining_bootstrap_pod(
     memo: &Memo,
     bootstrap_node: BootstrapNode,
     borrowed_host: Option<Ordinal>,
 ) -> OrdinalRange {
-    let original = memo.original_range;
+    let original = memo.original_ordinal_range;
     let next_ordinal = bootstrap_node.ordinal.0 + 1;
     let above = OrdinalRange {
         start: next_ordinal,
@@ -381,7 +393,7 @@ pub fn all_joiners_range(
 /// Describes how the server container of the bootstrap pod exited, or returns `None` if it has not.
 /// Other containers are ignored: nothing restarts them in this pod, so they may exit at any time.
 fn describe_server_exit(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
-    let name = &snapshot.objects.stateful_set.layout.server_container;
+    let name = &snapshot.objects.stateful_set.pod_layout.server_container;
     match &pod
         .containers
         .iter()
@@ -428,14 +440,14 @@ fn decide_with_bootstrap_pod(
     match verify_component_allowing_external_members(snapshot, &members, bootstrap_node.state_uuid)
     {
         Err(why) => restart_disconnected_joiner(snapshot, progress, current_range)
-            .unwrap_or_else(|| wait_decision(why, JOIN_TIMEOUT)),
+            .unwrap_or_else(|| wait_decision(why, MEMBER_JOIN_TIMEOUT)),
         Ok(()) => match missing_dns_name_reason(
             snapshot,
             &progress.recovery,
             bootstrap_node,
             current_range,
         ) {
-            Some(why) => wait_decision(why, JOIN_TIMEOUT),
+            Some(why) => wait_decision(why, MEMBER_JOIN_TIMEOUT),
             None => Decision::Proceed(Plan {
                 steps: steps_to_join_members(
                     snapshot,
@@ -451,15 +463,15 @@ fn decide_with_bootstrap_pod(
 }
 
 /// The reason why a joining member could not resolve the bootstrap node in DNS yet, if any. Without
-/// `publishNotReadyAddresses`, a pod is in DNS only while it is Ready. A joiner that starts too
-/// early exits, and loses the position in its `grastate.dat`.
+/// `publishNotReadyAddresses`, a pod is in DNS only while it is Ready. A joiner that finds no
+/// member exits, and loses the position in its `grastate.dat`.
 fn missing_dns_name_reason(
     snapshot: &Snapshot,
     recovery: &RecoveryProgress,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Option<String> {
-    let services = snapshot.objects.services.known().ok()?;
+    let services = snapshot.objects.services.as_result().ok()?;
     let governing_service = services
         .iter()
         .find(|service| service.name == snapshot.objects.stateful_set.service_name)?;
@@ -526,12 +538,13 @@ fn stop_second_cluster_step(
     // After a network partition, the bootstrap node still counts the members that it cannot reach.
     let is_counted = |ordinal: &Ordinal| {
         bootstrapped_component
-            .other_members
+            .unconfirmed_members
             .iter()
-            .any(|other| other.kind == OtherMemberKind::InOtherView(*ordinal))
+            .any(|other| other.kind == UnconfirmedMemberKind::InOtherView(*ordinal))
     };
     let separate_components = groups.primary_components().filter(|component| {
-        !component.ordinals.contains(&bootstrap_node.ordinal) && component.other_members.is_empty()
+        !component.ordinals.contains(&bootstrap_node.ordinal)
+            && component.unconfirmed_members.is_empty()
     });
     let stray_members = separate_components
         .flat_map(|component| &component.ordinals)
@@ -596,15 +609,19 @@ pub fn bootstrap_sequence_steps(
                 "start all members",
                 description,
                 current_range,
-                memo.original_range,
+                memo.original_ordinal_range,
             )
             .into_irreversible(),
         ];
     }
 
     let bootstrap_member = snapshot.pod_name(bootstrap_node.ordinal);
-    let idle_range = all_joiners_range(memo, bootstrap_node, progress.recovery.host_name_ordinal)
-        .with_replicas(0);
+    let idle_range = ordinals_joining_bootstrap_pod(
+        memo,
+        bootstrap_node,
+        progress.recovery.borrowed_host_name_ordinal,
+    )
+    .with_replicas(0);
     let mut steps = Vec::new();
     if current_range != idle_range {
         let description = format!(
@@ -620,8 +637,8 @@ pub fn bootstrap_sequence_steps(
     }
 
     let pod = bootstrap_pod_name(&snapshot.target.name, bootstrap_node.ordinal);
-    let holds_traffic = progress.recovery.holds_traffic;
-    let clients = if holds_traffic {
+    let blocks_service_traffic = progress.recovery.holds_traffic;
+    let clients = if blocks_service_traffic {
         "no Service sends clients to it (--hold-traffic)"
     } else {
         "clients can connect when it is Ready"
@@ -631,8 +648,8 @@ pub fn bootstrap_sequence_steps(
     );
     let action = Action::CreateBootstrapPod {
         ordinal: bootstrap_node.ordinal,
-        holds_traffic,
-        host_name_ordinal: progress.recovery.host_name_ordinal,
+        blocks_service_traffic,
+        host_name_ordinal: progress.recovery.borrowed_host_name_ordinal,
     };
     steps.push(Step::new(format!("found in {pod}"), description, action).into_irreversible());
 
@@ -665,7 +682,11 @@ fn steps_to_join_members(
         ));
     }
 
-    let all_joiners = all_joiners_range(memo, bootstrap_node, progress.recovery.host_name_ordinal);
+    let all_joiners = ordinals_joining_bootstrap_pod(
+        memo,
+        bootstrap_node,
+        progress.recovery.borrowed_host_name_ordinal,
+    );
     let ist_members = members_joining_by_ist(snapshot, memo, progress, bootstrap_node);
     let mut joiner_count = joiner_count;
     while joiner_count < all_joiners.replicas {
@@ -719,15 +740,15 @@ fn steps_to_join_members(
     steps
 }
 
-/// The members that can join by IST, according to their state files. These are started together,
-/// whereas members that need an SST are started one by one, because an SST occupies its donor.
+/// The members that can join by IST, according to their state files. These members are started
+/// together. Members that need an SST are started one by one, because an SST occupies its donor.
 fn members_joining_by_ist(
     snapshot: &Snapshot,
     memo: &Memo,
     progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
 ) -> BTreeSet<Ordinal> {
-    if memo.volume_reads.data_directories.is_empty() {
+    if memo.volume_read_results.data_directories.is_empty() {
         let has_position = |grastate: &StoppedGrastate| {
             grastate.was_shut_down_gracefully() && grastate.state_uuid == bootstrap_node.state_uuid
         };
@@ -741,7 +762,7 @@ fn members_joining_by_ist(
 
     let has_position =
         |state: &Grastate| state.seqno.is_some() && state.uuid == bootstrap_node.state_uuid;
-    grastates_at_start(snapshot, memo, bootstrap_node)
+    grastates_after_planned_changes(snapshot, memo, bootstrap_node)
         .into_iter()
         .filter(|(_, state)| has_position(state))
         .map(|(ordinal, _)| ordinal)
@@ -757,7 +778,7 @@ fn steps_to_discard_unreadable_data(
     ordinal: Ordinal,
 ) -> Vec<Step> {
     if !memo
-        .volume_reads
+        .volume_read_results
         .unreadable_directories
         .contains_key(&ordinal)
     {
@@ -784,7 +805,7 @@ fn invalidate_data_step(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> O
     if snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .is_ok_and(|claims| !claims.iter().any(|claim| pvc_names.contains(&claim.name)))
     {
         return None;
@@ -792,13 +813,18 @@ fn invalidate_data_step(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> O
 
     // Use the path that was read for another member: all have the same pod template.
     let known_datadir = memo
-        .volume_reads
+        .volume_read_results
         .data_directories
         .values()
         .next()
         .map(|disk| disk.datadir.clone());
     let datadir = known_datadir
-        .or_else(|| set.layout.mounts.first().map(|mount| mount.path.clone()))
+        .or_else(|| {
+            set.pod_layout
+                .mounts
+                .first()
+                .map(|mount| mount.path.clone())
+        })
         .unwrap_or_default();
 
     let pod = snapshot.pod_name(ordinal);
@@ -810,7 +836,7 @@ fn invalidate_data_step(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> O
     Some(Step::new(
         format!("mark {pod}"),
         description,
-        Action::InvalidatePosition {
+        Action::InvalidateGaleraPosition {
             ordinal,
             datadir,
             pod_uid: None,
@@ -827,11 +853,11 @@ fn steps_to_start_remaining_ordinals(
 ) -> Vec<Step> {
     let mut current_range = current_range;
     let mut steps = Vec::new();
-    while current_range != memo.original_range
-        && current_range.replicas < memo.original_range.replicas
+    while current_range != memo.original_ordinal_range
+        && current_range.replicas < memo.original_ordinal_range.replicas
     {
         let next_replicas = current_range.replicas + 1;
-        let (to, next_ordinal) = if current_range.start > memo.original_range.start {
+        let (to, next_ordinal) = if current_range.start > memo.original_ordinal_range.start {
             (
                 OrdinalRange {
                     start: current_range.start - 1,
@@ -866,7 +892,7 @@ fn steps_to_start_remaining_ordinals(
 /// The last steps, once every member is running again.
 pub fn cleanup_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
     let mut steps = Vec::new();
-    if memo.was_when_scaled_delete && !snapshot.objects.stateful_set.deletes_claims_when_scaled {
+    if memo.was_pvc_retention_delete && !snapshot.objects.stateful_set.deletes_claims_when_scaled {
         steps.push(Step::restore_pvc_retention_policy());
     }
     if !memo.is_stop_record_current {
@@ -888,8 +914,8 @@ pub fn second_cluster_refusal(snapshot: &Snapshot, step_id: &str) -> Refusal {
         format!("a pod of {name} bootstrapped a second cluster and was stopped again"),
     )
     .with_evidence([format!("step: {step_id}")])
-    .suggest_plugin(&format!("status {name}"))
-    .suggest_plugin(&format!("operation resume {name}"))
+    .suggest_plugin_command(&format!("status {name}"))
+    .suggest_plugin_command(&format!("operation resume {name}"))
 }
 
 /// The summary of a completed start or recovery.

@@ -6,10 +6,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::bootstrap_election::{
-    BootstrapEligibility, CandidateLoss, Disqualification, Election, ElectionCandidate,
+    BootstrapDataLoss, BootstrapEligibility, Disqualification, Election, ElectionCandidate,
     elect_bootstrap_node,
 };
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
@@ -23,10 +23,10 @@ use crate::decide::stop_record::BootstrapNode;
 #[derive(Clone, Debug, Default)]
 pub struct RecoveryRequest {
     /// The bootstrap node that the user has chosen. `None`: a node is elected.
-    pub choice: Option<BootstrapChoice>,
-    /// The number of members of a StatefulSet that is scaled to 0.
-    pub requested_members: Option<u32>,
-    /// The recovery pauses before clients can reach the cluster (`--hold-traffic`).
+    pub bootstrap_choice: Option<BootstrapChoice>,
+    /// The number of members to start, as the user gave it for a StatefulSet that is scaled to 0.
+    pub member_count_from_user: Option<u32>,
+    /// Whether the recovery pauses before clients can reach the cluster (`--hold-traffic`).
     pub holds_traffic: bool,
 }
 
@@ -38,7 +38,7 @@ impl RecoveryRequest {
             ""
         };
         let replicas_flag = self
-            .requested_members
+            .member_count_from_user
             .map_or_else(String::new, |requested_members| {
                 format!(" --replicas {requested_members}")
             });
@@ -47,12 +47,12 @@ impl RecoveryRequest {
 
     /// The command line for this request, including the accepted loss.
     pub fn command_line(&self, set_name: &str) -> String {
-        let command = match &self.choice {
+        let command = match &self.bootstrap_choice {
             Some(choice) => format!("galera bootstrap {}", choice.ordinal.pod_name(set_name)),
             None => format!("galera recover {set_name}"),
         };
         let accepted_loss = self
-            .choice
+            .bootstrap_choice
             .as_ref()
             .and_then(|choice| choice.accepted_loss.as_ref());
         let loss_flag = accepted_loss.map_or_else(String::new, |loss| {
@@ -71,33 +71,33 @@ pub fn validate_bootstrap_choice(
     choice: &BootstrapChoice,
     requested_members: Option<u32>,
     election: &Election,
-    outside_losses: &[(LossToken, String)],
-) -> Result<(BootstrapNode, Option<LossToken>), Refusal> {
+    outside_losses: &[(DataLossToken, String)],
+) -> Result<(BootstrapNode, Option<DataLossToken>), Refusal> {
     let ordinal = choice.ordinal;
     let pod = snapshot.pod_name(ordinal);
     let Some(candidate) = election.candidates.get(&ordinal) else {
         let summary = format!("{pod} has no data directory that could be bootstrapped");
         return Err(Refusal::new(&rules::UNUSABLE_DIRECTORY, summary)
-            .suggest_plugin(&format!("galera grastate {}", snapshot.target.name)));
+            .suggest_plugin_command(&format!("galera grastate {}", snapshot.target.name)));
     };
 
     let refuse_unusable = || {
         unusable_data_refusal(snapshot, &pod, candidate)
-            .suggest_plugin(&format!("operation abort {}", snapshot.target.name))
+            .suggest_plugin_command(&format!("operation abort {}", snapshot.target.name))
     };
-    if candidate.eligibility != BootstrapEligibility::Complete {
+    if candidate.eligibility != BootstrapEligibility::Eligible {
         return Err(refuse_unusable());
     }
 
     // Checked before positions are recovered: that writes, and a data directory that cannot be read
     // now may become readable (safety A2, A4).
-    if !accepts_unreadable_losses(snapshot, choice, election) {
+    if !accepts_loss_of_unreadable_data(snapshot, choice, election) {
         return Err(data_loss_refusal(
             snapshot,
             &pod,
             requested_members,
             election,
-            &[CandidateLoss::Unknown {
+            &[BootstrapDataLoss::Unknown {
                 members: election.unread_members().into_keys().collect(),
             }],
             &[],
@@ -111,11 +111,16 @@ pub fn validate_bootstrap_choice(
         ordinal,
         state_uuid: position.uuid,
     };
-    if candidate.losses.is_empty() && outside_losses.is_empty() {
+    if candidate.data_lost_if_elected.is_empty() && outside_losses.is_empty() {
         return Ok((bootstrap_node, None));
     }
 
-    let loss = combined_loss_token(snapshot, election, &candidate.losses, outside_losses);
+    let loss = combined_loss_token(
+        snapshot,
+        election,
+        &candidate.data_lost_if_elected,
+        outside_losses,
+    );
     if choice
         .accepted_loss
         .as_ref()
@@ -129,7 +134,7 @@ pub fn validate_bootstrap_choice(
         &pod,
         requested_members,
         election,
-        &candidate.losses,
+        &candidate.data_lost_if_elected,
         outside_losses,
     ))
 }
@@ -137,11 +142,11 @@ pub fn validate_bootstrap_choice(
 fn combined_loss_token(
     snapshot: &Snapshot,
     election: &Election,
-    losses: &[CandidateLoss],
-    outside_losses: &[(LossToken, String)],
-) -> LossToken {
+    losses: &[BootstrapDataLoss],
+    outside_losses: &[(DataLossToken, String)],
+) -> DataLossToken {
     let members_loss = (!losses.is_empty()).then(|| loss_token_for(snapshot, election, losses));
-    LossToken::join(
+    DataLossToken::join(
         members_loss
             .iter()
             .chain(outside_losses.iter().map(|(loss, _)| loss)),
@@ -153,8 +158,8 @@ fn data_loss_refusal(
     pod: &str,
     requested_members: Option<u32>,
     election: &Election,
-    losses: &[CandidateLoss],
-    outside_losses: &[(LossToken, String)],
+    losses: &[BootstrapDataLoss],
+    outside_losses: &[(DataLossToken, String)],
 ) -> Refusal {
     let summary = if election.unread_members().is_empty() {
         format!("a bootstrap of {pod} erases data that only other members have")
@@ -176,8 +181,8 @@ fn data_loss_refusal(
                 )
                 .collect::<Vec<_>>(),
         )
-        .suggest_plugin(&format!("operation abort {}", snapshot.target.name))
-        .suggest_plugin(&bootstrap_command_line(
+        .suggest_plugin_command(&format!("operation abort {}", snapshot.target.name))
+        .suggest_plugin_command(&bootstrap_command_line(
             pod,
             requested_members,
             &combined_loss_token(snapshot, election, losses, outside_losses).0,
@@ -192,7 +197,7 @@ fn bootstrap_command_line(pod: &str, requested_members: Option<u32>, loss_token:
 
 /// Whether the user has passed an `--accept-data-loss` value for each data directory that could not
 /// be read.
-pub fn accepts_unreadable_losses(
+pub fn accepts_loss_of_unreadable_data(
     snapshot: &Snapshot,
     choice: &BootstrapChoice,
     election: &Election,
@@ -200,18 +205,17 @@ pub fn accepts_unreadable_losses(
     let accepted: Vec<&str> = choice
         .accepted_loss
         .iter()
-        .flat_map(LossToken::parts)
+        .flat_map(DataLossToken::individual_losses)
         .collect();
     let is_choice_usable = election
         .candidates
         .get(&choice.ordinal)
-        .is_some_and(|candidate| candidate.eligibility == BootstrapEligibility::Complete);
+        .is_some_and(|candidate| candidate.eligibility == BootstrapEligibility::Eligible);
 
     is_choice_usable
-        && election
-            .unread_members()
-            .keys()
-            .all(|ordinal| accepted.contains(&unreadable_loss_token(snapshot, *ordinal).as_str()))
+        && election.unread_members().keys().all(|ordinal| {
+            accepted.contains(&loss_token_for_unreadable_data(snapshot, *ordinal).as_str())
+        })
 }
 
 /// The `galera bootstrap` command to suggest when unreadable data prevents an election. The command
@@ -221,13 +225,13 @@ pub fn command_accepting_unreadable_data_loss(
     requested_members: Option<u32>,
     election: &Election,
 ) -> Option<String> {
-    let lost = CandidateLoss::Unknown {
+    let lost = BootstrapDataLoss::Unknown {
         members: election.unread_members().into_keys().collect(),
     };
     let usable_candidates = election
         .candidates
         .iter()
-        .filter(|(_, candidate)| candidate.eligibility == BootstrapEligibility::Complete);
+        .filter(|(_, candidate)| candidate.eligibility == BootstrapEligibility::Eligible);
     let (ordinal, _) = usable_candidates.max_by_key(|(ordinal, candidate)| {
         (
             candidate.known_position().map(|at| at.seqno),
@@ -243,10 +247,10 @@ pub fn command_accepting_unreadable_data_loss(
 
 /// The `--accept-data-loss` value for a member's unreadable data. The value contains the volume's
 /// name, so that it cannot apply to any other volume.
-fn unreadable_loss_token(snapshot: &Snapshot, ordinal: Ordinal) -> String {
+fn loss_token_for_unreadable_data(snapshot: &Snapshot, ordinal: Ordinal) -> String {
     let set = &snapshot.objects.stateful_set;
     let is_data_pvc = |claim: &String| {
-        set.layout
+        set.pod_layout
             .mounts
             .first()
             .is_some_and(|mount| claim.starts_with(&format!("{}-", mount.volume)))
@@ -259,7 +263,7 @@ fn unreadable_loss_token(snapshot: &Snapshot, ordinal: Ordinal) -> String {
     let claim = snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .into_iter()
         .flatten()
         .find(|claim| Some(&claim.name) == name.as_ref());
@@ -283,7 +287,7 @@ pub fn refuse_unusable_chosen_member(
     {
         return Some(
             pod_not_in_stateful_set_refusal(snapshot, &pod)
-                .suggest_plugin(&format!("status {}", snapshot.target.name)),
+                .suggest_plugin_command(&format!("status {}", snapshot.target.name)),
         );
     }
 
@@ -308,8 +312,8 @@ pub fn pod_not_in_stateful_set_refusal(snapshot: &Snapshot, pod: &str) -> Refusa
 /// this refusal, because the directory may not hold a usable database at all (safety A3).
 fn unusable_data_refusal(snapshot: &Snapshot, pod: &str, candidate: &ElectionCandidate) -> Refusal {
     let evidence: Vec<String> = match &candidate.eligibility {
-        BootstrapEligibility::Complete => vec!["its position is unknown".to_owned()],
-        BootstrapEligibility::Unread(why) => vec![format!("files: {why}")],
+        BootstrapEligibility::Eligible => vec!["its position is unknown".to_owned()],
+        BootstrapEligibility::FilesUnreadable(why) => vec![format!("files: {why}")],
         BootstrapEligibility::Disqualified(defects) => {
             defects.iter().map(describe_data_defect).collect()
         }
@@ -321,7 +325,7 @@ fn unusable_data_refusal(snapshot: &Snapshot, pod: &str, candidate: &ElectionCan
         format!("the data of {pod} cannot be used to bootstrap the cluster"),
     )
     .with_evidence(evidence)
-    .suggest_plugin(&format!("galera grastate {name}"))
+    .suggest_plugin_command(&format!("galera grastate {name}"))
 }
 
 fn describe_data_defect(bar: &Disqualification) -> String {
@@ -345,9 +349,13 @@ fn describe_data_defect(bar: &Disqualification) -> String {
 
 /// The `--accept-data-loss` value that accepts exactly these losses. The value contains positions
 /// or volume names, so that it cannot apply to any other loss.
-fn loss_token_for(snapshot: &Snapshot, election: &Election, losses: &[CandidateLoss]) -> LossToken {
-    let tokens_of = |lost: &CandidateLoss| match lost {
-        CandidateLoss::WriteSets {
+fn loss_token_for(
+    snapshot: &Snapshot,
+    election: &Election,
+    losses: &[BootstrapDataLoss],
+) -> DataLossToken {
+    let tokens_of = |lost: &BootstrapDataLoss| match lost {
+        BootstrapDataLoss::WriteSets {
             members,
             first_seqno,
             last_seqno,
@@ -357,10 +365,10 @@ fn loss_token_for(snapshot: &Snapshot, election: &Election, losses: &[CandidateL
                 join_pod_names(snapshot, members)
             )]
         }
-        CandidateLoss::OtherStateUuid { uuid, members } => {
+        BootstrapDataLoss::OtherStateUuid { uuid, members } => {
             vec![format!("{}:{uuid}", join_pod_names(snapshot, members))]
         }
-        CandidateLoss::Unknown { members } => {
+        BootstrapDataLoss::Unknown { members } => {
             let (unreadable, readable) = split_by_readability(election, members);
             let readable_token = (!readable.is_empty())
                 .then(|| format!("{}:unknown", join_pod_names(snapshot, &readable)));
@@ -369,12 +377,12 @@ fn loss_token_for(snapshot: &Snapshot, election: &Election, losses: &[CandidateL
                 .chain(
                     unreadable
                         .keys()
-                        .map(|ordinal| unreadable_loss_token(snapshot, *ordinal)),
+                        .map(|ordinal| loss_token_for_unreadable_data(snapshot, *ordinal)),
                 )
                 .collect()
         }
     };
-    LossToken(
+    DataLossToken(
         losses
             .iter()
             .flat_map(tokens_of)
@@ -383,9 +391,13 @@ fn loss_token_for(snapshot: &Snapshot, election: &Election, losses: &[CandidateL
     )
 }
 
-fn describe_loss(snapshot: &Snapshot, election: &Election, lost: &CandidateLoss) -> Vec<String> {
+fn describe_loss(
+    snapshot: &Snapshot,
+    election: &Election,
+    lost: &BootstrapDataLoss,
+) -> Vec<String> {
     match lost {
-        CandidateLoss::WriteSets {
+        BootstrapDataLoss::WriteSets {
             members,
             first_seqno,
             last_seqno,
@@ -393,11 +405,11 @@ fn describe_loss(snapshot: &Snapshot, election: &Election, lost: &CandidateLoss)
             "lost: write sets {first_seqno} to {last_seqno}, only on {}",
             join_pod_names(snapshot, members)
         )],
-        CandidateLoss::OtherStateUuid { uuid, members } => vec![format!(
+        BootstrapDataLoss::OtherStateUuid { uuid, members } => vec![format!(
             "lost: all data with state UUID {uuid}, on {}",
             join_pod_names(snapshot, members)
         )],
-        CandidateLoss::Unknown { members } => {
+        BootstrapDataLoss::Unknown { members } => {
             let (unreadable, readable) = split_by_readability(election, members);
             let describe =
                 |of: &str| format!("lost: data that only {of} may have; the position is unknown");

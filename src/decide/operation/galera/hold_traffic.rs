@@ -14,15 +14,19 @@ use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 
-/// Refuses `--hold-traffic` if it cannot work with these Services. The option keeps the bootstrap
-/// pod NotReady, so clients must be unable to reach a NotReady pod, while the other members must
-/// still find it.
+/// Refuses `--hold-traffic` if it cannot work with the cluster's Services. The option keeps the
+/// bootstrap pod NotReady. The Services must therefore hide a NotReady pod from clients, but let
+/// the other members find it.
 ///
 /// # Errors
-/// The Services could not be read.
+/// If the Services could not be read.
 pub fn refuse_if_traffic_cannot_be_held(snapshot: &Snapshot) -> Result<Option<Refusal>, Why> {
     let set = &snapshot.objects.stateful_set;
-    let services = snapshot.objects.services.known().map_err(Clone::clone)?;
+    let services = snapshot
+        .objects
+        .services
+        .as_result()
+        .map_err(Clone::clone)?;
     let refusal = |summary: String, evidence: String| {
         Some(Refusal::new(&rules::CANNOT_HOLD_TRAFFIC, summary).with_evidence([evidence]))
     };

@@ -24,8 +24,8 @@ use crate::decide::operation::plan::{Decision, Plan, Step};
 /// stuck waiting for another member.
 const INIT_CONTAINER_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Handles a failed test start of the member that was elected for the bootstrap: either gives the
-/// bootstrap pod another host name, or refuses. Returns `None` if the bootstrap can proceed.
+/// Decides what to do if the elected bootstrap node failed its startup test: give the bootstrap pod
+/// another host name, or refuse. Returns `None` if the bootstrap can proceed.
 pub fn handle_failed_startup_test(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -33,13 +33,13 @@ pub fn handle_failed_startup_test(
     elected: Ordinal,
 ) -> Option<Decision> {
     let trial = recovery.elected_member_startup_test.as_ref();
-    let (cause, is_certain) = match trial.filter(|_| recovery.host_name_ordinal.is_none())? {
-        BootstrapTestResult::OptionRead => return None,
-        BootstrapTestResult::OptionNotRead(cause) | BootstrapTestResult::InitFailed(cause) => {
-            (cause, true)
-        }
-        BootstrapTestResult::Inconclusive(cause) => (cause, false),
-    };
+    let (cause, is_certain) =
+        match trial.filter(|_| recovery.borrowed_host_name_ordinal.is_none())? {
+            BootstrapTestResult::OptionRead => return None,
+            BootstrapTestResult::OptionNotRead(cause)
+            | BootstrapTestResult::InitContainerFailed(cause) => (cause, true),
+            BootstrapTestResult::Inconclusive(cause) => (cause, false),
+        };
 
     if let Some(host) = ordinal_to_borrow_host_name_from(snapshot, memo, recovery, elected) {
         return Some(plan_host_name_borrowing(snapshot, elected, host, cause));
@@ -47,9 +47,9 @@ pub fn handle_failed_startup_test(
 
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(elected);
-    let first_pod = snapshot.pod_name(Ordinal(memo.original_range.start));
+    let first_pod = snapshot.pod_name(Ordinal(memo.original_ordinal_range.start));
     let replicas_flag = recovery
-        .requested_members
+        .member_count_from_user
         .map(|members| format!(" --replicas {members}"));
     let advice = format!(
         "To keep all rows, change the pod template so that {pod} starts while no other member \
@@ -61,7 +61,7 @@ pub fn handle_failed_startup_test(
     let refusal = Refusal::new(&INIT_CONTAINER_BLOCKS, summary)
         .with_evidence([format!("trial start of {pod}: {cause}"), advice])
         .suggest_kubectl(&format!("edit statefulset {name}"))
-        .suggest_plugin(&format!("operation resume {name}"));
+        .suggest_plugin_command(&format!("operation resume {name}"));
     is_certain.then_some(Decision::Refuse(refusal))
 }
 
@@ -74,7 +74,7 @@ pub fn handle_blocking_init_container(
     pod: &Pod,
 ) -> Option<Decision> {
     let container =
-        pod.blocking_init_container(&snapshot.objects.stateful_set.layout.server_container)?;
+        pod.blocking_init_container(&snapshot.objects.stateful_set.pod_layout.server_container)?;
     let is_overdue = matches!(
         container.state,
         ContainerState::Running { since: Some(since) } if since + INIT_CONTAINER_TIMEOUT < snapshot.taken_at
@@ -100,7 +100,7 @@ pub fn handle_blocking_init_container(
         .with_evidence([advice])
         .suggest_kubectl(&format!("edit statefulset {name}"))
         .suggest_kubectl(&format!("delete pod {}", pod.name))
-        .suggest_plugin(&format!("operation resume {name}"));
+        .suggest_plugin_command(&format!("operation resume {name}"));
     has_failed.then_some(Decision::Refuse(refusal))
 }
 
@@ -132,12 +132,12 @@ fn ordinal_to_borrow_host_name_from(
     recovery: &RecoveryProgress,
     elected: Ordinal,
 ) -> Option<Ordinal> {
-    let first_ordinal = Ordinal(memo.original_range.start);
-    let name_selects_data = snapshot.objects.stateful_set.layout.has_subpath_per_pod;
+    let first_ordinal = Ordinal(memo.original_ordinal_range.start);
+    let name_selects_data = snapshot.objects.stateful_set.pod_layout.has_subpath_per_pod;
 
     let is_possible = elected != first_ordinal
-        && memo.original_range.replicas >= 3
-        && recovery.host_name_ordinal.is_none()
+        && memo.original_ordinal_range.replicas >= 3
+        && recovery.borrowed_host_name_ordinal.is_none()
         && !name_selects_data
         && !manager::operator_handles_bootstrap(snapshot);
     is_possible.then_some(first_ordinal)
@@ -146,11 +146,11 @@ fn ordinal_to_borrow_host_name_from(
 fn plan_host_name_borrowing(
     snapshot: &Snapshot,
     ordinal: Ordinal,
-    host: Ordinal,
+    host_name_ordinal: Ordinal,
     cause: &str,
 ) -> Decision {
     let pod = snapshot.pod_name(ordinal);
-    let host_name = snapshot.pod_name(host);
+    let host_name = snapshot.pod_name(host_name_ordinal);
     let description = format!(
         "give the bootstrap pod the host name {host_name}, and the volume of {pod}: under its own \
          name it does not start ({cause})"
@@ -160,7 +160,10 @@ fn plan_host_name_borrowing(
         steps: vec![Step::new(
             id,
             description,
-            Action::BorrowHostName { ordinal, host },
+            Action::ChangeBootstrapHostName {
+                ordinal,
+                host_name_ordinal,
+            },
         )],
         ..Plan::default()
     })
@@ -169,7 +172,7 @@ fn plan_host_name_borrowing(
 /// The log line that shows why the container failed, formatted to be appended to a sentence.
 fn failure_log_suffix(snapshot: &Snapshot, ordinal: Ordinal, container: &str) -> String {
     let pod = snapshot.pod_name(ordinal);
-    let mut starts = snapshot.failed_starts.iter();
+    let mut starts = snapshot.failing_containers.iter();
     let start = starts.find(|start| start.pod == pod && start.container == container);
     start
         .map(|start| log_message_suffix(&start.failure))

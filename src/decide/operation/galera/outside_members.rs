@@ -11,12 +11,12 @@ use crate::decide::bootstrap_election::outside::{
 };
 use crate::decide::data_volume::member_count_from_claims;
 use crate::decide::finding::NextCommand;
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::names::{Ordinal, Target};
-use crate::model::outside::{OtherStatefulSet, OutsideRecord};
+use crate::model::outside::{ExternalMembersRecord, OtherStatefulSet};
 use crate::model::snapshot::Snapshot;
 
 use crate::decide::manager;
@@ -26,11 +26,18 @@ use crate::decide::operation::plan::{Decision, Step};
 
 /// Collects the Galera members that do not belong to this StatefulSet, from the last primary view
 /// that the responding servers report.
-pub fn external_members_in_last_view(snapshot: &Snapshot) -> OutsideRecord {
-    let views = snapshot
-        .members
-        .values()
-        .filter_map(|member| Some(&member.server.known().ok()?.galera.as_ref()?.view));
+pub fn external_members_in_last_view(snapshot: &Snapshot) -> ExternalMembersRecord {
+    let views = snapshot.members.values().filter_map(|member| {
+        Some(
+            &member
+                .server
+                .as_result()
+                .ok()?
+                .galera
+                .as_ref()?
+                .last_primary_view_members,
+        )
+    });
     let rows = views.max_by_key(|view| view.len()).into_iter().flatten();
     let (arbitrators, servers): (Vec<_>, Vec<_>) = rows.partition(|row| row.address.is_empty());
 
@@ -48,10 +55,10 @@ pub fn external_members_in_last_view(snapshot: &Snapshot) -> OutsideRecord {
                 .replace(|c: char| c.is_whitespace() || c == '+', "_")
         });
 
-    OutsideRecord {
+    ExternalMembersRecord {
         members_in_last_view: last_view.collect(),
         arbitrator_count: arbitrators.len(),
-        ..OutsideRecord::default()
+        ..ExternalMembersRecord::default()
     }
 }
 
@@ -87,7 +94,7 @@ pub fn refuse_if_primary_may_exist_elsewhere(
             primary_members.join(", ")
         );
         let refusal = Refusal::new(&rules::MEMBERS_ELSEWHERE, summary);
-        return Some(refusal.suggest_plugin(&format!("wait {name} --for=synced")));
+        return Some(refusal.suggest_plugin_command(&format!("wait {name} --for=synced")));
     }
 
     let observed: BTreeSet<String> = other_members()
@@ -98,7 +105,7 @@ pub fn refuse_if_primary_may_exist_elsewhere(
         .members_in_last_view
         .difference(&observed)
         .collect();
-    if unobserved.is_empty() || recovery.choice.is_some() {
+    if unobserved.is_empty() || recovery.bootstrap_choice.is_some() {
         return None;
     }
 
@@ -111,11 +118,11 @@ pub fn refuse_if_primary_may_exist_elsewhere(
         .map(|member| format!("member of the last primary component: {member}"));
     let advice = "If one of them runs, repair the network: the members then rejoin by \
                     themselves. Otherwise choose a member to bootstrap.";
-    let first_pod = snapshot.pod_name(Ordinal(memo.original_range.start));
+    let first_pod = snapshot.pod_name(Ordinal(memo.original_ordinal_range.start));
     Some(
         Refusal::new(&rules::MEMBERS_ELSEWHERE, summary)
             .with_evidence(evidence.chain([advice.to_owned()]))
-            .suggest_plugin(&format!("galera bootstrap {first_pod}")),
+            .suggest_plugin_command(&format!("galera bootstrap {first_pod}")),
     )
 }
 
@@ -139,7 +146,7 @@ pub fn read_other_stateful_set_volumes_step(
             .filter(|member| {
                 !recovery
                     .members_outside_stateful_set
-                    .volumes
+                    .volumes_by_member
                     .contains_key(member)
             })
             .collect();
@@ -202,34 +209,34 @@ fn cluster_address_advice(name: &str, other: &OtherStatefulSet) -> String {
 
 /// Compares the member that is about to be bootstrapped with the Galera members that do not belong
 /// to its StatefulSet.
-pub struct ExternalMembersCheck<'a> {
+pub struct ExternalMembersComparison<'a> {
     snapshot: &'a Snapshot,
     memo: &'a Memo,
     progress: &'a BootstrapProgress,
-    ordinal: Ordinal,
-    bootstrap_data: BootstrapNodeState,
+    bootstrap_ordinal: Ordinal,
+    bootstrap_node_state: BootstrapNodeState,
     pub assessment: ExternalMemberAssessment,
 }
 
-impl<'a> ExternalMembersCheck<'a> {
+impl<'a> ExternalMembersComparison<'a> {
     pub fn new(
         snapshot: &'a Snapshot,
         memo: &'a Memo,
         progress: &'a BootstrapProgress,
-        ordinal: Ordinal,
-        bootstrap_data: BootstrapNodeState,
+        bootstrap_ordinal: Ordinal,
+        bootstrap_node_state: BootstrapNodeState,
     ) -> Self {
         let assessment = assess_external_members(
             snapshot,
             &progress.recovery.members_outside_stateful_set,
-            &bootstrap_data,
+            &bootstrap_node_state,
         );
         Self {
             snapshot,
             memo,
             progress,
-            ordinal,
-            bootstrap_data,
+            bootstrap_ordinal,
+            bootstrap_node_state,
             assessment,
         }
     }
@@ -251,8 +258,8 @@ impl<'a> ExternalMembersCheck<'a> {
 
     /// The data that members outside the StatefulSet would lose by the bootstrap. Each entry is an
     /// `--accept-data-loss` value and a description of the loss.
-    pub fn losses(&self) -> Vec<(LossToken, String)> {
-        let bootstrap_seqno = self.bootstrap_data.seqno;
+    pub fn loss_tokens_and_descriptions(&self) -> Vec<(DataLossToken, String)> {
+        let bootstrap_seqno = self.bootstrap_node_state.seqno;
         let loss_of = |conflict: &ExternalMemberConflict| {
             let range = match conflict.kind {
                 ExternalMemberConflictKind::Ahead { seqno } => {
@@ -268,7 +275,7 @@ impl<'a> ExternalMembersCheck<'a> {
                 conflict.describe()
             );
             (
-                LossToken(format!("{}:{range}", conflict.member)),
+                DataLossToken(format!("{}:{range}", conflict.member)),
                 description,
             )
         };
@@ -298,7 +305,9 @@ impl<'a> ExternalMembersCheck<'a> {
             let mut ordinals = set.snapshot.members.keys();
             let is_behind = ordinals.any(|ordinal| {
                 let member = set.member_name(*ordinal, &self.snapshot.target);
-                self.assessment.members_behind.contains_key(&member)
+                self.assessment
+                    .seqnos_of_members_behind
+                    .contains_key(&member)
             });
             if is_behind {
                 notes.push(format!(
@@ -322,8 +331,8 @@ impl<'a> ExternalMembersCheck<'a> {
         let summary = format!(
             "the cluster has members outside of StatefulSet {name}, and a bootstrap of {} at \
              seqno {} could {risk}",
-            self.snapshot.pod_name(self.ordinal),
-            self.bootstrap_data.seqno
+            self.snapshot.pod_name(self.bootstrap_ordinal),
+            self.bootstrap_node_state.seqno
         );
 
         let (advice, commands) = self.advice_and_commands();
@@ -348,7 +357,7 @@ impl<'a> ExternalMembersCheck<'a> {
                     let set = &self
                         .snapshot
                         .members_outside_stateful_set
-                        .other_stateful_sets[conflict.set_index?];
+                        .other_stateful_sets[conflict.stateful_set_index?];
                     is_match(&conflict.kind, set).then_some(set)
                 })
             };
@@ -408,17 +417,17 @@ impl<'a> ExternalMembersCheck<'a> {
             return (advice + &cluster_address_advice(name, set), commands);
         }
 
-        self.advice_for_uncheckable_members()
+        self.advice_for_unverifiable_members()
     }
 
-    fn advice_for_uncheckable_members(&self) -> (String, Vec<NextCommand>) {
+    fn advice_for_unverifiable_members(&self) -> (String, Vec<NextCommand>) {
         let name = &self.snapshot.target.name;
-        let replicas = self.memo.original_range.replicas;
+        let replicas = self.memo.original_ordinal_range.replicas;
 
         let members_with_pvcs = member_count_from_claims(self.snapshot).unwrap_or_default();
         if members_with_pvcs > replicas
             && matches!(
-                self.bootstrap_data.last_component,
+                self.bootstrap_node_state.last_component,
                 LastPrimaryComponent::HasUnknownMembers { .. }
             )
         {
@@ -451,11 +460,11 @@ impl<'a> ExternalMembersCheck<'a> {
             String::new()
         };
 
-        let losses = self.losses();
+        let losses = self.loss_tokens_and_descriptions();
         let bootstrap = format!(
             "galera bootstrap {}{replicas_flag} --accept-data-loss={}",
-            self.snapshot.pod_name(self.ordinal),
-            LossToken::join(losses.iter().map(|(loss, _)| loss)).0
+            self.snapshot.pod_name(self.bootstrap_ordinal),
+            DataLossToken::join(losses.iter().map(|(loss, _)| loss)).0
         );
         let abort = NextCommand::plugin(&format!("operation abort {name}"));
         (advice, vec![abort, NextCommand::plugin(&bootstrap)])
@@ -466,7 +475,7 @@ impl<'a> ExternalMembersCheck<'a> {
         let name = &self.snapshot.target.name;
         let mut commands = vec![NextCommand::plugin(&format!("operation abort {name}"))];
         if self.was_scaled_to_zero_at_start() {
-            let replicas = self.memo.original_range.replicas;
+            let replicas = self.memo.original_ordinal_range.replicas;
             commands.push(NextCommand::kubectl(&format!(
                 "scale statefulset {name} --replicas={replicas}"
             )));
@@ -478,16 +487,17 @@ impl<'a> ExternalMembersCheck<'a> {
     /// Whether the StatefulSet was already scaled to 0 when this operation began. If so, an abort
     /// starts no pods.
     const fn was_scaled_to_zero_at_start(&self) -> bool {
-        self.progress.recovery.requested_members.is_some()
+        self.progress.recovery.member_count_from_user.is_some()
             || self.progress.last_stopped_grastate.is_some()
     }
 }
 
-/// The plugin arguments that recover a StatefulSet from its current state.
+/// The plugin's command-line arguments that recover the cluster from the StatefulSet's current
+/// state.
 #[must_use]
 pub fn recovery_arguments(snapshot: &Snapshot) -> String {
     let name = &snapshot.target.name;
-    let undertaking = snapshot.objects.journal_summary.known();
+    let undertaking = snapshot.objects.journal_summary.as_result();
     if undertaking.is_ok_and(|undertaking| undertaking.unfinished_operation.is_some()) {
         return format!("operation resume {name}");
     }

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::decide::helper::BootstrapTestResult;
 use crate::model::names::Ordinal;
-use crate::model::outside::OutsideRecord;
+use crate::model::outside::ExternalMembersRecord;
 
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
@@ -20,15 +20,17 @@ use crate::decide::stop_record::{BootstrapNode, StoppedGrastate};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BootstrapProgress {
-    /// `None` until the election. `start` takes it from the record of the stop.
+    /// The member that bootstraps the cluster. In a recovery it is `None` until the election.
+    /// `start` takes it from what `stop` recorded.
     #[serde(default)]
     #[serde(rename = "founder")]
     pub bootstrap_node: Option<BootstrapNode>,
-    /// For `start`: the state files of the members, as recorded at the stop or as read since.
+    /// The `grastate.dat` of each stopped member, as `stop` recorded it or as read since. Used by
+    /// `start`.
     #[serde(default)]
     #[serde(rename = "closed")]
     pub stopped_grastates: BTreeMap<Ordinal, StoppedGrastate>,
-    /// For `start`: the recorded state file of the member that stopped last.
+    /// The `grastate.dat` of the member that stopped last, as `stop` recorded it. Used by `start`.
     #[serde(default)]
     #[serde(rename = "stoppedAt")]
     pub last_stopped_grastate: Option<StoppedGrastate>,
@@ -45,15 +47,18 @@ pub struct BootstrapProgress {
     #[serde(default)]
     #[serde(rename = "restarted")]
     pub restarted_joiners: BTreeSet<Ordinal>,
-    /// The result of the trial start, if one was made.
+    /// The result of testing in a helper pod whether the cluster can be bootstrapped. `None` if no
+    /// test has run.
     #[serde(default)]
     #[serde(rename = "trial")]
-    pub trial_result: Option<BootstrapTestResult>,
-    /// A `gvwstate.dat` that names only the single member was written.
+    pub startup_test_result: Option<BootstrapTestResult>,
+    /// Whether a `gvwstate.dat` has been written for a cluster of one member. The file lists only
+    /// that member.
     #[serde(default)]
     #[serde(rename = "formed")]
     pub has_written_gvwstate: bool,
-    /// Any bootstrap continues as a recovery if its bootstrap pod ends too early (safety A8).
+    /// The settings and progress of the recovery. Every bootstrap has them, because it continues as
+    /// a recovery if its bootstrap pod ends too early (safety A8).
     #[serde(default)]
     pub recovery: RecoveryProgress,
 }
@@ -88,26 +93,27 @@ impl BootstrapProgress {
 
     pub fn record_result(&mut self, action: &Action, results: &ActionResults, is_aborting: bool) {
         self.stopped_grastates
-            .extend(results.stopped_grastates.clone());
+            .extend(results.grastates_of_stopped_members.clone());
         self.recovery
             .members_outside_stateful_set
-            .volumes
+            .volumes_by_member
             .extend(results.other_stateful_set_volumes.clone());
 
         match action {
             // The only trial that follows a successful one is that of the elected member.
             Action::TestPodStartup { .. }
                 if self.recovery.has_begun()
-                    && self.trial_result == Some(BootstrapTestResult::OptionRead) =>
+                    && self.startup_test_result == Some(BootstrapTestResult::OptionRead) =>
             {
                 self.recovery
                     .elected_member_startup_test
                     .clone_from(&results.startup_test_result);
             }
             Action::TestPodStartup { .. } => {
-                self.trial_result.clone_from(&results.startup_test_result);
+                self.startup_test_result
+                    .clone_from(&results.startup_test_result);
             }
-            Action::ElectBootstrapNode { bootstrap_node } => {
+            Action::RecordBootstrapNode { bootstrap_node } => {
                 self.bootstrap_node = Some(*bootstrap_node);
             }
             Action::DiscardElection { .. } => {
@@ -115,12 +121,16 @@ impl BootstrapProgress {
                 self.has_discarded_election = true;
             }
             // No server has run in the bootstrap pod, so the election still holds.
-            Action::BorrowHostName { host, .. } => {
-                self.recovery.host_name_ordinal = Some(*host);
+            Action::ChangeBootstrapHostName {
+                host_name_ordinal, ..
+            } => {
+                self.recovery.borrowed_host_name_ordinal = Some(*host_name_ordinal);
                 self.has_bootstrapped = false;
             }
             Action::WriteGrastate { ordinal, .. } if is_aborting => {
-                self.recovery.restored_grastates.insert(*ordinal);
+                self.recovery
+                    .members_with_restored_grastate
+                    .insert(*ordinal);
             }
             Action::WriteGvwstate { .. } => self.has_written_gvwstate = true,
             Action::PauseForDataCheck { .. } => self.recovery.has_paused_for_data_check = true,
@@ -128,21 +138,22 @@ impl BootstrapProgress {
         }
     }
 
-    /// Forgets the failed trials and the failed bootstrap, so that they are tried again.
+    /// Forgets the failed startup tests and the failed bootstrap, so that they are tried again.
     pub fn forget_failures(&mut self) {
         self.has_discarded_election = false;
-        self.trial_result
+        self.startup_test_result
             .take_if(|trial| *trial != BootstrapTestResult::OptionRead);
         self.recovery
             .elected_member_startup_test
             .take_if(|trial| *trial != BootstrapTestResult::OptionRead);
     }
 
-    /// Discards the election and what it was based on. From `now` on, this is a recovery.
+    /// Discards the elected bootstrap node and the data that was read to elect it. The operation
+    /// continues as a recovery that began at `now`.
     pub fn discard_election(&mut self, now: Timestamp) {
         self.stopped_grastates.clear();
         self.bootstrap_node = None;
-        self.recovery = self.recovery.without_results(now);
+        self.recovery = self.recovery.copy_for_restart(now);
     }
 }
 
@@ -152,7 +163,8 @@ impl BootstrapProgress {
 pub struct RecoveryProgress {
     /// The bootstrap node that the user has chosen. `None`: a node is elected.
     #[serde(default)]
-    pub choice: Option<BootstrapChoice>,
+    #[serde(rename = "choice")]
+    pub bootstrap_choice: Option<BootstrapChoice>,
     /// Whether the recovery has already waited, without success, for the members to regain quorum
     /// by themselves.
     #[serde(default)]
@@ -163,8 +175,8 @@ pub struct RecoveryProgress {
     #[serde(default)]
     #[serde(rename = "began")]
     pub began_at: Option<Timestamp>,
-    /// `--hold-traffic`: clients are kept away from the bootstrap pod, and the user checks its data
-    /// before others join (safety A10).
+    /// Whether `--hold-traffic` was given. Clients are then kept away from the bootstrap pod, and
+    /// the user checks its data before other members join (safety A10).
     #[serde(default)]
     #[serde(rename = "holds")]
     pub holds_traffic: bool,
@@ -176,47 +188,48 @@ pub struct RecoveryProgress {
     /// Members whose `grastate.dat` was restored.
     #[serde(default)]
     #[serde(rename = "restored")]
-    pub restored_grastates: BTreeSet<Ordinal>,
+    pub members_with_restored_grastate: BTreeSet<Ordinal>,
     /// The number of members that the user gave, if the recovery began with a StatefulSet that was
     /// scaled to 0.
     #[serde(default)]
     #[serde(rename = "members")]
-    pub requested_members: Option<u32>,
-    #[serde(default, skip_serializing_if = "OutsideRecord::is_empty")]
+    pub member_count_from_user: Option<u32>,
+    #[serde(default, skip_serializing_if = "ExternalMembersRecord::is_empty")]
     #[serde(rename = "outside")]
-    pub members_outside_stateful_set: OutsideRecord,
-    /// The result of the elected member's trial start. [`BootstrapProgress::trial_result`] holds
-    /// that of the first ordinal.
+    pub members_outside_stateful_set: ExternalMembersRecord,
+    /// The result of the startup test of the elected bootstrap node. The result for the first
+    /// ordinal is in [`BootstrapProgress::startup_test_result`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "electedTrial")]
     pub elected_member_startup_test: Option<BootstrapTestResult>,
-    /// The ordinal whose host name the bootstrap pod has, if not its own.
+    /// The ordinal of another member whose host name the bootstrap pod uses. `None` if the pod uses
+    /// its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "host")]
-    pub host_name_ordinal: Option<Ordinal>,
+    pub borrowed_host_name_ordinal: Option<Ordinal>,
 }
 
 impl RecoveryProgress {
     /// A copy for restarting the recovery: it keeps the user's options and drops everything that
     /// was read. The wait for the members to regain quorum restarts at `now`.
-    fn without_results(&self, now: Timestamp) -> Self {
-        let choice = self.choice.clone();
-        let requested_members = self.requested_members;
+    fn copy_for_restart(&self, now: Timestamp) -> Self {
+        let bootstrap_choice = self.bootstrap_choice.clone();
+        let member_count_from_user = self.member_count_from_user;
         Self {
-            choice,
-            requested_members,
+            bootstrap_choice,
+            member_count_from_user,
             began_at: Some(now),
             holds_traffic: self.holds_traffic,
-            members_outside_stateful_set: OutsideRecord {
-                volumes: BTreeMap::new(),
+            members_outside_stateful_set: ExternalMembersRecord {
+                volumes_by_member: BTreeMap::new(),
                 ..self.members_outside_stateful_set.clone()
             },
             ..Self::default()
         }
     }
 
-    /// Whether the operation is a recovery. A start or a physical restore becomes one when its
-    /// election is discarded.
+    /// Whether a recovery has begun. In a start or a physical restore, that happens when the
+    /// bootstrap node is discarded and has to be elected anew.
     #[must_use]
     pub const fn has_begun(&self) -> bool {
         self.began_at.is_some() || self.has_waited_for_quorum
@@ -230,5 +243,5 @@ pub struct BootstrapChoice {
     pub ordinal: Ordinal,
     #[serde(default)]
     #[serde(rename = "accepted")]
-    pub accepted_loss: Option<LossToken>,
+    pub accepted_loss: Option<DataLossToken>,
 }

@@ -23,9 +23,9 @@ pub fn refuse_unsafe_recovery(
     let files: BTreeMap<Ordinal, &DataDirState> = snapshot
         .members
         .iter()
-        .filter_map(|(ordinal, member)| Some((*ordinal, member.files.known().ok()?)))
+        .filter_map(|(ordinal, member)| Some((*ordinal, member.data_dir.as_result().ok()?)))
         .chain(
-            memo.volume_reads
+            memo.volume_read_results
                 .data_directories
                 .iter()
                 .map(|(ordinal, disk)| (*ordinal, disk)),
@@ -46,9 +46,9 @@ fn refuse_image_older_than_data(
     let set = &snapshot.objects.stateful_set;
     // The tag of a custom image may be anything.
     let template_version =
-        version_from_image_tag(&set.layout.image).filter(|version| version.major >= 10)?;
+        version_from_image_tag(&set.pod_layout.image).filter(|version| version.major >= 10)?;
     let newer_data = files.iter().filter_map(|(ordinal, disk)| {
-        let version: Version = disk.upgrade_info.as_ref()?.trim().parse().ok()?;
+        let version: Version = disk.upgrade_info_file_text.as_ref()?.trim().parse().ok()?;
         Some((*ordinal, version))
             .filter(|(_, version)| version.is_of_later_series(&template_version))
     });
@@ -58,19 +58,21 @@ fn refuse_image_older_than_data(
         "the data of {} was opened by MariaDB {version}, and the pod template has {template_version}",
         snapshot.pod_name(ordinal)
     );
-    let refusal = Refusal::new(&rules::OLDER_IMAGE, summary)
-        .with_evidence([format!("image in the pod template: {}", set.layout.image)]);
+    let refusal = Refusal::new(&rules::OLDER_IMAGE, summary).with_evidence([format!(
+        "image in the pod template: {}",
+        set.pod_layout.image
+    )]);
 
-    let previous_image = memo.pod_images.values().find(|image| {
+    let previous_image = memo.original_images_by_pod.values().find(|image| {
         version_from_image_tag(image)
             .is_some_and(|image_version| image_version.series() == version.series())
     });
     Some(match previous_image {
         Some(image) => refusal.suggest_kubectl(&format!(
             "set image sts {} {}={image}",
-            set.name, set.layout.server_container
+            set.name, set.pod_layout.server_container
         )),
-        None => refusal.suggest_plugin(&format!("status {}", set.name)),
+        None => refusal.suggest_plugin_command(&format!("status {}", set.name)),
     })
 }
 

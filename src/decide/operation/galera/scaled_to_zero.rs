@@ -32,7 +32,7 @@ pub fn begin_recovery_from_zero(
 ) -> Result<Option<BeginDecision<RecoveryProgress>>, Why> {
     let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     let operator_members = manager::declared_member_count(snapshot);
-    let Some(members) = request.requested_members else {
+    let Some(members) = request.member_count_from_user else {
         let is_size_unknown = current_range.replicas == 0 && operator_members.is_none();
         return Ok(is_size_unknown.then(|| {
             BeginDecision::Refuse(unknown_member_count_refusal(request, snapshot, stop_record))
@@ -54,48 +54,50 @@ pub fn begin_recovery_from_zero(
             "--replicas is only for a StatefulSet that is scaled to 0, but {declared_size}"
         );
         let without_replicas = RecoveryRequest {
-            requested_members: None,
+            member_count_from_user: None,
             ..request.clone()
         };
         return Ok(Some(BeginDecision::Refuse(
             Refusal::new(&rules::REPLICAS_MISMATCH, summary)
-                .suggest_plugin(&without_replicas.command_line(&snapshot.target.name)),
+                .suggest_plugin_command(&without_replicas.command_line(&snapshot.target.name)),
         )));
     }
 
     if let Some(decision) = check_remaining_pods(snapshot) {
         return Ok(Some(decision));
     }
-    let original_range = current_range.with_replicas(members);
-    if let Some(refusal) = refuse_chosen_ordinal_out_of_range(request, snapshot, original_range) {
+    let original_ordinal_range = current_range.with_replicas(members);
+    if let Some(refusal) =
+        refuse_chosen_ordinal_out_of_range(request, snapshot, original_ordinal_range)
+    {
         return Ok(Some(BeginDecision::Refuse(refusal)));
     }
 
-    let ignored_pvcs = pvcs_outside_range(snapshot, original_range)?;
+    let ignored_pvcs = pvcs_outside_range(snapshot, original_ordinal_range)?;
     if !ignored_pvcs.is_empty() {
         let summary = format!(
             "there are PVCs of more than {members} members, and the data of the others would be ignored"
         );
         let refusal = Refusal::new(&rules::REPLICAS_MISMATCH, summary).with_evidence(ignored_pvcs);
         let with_all_members = RecoveryRequest {
-            requested_members: Some(member_count_from_pvcs(snapshot)),
+            member_count_from_user: Some(member_count_from_pvcs(snapshot)),
             ..request.clone()
         };
-        return Ok(Some(BeginDecision::Refuse(refusal.suggest_plugin(
+        return Ok(Some(BeginDecision::Refuse(refusal.suggest_plugin_command(
             &with_all_members.command_line(&snapshot.target.name),
         ))));
     }
 
     let recovery = RecoveryProgress {
-        choice: request.choice.clone(),
-        requested_members: Some(members),
+        bootstrap_choice: request.bootstrap_choice.clone(),
+        member_count_from_user: Some(members),
         began_at: Some(snapshot.taken_at),
         ..RecoveryProgress::default()
     };
     Ok(Some(
-        BeginDecision::from_snapshot(snapshot, recovery).map_memo(|memo| {
+        BeginDecision::begin_from_snapshot(snapshot, recovery).map_memo(|memo| {
             let memo = Memo {
-                original_range,
+                original_ordinal_range,
                 ..memo
             };
             // The files will change, so `start` would refuse the record of the stop. This recovery
@@ -103,7 +105,7 @@ pub fn begin_recovery_from_zero(
             match stop_record {
                 Some(stop_record) => Memo {
                     is_stop_record_current: false,
-                    was_when_scaled_delete: memo.was_when_scaled_delete
+                    was_pvc_retention_delete: memo.was_pvc_retention_delete
                         || stop_record.had_delete_on_scale_policy,
                     ..memo
                 },
@@ -149,9 +151,9 @@ fn check_remaining_pods(snapshot: &Snapshot) -> Option<BeginDecision<RecoveryPro
     );
     let refusal = Refusal::new(&SCALED_TO_ZERO, summary)
         .with_evidence(names.iter().map(|pod| format!("pod/{pod}")))
-        .into_transient();
+        .mark_as_transient();
     let refusal = refusal
-        .suggest_plugin(&format!("status {name}"))
+        .suggest_plugin_command(&format!("status {name}"))
         .suggest_kubectl(&format!("delete pod {}", names.join(" ")));
     Some(BeginDecision::Refuse(refusal))
 }
@@ -162,11 +164,11 @@ fn refuse_chosen_ordinal_out_of_range(
     range: OrdinalRange,
 ) -> Option<Refusal> {
     let choice = request
-        .choice
+        .bootstrap_choice
         .as_ref()
         .filter(|choice| !range.ordinals().any(|ordinal| ordinal == choice.ordinal))?;
     let refusal = pod_not_in_stateful_set_refusal(snapshot, &snapshot.pod_name(choice.ordinal));
-    Some(refusal.suggest_plugin(&format!("galera grastate {}", snapshot.target.name)))
+    Some(refusal.suggest_plugin_command(&format!("galera grastate {}", snapshot.target.name)))
 }
 
 fn unknown_member_count_refusal(
@@ -178,33 +180,39 @@ fn unknown_member_count_refusal(
     if stop_record.is_some() {
         let summary =
             format!("{name} was stopped with `kubectl mariadb stop`: there is nothing to recover");
-        return Refusal::new(&SCALED_TO_ZERO, summary).suggest_plugin(&format!("start {name}"));
+        return Refusal::new(&SCALED_TO_ZERO, summary)
+            .suggest_plugin_command(&format!("start {name}"));
     }
 
     let summary = format!("StatefulSet {name} is scaled to 0: its number of members is unknown");
     let refusal = Refusal::new(&SCALED_TO_ZERO, summary)
         .with_evidence([format!("spec.replicas of statefulset/{name}: 0")]);
-    if snapshot.objects.stateful_set.claim_templates.is_empty()
+    if snapshot
+        .objects
+        .stateful_set
+        .claim_template_names
+        .is_empty()
         && member_count_from_claims(snapshot) == Some(1)
     {
         return refusal.suggest_kubectl(&format!("scale statefulset {name} --replicas=1"));
     }
 
     refusal
-        .suggest_plugin(&format!("galera grastate {name}"))
-        .suggest_plugin(
+        .suggest_plugin_command(&format!("galera grastate {name}"))
+        .suggest_plugin_command(
             &RecoveryRequest {
-                requested_members: Some(member_count_from_pvcs(snapshot)),
+                member_count_from_user: Some(member_count_from_pvcs(snapshot)),
                 ..request.clone()
             }
             .command_line(name),
         )
 }
 
-/// The number of members that have PVCs, as a suggestion. The user can give another number.
+/// The number of members, judging by the highest ordinal that has a PVC, or 3 if no PVC is known.
+/// The number is only suggested to the user, who can give another one.
 fn member_count_from_pvcs(snapshot: &Snapshot) -> u32 {
     let set = &snapshot.objects.stateful_set;
-    let claims = snapshot.objects.claims.known().into_iter().flatten();
+    let claims = snapshot.objects.claims.as_result().into_iter().flatten();
     let highest_ordinal = claims
         .filter_map(|claim| set.ordinal_of_claim(&claim.name))
         .filter(|ordinal| ordinal.0 < ORDINAL_LIMIT)
@@ -220,7 +228,7 @@ fn member_count_from_pvcs(snapshot: &Snapshot) -> u32 {
 fn pvcs_outside_range(snapshot: &Snapshot, range: OrdinalRange) -> Result<Vec<String>, Why> {
     let set = &snapshot.objects.stateful_set;
     let is_outside_range = |ordinal: Ordinal| !range.ordinals().any(|wanted| wanted == ordinal);
-    let claims = snapshot.objects.claims.known().map_err(Clone::clone)?;
+    let claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;
     let outside_claims = claims.iter().filter(|claim| {
         set.ordinal_of_claim(&claim.name)
             .is_some_and(is_outside_range)

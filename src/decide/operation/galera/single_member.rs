@@ -19,7 +19,7 @@ use crate::decide::operation::plan::{Decision, Step};
 use crate::decide::stop_record::BootstrapNode;
 
 pub const fn is_single_member(memo: &Memo) -> bool {
-    memo.original_range.replicas == 1
+    memo.original_ordinal_range.replicas == 1
 }
 
 /// Decides what to do after the single member was started. `None`: it was not started yet.
@@ -87,7 +87,7 @@ pub fn single_member_start_steps(
             format!("start {pod}"),
             description,
             current_range,
-            memo.original_range,
+            memo.original_ordinal_range,
         )
         .into_irreversible(),
     );
@@ -103,7 +103,7 @@ fn datadir_path(
     ordinal: Ordinal,
 ) -> String {
     let from_recovery = memo
-        .volume_reads
+        .volume_read_results
         .data_directories
         .get(&ordinal)
         .map(|disk| disk.datadir.clone());
@@ -117,7 +117,7 @@ fn datadir_path(
         snapshot
             .objects
             .stateful_set
-            .layout
+            .pod_layout
             .mounts
             .first()
             .map(|mount| mount.path.clone())

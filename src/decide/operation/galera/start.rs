@@ -16,7 +16,7 @@ use super::bootstrap_sequence::{
     bootstrap_sequence_steps, cleanup_steps, decide_after_bootstrap, running_cluster_summary,
     second_cluster_refusal, steps_to_repeat_election,
 };
-use super::outside_members::ExternalMembersCheck;
+use super::outside_members::ExternalMembersComparison;
 use super::progress::BootstrapProgress;
 use super::single_member::is_single_member;
 use super::{outside_members, trial_start};
@@ -59,11 +59,11 @@ pub fn begin_start(
                     "the StatefulSet has now: replicas {}, ordinals.start {}",
                     current_range.replicas, current_range.start
                 )])
-                .suggest_plugin(&format!("status {name}")),
+                .suggest_plugin_command(&format!("status {name}")),
         ));
     }
 
-    let image = &snapshot.objects.stateful_set.layout.image;
+    let image = &snapshot.objects.stateful_set.pod_layout.image;
     if *image != stop_record.template_image {
         return Ok(BeginDecision::Refuse(changed_image_refusal(
             snapshot,
@@ -86,20 +86,22 @@ pub fn begin_start(
     };
 
     Ok(
-        BeginDecision::from_snapshot(snapshot, StartProcedure { progress }).map_memo(|memo| Memo {
-            original_range: stop_record.original_ordinals,
-            was_when_scaled_delete: stop_record.had_delete_on_scale_policy,
-            is_stop_record_current: false,
-            original_operator_settings: stop_record.original_operator_settings.clone(),
-            pod_images: stop_record.pod_images.clone(),
-            ..memo
-        }),
+        BeginDecision::begin_from_snapshot(snapshot, StartProcedure { progress }).map_memo(
+            |memo| Memo {
+                original_ordinal_range: stop_record.original_ordinals,
+                was_pvc_retention_delete: stop_record.had_delete_on_scale_policy,
+                is_stop_record_current: false,
+                original_operator_settings: stop_record.original_operator_settings.clone(),
+                original_images_by_pod: stop_record.pod_images.clone(),
+                ..memo
+            },
+        ),
     )
 }
 
-/// The refusal to start a cluster that `kubectl mariadb stop` did not stop. The advice depends on
-/// its size: a single server can simply be started, while several Galera members need their state
-/// files read to find which must start first.
+/// Builds the refusal to start a cluster that `kubectl mariadb stop` did not stop. The advice
+/// depends on the cluster's size. A single server can simply be started. With several Galera
+/// members, the state files must be read to find which one starts first.
 fn missing_stop_record_refusal(snapshot: &Snapshot) -> Refusal {
     let name = &snapshot.target.name;
     let summary = format!(
@@ -114,9 +116,9 @@ fn missing_stop_record_refusal(snapshot: &Snapshot) -> Refusal {
             ])
             .suggest_kubectl(&format!("scale statefulset {name} --replicas=1")),
         Some(members) => refusal
-            .suggest_plugin(&format!("galera grastate {name}"))
-            .suggest_plugin(&format!("galera recover {name} --replicas {members}")),
-        None => refusal.suggest_plugin(&format!("galera grastate {name}")),
+            .suggest_plugin_command(&format!("galera grastate {name}"))
+            .suggest_plugin_command(&format!("galera recover {name} --replicas {members}")),
+        None => refusal.suggest_plugin_command(&format!("galera grastate {name}")),
     }
 }
 
@@ -124,7 +126,7 @@ fn missing_stop_record_refusal(snapshot: &Snapshot) -> Refusal {
 /// or may be too new (safety D4, B8).
 fn changed_image_refusal(snapshot: &Snapshot, stop_record: &ClusterStopRecord) -> Refusal {
     let set_name = &snapshot.target.name;
-    let container = &snapshot.objects.stateful_set.layout.server_container;
+    let container = &snapshot.objects.stateful_set.pod_layout.server_container;
     Refusal::new(
         &rules::IMAGE_CHANGED,
         format!("the image of {set_name} was changed while it was stopped"),
@@ -133,7 +135,7 @@ fn changed_image_refusal(snapshot: &Snapshot, stop_record: &ClusterStopRecord) -
         format!("image at the stop: {}", stop_record.template_image),
         format!(
             "image in the pod template now: {}",
-            snapshot.objects.stateful_set.layout.image
+            snapshot.objects.stateful_set.pod_layout.image
         ),
     ])
     .suggest_kubectl(&format!(
@@ -142,7 +144,7 @@ fn changed_image_refusal(snapshot: &Snapshot, stop_record: &ClusterStopRecord) -
     ))
 }
 
-/// What the journal stores about a start.
+/// The state of a `start` operation, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct StartProcedure {
@@ -153,8 +155,8 @@ impl Procedure for StartProcedure {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
         let progress = &self.progress;
-        let bootstrap_node = BootstrapNode::require(progress.bootstrap_node)?;
-        if let Some(step_id) = &memo.second_cluster_stop_step_id {
+        let bootstrap_node = BootstrapNode::require_stored(progress.bootstrap_node)?;
+        if let Some(step_id) = &memo.split_brain_stop_step_id {
             return Ok(Decision::Refuse(second_cluster_refusal(snapshot, step_id)));
         }
         if let Some(decision) = check_external_changes(snapshot, memo) {
@@ -204,7 +206,7 @@ impl Procedure for StartProcedure {
     }
 }
 
-/// Decides what to do while no server runs.
+/// Decides the next step of `start` while no server is running yet.
 fn decide_while_stopped(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -215,13 +217,13 @@ fn decide_while_stopped(
     let mut steps = Vec::new();
     if let Some(refusal) = trial_start::refuse_if_startup_test_failed(
         snapshot,
-        progress.trial_result.as_ref(),
+        progress.startup_test_result.as_ref(),
         Goal::Start,
     ) {
         return Decision::Refuse(refusal);
     }
 
-    if !is_single_member(memo) && progress.trial_result.is_none() {
+    if !is_single_member(memo) && progress.startup_test_result.is_none() {
         steps.extend(trial_start::startup_test_step_if_required(
             snapshot,
             memo,
@@ -248,7 +250,8 @@ fn decide_while_stopped(
             if progress
                 .last_stopped_grastate
                 .as_ref()
-                .is_some_and(|recorded| may_bootstrap(current_grastate, recorded)) => {}
+                .is_some_and(|recorded| is_still_safe_to_bootstrap(current_grastate, recorded)) => {
+        }
         // The server in the bootstrap pod has changed the files.
         Some(_) if progress.has_bootstrapped => {
             return Decision::Proceed(Plan {
@@ -277,7 +280,7 @@ fn decide_while_stopped(
         was_sole_member: true,
         last_component: LastPrimaryComponent::AllMembersRead,
     };
-    let outside = ExternalMembersCheck::new(
+    let outside = ExternalMembersComparison::new(
         snapshot,
         memo,
         progress,
@@ -344,21 +347,24 @@ fn state_files_changed_refusal(
             format!("recorded at the stop: {recorded}"),
             format!("grastate.dat now: {}", current_grastate.describe()),
         ])
-        .suggest_plugin(&format!("galera grastate {name}"));
+        .suggest_plugin_command(&format!("galera grastate {name}"));
 
     if memo.original_operator_settings.is_some() {
         return refusal;
     }
-    refusal.suggest_plugin(&format!(
+    refusal.suggest_plugin_command(&format!(
         "galera recover {name} --replicas {}",
-        memo.original_range.replicas
+        memo.original_ordinal_range.replicas
     ))
 }
 
 /// Whether the member that stopped last is still safe to bootstrap. Its state files must show a
 /// graceful shutdown, the `recorded` state UUID, and at least the `recorded` seqno. The seqno is
 /// higher if this member has run alone since the cluster was stopped.
-fn may_bootstrap(current_grastate: &StoppedGrastate, recorded: &StoppedGrastate) -> bool {
+fn is_still_safe_to_bootstrap(
+    current_grastate: &StoppedGrastate,
+    recorded: &StoppedGrastate,
+) -> bool {
     current_grastate.safe_to_bootstrap
         && !current_grastate.has_gvwstate
         && current_grastate.state_uuid == recorded.state_uuid

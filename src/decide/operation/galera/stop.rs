@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::component::verify_component;
+use crate::decide::component::verify_single_primary_component;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
 };
@@ -32,7 +32,7 @@ use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
-use crate::decide::operation::procedure::undo::{GaleraRevert, plan_galera_revert};
+use crate::decide::operation::procedure::undo::{GaleraRevertInputs, plan_galera_revert};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::stop_record::StoppedGrastate;
 use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord};
@@ -79,7 +79,7 @@ pub fn begin_stop(
         Ok(BeginDecision::Refuse(
             Refusal::new(&rules::UNHEALTHY_FOR_STOP, summary)
                 .with_evidence([why])
-                .suggest_plugin(&format!("status {name}")),
+                .suggest_plugin_command(&format!("status {name}")),
         ))
     };
 
@@ -97,7 +97,7 @@ pub fn begin_stop(
             pod.name
         ));
     }
-    if let Err(why) = verify_component(snapshot, &members, state_uuid) {
+    if let Err(why) = verify_single_primary_component(snapshot, &members, state_uuid) {
         return refuse_unhealthy(why.into());
     }
 
@@ -106,12 +106,12 @@ pub fn begin_stop(
         state_uuid,
     };
     let stop = StopProcedure {
-        last_member: Some(last_member),
+        member_to_stop_last: Some(last_member),
         stopped_grastates: BTreeMap::new(),
-        trial_result: None,
+        startup_test_result: None,
     };
     Ok(
-        BeginDecision::from_snapshot(snapshot, stop).map_memo(|memo| Memo {
+        BeginDecision::begin_from_snapshot(snapshot, stop).map_memo(|memo| Memo {
             is_stop_record_current: false,
             ..memo
         }),
@@ -125,11 +125,11 @@ fn unsupported_topology_refusal(snapshot: &Snapshot, topology: &Topology) -> Ref
             "a replication cluster",
             "`stop` and `start` support only Galera",
         ),
-        Topology::Single => (
+        Topology::SingleServer => (
             "a single server",
             "it needs no order, so scale it to 0 and back",
         ),
-        Topology::Independent | Topology::Galera | Topology::Unknown { .. } => {
+        Topology::IndependentServers | Topology::Galera | Topology::Unknown { .. } => {
             ("no cluster", "its servers do not replicate from each other")
         }
     };
@@ -141,32 +141,33 @@ fn unsupported_topology_refusal(snapshot: &Snapshot, topology: &Topology) -> Ref
     .suggest_kubectl(&format!("scale sts {name} --replicas 0"))
 }
 
-/// What the journal stores about a stop.
+/// The state of a `stop` operation, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StopProcedure {
     /// The member that stops last, and will bootstrap the cluster at the next start.
     #[serde(default, rename = "founder")]
-    pub last_member: Option<BootstrapNode>,
+    pub member_to_stop_last: Option<BootstrapNode>,
     /// The state files of the stopped members, as helper pods read them.
     #[serde(default, rename = "closed")]
     pub stopped_grastates: BTreeMap<Ordinal, StoppedGrastate>,
-    /// The result of the trial start, if one was made.
+    /// The result of testing in a helper pod whether the cluster can be bootstrapped again. `None`
+    /// if no test has run.
     #[serde(default, rename = "trial")]
-    pub trial_result: Option<BootstrapTestResult>,
+    pub startup_test_result: Option<BootstrapTestResult>,
 }
 
 impl Procedure for StopProcedure {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         let set = &snapshot.objects.stateful_set;
         let current_range = OrdinalRange::from_stateful_set(set);
-        let last_member = BootstrapNode::require(self.last_member)?;
+        let last_member = BootstrapNode::require_stored(self.member_to_stop_last)?;
 
         if let Some(decision) = check_external_changes(snapshot, memo) {
             return Ok(decision);
         }
         if let Some(refusal) = trial_start::refuse_if_startup_test_failed(
             snapshot,
-            self.trial_result.as_ref(),
+            self.startup_test_result.as_ref(),
             Goal::Stop,
         )
         .filter(|_| current_range.replicas > 0)
@@ -178,7 +179,7 @@ impl Procedure for StopProcedure {
             // If members have stopped since it was set to Retain, another client has changed it
             // back.
             let is_original_setting =
-                memo.was_when_scaled_delete && current_range == memo.original_range;
+                memo.was_pvc_retention_delete && current_range == memo.original_ordinal_range;
             return Ok(if is_original_setting {
                 Decision::Proceed(plan_remaining_steps(
                     snapshot,
@@ -221,7 +222,7 @@ impl Procedure for StopProcedure {
                 )));
             }
             return Ok(
-                match verify_component(
+                match verify_single_primary_component(
                     snapshot,
                     &current_range.ordinals().collect(),
                     last_member.state_uuid,
@@ -286,7 +287,7 @@ impl Procedure for StopProcedure {
                 format!(" at {}", grastate.describe())
             });
         OperationSummary::new(format!("{name} is stopped. {last_pod} stopped last{position}: it has all data, and `start` begins with it."))
-            .suggest_plugin(&format!("start {name}"))
+            .suggest_plugin_command(&format!("start {name}"))
     }
 
     fn plan_abort(
@@ -295,24 +296,25 @@ impl Procedure for StopProcedure {
         memo: &Memo,
         started_steps: &[StartedStep],
     ) -> Decision {
-        let galera = GaleraRevert {
-            state_uuid: self.last_member.map(|member| member.state_uuid),
+        let galera = GaleraRevertInputs {
+            state_uuid: self.member_to_stop_last.map(|member| member.state_uuid),
             has_stopped_members: true,
-            grastate_steps: Vec::new(),
+            steps_to_restore_grastate: Vec::new(),
         };
         plan_galera_revert(snapshot, memo, started_steps, galera)
     }
 
     fn record_result(&mut self, action: &Action, results: &ActionResults, _is_aborting: bool) {
         self.stopped_grastates
-            .extend(results.stopped_grastates.clone());
+            .extend(results.grastates_of_stopped_members.clone());
         if matches!(action, Action::TestPodStartup { .. }) {
-            self.trial_result.clone_from(&results.startup_test_result);
+            self.startup_test_result
+                .clone_from(&results.startup_test_result);
         }
     }
 
     fn forget_failures(&mut self) {
-        self.trial_result
+        self.startup_test_result
             .take_if(|trial| *trial != BootstrapTestResult::OptionRead);
     }
 
@@ -327,10 +329,12 @@ fn unread_stopped_members(
     stop: &StopProcedure,
     current_range: OrdinalRange,
 ) -> impl Iterator<Item = Ordinal> {
-    memo.original_range.ordinals().filter(move |ordinal| {
-        !current_range.ordinals().any(|wanted| wanted == *ordinal)
-            && !stop.stopped_grastates.contains_key(ordinal)
-    })
+    memo.original_ordinal_range
+        .ordinals()
+        .filter(move |ordinal| {
+            !current_range.ordinals().any(|wanted| wanted == *ordinal)
+                && !stop.stopped_grastates.contains_key(ordinal)
+        })
 }
 
 /// Refuses to stop more members if one was killed instead of shut down. The next one might be
@@ -354,7 +358,7 @@ fn refuse_if_member_was_killed(
     Some(
         Refusal::new(&rules::KILLED_AT_STOP, summary)
             .with_evidence([format!("grastate.dat of {pod}: {}", grastate.describe())])
-            .suggest_plugin(&format!("operation abort {name}")),
+            .suggest_plugin_command(&format!("operation abort {name}")),
     )
 }
 
@@ -367,7 +371,7 @@ fn plan_remaining_steps(
     current_range: OrdinalRange,
 ) -> Plan {
     let mut steps = Vec::new();
-    if current_range.replicas > 0 && !is_single_member(memo) && stop.trial_result.is_none() {
+    if current_range.replicas > 0 && !is_single_member(memo) && stop.startup_test_result.is_none() {
         steps.extend(trial_start::startup_test_step_if_required(
             snapshot,
             memo,
@@ -376,7 +380,7 @@ fn plan_remaining_steps(
         ));
     }
     if snapshot.objects.stateful_set.deletes_claims_when_scaled {
-        steps.push(Step::retain_pvcs());
+        steps.push(Step::set_pvc_retention_to_retain());
     }
 
     let unread_members: Vec<Ordinal> = unread_stopped_members(memo, stop, current_range).collect();
@@ -468,13 +472,13 @@ fn build_stop_record(
     ClusterStopRecord {
         stopped_at: snapshot.taken_at,
         stopped_by: String::new(),
-        original_ordinals: memo.original_range,
-        had_delete_on_scale_policy: memo.was_when_scaled_delete,
+        original_ordinals: memo.original_ordinal_range,
+        had_delete_on_scale_policy: memo.was_pvc_retention_delete,
         last_stopped_member: last_member.ordinal,
         state_uuid: last_member.state_uuid,
         grastates: stop.stopped_grastates.clone(),
-        pod_images: memo.pod_images.clone(),
-        template_image: snapshot.objects.stateful_set.layout.image.clone(),
+        pod_images: memo.original_images_by_pod.clone(),
+        template_image: snapshot.objects.stateful_set.pod_layout.image.clone(),
         original_operator_settings: memo.original_operator_settings.clone(),
     }
 }
@@ -520,16 +524,17 @@ fn refuse_if_last_member_may_lack_data(
             ),
         )
         .with_evidence(evidence)
-        .suggest_plugin(&format!("galera grastate {name}"))
-        .suggest_plugin(&format!("operation abort {name} --give-up"))
-        .suggest_plugin(&format!(
+        .suggest_plugin_command(&format!("galera grastate {name}"))
+        .suggest_plugin_command(&format!("operation abort {name} --give-up"))
+        .suggest_plugin_command(&format!(
             "galera recover {name} --replicas {}",
-            memo.original_range.replicas
+            memo.original_ordinal_range.replicas
         ))
     })
 }
 
-/// The refusal after another client has set `whenScaled` to `Delete`.
+/// Builds the refusal to continue a stop after another client has set the PVC retention policy
+/// `whenScaled` to `Delete`.
 pub fn retention_policy_changed_refusal(snapshot: &Snapshot) -> Refusal {
     let name = &snapshot.target.name;
     let summary = format!(

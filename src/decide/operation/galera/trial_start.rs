@@ -13,16 +13,17 @@ use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 
-/// The step that makes a trial start for `ordinal`. It also reads the files of `ordinals_to_read`,
-/// with the same kind of helper pods that must read them later. `None`: no trial is necessary,
-/// because the Bitnami images bootstrap through a variable of their own.
+/// Returns the step that tests in a helper pod whether member `ordinal` can bootstrap the cluster.
+/// The step also reads the files of `ordinals_to_read`, with the same kind of helper pods that must
+/// read them later. Returns `None` for Bitnami images, which bootstrap through a variable of their
+/// own and need no test.
 pub fn startup_test_step_if_required(
     snapshot: &Snapshot,
     memo: &Memo,
     ordinal: Ordinal,
     ordinals_to_read: impl Iterator<Item = Ordinal>,
 ) -> Option<Step> {
-    let is_required = snapshot.objects.stateful_set.layout.chart.is_none();
+    let is_required = snapshot.objects.stateful_set.pod_layout.chart.is_none();
     is_required.then(|| startup_test_step(snapshot, memo, ordinal, ordinals_to_read))
 }
 
@@ -35,10 +36,10 @@ pub fn elected_member_startup_test_step(
     progress: &BootstrapProgress,
     elected: Ordinal,
 ) -> Option<Step> {
-    let is_required = progress.trial_result == Some(BootstrapTestResult::OptionRead)
+    let is_required = progress.startup_test_result == Some(BootstrapTestResult::OptionRead)
         && progress.recovery.elected_member_startup_test.is_none()
-        && progress.recovery.host_name_ordinal.is_none()
-        && elected != Ordinal(memo.original_range.start);
+        && progress.recovery.borrowed_host_name_ordinal.is_none()
+        && elected != Ordinal(memo.original_ordinal_range.start);
 
     let pod = snapshot.pod_name(elected);
     is_required.then(|| {
@@ -60,11 +61,14 @@ fn startup_test_step(
     let files = snapshot
         .members
         .get(&ordinal)
-        .and_then(|member| member.files.known().ok())
-        .or(memo.volume_reads.data_directories.get(&ordinal));
-    let datadir = files
-        .map(|disk| disk.datadir.clone())
-        .or_else(|| set.layout.mounts.first().map(|mount| mount.path.clone()));
+        .and_then(|member| member.data_dir.as_result().ok())
+        .or(memo.volume_read_results.data_directories.get(&ordinal));
+    let datadir = files.map(|disk| disk.datadir.clone()).or_else(|| {
+        set.pod_layout
+            .mounts
+            .first()
+            .map(|mount| mount.path.clone())
+    });
 
     let ordinals_to_read = ordinals_to_read
         .filter(|ordinal| exclusive_mount_conflict(snapshot, *ordinal).is_none())
@@ -86,7 +90,7 @@ fn startup_test_step(
 }
 
 /// Refuses to stop or start the cluster if a test start in a helper pod has shown that it could not
-/// be bootstrapped.
+/// be bootstrapped. A stop is also refused if the test started no server.
 pub fn refuse_if_startup_test_failed(
     snapshot: &Snapshot,
     trial_result: Option<&BootstrapTestResult>,
@@ -104,12 +108,12 @@ pub fn refuse_if_startup_test_failed(
             format!("{name} cannot be bootstrapped from its pod template"),
         ),
         // No server runs, so a failed start interrupts nothing.
-        BootstrapTestResult::Inconclusive(_) | BootstrapTestResult::InitFailed(_)
+        BootstrapTestResult::Inconclusive(_) | BootstrapTestResult::InitContainerFailed(_)
             if goal != Goal::Stop =>
         {
             return None;
         }
-        BootstrapTestResult::Inconclusive(why) | BootstrapTestResult::InitFailed(why) => (
+        BootstrapTestResult::Inconclusive(why) | BootstrapTestResult::InitContainerFailed(why) => (
             why,
             format!(
                 "{name} might not start again, so it is not stopped: in a trial its start program started no server"

@@ -99,6 +99,6 @@ fn irreversible_refusal(snapshot: &Snapshot, operation: &Operation) -> Refusal {
     );
     refusal
         .with_evidence([format!("begun: {irreversible_step}")])
-        .suggest_plugin(&format!("operation resume {name}"))
-        .suggest_plugin(&format!("operation abort {name} --give-up"))
+        .suggest_plugin_command(&format!("operation resume {name}"))
+        .suggest_plugin_command(&format!("operation abort {name} --give-up"))
 }

@@ -32,16 +32,17 @@ impl Operation {
         self.task.completion_summary(snapshot, stop_record)
     }
 
-    /// The steps that restore the original settings when a refusal ends an operation that has only
-    /// made preparations, such as suspending mariadb-operator. Returns `None` if the operation has
-    /// changed nothing, or if it must stay open to be resumed or aborted.
+    /// Returns the steps that restore the original settings after a refusal ends the operation.
+    /// This applies to an operation that suspends mariadb-operator, if it has changed only the
+    /// operator's settings or has yet to elect its bootstrap node. Returns `None` if it has changed
+    /// nothing, or must stay open to be resumed or aborted.
     #[must_use]
     pub fn cleanup_steps_after_refusal(&self, snapshot: &Snapshot) -> Option<Vec<Step>> {
         let memo = &self.memo;
 
         let started_actions = self.started_steps.iter().map(|step| &step.action);
         let has_only_suspended = started_actions
-            .filter(|action| action.properties().counts_as_change)
+            .filter(|action| action.properties().counts_as_cluster_change)
             .all(|action| matches!(action, Action::SetOperatorSettings { .. }));
         let is_before_election =
             self.goal.elects_bootstrap_node() && self.task.bootstrap_node().is_none();
@@ -53,7 +54,7 @@ impl Operation {
             .next()
             .is_some()
             && OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set)
-                == memo.original_range
+                == memo.original_ordinal_range
             && operator_settings::check_settings_unchanged(snapshot, memo).is_none();
 
         let should_close =

@@ -9,7 +9,7 @@ use crate::model::snapshot::Snapshot;
 
 /// A progress report from a running operation.
 pub enum OperationEvent<'a> {
-    /// A step begins. It is step `number` of `total`.
+    /// The operation begins a step of its plan: step `number` of `total`.
     StepStarted {
         number: usize,
         total: usize,
@@ -22,42 +22,42 @@ pub enum OperationEvent<'a> {
     Retrying {
         why: &'a str,
     },
-    /// A request to stop was received. It takes effect after the current step.
+    /// The operation was asked to stop. It stops after the current step.
     StopRequested,
 }
 
-/// How the operation loop ended.
+/// How a run of an operation ended.
 pub enum OperationEnd {
     Done {
         snapshot: Box<Snapshot>,
         /// Additional messages for the user.
         remarks: Vec<String>,
     },
-    /// The operation stopped between two steps, on request.
+    /// The operation was asked to stop, and did so between two steps.
     Stopped {
         after_step: Option<String>,
     },
-    /// One member is bootstrapped. No Service sends clients to it until the user has checked its
-    /// data and resumes the operation.
+    /// The recovery has paused after bootstrapping one member. No Service sends clients to that
+    /// member until the user has checked its data and resumes the operation.
     PausedForDataCheck {
         bootstrap_node: Ordinal,
         /// The name of the container that runs the bootstrap node's server.
         container: String,
     },
     Refused(Refusal),
-    /// The remaining steps are not the ones that were confirmed.
+    /// The operation stopped because its remaining steps differ from those that the user confirmed.
     PlanChanged(Plan),
     TimedOut {
         waiting_for: String,
     },
-    TakenOver,
+    TakenOverByOtherClient,
     Failed(Failure),
 }
 
 /// Why the journal was not written.
 #[derive(Debug)]
 pub enum JournalWriteError {
-    /// Another client holds the journal, or has written it.
+    /// Another client holds the lock on the operation, or has written the journal in the meantime.
     TakenOver(Option<LockHolder>),
     Failed(Failure),
 }

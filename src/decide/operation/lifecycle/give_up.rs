@@ -22,17 +22,17 @@ use super::task::Task;
 use crate::decide::goal::Goal;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::manager;
-use crate::decide::operation::galera::bootstrap_sequence::all_joiners_range;
+use crate::decide::operation::galera::bootstrap_sequence::ordinals_joining_bootstrap_pod;
 use crate::decide::operation::galera::init_containers::requires_template_change;
 use crate::decide::operation::galera::progress::RecoveryProgress;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::rebuild::replica::{ReplicaRebuild, has_hold_finalizer};
+use crate::decide::operation::rebuild::replica::{ReplicaRebuild, has_plugin_finalizer};
 
 /// What the user needs after abandoning an operation with `--give-up`: the current state of the
 /// cluster, and the commands that finish the operation manually.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ManualCompletion {
-    /// One line for each change and for each pod.
+    /// The current state of the cluster as text, with one line for each change and for each pod.
     pub state_lines: Vec<String>,
     /// The commands to run, in order.
     pub commands: Vec<NextCommand>,
@@ -42,7 +42,7 @@ pub struct ManualCompletion {
 /// original state is unknown then.
 #[must_use]
 pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) -> ManualCompletion {
-    let operation = journal.and_then(|journal| journal.current.as_ref());
+    let operation = journal.and_then(|journal| journal.current_operation.as_ref());
     let mut state_lines: Vec<String> = operation.map_or_else(
         || describe_current_spec(snapshot),
         |operation| describe_changes(snapshot, operation),
@@ -71,17 +71,17 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
     match operation.map(|operation| {
         (
             &operation.task,
-            operation.memo.original_range.replicas.to_string(),
+            operation.memo.original_ordinal_range.replicas.to_string(),
         )
     }) {
-        Some((Task::PhysicalRestore(replacing), members)) if replacing.is_incomplete() => {
+        Some((Task::PhysicalRestore(replacing), members)) if replacing.may_be_partly_replaced() => {
             builder.push_plugin_command(&[
                 "restore",
                 &snapshot.target.name,
                 "--method",
                 "physical",
                 "--from",
-                &replacing.point.location,
+                &replacing.restore_point.backup_location,
                 "--replicas",
                 &members,
             ]);
@@ -89,7 +89,7 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
         _ => builder.push_commands_to_start_members(operation, has_stop_record),
     }
     if let Some(operation) = operation {
-        builder.push_remaining_commands(operation);
+        builder.push_commands_to_restore_settings(operation);
     }
     builder.push_plugin_command(&["status", &snapshot.target.name]);
 
@@ -116,7 +116,7 @@ const fn when_scaled_policy(deletes_pvcs: bool) -> &'static str {
 /// Describes each field that the operation may have changed, with its original value.
 fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
     let set = &snapshot.objects.stateful_set;
-    let original_range = operation.memo.original_range;
+    let original_range = operation.memo.original_ordinal_range;
     let describe_field = |name: &str, now: String, before: String| {
         if now == before {
             format!("{name}: {now}, as before")
@@ -138,20 +138,20 @@ fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
         describe_field(
             "whenScaled",
             when_scaled_policy(set.deletes_claims_when_scaled).to_owned(),
-            when_scaled_policy(operation.memo.was_when_scaled_delete).to_owned(),
+            when_scaled_policy(operation.memo.was_pvc_retention_delete).to_owned(),
         ),
     ];
 
     if let Some((from, to)) = operation
         .started_steps
         .iter()
-        .find_map(|step| step.action.rollout_change())
+        .find_map(|step| step.action.old_and_new_rollout())
     {
         let partition = RolloutSettings::from_snapshot(snapshot)
             .map_or_else(|| "none".to_owned(), |now| now.partition.to_string());
         lines.push(describe_field(
             "image",
-            set.layout.image.clone(),
+            set.pod_layout.image.clone(),
             from.image.clone(),
         ));
         lines.push(describe_field(
@@ -163,19 +163,19 @@ fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
     }
 
     if let Task::InPlaceRestore(restoring) = &operation.task
-        && restoring.is_incomplete()
+        && restoring.is_partly_loaded()
     {
         lines.push(format!(
             "databases {}: may be incomplete; before: as in {}",
-            restoring.database_names(),
-            restoring.old_data_file
+            restoring.format_database_names(),
+            restoring.pre_restore_dump_path
         ));
     }
     if let Task::StagedRestore(restore) = &operation.task {
         lines.extend(restore.describe_leftovers());
     }
     if let Task::PhysicalRestore(replacing) = &operation.task {
-        if replacing.is_incomplete() {
+        if replacing.may_be_partly_replaced() {
             let partial =
                 "data directories: may be partly replaced, so that no server must start on them";
             lines.push(partial.to_owned());
@@ -198,7 +198,7 @@ fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
             },
         )
     };
-    lines.extend(operation.started_steps.iter().filter(|step| !step.is_reversal).filter_map(|step| match &step.action {
+    lines.extend(operation.started_steps.iter().filter(|step| !step.undoes_earlier_step).filter_map(|step| match &step.action {
         Action::WriteGrastate { ordinal, change: GrastateChange { before, after }, .. } => {
             Some(format!("grastate.dat of {}: written as {}; before: {}", snapshot.pod_name(*ordinal), describe_grastate(after), describe_grastate(before)))
         }
@@ -206,7 +206,7 @@ fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
             "data of {}: being replaced by a copy; no server can start on it until it is rebuilt",
             snapshot.pod_name(*ordinal)
         )),
-        Action::InvalidatePosition { ordinal, .. } => {
+        Action::InvalidateGaleraPosition { ordinal, .. } => {
             Some(format!("data of {}: marked as not to be trusted, so that its next start takes an SST", snapshot.pod_name(*ordinal)))
         }
         _ => None,
@@ -220,10 +220,9 @@ fn describe_pod(snapshot: &Snapshot, ordinal: Ordinal, member: &Member) -> Strin
         return format!("{}: no pod", snapshot.pod_name(ordinal));
     };
 
-    let container = pod
-        .containers
-        .iter()
-        .find(|container| container.name == snapshot.objects.stateful_set.layout.server_container);
+    let container = pod.containers.iter().find(|container| {
+        container.name == snapshot.objects.stateful_set.pod_layout.server_container
+    });
     let status = match container.map(|container| &container.state) {
         Some(ContainerState::Running { .. }) => "running".to_owned(),
         Some(ContainerState::Terminated(end)) => format!("ended with exit code {}", end.exit_code),
@@ -231,7 +230,7 @@ fn describe_pod(snapshot: &Snapshot, ordinal: Ordinal, member: &Member) -> Strin
         Some(ContainerState::Unreported) | None => pod.phase.clone(),
     };
     let blocking_init =
-        pod.blocking_init_container(&snapshot.objects.stateful_set.layout.server_container);
+        pod.blocking_init_container(&snapshot.objects.stateful_set.pod_layout.server_container);
     let status = blocking_init.map_or(status, Container::describe_init_state);
 
     let galera = match &member.server {
@@ -297,7 +296,7 @@ impl ManualCommandList<'_> {
         let mut current_range = OrdinalRange::from_stateful_set(set);
         let original_range = operation.map_or_else(
             || range_of_pods_and_pvcs(set, snapshot),
-            |operation| operation.memo.original_range,
+            |operation| operation.memo.original_ordinal_range,
         );
         let is_galera = match Topology::from_snapshot(snapshot) {
             Topology::Galera => true,
@@ -321,9 +320,10 @@ impl ManualCommandList<'_> {
                 .and_then(|member| member.pod.as_ref())
             && pod.name == bootstrap_pod_name(name, bootstrap_node.ordinal)
         {
-            let borrowed_host = progress.and_then(|progress| progress.recovery.host_name_ordinal);
+            let borrowed_host =
+                progress.and_then(|progress| progress.recovery.borrowed_host_name_ordinal);
             let all_joiners_range =
-                all_joiners_range(&operation.memo, bootstrap_node, borrowed_host);
+                ordinals_joining_bootstrap_pod(&operation.memo, bootstrap_node, borrowed_host);
             if has_primary {
                 // The other members must have the data before the bootstrap pod is deleted.
                 if current_range != all_joiners_range {
@@ -339,7 +339,7 @@ impl ManualCommandList<'_> {
         if !has_primary
             && operation.is_some_and(|operation| {
                 matches!(
-                    operation.task.trial_result(),
+                    operation.task.startup_test_result(),
                     Some(BootstrapTestResult::Inconclusive(_))
                 )
             })
@@ -383,9 +383,9 @@ impl ManualCommandList<'_> {
         }
     }
 
-    /// Adds the commands that restore all changed settings other than `replicas` and
-    /// `ordinals.start`.
-    fn push_remaining_commands(&mut self, operation: &Operation) {
+    /// Adds the commands for everything other than `replicas` and `ordinals.start`: they make
+    /// servers writable, finish the operation's own work, and restore changed settings.
+    fn push_commands_to_restore_settings(&mut self, operation: &Operation) {
         let snapshot = self.snapshot;
         let set = &self.snapshot.objects.stateful_set;
         let name = snapshot.target.name.as_str();
@@ -411,7 +411,7 @@ impl ManualCommandList<'_> {
         if let Some((_, to)) = operation
             .started_steps
             .iter()
-            .find_map(|step| step.action.rollout_change())
+            .find_map(|step| step.action.old_and_new_rollout())
         {
             self.push_plugin_command(&["upgrade", name, "--image", &to.image]);
         }
@@ -434,15 +434,15 @@ impl ManualCommandList<'_> {
                     ]);
                 }
                 if restoring
-                    .saved_databases
+                    .pre_restore_dump
                     .as_ref()
-                    .is_some_and(|saved| saved.dump.is_some())
+                    .is_some_and(|saved| saved.file_info.is_some())
                 {
                     self.push_plugin_command(&[
                         "restore",
                         name,
                         "--from",
-                        &restoring.old_data_file,
+                        &restoring.pre_restore_dump_path,
                     ]);
                 }
             }
@@ -458,13 +458,13 @@ impl ManualCommandList<'_> {
                     "scale",
                     name,
                     "--replicas",
-                    &scale.replicas.to_string(),
+                    &scale.desired_replicas.to_string(),
                 ]);
             }
             _ => {}
         }
 
-        if operation.memo.was_when_scaled_delete && !set.deletes_claims_when_scaled {
+        if operation.memo.was_pvc_retention_delete && !set.deletes_claims_when_scaled {
             self.push_spec_patch(
                 &json!({"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}),
             );
@@ -483,16 +483,17 @@ impl ManualCommandList<'_> {
 
 impl ManualCommandList<'_> {
     /// Adds the commands that finish an interrupted replica rebuild. They remove the finalizer that
-    /// keeps the pod from restarting, unless its data may be only partly replaced.
+    /// keeps the pod from restarting. The finalizer stays if the pod's data may be only partly
+    /// replaced.
     fn push_rebuild_commands(&mut self, rebuild: &ReplicaRebuild, operation: &Operation) {
         let pod = self.snapshot.pod_name(rebuild.ordinal);
-        let is_replacing_data = !rebuild.lost_claims.is_empty()
+        let is_replacing_data = !rebuild.lost_pvc_uids.is_empty()
             || operation
                 .started_steps
                 .iter()
                 .any(|step| matches!(step.action, Action::ReplaceDataWithCopy { .. }));
 
-        if has_hold_finalizer(self.snapshot, rebuild.ordinal)
+        if has_plugin_finalizer(self.snapshot, rebuild.ordinal)
             && (rebuild.is_data_replaced || !is_replacing_data)
         {
             self.push_kubectl_command(&[
@@ -515,7 +516,7 @@ fn range_of_pods_and_pvcs(set: &StatefulSet, snapshot: &Snapshot) -> OrdinalRang
     let claims = snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .into_iter()
         .flatten()
         .filter_map(|claim| set.ordinal_of_claim(&claim.name));

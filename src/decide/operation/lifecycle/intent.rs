@@ -1,6 +1,6 @@
 //! The operation that the user requests, and the decision whether it begins.
 
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::other_controllers::OtherControllers;
@@ -42,7 +42,7 @@ pub enum Intent {
     LogicalRestore(Box<restore::RestoreRequest>),
     PhysicalRestore(Box<PhysicalRestoreRequest>),
     /// Deletes leftover PVCs, with the data loss that the user accepts.
-    PrunePvcs(Option<LossToken>),
+    PrunePvcs(Option<DataLossToken>),
     ExpandPvcs(Quantity),
 }
 
@@ -52,7 +52,7 @@ impl Intent {
         match self {
             Self::Stop => Goal::Stop,
             Self::Start => Goal::Start,
-            Self::Recover(request) if request.choice.is_some() => Goal::Bootstrap,
+            Self::Recover(request) if request.bootstrap_choice.is_some() => Goal::Bootstrap,
             Self::Recover(_) => Goal::Recover,
             Self::Rebuild(_) => Goal::Rebuild,
             Self::Scale(_) => Goal::Scale,
@@ -73,7 +73,10 @@ impl Intent {
     #[must_use]
     pub fn target_ordinal(&self) -> Option<Ordinal> {
         match self {
-            Self::Recover(request) => request.choice.as_ref().map(|choice| choice.ordinal),
+            Self::Recover(request) => request
+                .bootstrap_choice
+                .as_ref()
+                .map(|choice| choice.ordinal),
             Self::Rebuild(request) => Some(request.ordinal),
             Self::Restart(only) => *only,
             Self::Stop
@@ -124,7 +127,7 @@ impl Intent {
             Self::Upgrade(request) => request.command_line_flags(),
             Self::Switchover(request) => request.command_line_flags(),
             Self::Failover(request) => request.command_line_flags(),
-            Self::LogicalRestore(request) => request.flags.clone(),
+            Self::LogicalRestore(request) => request.backup_selection_flags.clone(),
             Self::PhysicalRestore(request) => request.command_line_flags(),
             Self::PrunePvcs(accepted) => accepted.as_ref().map_or_else(String::new, |loss| {
                 format!(" --accept-data-loss={}", loss.0)
@@ -136,9 +139,9 @@ impl Intent {
     }
 
     /// Whether this command may replace an unfinished operation. A PVC prune or expansion can
-    /// generally be replaced. Two more cases apply if no client holds the lock: an upgrade to
-    /// another image replaces an upgrade, and a failover replaces a failover that has not promoted
-    /// a server yet.
+    /// generally be replaced. If no client holds the lock, an upgrade can also be replaced by an
+    /// upgrade to another image. Likewise, a failover that has not promoted a server yet can be
+    /// replaced by another failover.
     #[must_use]
     pub fn can_replace(&self, unfinished: &Operation) -> bool {
         let supersedes = match (self, &unfinished.task) {
@@ -152,9 +155,9 @@ impl Intent {
         // A scheduled prune does not end an expansion that is running.
         let has_priority = !self.goal().is_preemptible()
             || self.goal() == unfinished.goal
-            || unfinished.holder.is_none();
+            || unfinished.lock_holder.is_none();
         (unfinished.goal.is_preemptible() && has_priority)
-            || (supersedes && unfinished.holder.is_none() && !unfinished.is_aborting)
+            || (supersedes && unfinished.lock_holder.is_none() && !unfinished.is_aborting)
     }
 
     /// Decides from the first snapshot whether the operation begins. If it does, the result holds
@@ -169,13 +172,13 @@ impl Intent {
         stop_record: Option<&ClusterStopRecord>,
     ) -> Result<BeginDecision<Task>, Why> {
         let goal = self.goal();
-        let requested_members = match self {
-            Self::Recover(request) => request.requested_members,
-            Self::PhysicalRestore(request) => request.members,
+        let member_count_from_user = match self {
+            Self::Recover(request) => request.member_count_from_user,
+            Self::PhysicalRestore(request) => request.member_count,
             _ => None,
         };
         let command_line = self.command_line(&snapshot.target.name);
-        let repoints_services = match self {
+        let changes_service_selectors = match self {
             Self::Switchover(request) => !request.has_external_routing,
             Self::Failover(request) => !request.has_external_routing,
             _ => false,
@@ -183,9 +186,9 @@ impl Intent {
         let preflight_request = PreflightRequest {
             goal,
             target_ordinal: self.target_ordinal(),
-            desired_members: self.desired_members(),
-            requested_members,
-            repoints_services,
+            desired_member_count: self.desired_members(),
+            member_count_from_user,
+            changes_service_selectors,
             command_line,
         };
 

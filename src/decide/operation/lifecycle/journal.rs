@@ -16,7 +16,7 @@ use crate::decide::goal::Goal;
 use crate::decide::operation::galera::recover::RecoverProcedure;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
-use crate::decide::operation::plan::memo::{Memo, VolumeReads};
+use crate::decide::operation::plan::memo::{Memo, VolumeReadResults};
 use crate::decide::operation::plan::{Plan, StartedStep, Step};
 use crate::decide::operation::rolling::termination;
 use crate::decide::operation::rolling::upgrade::Upgrade;
@@ -32,9 +32,11 @@ pub const HISTORY_LIMIT: usize = 10;
 #[serde(rename_all = "camelCase")]
 pub struct Journal {
     /// The uid of the StatefulSet. A new StatefulSet with the same name is a different cluster.
-    pub set_uid: String,
-    pub current: Option<Operation>,
-    /// How `stop` stopped the cluster.
+    #[serde(rename = "setUid")]
+    pub stateful_set_uid: String,
+    #[serde(rename = "current")]
+    pub current_operation: Option<Operation>,
+    /// What `stop` saved about the cluster, so that `start` can bring it back.
     #[serde(rename = "stopped")]
     pub stop_record: Option<ClusterStopRecord>,
     /// Finished operations, the latest first.
@@ -44,7 +46,7 @@ pub struct Journal {
     /// drop out of the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "primary")]
-    pub last_promoted: Option<Ordinal>,
+    pub last_promotion_target: Option<Ordinal>,
 }
 
 /// An operation that is not finished.
@@ -52,18 +54,19 @@ pub struct Journal {
 #[serde(rename_all = "camelCase")]
 pub struct Operation {
     pub goal: Goal,
-    /// The operation is being aborted.
+    /// Whether the operation is being aborted.
     #[serde(default)]
     #[serde(rename = "aborting")]
     pub is_aborting: bool,
     /// The client that carries out the operation. `None`: the lock was released, and any client may
     /// resume at once.
-    pub holder: Option<LockHolder>,
+    #[serde(rename = "holder")]
+    pub lock_holder: Option<LockHolder>,
     /// A counter that the lock holder increments with every journal write. It shows other clients
     /// that the holder is alive, without relying on clocks.
     #[serde(rename = "beat")]
-    pub heartbeat: u64,
-    /// The holder is asked to stop after its current step.
+    pub heartbeat_counter: u64,
+    /// Whether the client that holds the lock has been asked to stop after its current step.
     #[serde(default)]
     #[serde(rename = "stopAsked")]
     pub is_stop_requested: bool,
@@ -85,10 +88,10 @@ pub struct Operation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LockHolder {
-    /// `user@host`, shown to the user.
+    /// The user and host of the client, as `user@host`, for messages.
     #[serde(rename = "who")]
     pub user_at_host: String,
-    /// Identifies one run of the program.
+    /// An id that distinguishes this run of the plugin from all others.
     #[serde(rename = "session")]
     pub session_id: String,
 }
@@ -114,11 +117,11 @@ impl Operation {
         !self
             .started_steps
             .iter()
-            .any(|step| step.action.properties().counts_as_change)
+            .any(|step| step.action.properties().counts_as_cluster_change)
     }
 
-    /// Decides whether the next step may run, by comparing two snapshots that both call for that
-    /// step.
+    /// Checks that the cluster was stable between two snapshots, so that the operation's next step
+    /// may run. Both snapshots must call for that step.
     ///
     /// # Errors
     /// A message for the user that says what the operation is still waiting for.
@@ -128,7 +131,7 @@ impl Operation {
         second: &Snapshot,
     ) -> Result<(), WaitReason> {
         self.task
-            .verify_stable_between(first, second, self.is_aborting)
+            .verify_stable_between_snapshots(first, second, self.is_aborting)
     }
 
     /// The step that withdraws a change that Kubernetes or the operator has not acted on within the
@@ -151,15 +154,15 @@ impl Operation {
         self.task.interrupts_writes()
     }
 
-    /// The steps that let clients write again if the command ends early.
+    /// Returns the steps that let clients write again if the operation is interrupted.
     #[must_use]
     pub fn steps_to_restore_writes(&self, snapshot: &Snapshot) -> Vec<Step> {
         self.task
             .steps_to_restore_writes(snapshot, &self.started_steps)
     }
 
-    /// Saves in the journal what this snapshot shows and later snapshots may no longer show.
-    /// Returns whether anything new was saved.
+    /// Records the details of `snapshot` that the operation needs but later snapshots may no longer
+    /// show. Returns whether anything new was recorded for the journal.
     pub fn record_observations(&mut self, snapshot: &Snapshot) -> bool {
         let previous_task = self.task.clone();
         self.task.record_observations(snapshot);
@@ -172,7 +175,7 @@ impl Operation {
     #[must_use]
     pub fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
         let task_remarks = self.task.final_remarks(snapshot);
-        termination::termination_remark(&self.memo)
+        termination::pod_shutdown_time_remark(&self.memo)
             .into_iter()
             .chain(task_remarks)
             .collect()
@@ -211,23 +214,24 @@ impl Operation {
             .is_none_or(|last| last.id != step.id)
         {
             // An abort must not restore the state that an emergency step has ended, either.
-            let is_reversal = self.is_aborting || step.is_emergency || step.is_reversal;
+            let undoes_earlier_step =
+                self.is_aborting || step.is_emergency || step.undoes_earlier_step;
             self.started_steps.push(StartedStep {
-                is_reversal,
+                undoes_earlier_step,
                 ..StartedStep::new(step, at)
             });
         }
 
-        if let Some((from, to)) = step.action.ordinal_range_change() {
-            self.memo.expected_ranges = vec![from, to];
+        if let Some((from, to)) = step.action.old_and_new_ordinal_range() {
+            self.memo.expected_ordinal_ranges = vec![from, to];
         }
-        if let Some((from, to)) = step.action.operator_settings_change() {
+        if let Some((from, to)) = step.action.old_and_new_operator_settings() {
             self.memo.expected_operator_settings = vec![from.clone(), to.clone()];
         }
 
         self.task.record_step_start(step, at);
         if step.is_emergency {
-            self.memo.second_cluster_stop_step_id = Some(step.id.clone());
+            self.memo.split_brain_stop_step_id = Some(step.id.clone());
         }
     }
 
@@ -251,10 +255,11 @@ pub enum Outcome {
     Done,
     Aborted,
     /// The StatefulSet was deleted before the operation was finished.
-    Orphaned,
-    /// It ended before anything was changed.
+    #[serde(rename = "orphaned")]
+    StatefulSetDeleted,
+    /// The operation was refused or failed, and left nothing to resume or abort.
     Refused,
-    /// Another operation replaced it.
+    /// The operation was replaced by another one before it finished.
     Replaced,
 }
 
@@ -276,62 +281,73 @@ pub struct FinishedOperation {
     /// Set only for an upgrade that paused at a partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "strategy")]
-    pub strategy_to_restore: Option<String>,
-    /// The operation was ended by `--give-up`. Its `outcome` is still stored as `aborted`, so that
-    /// older versions of the plugin can read the journal.
+    pub update_strategy_to_restore: Option<String>,
+    /// Whether the operation was ended by `--give-up`. Its `outcome` is then stored as `aborted`,
+    /// so that older versions of the plugin can read the journal.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "givenUp")]
     pub was_given_up: bool,
-    /// The StatefulSet originally had no `updateStrategy.rollingUpdate`. Set only for an upgrade
-    /// that paused at a partition, in a cluster without an operator.
+    /// Whether the StatefulSet originally had no `updateStrategy.rollingUpdate`. Set only for an
+    /// upgrade that paused at a partition, in a cluster without an operator.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "noRollingUpdate")]
-    pub omits_rolling_update: bool,
+    pub lacked_rolling_update_field: bool,
 }
 
 impl Journal {
     /// Makes `operation` the current one of the StatefulSet with this uid.
     pub fn begin_operation(&mut self, set_uid: &str, operation: Operation) {
         let user_at_host = operation
-            .holder
+            .lock_holder
             .as_ref()
             .map_or("", |holder| &holder.user_at_host);
-        if self.set_uid == set_uid {
+        if self.stateful_set_uid == set_uid {
             self.end_operation(Outcome::Replaced, user_at_host, operation.started_at);
         } else {
             // The unfinished operation belongs to a deleted StatefulSet with the same name.
-            self.end_operation(Outcome::Orphaned, user_at_host, operation.started_at);
-            (self.set_uid, self.stop_record, self.last_promoted) = (set_uid.to_owned(), None, None);
+            self.end_operation(
+                Outcome::StatefulSetDeleted,
+                user_at_host,
+                operation.started_at,
+            );
+            (
+                self.stateful_set_uid,
+                self.stop_record,
+                self.last_promotion_target,
+            ) = (set_uid.to_owned(), None, None);
         }
 
-        self.current = Some(operation);
+        self.current_operation = Some(operation);
     }
 
-    /// Passes the settings that an earlier upgrade has not restored yet on to a new operation.
+    /// Makes a new operation responsible for restoring the settings that an earlier upgrade left
+    /// changed.
     pub fn inherit_settings_to_restore(&self, memo: &mut Memo, task: &mut Task) {
         let last_upgrade = self.history.iter().find(|past| past.goal == Goal::Upgrade);
-        memo.original_spec_form.omits_rolling_update |=
-            last_upgrade.is_some_and(|past| past.omits_rolling_update)
-                || self.current.as_ref().is_some_and(|operation| {
-                    operation.memo.original_spec_form.omits_rolling_update
+        memo.original_spec_details.omits_rolling_update |=
+            last_upgrade.is_some_and(|past| past.lacked_rolling_update_field)
+                || self.current_operation.as_ref().is_some_and(|operation| {
+                    operation.memo.original_spec_details.omits_rolling_update
                 });
 
         let finished_upgrade_strategy =
-            last_upgrade.and_then(|past| past.strategy_to_restore.clone());
+            last_upgrade.and_then(|past| past.update_strategy_to_restore.clone());
         // An unfinished upgrade that this operation replaces has not restored the strategy either.
-        let replaced_upgrade_strategy = self
-            .current
-            .as_ref()
-            .and_then(|operation| operation.as_upgrade()?.original_strategy.clone());
+        let replaced_upgrade_strategy = self.current_operation.as_ref().and_then(|operation| {
+            operation
+                .as_upgrade()?
+                .original_operator_update_strategy
+                .clone()
+        });
 
         if let (Task::Upgrade(upgrade), Some(strategy)) = (
             task,
             replaced_upgrade_strategy.or(finished_upgrade_strategy),
         ) {
             if upgrade.to.partition == 0 {
-                upgrade.to.operator_strategy = Some(strategy.clone());
+                upgrade.to.operator_update_strategy = Some(strategy.clone());
             }
-            upgrade.original_strategy = Some(strategy);
+            upgrade.original_operator_update_strategy = Some(strategy);
         }
     }
 
@@ -339,7 +355,7 @@ impl Journal {
     /// the state `earlier`.
     #[must_use]
     pub fn has_only_pvc_operations_since(&self, earlier: &Self) -> bool {
-        self.current
+        self.current_operation
             .as_ref()
             .is_none_or(|operation| operation.goal.is_preemptible())
             && self.history == earlier.history
@@ -357,14 +373,14 @@ impl Journal {
         has_partition
             && set.current_revision != set.update_revision
             && last_upgrade.is_some()
-            && self.current.is_none()
+            && self.current_operation.is_none()
     }
 
     /// Ends the current operation without completing or reverting it (`--give-up`).
     pub fn give_up(&mut self, ended_by: &str, at: Timestamp) {
-        self.current
+        self.current_operation
             .take_if(|operation| operation.goal.is_preemptible());
-        if self.current.is_some() {
+        if self.current_operation.is_some() {
             self.stop_record = self.valid_stop_record().cloned();
             self.end_operation(Outcome::Aborted, ended_by, at);
             self.history[0].was_given_up = true;
@@ -376,7 +392,7 @@ impl Journal {
     #[must_use]
     pub fn valid_stop_record(&self) -> Option<&ClusterStopRecord> {
         let is_outdated = self
-            .current
+            .current_operation
             .as_ref()
             .and_then(|operation| operation.task.bootstrap_progress())
             .is_some_and(|progress| progress.has_bootstrapped);
@@ -390,7 +406,7 @@ impl Journal {
     /// not read such an entry.
     pub fn end_operation(&mut self, outcome: Outcome, ended_by: &str, at: Timestamp) {
         let Some(operation) = self
-            .current
+            .current_operation
             .take()
             .filter(|operation| !operation.goal.is_preemptible())
         else {
@@ -401,10 +417,10 @@ impl Journal {
         let paused_upgrade = operation
             .as_upgrade()
             .filter(|upgrade| upgrade.to.partition > 0);
-        let omits_rolling_update =
-            paused_upgrade.is_some() && operation.memo.original_spec_form.omits_rolling_update;
-        let strategy_to_restore =
-            paused_upgrade.and_then(|upgrade| upgrade.original_strategy.clone());
+        let lacked_rolling_update_field =
+            paused_upgrade.is_some() && operation.memo.original_spec_details.omits_rolling_update;
+        let update_strategy_to_restore =
+            paused_upgrade.and_then(|upgrade| upgrade.original_operator_update_strategy.clone());
         let goal = operation.goal;
         let ended_by = ended_by.to_owned();
         let started_at = operation.started_at;
@@ -415,9 +431,9 @@ impl Journal {
             ended_at: at,
             outcome,
             step_count,
-            strategy_to_restore,
+            update_strategy_to_restore,
             was_given_up: false,
-            omits_rolling_update,
+            lacked_rolling_update_field,
         };
 
         self.history.insert(0, past);
@@ -434,7 +450,7 @@ impl Journal {
         results: &ActionResults,
         snapshot: &Snapshot,
     ) {
-        let Some(operation) = &mut self.current else {
+        let Some(operation) = &mut self.current_operation else {
             return;
         };
 
@@ -465,9 +481,9 @@ impl Operation {
             return;
         };
         progress.discard_election(now);
-        self.memo.volume_reads = VolumeReads::default();
+        self.memo.volume_read_results = VolumeReadResults::default();
 
-        self.goal = if progress.recovery.choice.is_some() {
+        self.goal = if progress.recovery.bootstrap_choice.is_some() {
             Goal::Bootstrap
         } else {
             Goal::Recover
@@ -482,12 +498,12 @@ impl Operation {
         let generation = snapshot.objects.stateful_set.generation;
         self.task.record_result(action, results, self.is_aborting);
         self.memo
-            .volume_reads
+            .volume_read_results
             .record_result(action, results, generation);
 
         match action {
             // From now on, the previous value would mean a change by another client, too.
-            Action::SetOrdinalRange { to, .. } => self.memo.expected_ranges = vec![*to],
+            Action::SetOrdinalRange { to, .. } => self.memo.expected_ordinal_ranges = vec![*to],
             Action::SetOperatorSettings { to, .. } => {
                 self.memo.expected_operator_settings = vec![to.clone()];
             }
@@ -500,7 +516,7 @@ impl Operation {
     }
 }
 
-/// The ConfigMap key that keeps an operation that `--give-up` ended.
+/// The key in the journal's ConfigMap under which an operation is saved when `--give-up` ends it.
 pub const GIVEN_UP_OPERATION_KEY: &str = "givenUp";
 
 /// The name of the ConfigMap that holds the journal of a StatefulSet.

@@ -12,7 +12,7 @@ use super::journal::Operation;
 use crate::decide::goal::Goal;
 use crate::decide::operation::checks::gates::is_member_joining;
 use crate::decide::operation::decide_operation;
-use crate::decide::operation::plan::action::{Action, PrimaryMove, RequiredChecks};
+use crate::decide::operation::plan::action::{Action, PrimaryMove, RequiredSnapshots};
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::primary_move::WRITE_OUTAGE_TIMEOUT;
 
@@ -40,8 +40,9 @@ impl Operation {
         )
     }
 
-    /// Whether a member that the last step started is still joining. A join that then completes
-    /// proves that there is no network partition, because it needs a message to reach every member.
+    /// Whether a member that the operation's last step started is still joining the cluster. A
+    /// completed join rules out a network partition, because it needs a message to reach every
+    /// member.
     #[must_use]
     pub fn is_waiting_for_joiner(&self, snapshot: &Snapshot) -> bool {
         self.goal.bootstraps_cluster()
@@ -53,28 +54,31 @@ impl Operation {
     }
 
     /// How many snapshots must agree on `step` before it runs. `has_waited_for_joiner` says that a
-    /// member has just finished joining, which rules out a network partition.
+    /// member was still joining during the last wait. If all members are Synced now, that rules out
+    /// a network partition.
     #[must_use]
-    pub fn required_checks_for_step(
+    pub fn required_snapshots_for_step(
         &self,
         step: &Step,
         snapshot: &Snapshot,
         has_waited_for_joiner: bool,
-    ) -> RequiredChecks {
+    ) -> RequiredSnapshots {
         let bootstraps = self.goal.bootstraps_cluster();
-        match step.action.properties().required_checks {
+        match step.action.properties().required_snapshots {
             _ if step.is_emergency
                 || self.goal.is_urgent()
                 || (bootstraps && snapshot.is_scaled_to_zero()) =>
             {
-                RequiredChecks::One
+                RequiredSnapshots::One
             }
-            RequiredChecks::TwoSpacedApart if bootstraps && step.action.only_starts_members() => {
-                RequiredChecks::TwoConsecutive
+            RequiredSnapshots::TwoWithDelayBetween
+                if bootstraps && step.action.only_starts_members() =>
+            {
+                RequiredSnapshots::TwoConsecutive
             }
-            RequiredChecks::TwoSpacedApart => self.required_checks_for_cluster(
+            RequiredSnapshots::TwoWithDelayBetween => self.required_snapshots_for_cluster(
                 snapshot,
-                has_waited_for_joiner && step.action.relies_on_joined_members(),
+                has_waited_for_joiner && step.action.requires_all_members_joined(),
             ),
             checks => checks,
         }
@@ -87,33 +91,33 @@ impl Operation {
     /// but gets the same delay before other copies of its data are deleted, to prove that it keeps
     /// running (safety D5).
     #[must_use]
-    pub fn required_checks_for_cluster(
+    pub fn required_snapshots_for_cluster(
         &self,
         snapshot: &Snapshot,
         has_waited_for_joiner: bool,
-    ) -> RequiredChecks {
+    ) -> RequiredSnapshots {
         let responding_count = snapshot
             .members
             .values()
-            .filter(|member| member.server.known().is_ok())
+            .filter(|member| member.server.as_result().is_ok())
             .count();
 
         if has_waited_for_joiner
             || (responding_count < 2 && self.goal != Goal::PrunePvcs)
-            || self.task.is_partition_safe()
-            || self.goal.can_skip_delay_between_checks(snapshot)
+            || self.task.tolerates_network_partition()
+            || self.goal.can_skip_delay_between_observations(snapshot)
         {
-            RequiredChecks::TwoConsecutive
+            RequiredSnapshots::TwoConsecutive
         } else {
-            RequiredChecks::TwoSpacedApart
+            RequiredSnapshots::TwoWithDelayBetween
         }
     }
 
     /// The time within which a step must run after it was written to the journal. It is shorter
     /// than `heartbeat_timeout`, after which another client may take over (safety E1).
     ///
-    /// A PVC prune or expansion gets only a few seconds: another operation may replace it at once,
-    /// and use a volume after several seconds of checks.
+    /// A PVC prune or expansion gets only a few seconds. Another operation may replace it at once,
+    /// and may use a volume after observing the cluster for several seconds.
     #[must_use]
     pub fn lease_duration(&self, heartbeat_timeout: Duration) -> Duration {
         if self.goal.is_preemptible() {
@@ -147,10 +151,11 @@ impl Operation {
             .is_some_and(|last| !last.is_done && last.action.waits_for_locks())
     }
 
-    /// Returns the switchover or failover in progress if `step` begins its write outage. The steps
-    /// from there to the promotion then run without checks in between, to keep the outage short.
+    /// Returns the switchover or failover in progress, if `step` is the one that stops clients from
+    /// writing. To keep that outage short, the steps up to the promotion then run without observing
+    /// the cluster in between.
     #[must_use]
-    pub fn primary_move_if_outage_begins(
+    pub fn primary_move_starting_write_outage(
         &self,
         snapshot: &Snapshot,
         plan: &Plan,

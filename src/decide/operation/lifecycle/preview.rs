@@ -23,10 +23,10 @@ use crate::decide::operation::plan::{Decision, Plan};
 
 /// What a new operation would do, before the user is asked and anything is changed.
 pub enum OperationPreview {
-    /// There is nothing to do, and why.
+    /// The operation has nothing to do. Holds the reason.
     NothingToDo(String),
     /// The goal of the operation is already reached.
-    AlreadyReached {
+    GoalAlreadyReached {
         task: Task,
         /// Whether the unfinished operation in the journal can be closed as well, because it was
         /// interrupted only after its last step.
@@ -41,7 +41,7 @@ pub enum OperationPreview {
         begins_after_timeout: bool,
     },
     Refused(Refusal),
-    Ready(Box<PreparedOperation>),
+    ReadyToConfirm(Box<PreparedOperation>),
 }
 
 /// An operation whose plan is ready for the user to confirm.
@@ -54,10 +54,10 @@ pub struct PreparedOperation {
 }
 
 impl OperationPreview {
-    /// Makes the first decision of a new operation.
+    /// Works out what a new operation would do, starting from `begin_decision`.
     ///
     /// # Errors
-    /// Required information about the cluster could not be read.
+    /// If required information about the cluster could not be read.
     pub fn new(
         goal: Goal,
         begin_decision: BeginDecision<Task>,
@@ -86,7 +86,7 @@ impl OperationPreview {
         Ok(match decide_operation(goal, &task, &snapshot, &memo)? {
             Decision::Done => {
                 let ends_current_operation = journal
-                    .current
+                    .current_operation
                     .clone()
                     .filter(|unfinished| {
                         unfinished.goal.is_preemptible() && unfinished.goal == goal
@@ -95,7 +95,7 @@ impl OperationPreview {
                         unfinished.record_observations(&snapshot);
                         unfinished.decide_next(&snapshot) == Ok(Decision::Done)
                     });
-                Self::AlreadyReached {
+                Self::GoalAlreadyReached {
                     task,
                     ends_current_operation,
                 }
@@ -108,7 +108,7 @@ impl OperationPreview {
                 if goal.effect() != GoalEffect::ChangesPvcs {
                     plan.notes.extend(other_controller_notes(controllers));
                 }
-                Self::Ready(Box::new(PreparedOperation {
+                Self::ReadyToConfirm(Box::new(PreparedOperation {
                     goal,
                     snapshot,
                     memo,
@@ -129,13 +129,15 @@ impl PreparedOperation {
         let ordinal = self
             .task
             .bootstrap_node()
-            .map_or(Ordinal(self.memo.original_range.start), |node| node.ordinal);
+            .map_or(Ordinal(self.memo.original_ordinal_range.start), |node| {
+                node.ordinal
+            });
         let is_required = (self.goal == Goal::Stop || self.goal.elects_bootstrap_node())
-            && self.memo.original_range.replicas > 1;
+            && self.memo.original_ordinal_range.replicas > 1;
 
         is_required.then_some(Action::CreateBootstrapPod {
             ordinal,
-            holds_traffic: self
+            blocks_service_traffic: self
                 .task
                 .bootstrap_progress()
                 .is_some_and(|progress| progress.recovery.holds_traffic),
@@ -153,13 +155,13 @@ impl PreparedOperation {
             plan: confirmed_plan,
             ..
         } = self;
-        let holder = Some(holder);
+        let lock_holder = Some(holder);
         let started_steps = Vec::new();
         Operation {
             goal,
             is_aborting: false,
-            holder,
-            heartbeat: 0,
+            lock_holder,
+            heartbeat_counter: 0,
             is_stop_requested: false,
             started_at: now,
             lock_renewed_at: now,
@@ -175,7 +177,7 @@ fn cluster_changing_refusal(target: &Target, why: &str) -> Refusal {
     let summary = format!("{} is changing now", target.name);
     Refusal::new(&rules::UNHEALTHY_FOR_STOP, summary)
         .with_evidence([why.to_owned()])
-        .suggest_plugin(&format!("status {}", target.name))
+        .suggest_plugin_command(&format!("status {}", target.name))
 }
 
 fn other_controller_notes(controllers: &OtherControllers) -> Vec<String> {
@@ -187,7 +189,7 @@ fn other_controller_notes(controllers: &OtherControllers) -> Vec<String> {
 
     let unknown_autoscaler_note = |kind: &str, found: &Fact<Vec<Autoscaler>>| {
         found
-            .known()
+            .as_result()
             .err()
             .map(|why| format!("It is unknown whether a {kind} targets it: {why}."))
     };
@@ -222,7 +224,8 @@ pub fn concurrent_eviction_note(
     let matching_budgets: Vec<&DisruptionBudget> = budgets
         .iter()
         .filter(|budget| {
-            budget.namespace == snapshot.target.namespace && budget.pods.contains(&first_pod)
+            budget.namespace == snapshot.target.namespace
+                && budget.covered_pods.contains(&first_pod)
         })
         .collect();
     let allowed_evictions = matching_budgets

@@ -1,6 +1,6 @@
 //! Resumes or aborts an unfinished operation, and refuses other commands until it is finished.
 
-use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::model::names::Target;
 use crate::model::ordinal_range::OrdinalRange;
@@ -10,7 +10,7 @@ use super::journal::{LockHolder, Operation};
 use crate::decide::goal::Goal;
 use crate::decide::manager;
 use crate::decide::operation::galera::progress::BootstrapProgress;
-use crate::decide::operation::plan::memo::VolumeReads;
+use crate::decide::operation::plan::memo::VolumeReadResults;
 use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::rolling::termination::acknowledge_killed_pods;
 
@@ -23,12 +23,12 @@ impl Operation {
         &mut self,
         snapshot: &Snapshot,
         should_abort: bool,
-    ) -> Result<Plan, CheckFailure> {
+    ) -> Result<Plan, PreconditionFailure> {
         self.is_aborting |= should_abort;
         self.is_stop_requested = false;
 
         // The user has corrected what stopped the operation.
-        self.memo.second_cluster_stop_step_id = None;
+        self.memo.split_brain_stop_step_id = None;
         self.task.forget_failures();
 
         self.record_observations(snapshot);
@@ -48,11 +48,16 @@ impl Operation {
                     ..Plan::default()
                 })
             }
-            Decision::Refuse(refusal) => Err(CheckFailure::Refused(
+            Decision::Refuse(refusal) => Err(PreconditionFailure::Refused(
                 match self.blocked_writes_warning(snapshot) {
-                    Some(warning) => refusal
-                        .with_evidence([warning])
-                        .suggest_plugin(&format!("operation abort {}", snapshot.target.name)),
+                    Some(warning) => {
+                        refusal
+                            .with_evidence([warning])
+                            .suggest_plugin_command(&format!(
+                                "operation abort {}",
+                                snapshot.target.name
+                            ))
+                    }
                     None => refusal,
                 },
             )),
@@ -83,18 +88,18 @@ impl Operation {
             progress
                 .recovery
                 .members_outside_stateful_set
-                .volumes
+                .volumes_by_member
                 .clear();
         }
 
         let memo = &mut self.memo;
         let set = &snapshot.objects.stateful_set;
         let has_generation_changed = memo
-            .volume_reads
+            .volume_read_results
             .generation_when_read
             .is_some_and(|generation| generation != set.generation);
         let has_range_changed = !memo
-            .expected_ranges
+            .expected_ordinal_ranges
             .contains(&OrdinalRange::from_stateful_set(set));
         let is_recovery_before_bootstrap = self
             .task
@@ -106,14 +111,14 @@ impl Operation {
         } else if self.goal == Goal::Scale
             && (has_generation_changed || are_volume_results_outdated)
         {
-            memo.volume_reads = VolumeReads::default();
+            memo.volume_read_results = VolumeReadResults::default();
         } else if self.task.bootstrap_node().is_none() {
-            memo.volume_reads.discard_failures();
+            memo.volume_read_results.discard_failures();
         }
     }
 
-    /// Accepts the changes that other clients made during the interruption as the new starting
-    /// point. The user then confirms a new plan.
+    /// Accepts the changes that other clients made while the operation was interrupted, and
+    /// continues from them. The user then confirms a new plan.
     fn adopt_external_changes(&mut self, snapshot: &Snapshot) {
         let memo = &mut self.memo;
         let set = &snapshot.objects.stateful_set;
@@ -124,16 +129,16 @@ impl Operation {
         }
 
         if !memo
-            .expected_ranges
+            .expected_ordinal_ranges
             .contains(&OrdinalRange::from_stateful_set(set))
             || memo.update_revision != set.update_revision
         {
             memo.update_revision.clone_from(&set.update_revision);
-            memo.expected_ranges = vec![OrdinalRange::from_stateful_set(set)];
+            memo.expected_ordinal_ranges = vec![OrdinalRange::from_stateful_set(set)];
             self.task.forget_state_files();
             memo.is_stop_record_current = false;
             if self.goal == Goal::Scale {
-                memo.volume_reads = VolumeReads::default();
+                memo.volume_read_results = VolumeReadResults::default();
             }
         }
     }
@@ -143,7 +148,7 @@ impl Operation {
 #[must_use]
 pub fn unfinished_operation_refusal(target: &Target, operation: &Operation) -> Refusal {
     let name = &target.name;
-    let holder_text = operation.holder.as_ref().map_or_else(
+    let holder_text = operation.lock_holder.as_ref().map_or_else(
         || "not running now".to_owned(),
         |holder| format!("by {}", holder.user_at_host),
     );
@@ -153,15 +158,15 @@ pub fn unfinished_operation_refusal(target: &Target, operation: &Operation) -> R
         operation.started_at
     );
 
-    let refusal =
-        Refusal::new(&rules::UNFINISHED, summary).suggest_plugin(&format!("operation show {name}"));
-    let refusal = refusal.suggest_plugin(&format!("operation resume {name}"));
+    let refusal = Refusal::new(&rules::UNFINISHED, summary)
+        .suggest_plugin_command(&format!("operation show {name}"));
+    let refusal = refusal.suggest_plugin_command(&format!("operation resume {name}"));
     let refusal = if operation.can_abort() {
-        refusal.suggest_plugin(&format!("operation abort {name}"))
+        refusal.suggest_plugin_command(&format!("operation abort {name}"))
     } else {
         refusal
     };
-    refusal.suggest_plugin(&format!("operation abort {name} --give-up"))
+    refusal.suggest_plugin_command(&format!("operation abort {name} --give-up"))
 }
 
 /// The refusal while another client is carrying out the operation.
@@ -173,6 +178,6 @@ pub fn lock_held_refusal(target: &Target, holder: Option<&LockHolder>) -> Refusa
         &rules::RUN_BY_OTHER_CLIENT,
         format!("the operation on {name} is being carried out by {holder_name}"),
     )
-    .suggest_plugin(&format!("operation show {name}"))
-    .suggest_plugin(&format!("operation stop {name}"))
+    .suggest_plugin_command(&format!("operation show {name}"))
+    .suggest_plugin_command(&format!("operation stop {name}"))
 }

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use crate::decide::operation::galera::progress::BootstrapProgress;
 
-/// The tasks whose state is stored as one field of the memo.
-const NESTED_TASKS: [&str; 12] = [
+/// The JSON keys of the task kinds whose state the journal stores as a nested object in `memo`.
+const NESTED_TASK_KEYS: [&str; 12] = [
     "rebuild",
     "renewed",
     "upgrade",
@@ -20,19 +20,20 @@ const NESTED_TASKS: [&str; 12] = [
     "switchover",
     "restoring",
     "staging",
-    PHYSICAL_RESTORE,
+    PHYSICAL_RESTORE_KEY,
     "pruning",
     "expanding",
 ];
 
-/// The tasks whose fields are stored among those of the memo.
-const INLINE_TASKS: [&str; 3] = ["stop", "start", "recover"];
+/// The JSON keys of the task kinds whose fields the journal stores directly in `memo`.
+const FLATTENED_TASK_KEYS: [&str; 3] = ["stop", "start", "recover"];
 
-const PHYSICAL_RESTORE: &str = "replacing";
+const PHYSICAL_RESTORE_KEY: &str = "replacing";
 /// The field of a physical restore that holds its [`BootstrapProgress`].
-const BOOTSTRAP_FIELD: &str = "bootstrap";
+const BOOTSTRAP_PROGRESS_KEY: &str = "bootstrap";
 
-/// Converts a serialized operation to its stored form.
+/// Converts the JSON of an operation to the layout that the journal stores, in which the task's
+/// state is part of `memo`.
 #[must_use]
 pub fn to_stored_form(mut operation: Value) -> Value {
     let Some(Value::Object(task)) = remove_field(&mut operation, "task") else {
@@ -42,13 +43,13 @@ pub fn to_stored_form(mut operation: Value) -> Value {
     let memo = &mut operation["memo"];
     merge_into(memo, json!(BootstrapProgress::default()));
     for (kind, mut state) in task {
-        if kind == PHYSICAL_RESTORE
-            && let Some(progress) = remove_field(&mut state, BOOTSTRAP_FIELD)
+        if kind == PHYSICAL_RESTORE_KEY
+            && let Some(progress) = remove_field(&mut state, BOOTSTRAP_PROGRESS_KEY)
         {
             merge_into(memo, progress);
         }
 
-        if INLINE_TASKS.contains(&kind.as_str()) {
+        if FLATTENED_TASK_KEYS.contains(&kind.as_str()) {
             merge_into(memo, state);
         } else if !state.is_null() {
             memo[kind] = state;
@@ -58,15 +59,16 @@ pub fn to_stored_form(mut operation: Value) -> Value {
     operation
 }
 
-/// Converts an operation from its stored form. The inverse of [`to_stored_form`]. Types that share
-/// the memo each get all of it, and ignore the fields of the others.
+/// Converts the JSON of an operation back from the layout that the journal stores. The inverse of
+/// [`to_stored_form`]. Each type whose fields are stored in `memo` gets a full copy of it, and
+/// ignores the other fields.
 #[must_use]
 pub fn from_stored_form(mut operation: Value) -> Value {
     let Some(memo) = operation.get_mut("memo") else {
         return operation;
     };
 
-    let nested_task = NESTED_TASKS.into_iter().find_map(|kind| {
+    let nested_task = NESTED_TASK_KEYS.into_iter().find_map(|kind| {
         let state = memo.get_mut(kind).filter(|state| !state.is_null())?;
         Some((kind, state.take()))
     });
@@ -75,13 +77,13 @@ pub fn from_stored_form(mut operation: Value) -> Value {
     // Any other task is named by the goal.
     let goal = operation["goal"].as_str().unwrap_or_default();
     operation["task"] = match (nested_task, goal) {
-        (Some((PHYSICAL_RESTORE, Value::Object(mut restore))), _) => {
-            restore.insert(BOOTSTRAP_FIELD.to_owned(), memo);
-            json!({PHYSICAL_RESTORE: restore})
+        (Some((PHYSICAL_RESTORE_KEY, Value::Object(mut restore))), _) => {
+            restore.insert(BOOTSTRAP_PROGRESS_KEY.to_owned(), memo);
+            json!({PHYSICAL_RESTORE_KEY: restore})
         }
         (Some((kind, state)), _) => json!({kind: state}),
         (None, "bootstrap") => json!({"recover": memo}),
-        (None, goal) if INLINE_TASKS.contains(&goal) => json!({goal: memo}),
+        (None, goal) if FLATTENED_TASK_KEYS.contains(&goal) => json!({goal: memo}),
         (None, goal) => json!({goal: null}),
     };
 
@@ -92,7 +94,8 @@ fn remove_field(object: &mut Value, name: &str) -> Option<Value> {
     object.as_object_mut()?.remove(name)
 }
 
-/// Writes the fields of `source` into `target`. Objects that both have are merged in turn.
+/// Copies the fields of the JSON object `source` into `target`. Nested objects that both have are
+/// merged recursively.
 fn merge_into(target: &mut Value, source: Value) {
     match (target, source) {
         (Value::Object(target), Value::Object(source)) => {

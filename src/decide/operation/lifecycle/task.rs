@@ -22,7 +22,7 @@ use crate::decide::operation::restore::physical::PhysicalRestore;
 use crate::decide::operation::restore::staged::StagedRestore;
 use crate::decide::operation::rolling::restart::RestartProcedure;
 use crate::decide::operation::rolling::upgrade::Upgrade;
-use crate::decide::operation::scale::Scale;
+use crate::decide::operation::scale::ScaleProcedure;
 use crate::decide::operation::switchover::Switchover;
 use crate::decide::stop_record::BootstrapNode;
 
@@ -44,7 +44,7 @@ pub enum Task {
     RebuildReplica(ReplicaRebuild),
     Upgrade(Box<Upgrade>),
     Restart(RestartProcedure),
-    Scale(Box<Scale>),
+    Scale(Box<ScaleProcedure>),
     /// A change of the number of replicas that mariadb-operator carries out.
     #[serde(rename = "operated")]
     OperatorScale(OperatorScale),
@@ -71,7 +71,7 @@ impl Task {
         match self {
             Self::Start(start) => Some(&start.progress),
             Self::Recover(recover) => Some(&recover.progress),
-            Self::PhysicalRestore(restore) => Some(&restore.bootstrap),
+            Self::PhysicalRestore(restore) => Some(&restore.bootstrap_progress),
             _ => None,
         }
     }
@@ -80,7 +80,7 @@ impl Task {
         match self {
             Self::Start(start) => Some(&mut start.progress),
             Self::Recover(recover) => Some(&mut recover.progress),
-            Self::PhysicalRestore(restore) => Some(&mut restore.bootstrap),
+            Self::PhysicalRestore(restore) => Some(&mut restore.bootstrap_progress),
             _ => None,
         }
     }
@@ -90,17 +90,18 @@ impl Task {
     #[must_use]
     pub fn bootstrap_node(&self) -> Option<BootstrapNode> {
         match self {
-            Self::Stop(stop) => stop.last_member,
+            Self::Stop(stop) => stop.member_to_stop_last,
             _ => self.bootstrap_progress()?.bootstrap_node,
         }
     }
 
-    /// The result of the trial start, if one was made.
+    /// The result of testing in a helper pod whether the cluster can be bootstrapped. `None` if no
+    /// test has run.
     #[must_use]
-    pub fn trial_result(&self) -> Option<&BootstrapTestResult> {
+    pub fn startup_test_result(&self) -> Option<&BootstrapTestResult> {
         match self {
-            Self::Stop(stop) => stop.trial_result.as_ref(),
-            _ => self.bootstrap_progress()?.trial_result.as_ref(),
+            Self::Stop(stop) => stop.startup_test_result.as_ref(),
+            _ => self.bootstrap_progress()?.startup_test_result.as_ref(),
         }
     }
 }

@@ -11,16 +11,15 @@ use std::time::Duration;
 #[derive(Default)]
 pub struct WaitTimes {
     time_spent_per_limit: BTreeMap<Duration, Duration>,
-    /// The time limit that applied at the previous check, and the elapsed time at which that check
-    /// was made.
-    previous_check: Option<(Duration, Duration)>,
+    /// The time limit and the elapsed time that were passed to the previous call of `record_wait`.
+    previous_limit_and_elapsed: Option<(Duration, Duration)>,
 }
 
 impl WaitTimes {
     /// Records that the command is waiting under the time limit `limit`, at `elapsed` since it
     /// started. Returns the total time waited under that limit so far.
-    pub fn record_check(&mut self, limit: Duration, elapsed: Duration) -> Duration {
-        if let Some((limit, since)) = self.previous_check.replace((limit, elapsed)) {
+    pub fn record_wait(&mut self, limit: Duration, elapsed: Duration) -> Duration {
+        if let Some((limit, since)) = self.previous_limit_and_elapsed.replace((limit, elapsed)) {
             *self.time_spent_per_limit.entry(limit).or_default() += elapsed.saturating_sub(since);
         }
         self.time_spent_per_limit

@@ -3,11 +3,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::component::verify_component;
+use crate::decide::component::verify_single_primary_component;
 use crate::decide::goal::Goal;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::waiting::{JOIN_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::refusal::Refusal;
@@ -55,9 +55,9 @@ pub fn begin_suspend_or_unsuspend(
         ))),
         Goal::Unsuspend => Ok(match unsuspend_refusal(snapshot, view, stop_record) {
             Some(refusal) => BeginDecision::Refuse(refusal),
-            None => BeginDecision::from_snapshot(snapshot, ()),
+            None => BeginDecision::begin_from_snapshot(snapshot, ()),
         }),
-        _ => Ok(BeginDecision::from_snapshot(snapshot, ())),
+        _ => Ok(BeginDecision::begin_from_snapshot(snapshot, ())),
     }
 }
 
@@ -78,7 +78,7 @@ impl Procedure for SuspendOperator {
         OperationSummary::new(format!(
             "mariadb-operator is suspended for {name} until `kubectl mariadb unsuspend {name}`."
         ))
-        .suggest_plugin(&format!("unsuspend {name}"))
+        .suggest_plugin_command(&format!("unsuspend {name}"))
     }
 }
 
@@ -130,14 +130,15 @@ fn decide_unsuspend(snapshot: &Snapshot, view: &MariaDbObject, memo: &Memo) -> D
     let final_settings = OperatorControls {
         is_suspended: false,
         force_bootstrap_pod: None,
-        ..OperatorControls::from_view(view)
+        ..OperatorControls::from_mariadb_object(view)
     };
 
     if view.spec.is_suspended {
         if let Some(refusal) = unsuspend_refusal(snapshot, view, None) {
             return Decision::Refuse(refusal);
         }
-        let steps = resume_operator_steps(snapshot, view, final_settings, memo.original_range);
+        let steps =
+            resume_operator_steps(snapshot, view, final_settings, memo.original_ordinal_range);
         return Decision::Proceed(Plan {
             steps,
             notes: pending_change_notes(snapshot, view),
@@ -146,10 +147,10 @@ fn decide_unsuspend(snapshot: &Snapshot, view: &MariaDbObject, memo: &Memo) -> D
     }
 
     if let Some(why) = pending_operator_work(snapshot, view, &final_settings) {
-        return wait_decision(why, JOIN_TIMEOUT);
+        return wait_decision(why, MEMBER_JOIN_TIMEOUT);
     }
 
-    let steps = remaining_resume_steps(snapshot, view, final_settings, memo.original_range);
+    let steps = remaining_resume_steps(snapshot, view, final_settings, memo.original_ordinal_range);
     if !steps.is_empty() {
         return Decision::Proceed(Plan {
             steps,
@@ -170,14 +171,14 @@ fn decide_unsuspend(snapshot: &Snapshot, view: &MariaDbObject, memo: &Memo) -> D
         }
         Some(ready) => wait_decision(
             format!("the condition Ready of MariaDB {} is {ready}", view.name),
-            JOIN_TIMEOUT,
+            MEMBER_JOIN_TIMEOUT,
         ),
         None => wait_decision(
             format!(
                 "mariadb-operator has not reported the state of {} yet",
                 view.name
             ),
-            JOIN_TIMEOUT,
+            MEMBER_JOIN_TIMEOUT,
         ),
     }
 }
@@ -230,10 +231,10 @@ fn ensure_all_synced(snapshot: &Snapshot) -> Result<(), WaitReason> {
             snapshot.pod_name(first)
         ))
     })?;
-    verify_component(snapshot, &range.ordinals().collect(), state_uuid)
+    verify_single_primary_component(snapshot, &range.ordinals().collect(), state_uuid)
 }
 
-/// Refuses in the states in which the operator must not be resumed (safety F4).
+/// Refuses to resume mariadb-operator if that is unsafe in the cluster's current state (safety F4).
 fn unsuspend_refusal(
     snapshot: &Snapshot,
     view: &MariaDbObject,
@@ -247,7 +248,7 @@ fn unsuspend_refusal(
         let summary = format!(
             "{name} was stopped with `kubectl mariadb stop`: mariadb-operator would start members in any order"
         );
-        return Some(refuse(summary).suggest_plugin(&format!("start {name}")));
+        return Some(refuse(summary).suggest_plugin_command(&format!("start {name}")));
     }
 
     let is_galera = view.spec.mode == ClusterMode::Galera;
@@ -259,7 +260,7 @@ fn unsuspend_refusal(
     {
         let summary =
             format!("no member of {name} is Primary: mariadb-operator would bootstrap one at once");
-        return Some(refuse(summary).suggest_plugin(&format!("galera recover {name}")));
+        return Some(refuse(summary).suggest_plugin_command(&format!("galera recover {name}")));
     }
 
     // A forced bootstrap keeps the operator from scaling the cluster to 0, but would bootstrap a
@@ -273,8 +274,8 @@ fn unsuspend_refusal(
         return Some(
             refuse(summary)
                 .with_evidence([why.into()])
-                .suggest_plugin(&format!("galera recover {name}"))
-                .suggest_plugin(&format!("status {name}")),
+                .suggest_plugin_command(&format!("galera recover {name}"))
+                .suggest_plugin_command(&format!("status {name}")),
         );
     }
 
@@ -290,7 +291,7 @@ fn unsuspend_refusal(
     }
 
     if let Some(pod) = &view.spec.force_bootstrap_pod {
-        let group = view.group.name();
+        let group = view.api_group.name();
         let remove = r#"{"spec":{"galera":{"recovery":{"forceClusterBootstrapInPod":null}}}}"#;
         let summary = format!(
             "a forced bootstrap from {pod} is set: mariadb-operator would use it at the next outage"
@@ -305,7 +306,7 @@ fn unsuspend_refusal(
         refuse(format!(
             "{pod} would bootstrap a cluster of its own at its next start"
         ))
-        .suggest_plugin(&format!("status {name}")),
+        .suggest_plugin_command(&format!("status {name}")),
     )
 }
 

@@ -12,11 +12,13 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use crate::decide::component::verify_component;
+use crate::decide::component::verify_single_primary_component;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::waiting::{
+    CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision,
+};
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::recover::{RecoveryStrategy, are_all_members_synced, choose_recovery_strategy};
 use crate::decide::refusal::Refusal;
@@ -48,13 +50,13 @@ pub fn with_operator_settings(snapshot: &Snapshot, mut memo: Memo) -> Memo {
         return memo;
     };
 
-    let current = OperatorControls::from_view(view);
+    let current = OperatorControls::from_mariadb_object(view);
     memo.original_operator_settings
         .get_or_insert_with(|| current.clone());
     memo.expected_operator_settings = vec![current];
-    if memo.original_range.replicas == 0 {
+    if memo.original_ordinal_range.replicas == 0 {
         // The operator has scaled the StatefulSet to 0 for a recovery of its own.
-        memo.original_range.replicas = view.spec.replicas;
+        memo.original_ordinal_range.replicas = view.spec.replicas;
     }
 
     memo
@@ -77,7 +79,7 @@ pub fn check_settings_unchanged(snapshot: &Snapshot, memo: &Memo) -> Option<Deci
         return Some(wait_for_operator_object());
     };
 
-    let current = OperatorControls::from_view(view);
+    let current = OperatorControls::from_mariadb_object(view);
     if memo.expected_operator_settings.contains(&current) {
         return None;
     }
@@ -108,7 +110,7 @@ pub fn suspend_operator_first(snapshot: &Snapshot, memo: &Memo, decision: Decisi
     let starts_with_settings_change = plan
         .steps
         .first()
-        .is_some_and(|step| step.action.operator_settings_change().is_some());
+        .is_some_and(|step| step.action.old_and_new_operator_settings().is_some());
     if memo.original_operator_settings.is_none() || starts_with_settings_change {
         return Decision::Proceed(plan);
     }
@@ -131,7 +133,7 @@ pub fn suspend_operator_first(snapshot: &Snapshot, memo: &Memo, decision: Decisi
 }
 
 pub fn suspend_operator_step(view: &MariaDbObject) -> Step {
-    let from = OperatorControls::from_view(view);
+    let from = OperatorControls::from_mariadb_object(view);
     let to = OperatorControls {
         is_suspended: true,
         ..from.clone()
@@ -184,7 +186,7 @@ pub fn begin_operator_recovery(
         let summary =
             format!("{name} was stopped with `kubectl mariadb stop`: there is nothing to recover");
         return Some(BeginDecision::Refuse(
-            Refusal::new(&SCALED_TO_ZERO, summary).suggest_plugin(&format!("start {name}")),
+            Refusal::new(&SCALED_TO_ZERO, summary).suggest_plugin_command(&format!("start {name}")),
         ));
     }
 
@@ -227,7 +229,7 @@ pub fn begin_operator_recovery(
         RecoveryStrategy::Refused(finding)
             if finding.rule == &SCALED_TO_ZERO && view.spec.replicas > 0 =>
         {
-            Some(BeginDecision::from_snapshot(snapshot, ()))
+            Some(BeginDecision::begin_from_snapshot(snapshot, ()))
         }
         _ => None,
     }
@@ -289,7 +291,7 @@ pub fn resume_operator_last(
                 snapshot,
                 view,
                 final_operator_settings(original),
-                memo.original_range,
+                memo.original_ordinal_range,
             ));
             if original.is_suspended {
                 plan.notes.push(stays_suspended_note(&snapshot.target.name));
@@ -298,12 +300,12 @@ pub fn resume_operator_last(
         }
         Decision::Done => {
             match pending_operator_work(snapshot, view, &final_operator_settings(original)) {
-                Some(why) => wait_decision(why, JOIN_TIMEOUT),
+                Some(why) => wait_decision(why, MEMBER_JOIN_TIMEOUT),
                 None => match remaining_resume_steps(
                     snapshot,
                     view,
                     final_operator_settings(original),
-                    memo.original_range,
+                    memo.original_ordinal_range,
                 ) {
                     steps if steps.is_empty() => Decision::Done,
                     steps => Decision::Proceed(Plan {
@@ -332,7 +334,7 @@ pub fn resume_operator_last(
 /// The step that restores the original settings of mariadb-operator in a single change. Returns
 /// `None` if they are already in effect.
 pub fn restore_operator_settings_step(snapshot: &Snapshot, memo: &Memo) -> Option<Step> {
-    let from = OperatorControls::from_view(mariadb_object(snapshot)?);
+    let from = OperatorControls::from_mariadb_object(mariadb_object(snapshot)?);
     let to = final_operator_settings(memo.original_operator_settings.as_ref()?);
     (from != to).then(|| {
         let description = "restore the settings of mariadb-operator";
@@ -344,7 +346,7 @@ pub fn restore_operator_settings_step(snapshot: &Snapshot, memo: &Memo) -> Optio
     })
 }
 
-/// Forecasts all steps that lead from a suspended operator to one with `final_settings`.
+/// Predicts all the steps that resume the suspended mariadb-operator and give it `final_settings`.
 pub fn resume_operator_steps(
     snapshot: &Snapshot,
     view: &MariaDbObject,
@@ -374,7 +376,7 @@ pub fn remaining_resume_steps(
     final_settings: OperatorControls,
     range: OrdinalRange,
 ) -> Vec<Step> {
-    let current = OperatorControls::from_view(view);
+    let current = OperatorControls::from_mariadb_object(view);
     if current == final_settings {
         clear_safe_to_bootstrap_if_set(snapshot, range)
             .filter(|_| !final_settings.is_suspended)
@@ -406,7 +408,7 @@ pub fn pending_operator_work(
     }
 
     let pod = pod_with_bootstrap_config(snapshot)
-        .filter(|_| OperatorControls::from_view(view) == *final_settings)?;
+        .filter(|_| OperatorControls::from_mariadb_object(view) == *final_settings)?;
     Some(format!("{pod} still has the file {BOOTSTRAP_CONFIG_FILE}"))
 }
 
@@ -441,15 +443,15 @@ fn resume_operator_step(
         "hand back to mariadb-operator",
         description,
         Action::SetOperatorSettings {
-            from: OperatorControls::from_view(view),
+            from: OperatorControls::from_mariadb_object(view),
             to,
         },
     )
 }
 
-/// The step that removes `forceClusterBootstrapInPod`. It runs without confirmation because the
-/// need for it cannot be planned: even a suspended operator can declare the cluster down at any
-/// moment (observed with 25.10.4).
+/// Builds the step that removes `forceClusterBootstrapInPod`. The step runs without confirmation,
+/// because it cannot be planned ahead. Even a suspended operator can declare the cluster down at
+/// any moment (observed with 25.10.4).
 fn remove_forced_bootstrap_step(view: &MariaDbObject, final_settings: OperatorControls) -> Step {
     let description =
         "remove forceClusterBootstrapInPod: if it stayed, rows could be lost at the next outage";
@@ -459,7 +461,7 @@ fn remove_forced_bootstrap_step(view: &MariaDbObject, final_settings: OperatorCo
             "remove the forced bootstrap",
             description,
             Action::SetOperatorSettings {
-                from: OperatorControls::from_view(view),
+                from: OperatorControls::from_mariadb_object(view),
                 to: final_settings,
             },
         )
@@ -470,7 +472,7 @@ fn remove_forced_bootstrap_step(view: &MariaDbObject, final_settings: OperatorCo
 /// member of a forced bootstrap.
 fn clear_safe_to_bootstrap_if_set(snapshot: &Snapshot, range: OrdinalRange) -> Option<Step> {
     let ordinal = Ordinal(range.start);
-    let disk = snapshot.members.get(&ordinal)?.files.known().ok()?;
+    let disk = snapshot.members.get(&ordinal)?.data_dir.as_result().ok()?;
     // For a single member, `safe_to_bootstrap: 1` is correct.
     let is_wrongly_set =
         range.replicas > 1 && disk.grastate.parsed()?.safe_to_bootstrap == Some(true);
@@ -499,9 +501,9 @@ pub fn pod_with_bootstrap_config(snapshot: &Snapshot) -> Option<String> {
         let files = snapshot
             .members
             .get(ordinal)
-            .and_then(|member| member.files.known().ok());
+            .and_then(|member| member.data_dir.as_result().ok());
         files.is_some_and(|disk| {
-            disk.bootstrap_switches
+            disk.bootstrap_settings
                 .iter()
                 .any(|switch| switch.ends_with(BOOTSTRAP_CONFIG_FILE))
         })
@@ -524,28 +526,33 @@ pub fn revert_operator_settings_steps(
 ) -> Vec<Step> {
     let mut changes = started_steps
         .iter()
-        .filter_map(|step| step.action.operator_settings_change());
+        .filter_map(|step| step.action.old_and_new_operator_settings());
     let (Some(view), Some((original, _))) = (mariadb_object(snapshot), changes.clone().next())
     else {
         return Vec::new();
     };
 
-    let current = OperatorControls::from_view(view);
+    let current = OperatorControls::from_mariadb_object(view);
     // Another client has changed the settings, or the change was never made.
     if current == *original || !changes.any(|(_, to)| *to == current) {
         return Vec::new();
     }
 
     let is_healthy = state_uuid.is_some_and(|state_uuid| {
-        verify_component(
+        verify_single_primary_component(
             snapshot,
-            &memo.original_range.ordinals().collect(),
+            &memo.original_ordinal_range.ordinals().collect(),
             state_uuid,
         )
         .is_ok()
     });
     if is_healthy {
-        return remaining_resume_steps(snapshot, view, original.clone(), memo.original_range);
+        return remaining_resume_steps(
+            snapshot,
+            view,
+            original.clone(),
+            memo.original_ordinal_range,
+        );
     }
 
     let action = Action::SetOperatorSettings {

@@ -24,16 +24,16 @@ pub enum UnsafeOperatorRecovery {
     #[error("mariadb-operator would start from {pod} ({basis}): {risk}")]
     WrongBootstrapNode {
         pod: String,
-        basis: OperatorChoiceBasis,
+        basis: BootstrapChoiceReason,
         risk: BootstrapRisk,
     },
 }
 
-/// Why mariadb-operator would bootstrap a certain member.
+/// The reason why mariadb-operator would choose a given member as the bootstrap node.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-pub enum OperatorChoiceBasis {
+pub enum BootstrapChoiceReason {
     #[error("forceClusterBootstrapInPod names it")]
-    Forced,
+    ForcedInSpec,
     #[error("it has chosen this pod already")]
     AlreadyChosen,
     #[error("its grastate.dat says safe_to_bootstrap: 1")]
@@ -46,9 +46,9 @@ pub enum OperatorChoiceBasis {
 #[derive(Debug, thiserror::Error)]
 pub enum BootstrapRisk {
     #[error("its data must not be trusted")]
-    Untrusted,
+    UntrustedData,
     #[error("{pod} has more data")]
-    Behind { pod: String },
+    BehindOtherMember { pod: String },
     #[error("the positions of the others are unknown")]
     PositionsUnknown,
 }
@@ -74,7 +74,7 @@ pub fn ensure_operator_recovery_is_lossless(
             snapshot,
             &election,
             *ordinal,
-            OperatorChoiceBasis::Forced,
+            BootstrapChoiceReason::ForcedInSpec,
         ),
         // Servers that have tried to start have erased the positions in their files, but the
         // operator has read them before.
@@ -88,19 +88,19 @@ pub fn ensure_operator_recovery_is_lossless(
             snapshot,
             &election,
             ordinal,
-            OperatorChoiceBasis::AlreadyChosen,
+            BootstrapChoiceReason::AlreadyChosen,
         ),
         (OperatorBootstrapChoice::BySafeToBootstrap(ordinal), _) => ensure_bootstrap_loses_nothing(
             snapshot,
             &election,
             *ordinal,
-            OperatorChoiceBasis::SafeToBootstrap,
+            BootstrapChoiceReason::SafeToBootstrap,
         ),
         (OperatorBootstrapChoice::BySeqno { ordinal, .. }, _) => ensure_bootstrap_loses_nothing(
             snapshot,
             &election,
             *ordinal,
-            OperatorChoiceBasis::HighestSeqno,
+            BootstrapChoiceReason::HighestSeqno,
         ),
         (OperatorBootstrapChoice::AfterPositionRecovery(_), _) => {
             ensure_single_state_uuid(&election)
@@ -108,8 +108,8 @@ pub fn ensure_operator_recovery_is_lossless(
     }
 }
 
-/// Whether the operator has read the position of every pod, `ordinal` has the highest, and all have
-/// the same state UUID.
+/// Whether mariadb-operator's recovery status shows that the member `ordinal` has the highest
+/// Galera position. Returns `false` if a pod's position is unread or has a different state UUID.
 pub(super) fn has_highest_position(
     snapshot: &Snapshot,
     recovery: &GaleraRecovery,
@@ -161,7 +161,7 @@ fn ensure_bootstrap_loses_nothing(
     snapshot: &Snapshot,
     election: &Election,
     ordinal: Ordinal,
-    basis: OperatorChoiceBasis,
+    basis: BootstrapChoiceReason,
 ) -> Result<(), UnsafeOperatorRecovery> {
     let reject = |risk: BootstrapRisk| {
         let pod = snapshot.pod_name(ordinal);
@@ -171,7 +171,7 @@ fn ensure_bootstrap_loses_nothing(
     if election.candidates.get(&ordinal).is_some_and(|candidate| {
         matches!(candidate.eligibility, BootstrapEligibility::Disqualified(_))
     }) {
-        return reject(BootstrapRisk::Untrusted);
+        return reject(BootstrapRisk::UntrustedData);
     }
     ensure_single_state_uuid(election)?;
 
@@ -179,11 +179,13 @@ fn ensure_bootstrap_loses_nothing(
         ElectionOutcome::NotNeeded { .. } => Ok(()),
         ElectionOutcome::Elected {
             ordinal: best,
-            tied,
-        } if *best == ordinal || tied.contains(&ordinal) => Ok(()),
-        ElectionOutcome::Elected { ordinal: best, .. } => reject(BootstrapRisk::Behind {
-            pod: snapshot.pod_name(*best),
-        }),
+            tied_members,
+        } if *best == ordinal || tied_members.contains(&ordinal) => Ok(()),
+        ElectionOutcome::Elected { ordinal: best, .. } => {
+            reject(BootstrapRisk::BehindOtherMember {
+                pod: snapshot.pod_name(*best),
+            })
+        }
         // A forced bootstrap happens in any case.
         ElectionOutcome::Refused(reasons)
             if matches!(election.operator_choice, OperatorBootstrapChoice::Forced(_))

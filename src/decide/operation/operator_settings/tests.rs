@@ -12,7 +12,7 @@ use crate::model::testing::{
 fn a_plan_stays_confirmed_when_the_operator_declares_the_cluster_lost() {
     let mut snapshot = operator_managed_replication();
     operator_view_mut(&mut snapshot).spec.mode = ClusterMode::Galera;
-    let original = OperatorControls::from_view(operator_view_mut(&mut snapshot));
+    let original = OperatorControls::from_mariadb_object(operator_view_mut(&mut snapshot));
     let range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     operator_view_mut(&mut snapshot).spec.is_suspended = true;
     let plan = |snapshot: &Snapshot| Plan {
@@ -29,7 +29,7 @@ fn a_plan_stays_confirmed_when_the_operator_declares_the_cluster_lost() {
     operator_view_mut(&mut snapshot).status.conditions =
         vec![operator_condition("GaleraReady", false, "GaleraNotReady")];
     assert_eq!((confirmed.steps.len(), plan(&snapshot).steps.len()), (1, 3));
-    assert!(plan(&snapshot).is_covered_by(&confirmed));
+    assert!(plan(&snapshot).is_covered_by_confirmed_plan(&confirmed));
 }
 
 #[test]

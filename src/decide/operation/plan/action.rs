@@ -22,13 +22,15 @@ use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord};
 pub struct PrimaryMove {
     pub from: Ordinal,
     pub to: Ordinal,
-    /// The Services that select only the primary, and will select the new one.
-    pub services: Vec<String>,
+    /// The names of the Services that select only the primary's pod. They are changed to select the
+    /// new primary.
+    #[serde(rename = "services")]
+    pub primary_service_names: Vec<String>,
     /// The label that marks the primary's pod. It moves together with the Services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "label")]
     pub role_label: Option<RoleLabel>,
-    /// The promotion has begun, which is irreversible (safety F6).
+    /// Whether the promotion of the new primary has begun. A promotion is irreversible (safety F6).
     #[serde(default)]
     #[serde(rename = "promoting")]
     pub has_begun_promotion: bool,
@@ -40,16 +42,17 @@ pub struct PrimaryMove {
     /// unchanged, each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "detached")]
-    pub detached_replicas: Vec<(Ordinal, String)>,
-    /// In a failover: the replicas that have received transactions that the new primary lacks. The
-    /// user has accepted the loss of those transactions.
+    pub unattachable_replicas_with_reasons: Vec<(Ordinal, String)>,
+    /// In a failover: the replicas that have received transactions that the new primary lacks, or
+    /// that do not respond and may have. The user has accepted the loss of those transactions.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "forfeited")]
     pub replicas_with_accepted_loss: BTreeSet<Ordinal>,
     /// The semi-synchronous replication settings to copy from the old primary to the new one.
     /// `None` if there is nothing to copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub semi_sync: Option<SemiSyncWaitSettings>,
+    #[serde(rename = "semiSync")]
+    pub semi_sync_to_copy: Option<SemiSyncWaitSettings>,
 }
 
 /// The settings of semi-synchronous replication that control how a primary waits for a replica's
@@ -59,11 +62,11 @@ pub struct PrimaryMove {
 pub struct SemiSyncWaitSettings {
     pub timeout_ms: u64,
     #[serde(rename = "afterSync")]
-    pub waits_after_sync: bool,
+    pub is_wait_point_after_sync: bool,
 }
 
-/// One change to the cluster or the journal, or one read by helper pods. Every write of an
-/// operation is an `Action`.
+/// One unit of work in an operation: a change to the cluster or the journal, or a read of volumes
+/// by helper pods. An operation writes only through actions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Action {
@@ -75,7 +78,7 @@ pub enum Action {
     },
     /// Sets `persistentVolumeClaimRetentionPolicy.whenScaled`.
     #[serde(rename = "whenScaled")]
-    SetWhenScaled {
+    SetPvcRetentionWhenScaled {
         #[serde(rename = "delete")]
         deletes_pvcs: bool,
     },
@@ -104,12 +107,13 @@ pub enum Action {
         #[serde(rename = "sets")]
         stateful_sets: Vec<Target>,
     },
-    /// Runs position recovery in these data directories (safety A4).
+    /// Recovers the Galera position (`--wsrep-recover`) from each of the given data directories
+    /// (safety A4).
     #[serde(rename = "recover")]
     RecoverPositions { datadirs: BTreeMap<Ordinal, String> },
     /// Records the bootstrap node and the state UUID in the journal.
     #[serde(rename = "elect")]
-    ElectBootstrapNode {
+    RecordBootstrapNode {
         #[serde(rename = "founder")]
         bootstrap_node: BootstrapNode,
     },
@@ -135,23 +139,29 @@ pub enum Action {
         #[serde(rename = "seconds")]
         timeout_seconds: u64,
     },
-    /// Creates the bootstrap pod, a temporary pod that the StatefulSet does not own, on the volume
-    /// of `ordinal` (safety A6). If `holds_traffic` is set, no Service sends clients to that pod.
+    /// Creates the bootstrap pod on the volume of `ordinal` (safety A6). This is a temporary pod
+    /// that the StatefulSet does not own. If `blocks_service_traffic` is set, no Service sends
+    /// clients to it.
     #[serde(rename = "bootstrap")]
     CreateBootstrapPod {
         ordinal: Ordinal,
         #[serde(default)]
         #[serde(rename = "holds")]
-        holds_traffic: bool,
+        blocks_service_traffic: bool,
         /// The ordinal whose host name the bootstrap pod takes. `None`: it uses its own.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[serde(rename = "host")]
         host_name_ordinal: Option<Ordinal>,
     },
-    /// Deletes a bootstrap pod that failed to start, and records in the journal that the next one
-    /// for `ordinal` uses the host name of the ordinal `host`.
+    /// Deletes a bootstrap pod that failed to start, so that it can be retried under another
+    /// member's host name. The journal records that the next bootstrap pod for `ordinal` uses the
+    /// host name of `host_name_ordinal`.
     #[serde(rename = "borrowHost")]
-    BorrowHostName { ordinal: Ordinal, host: Ordinal },
+    ChangeBootstrapHostName {
+        ordinal: Ordinal,
+        #[serde(rename = "host")]
+        host_name_ordinal: Ordinal,
+    },
     /// Pauses the operation until the user has checked the data of the bootstrap node and resumes
     /// it (safety A10).
     #[serde(rename = "hold")]
@@ -159,19 +169,19 @@ pub enum Action {
     /// Deletes the bootstrap pod, whose server shuts down gracefully.
     #[serde(rename = "endBootstrap")]
     DeleteBootstrapPod { ordinal: Ordinal },
-    /// Discards the elected bootstrap node and the data that was read to elect it, so that the
-    /// operation continues as a new recovery (safety A8). If `ended_bootstrap_pod` is set, the
-    /// bootstrap pod of that ordinal is deleted first.
+    /// Discards the choice of bootstrap node and the data on which it was based. The operation then
+    /// continues as a new recovery (safety A8). If `bootstrap_pod_to_delete` is set, the bootstrap
+    /// pod of that ordinal is deleted first.
     #[serde(rename = "beginAgain")]
     DiscardElection {
         #[serde(rename = "ended")]
-        ended_bootstrap_pod: Option<Ordinal>,
+        bootstrap_pod_to_delete: Option<Ordinal>,
     },
     /// Removes the Galera position from a data directory, so that the member takes an SST at its
     /// next start. This works even while a server runs on the directory (safety B10). `pod_uid`
     /// identifies the member's current pod, if it has one.
     #[serde(rename = "reset")]
-    InvalidatePosition {
+    InvalidateGaleraPosition {
         ordinal: Ordinal,
         datadir: String,
         #[serde(rename = "pod")]
@@ -188,21 +198,22 @@ pub enum Action {
         from: String,
         to: String,
     },
-    /// Reads, with helper pods, the leftover volumes of ordinals that the StatefulSet no longer
-    /// runs.
+    /// Reads the leftover volumes of ordinals that are not members, as far as helper pods can read
+    /// them.
     #[serde(rename = "readVolumes")]
     ReadLeftoverVolumes { ordinals: Vec<Ordinal> },
     /// Creates the PVCs of a new ordinal, with the same sizes as those of `size_source_ordinal`.
-    /// `operation_marker` identifies the operation that creates them.
+    /// `operation_id` identifies the operation that creates them.
     #[serde(rename = "claim")]
     CreatePvcs {
         ordinal: Ordinal,
         #[serde(rename = "like")]
         size_source_ordinal: Ordinal,
         #[serde(rename = "mark")]
-        operation_marker: String,
+        operation_id: String,
     },
-    /// Copies the data and the replication source of `donor` to the empty volume of a new ordinal.
+    /// Fills the empty volume of a new replica with a copy of the data and replication settings of
+    /// `donor`.
     #[serde(rename = "seed")]
     SeedVolume {
         ordinal: Ordinal,
@@ -236,30 +247,34 @@ pub enum Action {
         /// required.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[serde(rename = "provider")]
-        provider_path: Option<String>,
+        galera_library_path: Option<String>,
     },
-    /// Sets the pod template's image and the rollout partition in a single change. If `revision` is
-    /// set, the rollout is meant to continue with that revision of the template.
+    /// Sets the pod template's image and the rollout partition in a single change. If
+    /// `template_revision` is set, the rollout is meant to continue with that revision of the pod
+    /// template.
     #[serde(rename = "rollout")]
-    SetRollout {
+    SetImageAndPartition {
         from: RolloutSettings,
         to: RolloutSettings,
-        revision: Option<String>,
+        #[serde(rename = "revision")]
+        template_revision: Option<String>,
     },
-    /// Evicts a pod: a PodDisruptionBudget may refuse it (safety B9).
+    /// Evicts a pod through the Eviction API. A PodDisruptionBudget may refuse the eviction (safety
+    /// B9).
     #[serde(rename = "evict")]
     EvictPod { ordinal: Ordinal },
-    /// Makes a server read-only: the old primary of a switchover, or a replica of mariadb-operator.
+    /// Makes a server read-only. Used for the old primary in a switchover, and for a replica that
+    /// mariadb-operator manages.
     #[serde(rename = "close")]
     MakeReadOnly { ordinal: Ordinal },
-    /// Converts the system tables of one server to the version that it runs.
+    /// Upgrades a server's system tables to the MariaDB version that the server runs.
     #[serde(rename = "convert")]
     UpgradeSystemTables { ordinal: Ordinal },
     /// Makes a primary writable again.
     #[serde(rename = "open")]
     MakeWritable { ordinal: Ordinal },
-    /// Checks that the replication account is known, and records in the journal which server is to
-    /// replace the primary.
+    /// Begins a switchover or failover by recording in the journal which server is to replace the
+    /// primary. First checks that the replication account is known.
     #[serde(rename = "handOver")]
     BeginPrimaryMove {
         #[serde(rename = "handover")]
@@ -299,12 +314,13 @@ pub enum Action {
     /// Makes a replica apply its relay log, and waits a few seconds for it to finish.
     #[serde(rename = "apply")]
     ApplyRelayLog { ordinal: Ordinal },
-    /// Ends a server's own replication and makes it writable.
+    /// Promotes a replica to primary: ends its replication and makes it writable.
     #[serde(rename = "promote")]
     PromoteReplica {
         ordinal: Ordinal,
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        semi_sync: Option<SemiSyncWaitSettings>,
+        #[serde(rename = "semiSync")]
+        semi_sync_to_apply: Option<SemiSyncWaitSettings>,
     },
     /// Deletes the pod of a server that does not respond, with a grace period of 1 s, and waits
     /// until it is gone.
@@ -317,7 +333,7 @@ pub enum Action {
         donor: Ordinal,
         datadir: String,
         #[serde(rename = "mark")]
-        operation_marker: String,
+        copy_id: String,
     },
     /// Replaces the data of a stopped replica with the copy that [`Self::CopyFromDonor`] made.
     #[serde(rename = "place")]
@@ -325,7 +341,7 @@ pub enum Action {
         ordinal: Ordinal,
         datadir: String,
         #[serde(rename = "mark")]
-        operation_marker: String,
+        copy_id: String,
     },
     /// Deletes the copy that [`Self::CopyFromDonor`] made.
     #[serde(rename = "discard")]
@@ -333,9 +349,9 @@ pub enum Action {
     /// Stops a pod's server, and keeps the Pod object in place with a finalizer so that the
     /// StatefulSet cannot create a replacement.
     #[serde(rename = "park")]
-    StopAndHoldPod { ordinal: Ordinal },
-    /// Removes the finalizer of [`Self::StopAndHoldPod`], so that the StatefulSet creates a new
-    /// pod.
+    StopServerAndHoldPod { ordinal: Ordinal },
+    /// Removes the finalizer that [`Self::StopServerAndHoldPod`] added, so that the StatefulSet
+    /// creates a new pod.
     #[serde(rename = "unpark")]
     ReleaseHeldPod { ordinal: Ordinal },
     /// Sets how long a primary waits for the acknowledgement of a replica
@@ -358,18 +374,20 @@ pub enum Action {
         databases: Vec<String>,
         file: String,
     },
-    /// Drops `databases_to_drop`, then loads the dump from a local file, which replaces
-    /// `databases`.
+    /// Loads a dump from a local file, which replaces the contents of `databases`.
+    /// `databases_to_drop` are dropped first.
     #[serde(rename = "load")]
     LoadDump {
         ordinal: Ordinal,
         file: String,
-        dump: Option<BackupFileInfo>,
+        #[serde(rename = "dump")]
+        dump_file_info: Option<BackupFileInfo>,
         databases: Vec<String>,
         #[serde(rename = "drops")]
         databases_to_drop: Vec<String>,
     },
-    /// Runs one step of a restore through staging databases on this server.
+    /// Runs one step of a staged restore on the server `ordinal`. A staged restore loads the dump
+    /// into temporary databases before it replaces any table.
     #[serde(rename = "restore")]
     StagedRestoreStep { ordinal: Ordinal, step: RestoreStep },
     /// Runs one step of a physical restore.
@@ -380,83 +398,84 @@ pub enum Action {
     },
     /// Asks mariadb-operator to make another server the primary, without data loss.
     #[serde(rename = "movePrimary")]
-    OperatorSwitchover { to: Ordinal },
-    /// Asks mariadb-operator to run another number of replicas. If this cancels a failed scale-out,
-    /// `failure_reason` says why it failed.
+    RequestOperatorSwitchover { to: Ordinal },
+    /// Asks mariadb-operator to change the number of replicas. If this cancels a failed scale-out,
+    /// `scale_out_failure_reason` says why it failed.
     #[serde(rename = "replicas")]
-    SetOperatorReplicas {
+    SetOperatorReplicaCount {
         from: u32,
         to: u32,
         #[serde(rename = "failed")]
-        failure_reason: Option<String>,
+        scale_out_failure_reason: Option<String>,
     },
 }
 
-/// What the operation loop has to know about a kind of action.
+/// The properties of a kind of action that determine how it is run, retried and interrupted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActionProperties {
-    pub required_checks: RequiredChecks,
+    pub required_snapshots: RequiredSnapshots,
     /// Whether the action counts as a change to the cluster. An operation that has started no such
     /// action can end without an abort.
-    pub counts_as_change: bool,
+    pub counts_as_cluster_change: bool,
     /// Whether Ctrl-C takes effect only after this action, because clients cannot write until the
     /// action is done.
-    pub defers_interrupt: bool,
-    /// A server-side dry run shows whether the API server would accept the action.
+    pub defers_ctrl_c: bool,
+    /// Whether a server-side dry run can show if the API server would accept the action.
     pub supports_dry_run: bool,
     /// The action can safely be tried again after any error.
-    pub is_repeatable: bool,
+    pub is_safe_to_retry: bool,
     /// Whether the action's result must be stored in the journal, because it cannot be read from
     /// the cluster later.
     pub has_result_to_store: bool,
 }
 
-/// How many snapshots of the cluster must call for the same step before that step runs.
+/// How many snapshots of the cluster must lead to the same next step before that step is run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RequiredChecks {
-    /// One snapshot is enough, because the step only writes to the journal what the servers report.
+pub enum RequiredSnapshots {
+    /// The step runs after a single snapshot of the cluster. Used for steps that only record in the
+    /// journal what the servers report.
     One,
-    /// Two snapshots, with no delay between them. Used if the step changes nothing, or if a network
-    /// partition cannot make the step look necessary.
+    /// The step runs after two snapshots of the cluster, with no delay between them. Used if the
+    /// step changes nothing, or if a network partition cannot make the step look necessary.
     TwoConsecutive,
     /// Two snapshots taken several seconds apart, so that a network partition that has just begun
     /// is noticed.
-    TwoSpacedApart,
+    TwoWithDelayBetween,
 }
 
-const OBJECT_CHANGE_PROPERTIES: ActionProperties = ActionProperties {
-    required_checks: RequiredChecks::TwoSpacedApart,
-    counts_as_change: true,
-    defers_interrupt: false,
+const KUBERNETES_WRITE_ACTION_PROPERTIES: ActionProperties = ActionProperties {
+    required_snapshots: RequiredSnapshots::TwoWithDelayBetween,
+    counts_as_cluster_change: true,
+    defers_ctrl_c: false,
     supports_dry_run: true,
-    is_repeatable: false,
+    is_safe_to_retry: false,
     has_result_to_store: false,
 };
-const VOLUME_READ_PROPERTIES: ActionProperties = ActionProperties {
-    required_checks: RequiredChecks::TwoConsecutive,
-    counts_as_change: false,
-    is_repeatable: true,
+const VOLUME_READ_ACTION_PROPERTIES: ActionProperties = ActionProperties {
+    required_snapshots: RequiredSnapshots::TwoConsecutive,
+    counts_as_cluster_change: false,
+    is_safe_to_retry: true,
     has_result_to_store: true,
-    ..OBJECT_CHANGE_PROPERTIES
+    ..KUBERNETES_WRITE_ACTION_PROPERTIES
 };
-const VOLUME_WRITE_PROPERTIES: ActionProperties = ActionProperties {
+const VOLUME_WRITE_ACTION_PROPERTIES: ActionProperties = ActionProperties {
     has_result_to_store: true,
-    ..OBJECT_CHANGE_PROPERTIES
+    ..KUBERNETES_WRITE_ACTION_PROPERTIES
 };
 const SQL_ACTION_PROPERTIES: ActionProperties = ActionProperties {
     supports_dry_run: false,
-    is_repeatable: true,
-    ..OBJECT_CHANGE_PROPERTIES
+    is_safe_to_retry: true,
+    ..KUBERNETES_WRITE_ACTION_PROPERTIES
 };
-const WRITE_ENABLING_SQL_PROPERTIES: ActionProperties = ActionProperties {
-    required_checks: RequiredChecks::TwoConsecutive,
-    defers_interrupt: true,
+const WRITE_OUTAGE_ACTION_PROPERTIES: ActionProperties = ActionProperties {
+    required_snapshots: RequiredSnapshots::TwoConsecutive,
+    defers_ctrl_c: true,
     ..SQL_ACTION_PROPERTIES
 };
-const JOURNAL_WRITE_PROPERTIES: ActionProperties = ActionProperties {
+const JOURNAL_WRITE_ACTION_PROPERTIES: ActionProperties = ActionProperties {
     supports_dry_run: false,
     has_result_to_store: true,
-    ..OBJECT_CHANGE_PROPERTIES
+    ..KUBERNETES_WRITE_ACTION_PROPERTIES
 };
 
 impl Action {
@@ -464,40 +483,40 @@ impl Action {
     pub const fn properties(&self) -> ActionProperties {
         match self {
             Self::SetOrdinalRange { .. }
-            | Self::SetWhenScaled { .. }
+            | Self::SetPvcRetentionWhenScaled { .. }
             | Self::DeletePods { .. }
             | Self::CreateBootstrapPod { .. }
             | Self::DeletePvc { .. }
             | Self::SetOperatorSettings { .. }
-            | Self::SetRollout { .. }
+            | Self::SetImageAndPartition { .. }
             | Self::EvictPod { .. }
             | Self::FencePod { .. }
-            | Self::SetOperatorReplicas { .. }
-            | Self::StopAndHoldPod { .. }
-            | Self::ReleaseHeldPod { .. } => OBJECT_CHANGE_PROPERTIES,
+            | Self::SetOperatorReplicaCount { .. }
+            | Self::StopServerAndHoldPod { .. }
+            | Self::ReleaseHeldPod { .. } => KUBERNETES_WRITE_ACTION_PROPERTIES,
             // No dry run is possible: the bootstrap pod does not exist yet when the plan is
             // validated.
             Self::DeleteBootstrapPod { .. } => ActionProperties {
                 supports_dry_run: false,
-                ..OBJECT_CHANGE_PROPERTIES
+                ..KUBERNETES_WRITE_ACTION_PROPERTIES
             },
             Self::ExpandPvc { .. } => ActionProperties {
                 has_result_to_store: true,
-                ..OBJECT_CHANGE_PROPERTIES
+                ..KUBERNETES_WRITE_ACTION_PROPERTIES
             },
             Self::ReadStateFiles { .. }
             | Self::ReadLeftoverVolumes { .. }
             | Self::ReadDataDirectories { .. }
             | Self::TestPodStartup { .. }
-            | Self::TestImage { .. } => VOLUME_READ_PROPERTIES,
+            | Self::TestImage { .. } => VOLUME_READ_ACTION_PROPERTIES,
             Self::ReadOtherStatefulSetVolumes { .. } => ActionProperties {
                 supports_dry_run: false,
-                ..VOLUME_READ_PROPERTIES
+                ..VOLUME_READ_ACTION_PROPERTIES
             },
             // Position recovery writes no more than any start of the server does.
             Self::RecoverPositions { .. } => ActionProperties {
-                counts_as_change: false,
-                ..VOLUME_WRITE_PROPERTIES
+                counts_as_cluster_change: false,
+                ..VOLUME_WRITE_ACTION_PROPERTIES
             },
             Self::WriteGrastate { .. }
             | Self::CreatePvcs { .. }
@@ -505,23 +524,25 @@ impl Action {
             | Self::CopyFromDonor { .. }
             | Self::ReplaceDataWithCopy { .. }
             | Self::DiscardDonorCopy { .. }
-            | Self::OperatorSwitchover { .. } => VOLUME_WRITE_PROPERTIES,
+            | Self::RequestOperatorSwitchover { .. } => VOLUME_WRITE_ACTION_PROPERTIES,
             Self::PhysicalRestoreStep {
-                action: PhysicalRestoreAction::EnableEvents { .. },
+                action: PhysicalRestoreAction::EnableScheduledEvents { .. },
                 ..
             } => ActionProperties {
-                required_checks: RequiredChecks::TwoConsecutive,
+                required_snapshots: RequiredSnapshots::TwoConsecutive,
                 has_result_to_store: true,
                 ..SQL_ACTION_PROPERTIES
             },
             Self::PhysicalRestoreStep { .. } => ActionProperties {
-                required_checks: RequiredChecks::TwoConsecutive,
-                ..VOLUME_WRITE_PROPERTIES
+                required_snapshots: RequiredSnapshots::TwoConsecutive,
+                ..VOLUME_WRITE_ACTION_PROPERTIES
             },
-            Self::WriteGvwstate { .. } | Self::InvalidatePosition { .. } => ActionProperties {
-                is_repeatable: true,
-                ..VOLUME_WRITE_PROPERTIES
-            },
+            Self::WriteGvwstate { .. } | Self::InvalidateGaleraPosition { .. } => {
+                ActionProperties {
+                    is_safe_to_retry: true,
+                    ..VOLUME_WRITE_ACTION_PROPERTIES
+                }
+            }
             Self::ClearSafeToBootstrap { .. }
             | Self::MakeReadOnly { .. }
             | Self::SetSemiSyncTimeout { .. }
@@ -531,7 +552,7 @@ impl Action {
             } => SQL_ACTION_PROPERTIES,
             // A replica applies its relay log by itself anyway.
             Self::ApplyRelayLog { .. } => ActionProperties {
-                counts_as_change: false,
+                counts_as_cluster_change: false,
                 ..SQL_ACTION_PROPERTIES
             },
             Self::UpgradeSystemTables { .. } => ActionProperties {
@@ -539,7 +560,7 @@ impl Action {
                 ..SQL_ACTION_PROPERTIES
             },
             Self::DrainConnections { .. } => ActionProperties {
-                required_checks: RequiredChecks::TwoConsecutive,
+                required_snapshots: RequiredSnapshots::TwoConsecutive,
                 has_result_to_store: true,
                 ..SQL_ACTION_PROPERTIES
             },
@@ -548,35 +569,35 @@ impl Action {
             | Self::PromoteReplica { .. }
             | Self::SetReadOnly {
                 read_only: false, ..
-            } => WRITE_ENABLING_SQL_PROPERTIES,
+            } => WRITE_OUTAGE_ACTION_PROPERTIES,
             Self::RepointServices { .. } | Self::AddPodLabels { .. } => ActionProperties {
                 supports_dry_run: true,
-                is_repeatable: false,
-                ..WRITE_ENABLING_SQL_PROPERTIES
+                is_safe_to_retry: false,
+                ..WRITE_OUTAGE_ACTION_PROPERTIES
             },
             Self::RecordStop { .. }
-            | Self::ElectBootstrapNode { .. }
+            | Self::RecordBootstrapNode { .. }
             | Self::PauseForDataCheck { .. }
             | Self::DiscardElection { .. }
-            | Self::BorrowHostName { .. }
-            | Self::LoadDump { .. } => JOURNAL_WRITE_PROPERTIES,
+            | Self::ChangeBootstrapHostName { .. }
+            | Self::LoadDump { .. } => JOURNAL_WRITE_ACTION_PROPERTIES,
             Self::RemoveStopRecord | Self::FinishPrimaryMove { .. } => ActionProperties {
-                required_checks: RequiredChecks::One,
-                ..JOURNAL_WRITE_PROPERTIES
+                required_snapshots: RequiredSnapshots::One,
+                ..JOURNAL_WRITE_ACTION_PROPERTIES
             },
             Self::BeginPrimaryMove { .. } => ActionProperties {
-                required_checks: RequiredChecks::One,
-                counts_as_change: false,
-                ..JOURNAL_WRITE_PROPERTIES
+                required_snapshots: RequiredSnapshots::One,
+                counts_as_cluster_change: false,
+                ..JOURNAL_WRITE_ACTION_PROPERTIES
             },
             Self::StagedRestoreStep { .. } => ActionProperties {
-                required_checks: RequiredChecks::One,
-                ..JOURNAL_WRITE_PROPERTIES
+                required_snapshots: RequiredSnapshots::One,
+                ..JOURNAL_WRITE_ACTION_PROPERTIES
             },
             Self::DumpDatabases { .. } => ActionProperties {
-                required_checks: RequiredChecks::TwoConsecutive,
-                counts_as_change: false,
-                ..JOURNAL_WRITE_PROPERTIES
+                required_snapshots: RequiredSnapshots::TwoConsecutive,
+                counts_as_cluster_change: false,
+                ..JOURNAL_WRITE_ACTION_PROPERTIES
             },
         }
     }
@@ -592,7 +613,7 @@ impl Action {
 
     /// The ordinal range before and after this action, if the action changes it.
     #[must_use]
-    pub const fn ordinal_range_change(&self) -> Option<(OrdinalRange, OrdinalRange)> {
+    pub const fn old_and_new_ordinal_range(&self) -> Option<(OrdinalRange, OrdinalRange)> {
         match self {
             Self::SetOrdinalRange { from, to } => Some((*from, *to)),
             _ => None,
@@ -601,16 +622,18 @@ impl Action {
 
     /// The image and partition before and after this action, if the action sets them.
     #[must_use]
-    pub const fn rollout_change(&self) -> Option<(&RolloutSettings, &RolloutSettings)> {
+    pub const fn old_and_new_rollout(&self) -> Option<(&RolloutSettings, &RolloutSettings)> {
         match self {
-            Self::SetRollout { from, to, .. } => Some((from, to)),
+            Self::SetImageAndPartition { from, to, .. } => Some((from, to)),
             _ => None,
         }
     }
 
     /// The operator's settings before and after this action, if the action changes them.
     #[must_use]
-    pub const fn operator_settings_change(&self) -> Option<(&OperatorControls, &OperatorControls)> {
+    pub const fn old_and_new_operator_settings(
+        &self,
+    ) -> Option<(&OperatorControls, &OperatorControls)> {
         match self {
             Self::SetOperatorSettings { from, to } => Some((from, to)),
             _ => None,
@@ -619,8 +642,9 @@ impl Action {
 
     /// Whether this action can run at the same time as adjacent steps that also allow it.
     ///
-    /// Writing a stopped member's position can, because no other member is involved. Removing a
-    /// position cannot: afterwards, only the other members' files still show why it was removed.
+    /// An action that writes a stopped member's Galera position is allowed to, because it involves
+    /// no other member. An action that removes a position is not, because afterwards only the other
+    /// members' files show why it was removed.
     #[must_use]
     pub fn can_run_in_parallel(&self) -> bool {
         let writes_position = |change: &GrastateChange| {
@@ -647,13 +671,14 @@ impl Action {
         matches!(self, Self::SetOrdinalRange { from, to } if to.replicas > from.replicas && to.start <= from.start && to.end() >= from.end())
     }
 
-    /// Whether this action is safe only once the other members have joined, such as deleting the
-    /// bootstrap pod.
+    /// Whether this action is safe only after the other Galera members have joined the bootstrap
+    /// node. Deleting the bootstrap pod is one such action.
     #[must_use]
-    pub const fn relies_on_joined_members(&self) -> bool {
+    pub const fn requires_all_members_joined(&self) -> bool {
         matches!(
             self,
-            Self::DeleteBootstrapPod { .. } | Self::SetWhenScaled { deletes_pvcs: true }
+            Self::DeleteBootstrapPod { .. }
+                | Self::SetPvcRetentionWhenScaled { deletes_pvcs: true }
         )
     }
 
@@ -686,7 +711,7 @@ impl Action {
                     read_only: true,
                     ..
                 }
-                | Self::OperatorSwitchover { .. }
+                | Self::RequestOperatorSwitchover { .. }
         )
     }
 }

@@ -20,26 +20,25 @@ use crate::decide::stop_record::StoppedGrastate;
 /// The results of one action. Each kind of action fills only the fields that apply to it.
 #[derive(Default)]
 pub struct ActionResults {
-    pub stopped_grastates: BTreeMap<Ordinal, StoppedGrastate>,
+    pub grastates_of_stopped_members: BTreeMap<Ordinal, StoppedGrastate>,
     pub data_directories: BTreeMap<Ordinal, DataDirState>,
     /// The data directories that could not be read: the name of the pod, and the reason.
-    pub unreadable_directories: BTreeMap<Ordinal, (String, Why)>,
-    /// The files of volumes that belong to no member.
+    pub unreadable_datadir_pods_and_reasons: BTreeMap<Ordinal, (String, Why)>,
+    /// The data directory contents of each volume that no longer belongs to a member, by ordinal.
     pub leftover_volumes: BTreeMap<Ordinal, Fact<DataDirState>>,
     /// The names of helper Jobs that may still exist, because their deletion was not confirmed.
     pub leftover_helper_jobs: Vec<String>,
     pub recovered_positions: BTreeMap<Ordinal, RecoveredPosition>,
     /// The volumes that were read in other StatefulSets of the same Galera cluster, by member name.
     pub other_stateful_set_volumes: BTreeMap<String, ExternalMemberVolume>,
-    pub image_test: Option<ImageTestResult>,
+    pub image_test_result: Option<ImageTestResult>,
     pub startup_test_result: Option<BootstrapTestResult>,
     /// How long no client could write during a switchover.
     pub write_downtime: Option<Duration>,
     /// The dump of the databases that a restore is about to replace.
-    pub saved_databases: Option<SavedDatabases>,
+    pub pre_restore_dump: Option<PreRestoreDump>,
     pub restore_step_result: Option<RestoreStepResult>,
-    /// The uids of the PVCs that were created, by name.
-    pub created_pvcs: BTreeMap<String, String>,
+    pub created_pvc_uids_by_name: BTreeMap<String, String>,
 }
 
 impl ActionResults {
@@ -52,15 +51,16 @@ impl ActionResults {
     }
 }
 
-/// The result of starting the image once without any volume.
+/// The result of test-starting a container image in a pod without any volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ImageTestResult {
     /// The version that the image's server reports.
-    Version(Version),
+    #[serde(rename = "version")]
+    ReportedVersion(Version),
     /// The image does not start, or contains no server.
     Unusable(String),
-    /// There is no Galera library at this path.
+    /// The image has no Galera library at the required path. Holds that path.
     #[serde(rename = "noProvider")]
     MissingGaleraLibrary(String),
 }
@@ -68,8 +68,10 @@ pub enum ImageTestResult {
 /// The dump of the databases as they were before a restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct SavedDatabases {
-    /// The dump. `None`: none of the databases existed.
-    pub dump: Option<BackupFileInfo>,
+pub struct PreRestoreDump {
+    /// Information about the dump file. `None` if none of the databases existed, so that nothing
+    /// was dumped.
+    #[serde(rename = "dump")]
+    pub file_info: Option<BackupFileInfo>,
     pub databases: Vec<String>,
 }

@@ -11,7 +11,7 @@ use super::memo::Memo;
 /// asked to confirm. `T` is the state specific to that kind of operation.
 #[derive(Debug)]
 pub enum BeginDecision<T> {
-    /// Nothing to do, and why.
+    /// No operation is needed. Holds the reason.
     NothingToDo(String),
     /// The cluster is expected to recover by itself within `limit`. If it does not,
     /// `operation_after_timeout` begins.
@@ -28,7 +28,7 @@ impl<T> BeginDecision<T> {
     /// The decision to begin the operation, remembering the cluster's current settings as the
     /// original ones.
     #[must_use]
-    pub fn from_snapshot(snapshot: &Snapshot, procedure: T) -> Self {
+    pub fn begin_from_snapshot(snapshot: &Snapshot, procedure: T) -> Self {
         Self::Begin(Box::new(Memo::new(snapshot)), procedure)
     }
 
@@ -51,10 +51,10 @@ impl<T> BeginDecision<T> {
         }
     }
 
-    /// The decision that applies once a wait has timed out: to begin the operation that was planned
-    /// for that case.
+    /// Turns a `Wait` decision whose time limit has passed into the decision to begin its
+    /// `operation_after_timeout`.
     #[must_use]
-    pub fn after_waiting(self) -> Self {
+    pub fn after_wait_timeout(self) -> Self {
         match self {
             Self::Wait {
                 operation_after_timeout: Some((memo, procedure)),
@@ -64,7 +64,8 @@ impl<T> BeginDecision<T> {
         }
     }
 
-    /// Applies `change` to the memo of the operation that begins, now or after the wait.
+    /// Applies `change` to the [`Memo`] (the state saved in the journal) of the operation that this
+    /// decision begins, either at once or after a wait.
     #[must_use]
     pub fn map_memo(self, change: impl FnOnce(Memo) -> Memo) -> Self {
         match self {

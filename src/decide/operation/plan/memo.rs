@@ -26,16 +26,16 @@ pub struct Memo {
     /// The StatefulSet's ordinals before the operation began. For `start`, these are the ordinals
     /// from before the cluster was stopped.
     #[serde(rename = "range")]
-    pub original_range: OrdinalRange,
+    pub original_ordinal_range: OrdinalRange,
     /// Whether the PVC retention policy `whenScaled` was `Delete` before the operation began. For
     /// `start`, this is the value from before the cluster was stopped.
     #[serde(rename = "deletedClaims")]
-    pub was_when_scaled_delete: bool,
+    pub was_pvc_retention_delete: bool,
     /// The ordinal ranges that this operation expects the StatefulSet to have: the last one that it
     /// wrote, plus the previous one if that write is unconfirmed. Any other range means that
     /// another client has changed the StatefulSet.
     #[serde(rename = "ranges")]
-    pub expected_ranges: Vec<OrdinalRange>,
+    pub expected_ordinal_ranges: Vec<OrdinalRange>,
     /// The settings that mariadb-operator had before the operation began, or, for `start`, before
     /// the cluster was stopped. `None` if the operation does not change them.
     #[serde(default)]
@@ -46,56 +46,58 @@ pub struct Memo {
     #[serde(default)]
     #[serde(rename = "steerings")]
     pub expected_operator_settings: Vec<OperatorControls>,
-    /// Whether this operation has already saved, or removed, the journal entry that describes how
-    /// the cluster was stopped.
+    /// Whether the journal entry that describes how the cluster was stopped is up to date. False
+    /// only while this operation still has to save or remove that entry.
     #[serde(default)]
     #[serde(rename = "recorded")]
     pub is_stop_record_current: bool,
-    /// The id of the step that stopped a pod because the pod had bootstrapped a second cluster.
+    /// The id of the emergency step that stopped a pod which had bootstrapped a separate Galera
+    /// cluster, if such a step has run.
     #[serde(default)]
     #[serde(rename = "stray")]
-    pub second_cluster_stop_step_id: Option<String>,
-    /// By pod name, the image that the database container really ran before the operation (safety
-    /// B8).
+    pub split_brain_stop_step_id: Option<String>,
+    /// The image that each pod's database container was running before the operation, by pod name
+    /// (safety B8).
     #[serde(default)]
     #[serde(rename = "images")]
-    pub pod_images: BTreeMap<String, String>,
-    /// `status.updateRevision` of the StatefulSet: if it changes, the pod template was changed.
+    pub original_images_by_pod: BTreeMap<String, String>,
+    /// The StatefulSet's `status.updateRevision`, saved to detect a change of the pod template.
     #[serde(rename = "revision")]
     pub update_revision: String,
     #[serde(default)]
     #[serde(rename = "recovery")]
-    pub volume_reads: VolumeReads,
+    pub volume_read_results: VolumeReadResults,
     /// For an upgrade or a restart: how each replaced pod terminated.
     #[serde(default)]
     #[serde(rename = "departures")]
     pub pod_terminations: BTreeMap<Ordinal, PodTermination>,
     #[serde(default)]
     #[serde(rename = "written")]
-    pub original_spec_form: OriginalSpecForm,
+    pub original_spec_details: OriginalSpecDetails,
 }
 
 /// How the StatefulSet's spec was written before the operation, such as which optional fields it
 /// omitted. Used to restore the spec exactly. Applies only to clusters without an operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct OriginalSpecForm {
-    /// The spec had no `ordinals`.
+pub struct OriginalSpecDetails {
+    /// Whether the StatefulSet's spec omitted the `ordinals` field.
     #[serde(rename = "noOrdinals")]
     pub omits_ordinals: bool,
-    /// The spec had no `updateStrategy.rollingUpdate`.
+    /// Whether the StatefulSet's spec omitted `updateStrategy.rollingUpdate`.
     #[serde(rename = "noRollingUpdate")]
     pub omits_rolling_update: bool,
-    /// The other containers, including init containers, that had the server's image.
+    /// The names of the sidecar and init containers that used the same image as the database
+    /// container.
     #[serde(rename = "sameImage")]
     pub containers_with_server_image: BTreeSet<String>,
 }
 
-impl OriginalSpecForm {
+impl OriginalSpecDetails {
     #[must_use]
     pub fn from_stateful_set(set: &StatefulSet) -> Self {
         let containers_with_server_image = set
-            .layout
+            .pod_layout
             .containers_with_server_image()
             .map(str::to_owned)
             .collect();
@@ -112,28 +114,28 @@ impl Memo {
     #[must_use]
     pub fn new(snapshot: &Snapshot) -> Self {
         let set = &snapshot.objects.stateful_set;
-        let original_range = OrdinalRange::from_stateful_set(set);
+        let original_ordinal_range = OrdinalRange::from_stateful_set(set);
 
         Self {
-            original_range,
-            was_when_scaled_delete: set.deletes_claims_when_scaled,
-            expected_ranges: vec![original_range],
+            original_ordinal_range,
+            was_pvc_retention_delete: set.deletes_claims_when_scaled,
+            expected_ordinal_ranges: vec![original_ordinal_range],
             original_operator_settings: None,
             expected_operator_settings: Vec::new(),
             is_stop_record_current: true,
-            second_cluster_stop_step_id: None,
-            pod_images: running_images(snapshot),
+            split_brain_stop_step_id: None,
+            original_images_by_pod: running_images_by_pod(snapshot),
             update_revision: set.update_revision.clone(),
-            volume_reads: VolumeReads::default(),
+            volume_read_results: VolumeReadResults::default(),
             pod_terminations: BTreeMap::new(),
-            original_spec_form: OriginalSpecForm::from_stateful_set(set),
+            original_spec_details: OriginalSpecDetails::from_stateful_set(set),
         }
     }
 }
 
-/// The image each database container really runs, by pod (safety B8).
-fn running_images(snapshot: &Snapshot) -> BTreeMap<String, String> {
-    let container = &snapshot.objects.stateful_set.layout.server_container;
+/// Returns the image that each pod's database container is running, by pod name (safety B8).
+fn running_images_by_pod(snapshot: &Snapshot) -> BTreeMap<String, String> {
+    let container = &snapshot.objects.stateful_set.pod_layout.server_container;
     let pods = snapshot
         .members
         .values()
@@ -153,7 +155,7 @@ fn running_images(snapshot: &Snapshot) -> BTreeMap<String, String> {
 /// What helper pods have read on the volumes of stopped servers. A recovery, a rebuild, a scale-out
 /// and a physical restore all rely on it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct VolumeReads {
+pub struct VolumeReadResults {
     /// The contents of the data directories, read while all servers were stopped and updated with
     /// the changes that this recovery has written.
     #[serde(default)]
@@ -163,7 +165,7 @@ pub struct VolumeReads {
     #[serde(default)]
     #[serde(rename = "unread")]
     pub unreadable_directories: BTreeMap<Ordinal, Why>,
-    /// The results of position recovery.
+    /// The Galera position that `--wsrep-recover` found in each member's data directory.
     #[serde(default)]
     #[serde(rename = "positions")]
     pub recovered_positions: BTreeMap<Ordinal, RecoveredPosition>,
@@ -174,7 +176,7 @@ pub struct VolumeReads {
     pub generation_when_read: Option<i64>,
 }
 
-impl VolumeReads {
+impl VolumeReadResults {
     /// Records what an action has read on the volumes, or written to them. `generation` is that of
     /// the StatefulSet.
     pub fn record_result(&mut self, action: &Action, results: &ActionResults, generation: i64) {
@@ -182,7 +184,7 @@ impl VolumeReads {
             .extend(results.data_directories.clone());
         self.recovered_positions
             .extend(results.recovered_positions.clone());
-        for (ordinal, (_, why)) in &results.unreadable_directories {
+        for (ordinal, (_, why)) in &results.unreadable_datadir_pods_and_reasons {
             self.unreadable_directories.insert(*ordinal, why.clone());
         }
         if !results.data_directories.is_empty() {
@@ -199,7 +201,7 @@ impl VolumeReads {
                     disk.grastate = StateFile::Parsed(after.clone());
                 }
             }
-            Action::InvalidatePosition { ordinal, .. } => {
+            Action::InvalidateGaleraPosition { ordinal, .. } => {
                 self.unreadable_directories.remove(ordinal);
             }
             _ => {}
@@ -210,6 +212,6 @@ impl VolumeReads {
     pub fn discard_failures(&mut self) {
         self.unreadable_directories.clear();
         self.recovered_positions
-            .retain(|_, recovered| recovered.position.known().is_ok());
+            .retain(|_, recovered| recovered.position.as_result().is_ok());
     }
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::staged_restore::RestoreStep;
 use crate::decide::refusal::Refusal;
 use crate::model::ordinal_range::OrdinalRange;
@@ -26,7 +26,7 @@ use physical_restore::PhysicalRestoreAction;
 /// What an operation should do next, given the current state of the cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Decision {
-    /// The cluster shows that the goal is reached.
+    /// The operation is complete: the cluster is in the desired state.
     Done,
     /// The cluster is still changing, so the operation waits. `why` is the reason shown to the
     /// user, and `limit` is the longest wait, counted from the last step.
@@ -58,21 +58,23 @@ impl Decision {
     }
 }
 
-/// All remaining steps, as far as they can be foreseen.
+/// The remaining steps of an operation, as far as they can be foreseen, with the information that
+/// the user needs to confirm them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Plan {
     pub steps: Vec<Step>,
     /// The data that could be lost. Empty if there is none.
     #[serde(default)]
-    pub losses: Vec<LossToken>,
-    /// What else the user should know before the confirmation.
+    #[serde(rename = "losses")]
+    pub possible_data_losses: Vec<DataLossToken>,
+    /// Additional information that is shown to the user before they confirm the plan.
     #[serde(default)]
     pub notes: Vec<String>,
     /// A summary of each server's state before a switchover or failover. It is shown when the user
     /// confirms the plan, and is not stored.
     #[serde(skip)]
-    pub scorecards: Vec<ServerScorecard>,
+    pub server_scorecards: Vec<ServerScorecard>,
 }
 
 /// The results of the checks on one server, shown to the user before a switchover or failover.
@@ -80,15 +82,14 @@ pub struct Plan {
 pub struct ServerScorecard {
     pub pod: String,
     pub role: &'static str,
-    /// What was checked, and the result.
-    pub checks: Vec<(&'static str, String)>,
+    pub check_names_and_results: Vec<(&'static str, String)>,
 }
 
 impl Plan {
     /// Whether the plan loses transactions or replaces databases.
     #[must_use]
     pub fn discards_data(&self) -> bool {
-        !self.losses.is_empty()
+        !self.possible_data_losses.is_empty()
             || self.steps.iter().any(|step| {
                 matches!(
                     step.action,
@@ -109,7 +110,7 @@ impl Plan {
     /// if this plan adds no data loss, and its steps that need confirmation all appear in
     /// `confirmed` in the same order.
     #[must_use]
-    pub fn is_covered_by(&self, confirmed: &Self) -> bool {
+    pub fn is_covered_by_confirmed_plan(&self, confirmed: &Self) -> bool {
         let starts_without_confirmation = self
             .steps
             .first()
@@ -125,9 +126,9 @@ impl Plan {
             .filter(|step| !step.skips_confirmation)
             .all(|step| confirmed_steps.any(|confirmed_step| confirmed_step.id == step.id));
         let are_losses_confirmed = self
-            .losses
+            .possible_data_losses
             .iter()
-            .all(|loss| confirmed.losses.contains(loss));
+            .all(|loss| confirmed.possible_data_losses.contains(loss));
 
         are_steps_confirmed && are_losses_confirmed
     }
@@ -136,7 +137,7 @@ impl Plan {
 /// The name of a step. The same kind of step on the same target has the same id in every plan.
 pub type StepId = String;
 
-/// One change, small enough that it is either done or not.
+/// One step of an operation's plan: a single action, small enough that it is either done or not.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Step {
@@ -154,8 +155,8 @@ pub struct Step {
     #[serde(default)]
     #[serde(rename = "noReturn")]
     pub is_irreversible: bool,
-    /// The step needs no confirmation of its own, because it corrects a failure or finishes what
-    /// was confirmed.
+    /// Whether the step runs without asking the user. Set for steps that correct a failure or
+    /// complete work that the user has already confirmed.
     #[serde(default)]
     #[serde(rename = "unasked")]
     pub skips_confirmation: bool,
@@ -167,7 +168,7 @@ pub struct Step {
     /// Whether this step undoes an earlier step after a timeout. An abort does not undo such a
     /// step.
     #[serde(skip)]
-    pub is_reversal: bool,
+    pub undoes_earlier_step: bool,
 }
 
 impl Step {
@@ -180,7 +181,7 @@ impl Step {
             is_irreversible: false,
             skips_confirmation: false,
             is_emergency: false,
-            is_reversal: false,
+            undoes_earlier_step: false,
         }
     }
 
@@ -201,15 +202,15 @@ impl Step {
     /// The step that sets `whenScaled` to `Retain`, which is required before pods are stopped
     /// (safety B2).
     #[must_use]
-    pub fn retain_pvcs() -> Self {
+    pub fn set_pvc_retention_to_retain() -> Self {
         let description =
             "set whenScaled to Retain: otherwise Kubernetes deletes the PVCs of stopped pods";
         Self {
-            undo_action: Some(Action::SetWhenScaled { deletes_pvcs: true }),
+            undo_action: Some(Action::SetPvcRetentionWhenScaled { deletes_pvcs: true }),
             ..Self::new(
                 "keep the volumes",
                 description,
-                Action::SetWhenScaled {
+                Action::SetPvcRetentionWhenScaled {
                     deletes_pvcs: false,
                 },
             )
@@ -221,14 +222,14 @@ impl Step {
         Self::new(
             "restore whenScaled",
             "set whenScaled to Delete again, as it was before",
-            Action::SetWhenScaled { deletes_pvcs: true },
+            Action::SetPvcRetentionWhenScaled { deletes_pvcs: true },
         )
     }
 
     #[must_use]
-    pub fn into_reversal(self) -> Self {
+    pub fn into_undo_step(self) -> Self {
         Self {
-            is_reversal: true,
+            undoes_earlier_step: true,
             ..self
         }
     }
@@ -261,10 +262,10 @@ pub struct StartedStep {
     #[serde(default)]
     #[serde(rename = "done")]
     pub is_done: bool,
-    /// The step reverted an earlier step, so an abort has nothing to revert here.
+    /// Whether this step undid an earlier step. An abort does not undo such a step.
     #[serde(default)]
     #[serde(rename = "back")]
-    pub is_reversal: bool,
+    pub undoes_earlier_step: bool,
 }
 
 impl StartedStep {
@@ -277,7 +278,7 @@ impl StartedStep {
             is_irreversible: step.is_irreversible,
             started_at,
             is_done: false,
-            is_reversal: false,
+            undoes_earlier_step: false,
         }
     }
 }

@@ -11,28 +11,31 @@ use crate::model::backup::BackupDescription;
 use crate::model::names::Ordinal;
 
 /// The label on the PVCs that a restore creates. Its value is [`RestoreVolumes::restore_id`].
-pub const RESTORE_LABEL: &str = "kubectl-mariadb/restore";
+pub const RESTORE_ID_LABEL: &str = "kubectl-mariadb/restore";
 
 /// The backup to restore, and the time up to which binary logs are applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RestorePoint {
-    /// An absolute path, `pvc/NAME/FILE` or `volumesnapshot/NAME`.
+    /// Where the backup is stored: an absolute path, `pvc/NAME/FILE` or `volumesnapshot/NAME`.
     #[serde(rename = "place")]
-    pub location: String,
+    pub backup_location: String,
     pub backup: BackupDescription,
-    /// Binary logs are applied up to this second.
-    pub until: Option<Timestamp>,
+    /// The time up to which binary logs are applied on top of the backup, for a point-in-time
+    /// restore.
+    #[serde(rename = "until")]
+    pub replay_binlogs_until: Option<Timestamp>,
 }
 
 impl RestorePoint {
     #[must_use]
-    pub fn data_timestamp(&self) -> Timestamp {
-        self.until.unwrap_or(self.backup.as_of())
+    pub fn restored_data_timestamp(&self) -> Timestamp {
+        self.replay_binlogs_until.unwrap_or(self.backup.as_of())
     }
 }
 
-/// The PVCs of the servers, and the names of those that the restore creates.
+/// The volumes involved in a physical restore: the servers' data PVCs, and the values from which
+/// the restore's own PVCs are named.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreVolumes {
@@ -43,7 +46,7 @@ pub struct RestoreVolumes {
     pub restore_id: String,
     pub datadir: String,
     #[serde(rename = "data")]
-    pub data_claims: BTreeMap<Ordinal, String>,
+    pub data_pvc_names: BTreeMap<Ordinal, String>,
     /// Whether the Galera members encrypt the traffic between them, as read from the servers before
     /// the restore stopped them.
     #[serde(default)]
@@ -74,12 +77,13 @@ impl RestoreVolumes {
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum PhysicalRestoreAction {
     /// Restores the backup to the staging PVC, using a temporary server. The current user accounts
-    /// are copied into it from the server `accounts_source`.
+    /// are copied into it from `server_to_copy_accounts_from`.
     #[serde(rename = "stage")]
     StageBackup {
-        point: Box<RestorePoint>,
+        #[serde(rename = "point")]
+        restore_point: Box<RestorePoint>,
         #[serde(rename = "accounts")]
-        accounts_source: Option<Ordinal>,
+        server_to_copy_accounts_from: Option<Ordinal>,
     },
     /// Creates the PVCs that will keep a copy of the old data, and mounts each one together with
     /// its server's data volume. If `is_topology_known` is false, the data files must reveal
@@ -93,18 +97,20 @@ pub enum PhysicalRestoreAction {
     #[serde(rename = "archive")]
     ArchiveOldData { file: String },
     /// Replaces each data directory with the restored backup, provided that its old contents are
-    /// saved in the archive `file`. In a Galera cluster, only the first member gets `state_uuid`.
+    /// saved in the archive `file`. In a Galera cluster, the first member gets `state_uuid`, and
+    /// the others get no state UUID.
     #[serde(rename = "replace")]
     ReplaceData {
         file: String,
         state_uuid: Option<Uuid>,
     },
     /// Enables the scheduled events of the backup on one server.
-    EnableEvents { ordinal: Ordinal },
+    #[serde(rename = "enableEvents")]
+    EnableScheduledEvents { ordinal: Ordinal },
     /// Deletes the staging PVC. An abort also deletes the PVCs that were created for copies of the
     /// old data.
     #[serde(rename = "release")]
-    DeleteClaims {
+    DeleteTemporaryPvcs {
         #[serde(rename = "archives")]
         includes_old_data_pvcs: bool,
     },

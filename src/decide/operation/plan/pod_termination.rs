@@ -17,34 +17,35 @@ pub struct PodTermination {
     pub pod: String,
     pub uid: String,
     /// `deletionTimestamp`: the end of the pod's grace period, by the API server's clock.
-    pub deadline: Timestamp,
-    /// `deletionGracePeriodSeconds`.
+    #[serde(rename = "deadline")]
+    pub grace_period_end: Timestamp,
+    /// The grace period with which the pod was deleted (`deletionGracePeriodSeconds`).
     #[serde(rename = "grace")]
     pub grace_seconds: u32,
     /// When the deletion was first observed, by the local clock.
     #[serde(rename = "since")]
-    pub first_seen_at: Timestamp,
+    pub deletion_first_seen_at: Timestamp,
     /// How the pod's server exited. `None`: that was not observed.
     #[serde(default)]
     #[serde(rename = "end")]
-    pub server_exit: Option<TerminatedServerExit>,
-    /// Whether this termination is useless for predicting how long other pods take to stop. That is
-    /// so if the node did not respond, or if the pod was deleted with a custom grace period.
+    pub server_exit: Option<ServerContainerExit>,
+    /// Whether to ignore this termination when estimating how long other pods take to stop. Set if
+    /// the node did not respond, or if the pod was deleted with a custom grace period.
     #[serde(default)]
     #[serde(rename = "apart")]
-    pub is_unrepresentative: bool,
+    pub is_excluded_from_estimates: bool,
     #[serde(default)]
     #[serde(rename = "gone")]
     pub timing: Option<TerminationTiming>,
     /// The user knows that the pod exceeded its grace period, and has resumed the operation.
     #[serde(default)]
     #[serde(rename = "told")]
-    pub is_acknowledged: bool,
+    pub is_grace_overrun_acknowledged: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct TerminatedServerExit {
+pub struct ServerContainerExit {
     pub exit_code: i32,
     pub reason: String,
 }
@@ -66,7 +67,7 @@ impl PodTermination {
     /// deleted, or has no server to stop.
     pub fn new(snapshot: &Snapshot, member: &Member) -> Option<Self> {
         let pod = member.pod.as_ref()?;
-        let deadline = pod.deletion_timestamp?;
+        let grace_period_end = pod.deletion_timestamp?;
         let grace_seconds = pod
             .deletion_grace_seconds
             .filter(|grace_seconds| *grace_seconds > 0)?;
@@ -78,21 +79,22 @@ impl PodTermination {
             ContainerState::Running { .. } | ContainerState::Terminated(_)
         );
 
-        let (pod, uid, first_seen_at) = (pod.name.clone(), pod.uid.clone(), snapshot.taken_at);
+        let (pod, uid, deletion_first_seen_at) =
+            (pod.name.clone(), pod.uid.clone(), snapshot.taken_at);
         has_server.then_some(Self {
             pod,
             uid,
-            deadline,
+            grace_period_end,
             grace_seconds,
-            first_seen_at,
+            deletion_first_seen_at,
             server_exit: None,
-            is_unrepresentative: false,
+            is_excluded_from_estimates: false,
             timing: None,
-            is_acknowledged: false,
+            is_grace_overrun_acknowledged: false,
         })
     }
 
-    /// Updates the record with what another snapshot shows.
+    /// Updates this record of a pod's termination from a newer snapshot of the cluster.
     pub fn update_from_snapshot(&mut self, snapshot: &Snapshot, member: &Member, pod: &Pod) {
         // The kubelet removes a pod that has ended with a grace period of 0.
         if let (Some(deadline), Some(grace_seconds)) = (
@@ -100,22 +102,22 @@ impl PodTermination {
             pod.deletion_grace_seconds
                 .filter(|grace_seconds| *grace_seconds > 0),
         ) {
-            (self.deadline, self.grace_seconds) = (deadline, grace_seconds);
+            (self.grace_period_end, self.grace_seconds) = (deadline, grace_seconds);
         }
 
-        let is_node_unresponsive = snapshot.objects.nodes.known().is_ok_and(|nodes| {
+        let is_node_unresponsive = snapshot.objects.nodes.as_result().is_ok_and(|nodes| {
             let node = nodes
                 .iter()
                 .find(|node| Some(&node.name) == pod.node.as_ref());
-            node.is_some_and(|node| node.ready != NodeReady::Yes)
+            node.is_some_and(|node| node.readiness != NodeReady::Yes)
         });
-        self.is_unrepresentative |=
+        self.is_excluded_from_estimates |=
             pod.termination_grace_seconds != Some(self.grace_seconds) || is_node_unresponsive;
 
         if let Some(ContainerState::Terminated(end)) =
             database_container(snapshot, member).map(|container| &container.state)
         {
-            self.server_exit = Some(TerminatedServerExit {
+            self.server_exit = Some(ServerContainerExit {
                 exit_code: end.exit_code,
                 reason: end.reason.clone(),
             });
@@ -128,11 +130,12 @@ impl PodTermination {
         let duration_seconds = match replacement {
             // Both are times of the API server, in whole seconds.
             Some(replacement) => {
-                replacement.created_at.as_second() - (self.deadline.as_second() - grace_seconds)
+                replacement.created_at.as_second()
+                    - (self.grace_period_end.as_second() - grace_seconds)
             }
             // The local clock may differ from the API server's, so only the time elapsed on it
             // counts.
-            None => observed_at.as_second() - self.first_seen_at.as_second(),
+            None => observed_at.as_second() - self.deletion_first_seen_at.as_second(),
         };
 
         self.timing = Some(TerminationTiming {
@@ -143,10 +146,10 @@ impl PodTermination {
 
     /// Whether the server was killed at the end of its grace period, as far as was observed.
     pub fn has_exceeded_grace_period(&self) -> bool {
-        let was_killed = |end: &TerminatedServerExit| {
+        let was_killed = |end: &ServerContainerExit| {
             end.exit_code == SIGKILL_EXIT_CODE && end.reason != "OOMKilled"
         };
-        !self.is_unrepresentative
+        !self.is_excluded_from_estimates
             && self
                 .timing
                 .is_some_and(|timing| timing.outlived_grace_period)

@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The steps of a staged restore and of its abort, in order.
+/// The steps of a staged restore, followed by the steps of its abort. A staged restore loads the
+/// dump into temporary staging databases, then swaps their tables with the live ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RestoreStep {
@@ -20,16 +21,18 @@ pub enum RestoreStep {
     #[serde(rename = "append")]
     AppendRows,
     /// Drops the staging databases after a successful restore.
-    Finish,
-    /// Reverts the swap.
-    SwapBack,
+    #[serde(rename = "finish")]
+    DropStagingAfterSuccess,
+    /// During an abort, swaps the restored tables out and puts the original tables back.
+    #[serde(rename = "swapBack")]
+    SwapTablesBack,
     /// During an abort, dumps the tables that had been restored to a local file, because clients
     /// may have written to them.
     #[serde(rename = "saveReverted")]
     SaveRevertedTables,
     /// Drops the staging databases after an abort.
     #[serde(rename = "discard")]
-    DiscardStaging,
+    DropStagingAfterAbort,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,22 +42,22 @@ pub enum RestoreStepResult {
     /// The step is complete, and the restore jumps to the given step, or ends if that is `None`. It
     /// jumps back if a new primary lacks the result of an earlier step. The second field holds
     /// remarks for the user.
-    ContinueAt(Option<RestoreStep>, Vec<String>),
-    /// The server has rejected a statement of the file.
-    Rejected(String),
+    ContinueAtStep(Option<RestoreStep>, Vec<String>),
+    /// The server rejected a statement in the dump file. Holds the error message.
+    StatementRejected(String),
 }
 
 impl RestoreStep {
-    /// The step that usually follows. `None`: this is the last one.
+    /// Returns the restore step that normally follows this one, or `None` if this is the last.
     pub const fn successor(self) -> Option<Self> {
         match self {
             Self::LoadIntoStaging => Some(Self::SwapTables),
             Self::SwapTables => Some(Self::SaveReplacedTables),
             Self::SaveReplacedTables => Some(Self::AppendRows),
-            Self::AppendRows => Some(Self::Finish),
-            Self::SwapBack => Some(Self::SaveRevertedTables),
-            Self::SaveRevertedTables => Some(Self::DiscardStaging),
-            Self::Finish | Self::DiscardStaging => None,
+            Self::AppendRows => Some(Self::DropStagingAfterSuccess),
+            Self::SwapTablesBack => Some(Self::SaveRevertedTables),
+            Self::SaveRevertedTables => Some(Self::DropStagingAfterAbort),
+            Self::DropStagingAfterSuccess | Self::DropStagingAfterAbort => None,
         }
     }
 }

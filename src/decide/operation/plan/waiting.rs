@@ -7,7 +7,7 @@ use crate::decide::refusal::Refusal;
 use crate::model::fact::Why;
 
 /// How long the controller may take to act on a change of the StatefulSet.
-pub const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(60);
+pub const STATEFUL_SET_CONTROLLER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long a graceful shutdown may take: flushing a large buffer pool takes minutes.
 pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(600);
@@ -16,7 +16,7 @@ pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(600);
 pub const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How long a member may take to start and join: an SST copies all data.
-pub const JOIN_TIMEOUT: Duration = Duration::from_secs(3600);
+pub const MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The decision to wait for at most `limit`, for the reason `why`.
 pub fn wait_decision(why: impl Into<String>, limit: Duration) -> Decision {
@@ -26,15 +26,16 @@ pub fn wait_decision(why: impl Into<String>, limit: Duration) -> Decision {
     }
 }
 
-/// Why a part of a plan cannot be made now.
+/// The reason why planning cannot continue: the operation must wait, must be refused, or lacks
+/// information about the cluster.
 #[derive(Debug)]
-pub enum Halt {
+pub enum PlanningBlocker {
     Wait { why: String, limit: Duration },
     Refuse(Refusal),
-    Unknown(Why),
+    MissingInformation(Why),
 }
 
-impl Halt {
+impl PlanningBlocker {
     pub fn wait(why: impl Into<String>, limit: Duration) -> Self {
         Self::Wait {
             why: why.into(),
@@ -42,21 +43,21 @@ impl Halt {
         }
     }
 
-    /// The decision that takes the place of the plan.
+    /// Converts this reason for not planning into a decision to wait or to refuse.
     ///
     /// # Errors
-    /// A required fact is not known.
+    /// Required information about the cluster could not be read.
     pub fn into_decision(self) -> Result<Decision, Why> {
         match self {
             Self::Wait { why, limit } => Ok(Decision::Wait { why, limit }),
             Self::Refuse(refusal) => Ok(Decision::Refuse(refusal)),
-            Self::Unknown(why) => Err(why),
+            Self::MissingInformation(why) => Err(why),
         }
     }
 }
 
-impl From<Why> for Halt {
+impl From<Why> for PlanningBlocker {
     fn from(why: Why) -> Self {
-        Self::Unknown(why)
+        Self::MissingInformation(why)
     }
 }

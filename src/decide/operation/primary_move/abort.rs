@@ -9,27 +9,27 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::{
-    PrimaryMoveWait, ReplicationProgress, is_writable_primary, record_new_primary_step,
-    replication_progress, require_server,
+    PrimaryMoveWaitReason, ReplicationProgress, is_writable_primary, record_new_primary_step,
+    replication_progress, require_responding_server,
 };
 
 impl PrimaryMove {
-    /// The remaining steps when the operation is aborted.
+    /// Returns the remaining steps that abort this switchover or failover.
     ///
     /// # Errors
-    /// What the abort is waiting for.
+    /// The abort cannot continue yet. The error says what it is waiting for.
     pub fn abort_steps(
         &self,
         snapshot: &Snapshot,
         begun_steps: &[StartedStep],
-    ) -> Result<Vec<Step>, PrimaryMoveWait> {
+    ) -> Result<Vec<Step>, PrimaryMoveWaitReason> {
         if !self.has_changed_cluster(begun_steps) {
             return Ok(Vec::new());
         }
 
         // The new primary may have been promoted by hand meanwhile.
-        if self.has_begun_promotion || self.is_promoted(snapshot) {
-            return self.steps_to_keep_new_primary(snapshot);
+        if self.has_begun_promotion || self.is_new_primary_writable(snapshot) {
+            return self.steps_to_finish_without_waiting(snapshot);
         }
 
         // The old primary was not changed: so far, the failover has only moved the clients.
@@ -68,8 +68,8 @@ impl PrimaryMove {
     fn steps_to_restore_old_primary(
         &self,
         snapshot: &Snapshot,
-    ) -> Result<Vec<Step>, PrimaryMoveWait> {
-        let old = require_server(snapshot, self.from)?;
+    ) -> Result<Vec<Step>, PrimaryMoveWaitReason> {
+        let old = require_responding_server(snapshot, self.from)?;
         self.ensure_can_become_writable(snapshot, self.from)?;
 
         let reverse_move = self.reversed();
@@ -80,7 +80,7 @@ impl PrimaryMove {
         } else {
             // This also happens while the Services cannot be read: they may still select this
             // server.
-            steps.push(self.promote_step(snapshot, self.from));
+            steps.push(self.promotion_step(snapshot, self.from));
         }
 
         let others = snapshot
@@ -121,7 +121,7 @@ impl PrimaryMove {
         match responding_server(snapshot, self.from) {
             Some(old) if !old.read_only => Vec::new(),
             None if self.may_old_primary_be_read_only(begun_steps) => {
-                vec![self.promote_step(snapshot, self.from)]
+                vec![self.promotion_step(snapshot, self.from)]
             }
             None => Vec::new(),
             Some(_) => {
@@ -151,7 +151,7 @@ impl PrimaryMove {
     ) -> Option<String> {
         let old = snapshot.pod_name(self.from);
         let new = snapshot.pod_name(self.to);
-        if self.has_begun_promotion && !self.is_promoted(snapshot) {
+        if self.has_begun_promotion && !self.is_new_primary_writable(snapshot) {
             return Some(format!(
                 "{new} was not seen to be writable: no client can write until `operation resume` has promoted it"
             ));
@@ -165,7 +165,8 @@ impl PrimaryMove {
         })
     }
 
-    /// Whether anything but the journal was changed.
+    /// Whether this switchover or failover has changed anything in the cluster, apart from the
+    /// journal.
     fn has_changed_cluster(&self, begun_steps: &[StartedStep]) -> bool {
         let is_cluster_change = |action: &Action| match action {
             Action::MakeReadOnly { ordinal } | Action::PromoteReplica { ordinal, .. } => {

@@ -9,7 +9,7 @@ use crate::model::replica_login::LoginError;
 use crate::model::replication_source::{service_for_host, upstream_channel};
 use crate::model::snapshot::Snapshot;
 
-use super::source_host_name;
+use super::replication_source_host_name;
 
 const REPLICATION_ACCOUNTS_QUERY: &str =
     "SELECT user, host, ssl_type FROM mysql.user WHERE Repl_slave_priv = 'Y'";
@@ -18,8 +18,8 @@ const REPLICATION_ACCOUNTS_QUERY: &str =
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedReplicaLogin {
     pub replica: Ordinal,
-    /// The first host name that was tried.
-    pub host: String,
+    /// The first host name of the new primary at which the replica tried to log in.
+    pub primary_host_name: String,
     pub error: LoginError,
 }
 
@@ -28,11 +28,11 @@ impl FailedReplicaLogin {
     pub fn describe(&self, snapshot: &Snapshot) -> String {
         let Self {
             replica,
-            host,
+            primary_host_name,
             error,
         } = self;
         format!(
-            "login from {} to {host}: {error}",
+            "login from {} to {primary_host_name}: {error}",
             snapshot.pod_name(*replica)
         )
     }
@@ -42,7 +42,7 @@ impl FailedReplicaLogin {
 /// with the same form as `example_host` comes first.
 #[must_use]
 pub fn pod_host_names(snapshot: &Snapshot, example_host: &str, source: Ordinal) -> Vec<String> {
-    let Some(preferred) = source_host_name(snapshot, example_host, source) else {
+    let Some(preferred) = replication_source_host_name(snapshot, example_host, source) else {
         return Vec::new();
     };
 
@@ -70,12 +70,13 @@ impl PrimaryMove {
     pub(super) fn replicates_through_service(&self, snapshot: &Snapshot) -> bool {
         upstream_channel(snapshot, self.to)
             .and_then(|channel| service_for_host(snapshot, &channel.source_host))
-            .is_some_and(|service| self.services.contains(&service.name))
+            .is_some_and(|service| self.primary_service_names.contains(&service.name))
     }
 
-    /// The refusal if any login has failed, with what to correct.
+    /// Returns a refusal if any future replica failed to log in to the new primary. The refusal
+    /// tells the user what to correct.
     #[must_use]
-    pub fn login_refusal(
+    pub fn failed_login_refusal(
         &self,
         snapshot: &Snapshot,
         failed: &[FailedReplicaLogin],
@@ -99,7 +100,7 @@ impl PrimaryMove {
             refusal
                 .with_evidence([format!(
                     "required: {} resolves, and is a subjectAltName of the certificate of {new}",
-                    first.host
+                    first.primary_host_name
                 )])
                 .suggest_kubectl(&format!("describe pod {new}"))
         } else {

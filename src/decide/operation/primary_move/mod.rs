@@ -35,12 +35,12 @@ use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWaitSe
 
 pub use obstacle::{
     PrimaryMoveError, PromotionObstacle, find_down_replicas, needs_binlog_start_position,
-    replica_repair_commands, source_host_name, why_cannot_replicate_from, why_data_may_differ,
-    why_not_promotable,
+    replica_repair_commands, replication_source_host_name, why_cannot_replicate_from,
+    why_data_may_differ, why_not_promotable,
 };
-pub use wait::PrimaryMoveWait;
+pub use wait::PrimaryMoveWaitReason;
 
-use obstacle::{find_promotion_obstacle, no_service_obstacle};
+use obstacle::{find_promotion_obstacle, no_primary_service_obstacle};
 
 /// The time limit of a wait during which no client can write.
 pub const WRITE_OUTAGE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -52,13 +52,13 @@ impl PrimaryMove {
         Self {
             from,
             to,
-            services: Vec::new(),
+            primary_service_names: Vec::new(),
             role_label: None,
             has_begun_promotion: false,
             down_replicas: BTreeSet::new(),
-            detached_replicas: Vec::new(),
+            unattachable_replicas_with_reasons: Vec::new(),
             replicas_with_accepted_loss: BTreeSet::new(),
-            semi_sync: None,
+            semi_sync_to_copy: None,
         }
     }
 
@@ -72,10 +72,11 @@ impl PrimaryMove {
     ) -> Result<Self, PrimaryMoveError> {
         let services =
             primary_services(snapshot, from).map_err(PrimaryMoveError::ServicesUnknown)?;
-        let primary_move = Self::without_services(snapshot, from, to, absent_replicas)
-            .map_err(PrimaryMoveError::Obstacle)?;
+        let primary_move =
+            Self::for_switchover_without_services(snapshot, from, to, absent_replicas)
+                .map_err(PrimaryMoveError::Obstacle)?;
         if services.is_empty() {
-            let obstacle = no_service_obstacle(&snapshot.pod_name(from));
+            let obstacle = no_primary_service_obstacle(&snapshot.pod_name(from));
             return Err(PrimaryMoveError::Obstacle(obstacle));
         }
 
@@ -87,7 +88,7 @@ impl PrimaryMove {
     ///
     /// # Errors
     /// Why the switchover is not possible.
-    pub fn without_services(
+    pub fn for_switchover_without_services(
         snapshot: &Snapshot,
         from: Ordinal,
         to: Ordinal,
@@ -101,7 +102,7 @@ impl PrimaryMove {
 
         Ok(Self {
             down_replicas,
-            semi_sync: inherited_semi_sync(snapshot, from, to),
+            semi_sync_to_copy: semi_sync_settings_to_copy(snapshot, from, to),
             ..Self::new(from, to)
         })
     }
@@ -119,15 +120,15 @@ impl PrimaryMove {
             primary_services(snapshot, from).map_err(PrimaryMoveError::ServicesUnknown)?
         };
         if services.is_empty() && !has_external_routing {
-            let obstacle = no_service_obstacle(&snapshot.pod_name(from));
+            let obstacle = no_primary_service_obstacle(&snapshot.pod_name(from));
             return Err(PrimaryMoveError::Obstacle(obstacle));
         }
 
         Ok(Self::new(from, to).with_services(snapshot, services))
     }
 
-    /// Forecasts the steps of a failover. The Services are pointed to the new primary first, so
-    /// that clients do not reach the old one if it starts again at that moment.
+    /// Returns the expected steps of a failover. The Services are pointed to the new primary first,
+    /// so that clients do not reach the old one if it restarts meanwhile.
     #[must_use]
     pub fn forecast_failover_steps(&self, snapshot: &Snapshot) -> Vec<Step> {
         let others = snapshot.expected_members().map(|(ordinal, _)| ordinal);
@@ -143,7 +144,7 @@ impl PrimaryMove {
         if let Ok(Some(step)) = self.repoint_services_step(snapshot) {
             steps.push(step);
         }
-        steps.push(self.promote_step(snapshot, self.to).into_irreversible());
+        steps.push(self.promotion_step(snapshot, self.to).into_irreversible());
         if !others.is_empty() {
             steps.push(self.repoint_replicas_step(snapshot, others));
         }
@@ -153,11 +154,11 @@ impl PrimaryMove {
 
     /// The steps that complete the move to the new primary without waiting for the other servers.
     /// Any problem left on those servers shows up in `status`.
-    pub fn steps_to_keep_new_primary(
+    pub fn steps_to_finish_without_waiting(
         &self,
         snapshot: &Snapshot,
-    ) -> Result<Vec<Step>, PrimaryMoveWait> {
-        let new = require_server(snapshot, self.to)?;
+    ) -> Result<Vec<Step>, PrimaryMoveWaitReason> {
+        let new = require_responding_server(snapshot, self.to)?;
         if !is_writable_primary(new) {
             return self.finish_promotion_steps(snapshot);
         }
@@ -199,10 +200,13 @@ impl PrimaryMove {
     /// The steps that complete a promotion that has already begun. They do not wait for the other
     /// servers, because the replicas caught up before the promotion began and clients cannot write
     /// until it ends.
-    fn finish_promotion_steps(&self, snapshot: &Snapshot) -> Result<Vec<Step>, PrimaryMoveWait> {
+    fn finish_promotion_steps(
+        &self,
+        snapshot: &Snapshot,
+    ) -> Result<Vec<Step>, PrimaryMoveWaitReason> {
         self.ensure_can_become_writable(snapshot, self.to)?;
         Ok(vec![
-            self.promote_step(snapshot, self.to),
+            self.promotion_step(snapshot, self.to),
             record_new_primary_step(snapshot, self.to, self.from),
         ])
     }
@@ -215,8 +219,8 @@ impl PrimaryMove {
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
-    ) -> Result<(), PrimaryMoveWait> {
-        ensure_no_other_writable(snapshot, &[ordinal], ordinal)
+    ) -> Result<(), PrimaryMoveWaitReason> {
+        ensure_no_other_server_writable(snapshot, &[ordinal], ordinal)
     }
 
     /// Whether this server is to replicate from the new primary.
@@ -224,14 +228,14 @@ impl PrimaryMove {
     pub fn is_future_replica(&self, ordinal: Ordinal) -> bool {
         ordinal != self.to
             && self
-                .detached_replicas
+                .unattachable_replicas_with_reasons
                 .iter()
                 .all(|(detached, _)| *detached != ordinal)
     }
 
-    fn promote_step(&self, snapshot: &Snapshot, ordinal: Ordinal) -> Step {
+    fn promotion_step(&self, snapshot: &Snapshot, ordinal: Ordinal) -> Step {
         let pod = snapshot.pod_name(ordinal);
-        let semi_sync_clause = if self.semi_sync.is_some() {
+        let semi_sync_clause = if self.semi_sync_to_copy.is_some() {
             ", enable semi-synchronous replication,"
         } else {
             ""
@@ -244,7 +248,7 @@ impl PrimaryMove {
             description,
             Action::PromoteReplica {
                 ordinal,
-                semi_sync: self.semi_sync,
+                semi_sync_to_apply: self.semi_sync_to_copy,
             },
         )
     }
@@ -256,7 +260,7 @@ impl PrimaryMove {
 
     /// The first step, which records in the journal which server is to replace the primary.
     #[must_use]
-    pub fn begin_step(&self, snapshot: &Snapshot) -> Step {
+    pub fn record_move_start_step(&self, snapshot: &Snapshot) -> Step {
         let old = snapshot.pod_name(self.from);
         let new = snapshot.pod_name(self.to);
         let description = format!(
@@ -271,24 +275,24 @@ impl PrimaryMove {
         )
     }
 
-    /// The remaining steps of the switchover.
+    /// Returns the remaining steps of the switchover.
     ///
     /// # Errors
-    /// What the switchover is waiting for.
-    pub fn remaining_steps(&self, snapshot: &Snapshot) -> Result<Vec<Step>, PrimaryMoveWait> {
-        let new = require_server(snapshot, self.to)?;
+    /// The switchover cannot continue yet. The error says what it is waiting for.
+    pub fn remaining_steps(&self, snapshot: &Snapshot) -> Result<Vec<Step>, PrimaryMoveWaitReason> {
+        let new = require_responding_server(snapshot, self.to)?;
         if self.has_begun_promotion && !is_writable_primary(new) {
             return self.finish_promotion_steps(snapshot);
         }
 
-        ensure_no_other_writable(snapshot, &[self.from, self.to], self.to)?;
-        let old = require_server(snapshot, self.from)?;
+        ensure_no_other_server_writable(snapshot, &[self.from, self.to], self.to)?;
+        let old = require_responding_server(snapshot, self.from)?;
         let mut steps = Vec::new();
         match (is_writable_primary(old), is_writable_primary(new)) {
             (true, true) => {
-                return Err(PrimaryMoveWait::BothWritable {
-                    old: snapshot.pod_name(self.from),
-                    new: snapshot.pod_name(self.to),
+                return Err(PrimaryMoveWaitReason::BothPrimariesWritable {
+                    old_primary: snapshot.pod_name(self.from),
+                    new_primary: snapshot.pod_name(self.to),
                 });
             }
             (_, true) => {}
@@ -301,7 +305,8 @@ impl PrimaryMove {
         {
             steps.push(step);
         }
-        let (replicas_to_repoint, pending_reason) = self.check_replicas(snapshot)?;
+        let (replicas_to_repoint, pending_reason) =
+            self.unrepointed_replicas_and_wait_reason(snapshot)?;
         if !replicas_to_repoint.is_empty() {
             steps.push(self.repoint_replicas_step(snapshot, replicas_to_repoint));
         } else if let Some(why) =
@@ -313,32 +318,39 @@ impl PrimaryMove {
 
         if is_writable_primary(new) {
             if let Some(errant) = own_errant_transactions(old, new) {
-                let old = snapshot.pod_name(self.from);
-                let new = snapshot.pod_name(self.to);
-                return Err(PrimaryMoveWait::ErrantOnOldPrimary { old, new, errant });
+                let old_primary = snapshot.pod_name(self.from);
+                let new_primary = snapshot.pod_name(self.to);
+                return Err(PrimaryMoveWaitReason::ErrantOnOldPrimary {
+                    old_primary,
+                    new_primary,
+                    errant,
+                });
             }
         } else if let Some(errant) = own_errant_transactions(new, old) {
-            let old = snapshot.pod_name(self.from);
-            let new = snapshot.pod_name(self.to);
-            return Err(PrimaryMoveWait::ErrantOnNewPrimary { old, new, errant });
+            let old_primary = snapshot.pod_name(self.from);
+            let new_primary = snapshot.pod_name(self.to);
+            return Err(PrimaryMoveWaitReason::ErrantOnNewPrimary {
+                old_primary,
+                new_primary,
+                errant,
+            });
         } else {
-            steps.push(self.promote_step(snapshot, self.to));
+            steps.push(self.promotion_step(snapshot, self.to));
         }
 
         steps.push(record_new_primary_step(snapshot, self.to, self.from));
         Ok(steps)
     }
 
-    /// Whether the new primary is writable.
     #[must_use]
-    pub fn is_promoted(&self, snapshot: &Snapshot) -> bool {
+    pub fn is_new_primary_writable(&self, snapshot: &Snapshot) -> bool {
         responding_server(snapshot, self.to).is_some_and(is_writable_primary)
     }
 
     /// Whether the promotion has begun, or is complete.
     #[must_use]
     pub fn has_promotion_begun(&self, snapshot: &Snapshot) -> bool {
-        self.has_begun_promotion || self.is_promoted(snapshot)
+        self.has_begun_promotion || self.is_new_primary_writable(snapshot)
     }
 
     /// Checks that the old primary, now read-only, logged no new transactions between two
@@ -351,14 +363,14 @@ impl PrimaryMove {
         &self,
         first: &Snapshot,
         second: &Snapshot,
-    ) -> Result<(), PrimaryMoveWait> {
+    ) -> Result<(), PrimaryMoveWaitReason> {
         if self.has_promotion_begun(second) {
             return Ok(());
         }
 
         let own_gtids = |server: &Server| -> Vec<Gtid> {
             server
-                .gtid
+                .gtid_variables
                 .binlog_state
                 .0
                 .iter()
@@ -374,8 +386,8 @@ impl PrimaryMove {
 
         match (gtids_if_read_only(first), gtids_if_read_only(second)) {
             (Some(before), Some(after)) if before != after => {
-                Err(PrimaryMoveWait::WritesOnReadOnlyPrimary {
-                    old: second.pod_name(self.from),
+                Err(PrimaryMoveWaitReason::WritesOnReadOnlyPrimary {
+                    old_primary: second.pod_name(self.from),
                 })
             }
             _ => Ok(()),
@@ -383,32 +395,37 @@ impl PrimaryMove {
     }
 
     /// Checks that every replica has applied all transactions in the binary log of the read-only
-    /// old primary. An unexplained empty GTID position on the old primary fails the check, because
-    /// it proves nothing (V38).
+    /// old primary. Also fails if the old primary's GTID position is empty for no known reason,
+    /// because a comparison with it would prove nothing (V38).
     fn ensure_replicas_caught_up(
         &self,
         snapshot: &Snapshot,
         old: &Server,
-    ) -> Result<(), PrimaryMoveWait> {
-        let old_position = &old.gtid.binlog_pos;
+    ) -> Result<(), PrimaryMoveWaitReason> {
+        let old_position = &old.gtid_variables.binlog_pos;
         let source = snapshot.pod_name(self.from);
         // After a physical restore, the binary logs are empty until the first write.
-        let has_written_nothing = old.binlog.is_enabled && old.gtid.current_pos.is_empty();
+        let has_written_nothing =
+            old.binlog.is_enabled && old.gtid_variables.current_pos.is_empty();
         if old_position.is_empty() && !has_written_nothing {
-            return Err(PrimaryMoveWait::UnknownPosition { old: source });
+            return Err(PrimaryMoveWaitReason::UnknownGtidPosition {
+                old_primary: source,
+            });
         }
-        if !old_position.matches_in_own_domains(&old.gtid.current_pos) {
-            return Err(PrimaryMoveWait::CurrentPositionNotLogged { old: source });
+        if !old_position.matches_in_own_domains(&old.gtid_variables.current_pos) {
+            return Err(PrimaryMoveWaitReason::CurrentPosDiffersFromBinlog {
+                old_primary: source,
+            });
         }
 
         for ordinal in self.participating_servers_except(snapshot, self.from) {
-            let other = require_server(snapshot, ordinal)?;
+            let other = require_responding_server(snapshot, ordinal)?;
             if self.must_catch_up(snapshot, ordinal)
-                && !other.gtid.applied_position().covers(old_position)
+                && !other.gtid_variables.applied_position().covers(old_position)
             {
-                return Err(PrimaryMoveWait::ReplicaBehind {
+                return Err(PrimaryMoveWaitReason::ReplicaBehind {
                     replica: snapshot.pod_name(ordinal),
-                    old: source,
+                    old_primary: source,
                 });
             }
         }
@@ -428,7 +445,8 @@ impl PrimaryMove {
     }
 
     /// The servers that take part in the move of the primary, other than `excluded`. Replicas that
-    /// are down, or that cannot replicate from the new primary, do not take part.
+    /// were down when the move began and still are, or that cannot replicate from the new primary,
+    /// do not take part.
     fn participating_servers_except(&self, snapshot: &Snapshot, excluded: Ordinal) -> Vec<Ordinal> {
         snapshot
             .expected_members()
@@ -449,20 +467,20 @@ impl PrimaryMove {
             && responding_server(snapshot, ordinal).is_none()
     }
 
-    /// Checks how far the replicas have switched to the new primary. Returns the servers that still
-    /// have to be repointed and, if a repointed server is not replicating yet, the reason.
-    fn check_replicas(
+    /// Returns the servers that still have to be pointed to the new primary. The second value is
+    /// the reason to wait, if a server was repointed but is not replicating yet.
+    fn unrepointed_replicas_and_wait_reason(
         &self,
         snapshot: &Snapshot,
-    ) -> Result<(Vec<Ordinal>, Option<PrimaryMoveWait>), PrimaryMoveWait> {
+    ) -> Result<(Vec<Ordinal>, Option<PrimaryMoveWaitReason>), PrimaryMoveWaitReason> {
         let mut replicas_to_repoint = Vec::new();
         let mut pending_reason = None;
         for ordinal in self.participating_servers_except(snapshot, self.to) {
-            require_server(snapshot, ordinal)?;
+            require_responding_server(snapshot, ordinal)?;
             match replication_progress(snapshot, ordinal, self.to) {
                 ReplicationProgress::NotStarted => replicas_to_repoint.push(ordinal),
                 ReplicationProgress::Replicating => {}
-                ReplicationProgress::Pending(why) => {
+                ReplicationProgress::ConfiguredButNotRunning(why) => {
                     pending_reason.get_or_insert(why);
                 }
             }
@@ -488,19 +506,21 @@ impl PrimaryMove {
         )
     }
 
-    /// What the user should know before the switchover.
+    /// Returns the note for the plan that explains how the switchover affects clients and scheduled
+    /// events.
     #[must_use]
     pub fn switchover_note(&self, snapshot: &Snapshot) -> String {
         let old = snapshot.pod_name(self.from);
         let new = snapshot.pod_name(self.to);
         format!(
             "{} Scheduled events (`CREATE EVENT`) then run on {new}, and are disabled on {old}. Client connections to {old} are closed. Accounts that may write on a read-only server must not write meanwhile.",
-            self.clients_note(snapshot)
+            self.client_routing_note(snapshot)
         )
     }
 }
 
-/// A note on what happens to the replicas that run no server. `None`: there are none.
+/// Returns a note for the plan on how the switchover treats replicas that are down, or `None` if no
+/// replica is down.
 #[must_use]
 pub fn down_replicas_note(
     snapshot: &Snapshot,
@@ -532,11 +552,11 @@ pub fn down_replicas_note(
 
 /// Checks that no server except the `excluded` ones is writable, so that `ordinal` may become
 /// writable.
-fn ensure_no_other_writable(
+fn ensure_no_other_server_writable(
     snapshot: &Snapshot,
     excluded: &[Ordinal],
     ordinal: Ordinal,
-) -> Result<(), PrimaryMoveWait> {
+) -> Result<(), PrimaryMoveWaitReason> {
     let is_writable = |other: &Ordinal| {
         !excluded.contains(other)
             && responding_server(snapshot, *other).is_some_and(|server| !server.read_only)
@@ -547,16 +567,19 @@ fn ensure_no_other_writable(
         .map(|(other, _)| other)
         .find(is_writable)
     {
-        Some(other) => Err(PrimaryMoveWait::OtherWritable {
-            other: snapshot.pod_name(other),
+        Some(other) => Err(PrimaryMoveWaitReason::OtherServerWritable {
+            writable_pod: snapshot.pod_name(other),
             pod: snapshot.pod_name(ordinal),
         }),
         None => Ok(()),
     }
 }
 
-fn require_server(snapshot: &Snapshot, ordinal: Ordinal) -> Result<&Server, PrimaryMoveWait> {
-    responding_server(snapshot, ordinal).ok_or_else(|| PrimaryMoveWait::Unresponsive {
+fn require_responding_server(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+) -> Result<&Server, PrimaryMoveWaitReason> {
+    responding_server(snapshot, ordinal).ok_or_else(|| PrimaryMoveWaitReason::Unresponsive {
         pod: snapshot.pod_name(ordinal),
     })
 }
@@ -569,7 +592,7 @@ pub enum ReplicationProgress {
     /// deliberately rather than by an error.
     NotStarted,
     /// The server is configured for that source, but does not replicate yet.
-    Pending(PrimaryMoveWait),
+    ConfiguredButNotRunning(PrimaryMoveWaitReason),
 }
 
 pub fn replication_progress(
@@ -589,11 +612,13 @@ pub fn replication_progress(
     }) {
         None => ReplicationProgress::NotStarted,
         Some(channel) if channel.is_running() => ReplicationProgress::Replicating,
-        Some(channel) => ReplicationProgress::Pending(PrimaryMoveWait::NotReplicating {
-            replica: snapshot.pod_name(ordinal),
-            primary: snapshot.pod_name(source),
-            error_suffix: channel.error_suffix(),
-        }),
+        Some(channel) => {
+            ReplicationProgress::ConfiguredButNotRunning(PrimaryMoveWaitReason::NotReplicating {
+                replica: snapshot.pod_name(ordinal),
+                primary: snapshot.pod_name(source),
+                error_suffix: channel.error_suffix(),
+            })
+        }
     }
 }
 
@@ -631,11 +656,13 @@ pub fn make_read_only_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
     )
 }
 
-/// The semi-sync settings to copy from the old primary `from` to the new primary `to`, so that
-/// commits still wait for a replica. Returns `None` if `from` does not use semi-sync, or if `to`
-/// already has it enabled. The latter setup is left alone because a later failover relies on it.
+/// Returns the semi-sync settings to copy from the old primary `from` to the new primary `to`, so
+/// that commits still wait for a replica.
+///
+/// Returns `None` if `from` does not use semi-sync. Also returns `None` if `to` already has it
+/// enabled, because a later failover relies on its existing settings.
 #[must_use]
-pub fn inherited_semi_sync(
+pub fn semi_sync_settings_to_copy(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Ordinal,
@@ -647,7 +674,7 @@ pub fn inherited_semi_sync(
         .filter(|_| old.semi_sync.is_enabled_as_primary && !new.semi_sync.is_enabled_as_primary)?;
     Some(SemiSyncWaitSettings {
         timeout_ms,
-        waits_after_sync: old.semi_sync.waits_after_sync,
+        is_wait_point_after_sync: old.semi_sync.is_wait_point_after_sync,
     })
 }
 
@@ -664,10 +691,10 @@ fn record_new_primary_step(snapshot: &Snapshot, ordinal: Ordinal, from: Ordinal)
 }
 
 /// The transactions that originated on `server` and are missing on `other`. Transactions that
-/// originated elsewhere are ignored, because they may have reached `other` after it was queried.
+/// originated elsewhere are ignored, because they may have arrived after `other` was queried.
 pub fn own_errant_transactions(server: &Server, other: &Server) -> Option<ErrantRange> {
     server
-        .errant_against(other)
+        .errant_ranges_missing_from(other)
         .into_iter()
         .find(|errant| errant.server == server.server_id)
 }

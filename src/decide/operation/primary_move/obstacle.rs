@@ -21,8 +21,8 @@ use super::{own_errant_transactions, responding_server};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PromotionObstacle {
     /// No Service selects only the old primary, so clients would not reach the new one.
-    NoService(String),
-    /// This server cannot become the primary; another one may.
+    NoPrimaryService(String),
+    /// The chosen server cannot become the primary, but another server might. Holds the reason.
     UnfitCandidate(String),
     /// The old primary or another replica prevents the promotion.
     BlockedByOtherServer(String),
@@ -34,7 +34,7 @@ impl PromotionObstacle {
     #[must_use]
     pub fn reason(&self) -> &str {
         match self {
-            Self::NoService(why)
+            Self::NoPrimaryService(why)
             | Self::UnfitCandidate(why)
             | Self::BlockedByOtherServer(why)
             | Self::OldPrimaryStartsWritable(why) => why,
@@ -51,8 +51,8 @@ pub enum PrimaryMoveError {
     Obstacle(PromotionObstacle),
 }
 
-pub(super) fn no_service_obstacle(pod: &str) -> PromotionObstacle {
-    PromotionObstacle::NoService(format!(
+pub(super) fn no_primary_service_obstacle(pod: &str) -> PromotionObstacle {
+    PromotionObstacle::NoPrimaryService(format!(
         "no Service selects {pod} by {POD_NAME_LABEL}, its ordinal or its role: it is unknown how clients reach it"
     ))
 }
@@ -60,7 +60,7 @@ pub(super) fn no_service_obstacle(pod: &str) -> PromotionObstacle {
 /// The host name that a replica should use to reach the pod `source`. It has the same form as
 /// `example_host`, a name by which the replica already reaches another pod.
 #[must_use]
-pub fn source_host_name(
+pub fn replication_source_host_name(
     snapshot: &Snapshot,
     example_host: &str,
     source: Ordinal,
@@ -78,7 +78,7 @@ pub fn source_host_name(
     // The example is a Service or an IP address. Every pod also has a name in the StatefulSet's own
     // Service.
     let service = &snapshot.objects.stateful_set.service_name;
-    let has_headless_service = snapshot.objects.services.known().is_ok_and(|services| {
+    let has_headless_service = snapshot.objects.services.as_result().is_ok_and(|services| {
         services
             .iter()
             .any(|candidate| candidate.is_headless && candidate.name == *service)
@@ -110,7 +110,8 @@ pub fn find_down_replicas(
         .collect()
 }
 
-/// What keeps a server from becoming the primary, or the old one from becoming a replica.
+/// Returns the obstacle, if any, that prevents `to` from becoming the primary or the old primary
+/// `from` from becoming a replica.
 pub(super) fn find_promotion_obstacle(
     snapshot: &Snapshot,
     from: Ordinal,
@@ -137,7 +138,8 @@ pub(super) fn find_promotion_obstacle(
             if let Some(why) = why_not_promotable(snapshot, ordinal, from) {
                 return Some(PromotionObstacle::UnfitCandidate(format!("{pod} {why}")));
             }
-        } else if let Some(why) = why_setup_is_unsupported(snapshot, ordinal, replica, from) {
+        } else if let Some(why) = why_replica_setup_is_unsupported(snapshot, ordinal, replica, from)
+        {
             return Some(PromotionObstacle::BlockedByOtherServer(format!(
                 "{pod} {why}"
             )));
@@ -168,7 +170,7 @@ pub(super) fn find_promotion_obstacle(
     let files = snapshot
         .members
         .get(&from)
-        .and_then(|member| member.files.known().ok());
+        .and_then(|member| member.data_dir.as_result().ok());
     match files.and_then(|disk| disk.starts_read_only) {
         Some(true) => None,
         Some(false) => Some(PromotionObstacle::OldPrimaryStartsWritable(format!(
@@ -193,7 +195,7 @@ pub fn why_not_promotable(
         "does not log what it replicates (log_slave_updates), so no server could replicate from it"
             .to_owned()
     };
-    why_setup_is_unsupported(snapshot, ordinal, replica, primary)
+    why_replica_setup_is_unsupported(snapshot, ordinal, replica, primary)
         .or_else(|| why_data_may_differ(replica))
         .or_else(|| (!logs_replicated_writes).then(unlogged_reason))
 }
@@ -227,7 +229,8 @@ pub fn why_data_may_differ(replica: &Server) -> Option<String> {
         .map(|setting| format!("skips replication errors ({setting}): its rows may differ"))
 }
 
-/// Why a server cannot continue from `source` at the position that it has now.
+/// Returns the reason, if any, why the server `ordinal` cannot replicate from `source` starting at
+/// its current GTID position.
 #[must_use]
 pub fn why_cannot_replicate_from(
     snapshot: &Snapshot,
@@ -236,7 +239,7 @@ pub fn why_cannot_replicate_from(
 ) -> Option<String> {
     let is_replica = !responding_server(snapshot, ordinal)?.channels.is_empty();
     is_replica
-        .then(|| why_source_cannot_change(snapshot, ordinal))
+        .then(|| why_replica_cannot_be_repointed(snapshot, ordinal))
         .flatten()
         .or_else(|| why_binlog_is_insufficient(snapshot, ordinal, source))
 }
@@ -249,14 +252,14 @@ pub fn needs_binlog_start_position(snapshot: &Snapshot) -> bool {
         snapshot
             .members
             .values()
-            .filter_map(|member| member.server.known().ok())
+            .filter_map(|member| member.server.as_result().ok())
     };
     let is_behind = |subject: &Server| {
         servers().any(|other| {
             !subject
-                .gtid
+                .gtid_variables
                 .applied_position()
-                .covers(&other.gtid.applied_position())
+                .covers(&other.gtid_variables.applied_position())
         })
     };
     let may_have_errant_transactions =
@@ -278,7 +281,7 @@ fn why_binlog_is_insufficient(
     source: Ordinal,
 ) -> Option<String> {
     let applied = responding_server(snapshot, ordinal)?
-        .gtid
+        .gtid_variables
         .applied_position();
     let pod = snapshot.pod_name(source);
     let source = responding_server(snapshot, source)?;
@@ -287,9 +290,9 @@ fn why_binlog_is_insufficient(
         .binlog
         .start
         .as_ref()
-        .filter(|_| !applied.covers(&source.gtid.applied_position()))?
+        .filter(|_| !applied.covers(&source.gtid_variables.applied_position()))?
     {
-        Fact::Known(start) if start.has_all_after(&applied) => None,
+        Fact::Known(start) if start.has_all_transactions_after(&applied) => None,
         Fact::Known(start) => Some(format!(
             "is at {applied}, but the binary log of {pod} {start}"
         )),
@@ -332,7 +335,7 @@ pub fn replica_repair_commands(snapshot: &Snapshot, primary: Ordinal) -> Vec<Nex
         if !channel.uses_gtid
             && channel.name.is_empty()
             && is_safe
-            && !replica.gtid.slave_pos.is_empty()
+            && !replica.gtid_variables.slave_pos.is_empty()
         {
             commands.push(sql(
                 "STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID = slave_pos; START SLAVE",
@@ -343,24 +346,31 @@ pub fn replica_repair_commands(snapshot: &Snapshot, primary: Ordinal) -> Vec<Nex
     commands
 }
 
-/// Whether the primary could become a replica at the right position: its `gtid_current_pos` must
-/// match the end of its binary log. A difference is tolerated if both are the primary's own writes,
-/// because the two values are read at different moments while clients write.
+/// Whether the primary could become a replica without losing or repeating transactions. This
+/// requires its `gtid_current_pos` to match the end of its binary log.
+///
+/// The two GTIDs may differ if both come from the primary's own writes, because they are read at
+/// different moments while clients write.
 fn can_continue_as_replica(primary: &Server) -> bool {
     let is_same_position = |last: &Gtid, current: &Gtid| {
         current == last || (last.server == primary.server_id && current.server == primary.server_id)
     };
 
-    let current = &primary.gtid.current_pos.0;
-    primary.gtid.binlog_pos.0.iter().all(|(domain, last)| {
-        current
-            .get(domain)
-            .is_some_and(|current| is_same_position(last, current))
-    })
+    let current = &primary.gtid_variables.current_pos.0;
+    primary
+        .gtid_variables
+        .binlog_pos
+        .0
+        .iter()
+        .all(|(domain, last)| {
+            current
+                .get(domain)
+                .is_some_and(|current| is_same_position(last, current))
+        })
 }
 
 /// Describes what is not supported in the replication setup of a replica.
-fn why_setup_is_unsupported(
+fn why_replica_setup_is_unsupported(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     replica: &Server,
@@ -369,7 +379,7 @@ fn why_setup_is_unsupported(
     if !replica.read_only {
         return Some("is not read-only".to_owned());
     }
-    if let Some(why) = why_source_cannot_change(snapshot, ordinal) {
+    if let Some(why) = why_replica_cannot_be_repointed(snapshot, ordinal) {
         return Some(why);
     }
 
@@ -383,12 +393,12 @@ fn why_setup_is_unsupported(
     }
 
     let service = &snapshot.objects.stateful_set.service_name;
-    source_host_name(snapshot, host, primary)
+    replication_source_host_name(snapshot, host, primary)
         .is_none()
         .then(|| format!("replicates from {host}, and no headless Service {service} provides names of other servers for it"))
 }
 
-fn why_source_cannot_change(snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
+fn why_replica_cannot_be_repointed(snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
     match upstream_channel(snapshot, ordinal) {
         None => Some("does not replicate from exactly one server of the cluster".to_owned()),
         Some(channel) => (!channel.uses_gtid)

@@ -3,10 +3,10 @@
 
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
-use crate::decide::operation::primary_move::PrimaryMoveWait;
+use crate::decide::operation::primary_move::PrimaryMoveWaitReason;
 use crate::decide::primary_services::{
-    known_services, pinned_ordinal, primary_label, primary_services, role_label_of,
-    single_pod_services,
+    ordinal_selected_by_service, primary_label, primary_services, role_label_of,
+    services_in_snapshot, single_pod_services,
 };
 use crate::model::kubernetes::{LabelledRole, POD_INDEX_LABEL, POD_NAME_LABEL, RoleLabel, Service};
 use crate::model::names::Ordinal;
@@ -26,7 +26,7 @@ pub fn pod_identity_labels(snapshot: &Snapshot, ordinal: Ordinal) -> [(&'static 
 pub struct RoleLabelChange {
     pub ordinal: Ordinal,
     pub key: String,
-    /// `None`: the label is removed.
+    /// The label's new value, or `None` to remove the label.
     pub value: Option<String>,
 }
 
@@ -47,7 +47,7 @@ pub fn pending_label_changes(
         .members
         .keys()
         .filter_map(|ordinal| role_label_of(snapshot, *ordinal).cloned());
-    let service_labels = known_services(snapshot).filter_map(|service| {
+    let service_labels = services_in_snapshot(snapshot).filter_map(|service| {
         RoleLabel::from_label(&primary.key, service.selector.get(&primary.key)?)
     });
     let replica_label = pod_labels
@@ -79,14 +79,14 @@ fn ready_endpoints<'a>(snapshot: &'a Snapshot, service: &str) -> Option<Vec<&'a 
     let slices = snapshot
         .objects
         .endpoint_slices
-        .known()
+        .as_result()
         .ok()?
         .iter()
         .filter(|slice| slice.service == service);
 
     Some(
         slices
-            .flat_map(|slice| &slice.endpoints)
+            .flat_map(|slice| &slice.is_ready_by_pod)
             .filter(|(_, ready)| **ready)
             .map(|(pod, _)| pod)
             .collect(),
@@ -101,7 +101,7 @@ fn ready_endpoints<'a>(snapshot: &'a Snapshot, service: &str) -> Option<Vec<&'a 
 pub fn ensure_endpoints_updated(
     snapshot: &Snapshot,
     primary: Ordinal,
-) -> Result<(), PrimaryMoveWait> {
+) -> Result<(), PrimaryMoveWaitReason> {
     let pod = snapshot.pod_name(primary);
     let is_lagging = |service: &String| {
         ready_endpoints(snapshot, service).is_some_and(|ready| !ready.contains(&&pod))
@@ -111,7 +111,7 @@ pub fn ensure_endpoints_updated(
         .and_then(|mut by_ordinal| by_ordinal.remove(&primary)?.into_iter().find(is_lagging));
 
     lagging_service.map_or(Ok(()), |service| {
-        Err(PrimaryMoveWait::EndpointNotReady { pod, service })
+        Err(PrimaryMoveWaitReason::EndpointNotReady { pod, service })
     })
 }
 
@@ -119,22 +119,24 @@ impl PrimaryMove {
     /// Adds the Services to repoint, and the role label of the primary's pod. The label is saved up
     /// front because it may be impossible to determine once the old primary's pod is deleted.
     #[must_use]
-    pub fn with_services(self, snapshot: &Snapshot, services: Vec<String>) -> Self {
+    pub fn with_services(self, snapshot: &Snapshot, primary_service_names: Vec<String>) -> Self {
         Self {
-            role_label: primary_label(snapshot, self.from).filter(|_| !services.is_empty()),
-            services,
+            role_label: primary_label(snapshot, self.from)
+                .filter(|_| !primary_service_names.is_empty()),
+            primary_service_names,
             ..self
         }
     }
 
-    /// The step that points the Services to the new primary. `None`: they select it already.
+    /// Returns the step that points the Services to the new primary, or `None` if they already
+    /// select it.
     ///
     /// # Errors
     /// The Services could not be read.
     pub fn repoint_services_step(
         &self,
         snapshot: &Snapshot,
-    ) -> Result<Option<Step>, PrimaryMoveWait> {
+    ) -> Result<Option<Step>, PrimaryMoveWaitReason> {
         let services = self.services_to_repoint(snapshot)?;
         if services.is_empty()
             && pending_label_changes(snapshot, self.role_label.as_ref(), self.from, self.to)
@@ -150,7 +152,7 @@ impl PrimaryMove {
             .map(|label| format!(", and move the label {}={} there", label.key, label.value));
         let description = format!(
             "point Service {} to {new}{}",
-            self.services.join(" and "),
+            self.primary_service_names.join(" and "),
             label.unwrap_or_default()
         );
         let action = Action::RepointServices {
@@ -171,11 +173,14 @@ impl PrimaryMove {
     ///
     /// # Errors
     /// The Services could not be read.
-    pub fn services_to_repoint(&self, snapshot: &Snapshot) -> Result<Vec<String>, PrimaryMoveWait> {
-        let selecting_old_primary =
-            primary_services(snapshot, self.from).map_err(PrimaryMoveWait::ServicesUnknown)?;
+    pub fn services_to_repoint(
+        &self,
+        snapshot: &Snapshot,
+    ) -> Result<Vec<String>, PrimaryMoveWaitReason> {
+        let selecting_old_primary = primary_services(snapshot, self.from)
+            .map_err(PrimaryMoveWaitReason::ServicesUnknown)?;
         Ok(self
-            .services
+            .primary_service_names
             .iter()
             .filter(|service| selecting_old_primary.contains(service))
             .cloned()
@@ -184,10 +189,10 @@ impl PrimaryMove {
 
     /// A note on how clients reach the new primary, and what the user has to change for that.
     #[must_use]
-    pub fn clients_note(&self, snapshot: &Snapshot) -> String {
+    pub fn client_routing_note(&self, snapshot: &Snapshot) -> String {
         let old = snapshot.pod_name(self.from);
         let new = snapshot.pod_name(self.to);
-        if self.services.is_empty() {
+        if self.primary_service_names.is_empty() {
             return format!(
                 "No Service is changed: point your clients from {old} to {new} yourself."
             );
@@ -195,13 +200,13 @@ impl PrimaryMove {
 
         let mut sentences = vec![format!(
             "Clients reach {new} instead of {old} through Service {}.",
-            self.services.join(" and ")
+            self.primary_service_names.join(" and ")
         )];
-        let (moved, others): (Vec<&Service>, _) =
-            known_services(snapshot).partition(|service| self.services.contains(&service.name));
+        let (moved, others): (Vec<&Service>, _) = services_in_snapshot(snapshot)
+            .partition(|service| self.primary_service_names.contains(&service.name));
         if moved
             .iter()
-            .any(|service| pinned_ordinal(snapshot, service).is_some())
+            .any(|service| ordinal_selected_by_service(snapshot, service).is_some())
         {
             sentences.push(
                 "If that comes from Git or Helm, change its selector there as well: the next sync would point it back."

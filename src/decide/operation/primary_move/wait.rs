@@ -4,48 +4,60 @@ use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
 use crate::model::gtid::ErrantRange;
 
-/// Why the next step of a switchover, of a failover or of their abort cannot run yet. This is not a
-/// failure: the next check decides again. The message follows "waiting: ".
+/// The reason why a switchover or failover, or its abort, must wait before its next step. This is
+/// not a failure: the decision is made again at the next observation of the cluster. The message is
+/// printed after "waiting: ".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PrimaryMoveWait {
+pub enum PrimaryMoveWaitReason {
     #[error("{pod} does not respond")]
     Unresponsive { pod: String },
     #[error("the Services could not be read: {0}")]
     ServicesUnknown(Why),
     #[error("{pod} is not a ready endpoint of Service {service} yet")]
     EndpointNotReady { pod: String, service: String },
-    #[error("{old} and {new} are both writable")]
-    BothWritable { old: String, new: String },
-    #[error("{other} is writable, so {pod} must not be; this continues when {other} is read-only")]
-    OtherWritable { other: String, pod: String },
-    #[error("an account still writes on {old} although it is read-only")]
-    WritesOnReadOnlyPrimary { old: String },
+    #[error("{old_primary} and {new_primary} are both writable")]
+    BothPrimariesWritable {
+        old_primary: String,
+        new_primary: String,
+    },
     #[error(
-        "{old} has transactions that {new} lacks ({errant}): an account wrote there although it was \
-         read-only; after `operation abort`, which leaves {new} the primary, `status` shows what \
+        "{writable_pod} is writable, so {pod} must not be; this continues when {writable_pod} is read-only"
+    )]
+    OtherServerWritable { writable_pod: String, pod: String },
+    #[error("an account still writes on {old_primary} although it is read-only")]
+    WritesOnReadOnlyPrimary { old_primary: String },
+    #[error(
+        "{old_primary} has transactions that {new_primary} lacks ({errant}): an account wrote there although it was \
+         read-only; after `operation abort`, which leaves {new_primary} the primary, `status` shows what \
          to do with them"
     )]
     ErrantOnOldPrimary {
-        old: String,
-        new: String,
+        old_primary: String,
+        new_primary: String,
         errant: ErrantRange,
     },
-    #[error("{new} has transactions that {old} lacks ({errant}): the others would never get them")]
-    ErrantOnNewPrimary {
-        old: String,
-        new: String,
-        errant: ErrantRange,
-    },
-    #[error("the GTID position of {old} is not known")]
-    UnknownPosition { old: String },
     #[error(
-        "gtid_current_pos of {old} is not the last position in its binary log, so it could not \
+        "{new_primary} has transactions that {old_primary} lacks ({errant}): the others would never get them"
+    )]
+    ErrantOnNewPrimary {
+        old_primary: String,
+        new_primary: String,
+        errant: ErrantRange,
+    },
+    #[error("the GTID position of {old_primary} is not known")]
+    UnknownGtidPosition { old_primary: String },
+    #[error(
+        "gtid_current_pos of {old_primary} is not the last position in its binary log, so it could not \
          continue from there"
     )]
-    CurrentPositionNotLogged { old: String },
-    #[error("{replica} has not applied all that {old} has written")]
-    ReplicaBehind { replica: String, old: String },
-    /// `error_suffix` is empty, or a colon and the error of the replica.
+    CurrentPosDiffersFromBinlog { old_primary: String },
+    #[error("{replica} has not applied all that {old_primary} has written")]
+    ReplicaBehind {
+        replica: String,
+        old_primary: String,
+    },
+    /// A replica is not replicating from the primary yet. `error_suffix` holds a colon and the
+    /// replica's error, or is empty if there is no error.
     #[error("{replica} does not replicate from {primary} yet{error_suffix}")]
     NotReplicating {
         replica: String,
@@ -54,14 +66,14 @@ pub enum PrimaryMoveWait {
     },
 }
 
-impl From<PrimaryMoveWait> for String {
-    fn from(wait: PrimaryMoveWait) -> Self {
+impl From<PrimaryMoveWaitReason> for String {
+    fn from(wait: PrimaryMoveWaitReason) -> Self {
         wait.to_string()
     }
 }
 
-impl From<PrimaryMoveWait> for WaitReason {
-    fn from(wait: PrimaryMoveWait) -> Self {
+impl From<PrimaryMoveWaitReason> for WaitReason {
+    fn from(wait: PrimaryMoveWaitReason) -> Self {
         Self::new(wait)
     }
 }

@@ -17,10 +17,10 @@ use super::plan::memo::Memo;
 use super::plan::{Decision, StartedStep, Step};
 use crate::decide::stop_record::ClusterStopRecord;
 use crate::decide::wait_reason::WaitReason;
-use undo::{plan_revert, step_to_match_replicas_to_pods};
+use undo::{plan_revert, scale_to_existing_pods_step};
 
-/// The rules of one kind of operation. The implementing type holds what the journal stores for that
-/// kind.
+/// The decision logic of one kind of operation, such as a restart or a switchover. The implementing
+/// type holds the state that the journal stores for the operation.
 pub trait Procedure {
     /// Decides what to do next. The result must depend only on the snapshot and the journal, and
     /// must be correct in any state that a killed command can leave behind.
@@ -54,8 +54,8 @@ pub trait Procedure {
         None
     }
 
-    /// For an operation on PVCs: the report with the result for each PVC of the cluster `name`,
-    /// which replaces the usual summary. `why` is the reason if the operation ended early.
+    /// Returns the per-PVC report that an operation on PVCs prints instead of the usual summary.
+    /// `name` is the cluster's name. `why` is the reason if the operation ended early.
     fn volume_report(
         &self,
         _name: &str,
@@ -67,7 +67,7 @@ pub trait Procedure {
 
     /// Whether the remaining steps are safe even during an undetected network partition. If so, the
     /// two snapshots before each step need no delay between them.
-    fn is_partition_safe(&self) -> bool {
+    fn tolerates_network_partition(&self) -> bool {
         false
     }
 
@@ -87,7 +87,7 @@ pub trait Procedure {
     ///
     /// # Errors
     /// A message for the user that says what the operation is still waiting for.
-    fn verify_stable_between(
+    fn verify_stable_between_snapshots(
         &self,
         _first: &Snapshot,
         _second: &Snapshot,
@@ -96,16 +96,16 @@ pub trait Procedure {
         Ok(())
     }
 
-    /// The step that withdraws a change that the controller has not acted on within the time limit.
-    /// Otherwise the controller might act on it hours later (safety B7). Returns `None` if there is
-    /// no such change, or if another client has overwritten it.
+    /// Returns the step that undoes a change which the controller has not acted on within the time
+    /// limit. Without it, the controller might act on the change hours later (safety B7). Returns
+    /// `None` if there is no such change, or if another client has overwritten it.
     fn revert_after_timeout(
         &self,
         snapshot: &Snapshot,
         memo: &Memo,
         started_steps: &[StartedStep],
     ) -> Option<Step> {
-        step_to_match_replicas_to_pods(snapshot, memo, started_steps, None)
+        scale_to_existing_pods_step(snapshot, memo, started_steps, None)
     }
 
     /// The steps that let clients write again if the command ends early.
@@ -151,7 +151,7 @@ pub trait Procedure {
     }
 
     /// The desired number of members, if the operation scales the cluster.
-    fn desired_members(&self) -> Option<u32> {
+    fn desired_member_count(&self) -> Option<u32> {
         None
     }
 
@@ -170,22 +170,23 @@ pub trait Procedure {
     /// decided from that snapshot.
     fn record_observations(&mut self, _snapshot: &Snapshot) {}
 
-    /// Records that a step begins.
+    /// Updates the operation's state when `step` is about to run.
     fn record_step_start(&mut self, _step: &Step, _at: Timestamp) {}
 
     /// Records the results of an action that was carried out.
     fn record_result(&mut self, _action: &Action, _results: &ActionResults, _is_aborting: bool) {}
 
-    /// Forgets the failures that stopped the operation: a user who resumes it has corrected their
-    /// causes.
+    /// Clears the recorded failures that stopped the operation. Called on resume, when the user is
+    /// assumed to have corrected their causes.
     fn forget_failures(&mut self) {}
 
-    /// Forgets the state files that were read, because servers may have run on them since.
+    /// Discards the saved contents of the Galera state files, because servers may have changed
+    /// those files since they were read.
     fn forget_state_files(&mut self) {}
 
-    /// Accepts the changes that other clients made during an interruption as the new starting
-    /// point, for which the user then confirms a new plan. Returns whether the volumes have to be
-    /// reread.
+    /// Accepts changes that other clients made while the operation was interrupted. The user then
+    /// confirms a new plan that starts from the changed state. Returns whether the volumes have to
+    /// be read again.
     fn adopt_external_changes(
         &mut self,
         _snapshot: &Snapshot,
@@ -195,7 +196,7 @@ pub trait Procedure {
     }
 }
 
-/// What the user reads at the end of an operation.
+/// The message and the suggested commands that are printed when an operation ends.
 pub struct OperationSummary {
     pub message: String,
     pub next_commands: Vec<NextCommand>,
@@ -212,21 +213,24 @@ impl OperationSummary {
 
     /// Adds a `kubectl mariadb` command to run next.
     #[must_use]
-    pub fn suggest_plugin(mut self, arguments: &str) -> Self {
+    pub fn suggest_plugin_command(mut self, arguments: &str) -> Self {
         self.next_commands.push(NextCommand::plugin(arguments));
         self
     }
 }
 
-/// A query to the servers or the API server before the first step.
+/// An extra query to the MariaDB servers or the API server that an operation needs before its first
+/// step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PreflightQuery {
-    /// Whether the possible donors accept the SST account, so that this member can receive an SST.
+    /// Asks whether the possible donors accept the login of the SST account. The given member
+    /// cannot receive an SST otherwise.
     DonorLogins(Ordinal),
-    /// Asks whether any node is unresponsive, because this server might still be running on such a
-    /// node.
+    /// Asks whether any Kubernetes node is unresponsive. The server with the given ordinal might
+    /// still be running on such a node.
     UnresponsiveNodes(Ordinal),
-    /// Whether client statements would keep this server from becoming read-only.
+    /// Asks whether running client statements would prevent the given server from becoming
+    /// read-only.
     BlockingStatements(Ordinal),
     /// Asks what clients are doing on the primary `from`, which `to` is about to replace. The
     /// answer is shown to the user before the switchover.

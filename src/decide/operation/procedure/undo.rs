@@ -3,36 +3,39 @@
 
 use uuid::Uuid;
 
-use crate::decide::component::verify_component;
-use crate::decide::operation::plan::waiting::{JOIN_TIMEOUT, wait_decision};
+use crate::decide::component::verify_single_primary_component;
+use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::model::galera::GaleraComponents;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
-use crate::decide::manager::is_operator_readable;
+use crate::decide::manager::is_mariadb_object_readable;
 use crate::decide::operation::checks::gates::wait_for_controller;
 use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 
-/// What the abort of an operation on a whole Galera cluster has to do besides [`plan_revert`].
+/// The Galera-specific information needed to undo an operation on a whole Galera cluster.
 #[derive(Default)]
-pub struct GaleraRevert {
+pub struct GaleraRevertInputs {
     /// The state UUID that the cluster must have. `None`: it is not known yet.
     pub state_uuid: Option<Uuid>,
-    /// Members were stopped one by one, and each has to rejoin before the next one is started.
+    /// Whether the operation stopped members one at a time. If so, the abort waits for each member
+    /// to rejoin before it starts the next.
     pub has_stopped_members: bool,
-    /// The steps that restore changed state files, before a server may start on them.
-    pub grastate_steps: Vec<Step>,
+    /// The steps that restore the `grastate.dat` files which the operation changed. They must run
+    /// before any server starts.
+    pub steps_to_restore_grastate: Vec<Step>,
 }
 
-/// Decides what to revert next.
+/// Decides the next step in undoing an aborted operation's changes to the StatefulSet and to the
+/// operator's settings.
 #[must_use]
 pub fn plan_revert(snapshot: &Snapshot, memo: &Memo, started_steps: &[StartedStep]) -> Decision {
-    plan_galera_revert(snapshot, memo, started_steps, GaleraRevert::default())
+    plan_galera_revert(snapshot, memo, started_steps, GaleraRevertInputs::default())
 }
 
 /// Decides what to revert next after an operation on a whole Galera cluster.
@@ -41,7 +44,7 @@ pub fn plan_galera_revert(
     snapshot: &Snapshot,
     memo: &Memo,
     started_steps: &[StartedStep],
-    galera: GaleraRevert,
+    galera: GaleraRevertInputs,
 ) -> Decision {
     if let Some(decision) = wait_for_controller(snapshot) {
         return decision;
@@ -49,8 +52,8 @@ pub fn plan_galera_revert(
 
     let has_changed_operator = started_steps
         .iter()
-        .any(|step| step.action.operator_settings_change().is_some());
-    if has_changed_operator && !is_operator_readable(snapshot) {
+        .any(|step| step.action.old_and_new_operator_settings().is_some());
+    if has_changed_operator && !is_mariadb_object_readable(snapshot) {
         return operator_settings::wait_for_operator_object();
     }
 
@@ -68,13 +71,16 @@ pub fn plan_galera_revert(
         && current_range.replicas > 0
         && !lacks_quorum
         && let Some(state_uuid) = galera.state_uuid
-        && let Err(why) =
-            verify_component(snapshot, &current_range.ordinals().collect(), state_uuid)
+        && let Err(why) = verify_single_primary_component(
+            snapshot,
+            &current_range.ordinals().collect(),
+            state_uuid,
+        )
     {
-        return wait_decision(why, JOIN_TIMEOUT);
+        return wait_decision(why, MEMBER_JOIN_TIMEOUT);
     }
 
-    let mut steps = galera.grastate_steps;
+    let mut steps = galera.steps_to_restore_grastate;
     steps.extend(
         range_reversals
             .into_iter()
@@ -105,7 +111,7 @@ pub fn step_to_restore_retention_policy(
 ) -> Option<Step> {
     let was_changed = started_steps.iter().any(|step| {
         step.action
-            == Action::SetWhenScaled {
+            == Action::SetPvcRetentionWhenScaled {
                 deletes_pvcs: false,
             }
     });
@@ -124,8 +130,8 @@ pub fn range_changes_to_revert(
     let mut changes: Vec<(OrdinalRange, OrdinalRange)> = Vec::new();
     for change in started_steps
         .iter()
-        .filter(|step| !step.is_reversal)
-        .filter_map(|step| step.action.ordinal_range_change())
+        .filter(|step| !step.undoes_earlier_step)
+        .filter_map(|step| step.action.old_and_new_ordinal_range())
     {
         if !changes.contains(&change) {
             changes.push(change);
@@ -133,7 +139,10 @@ pub fn range_changes_to_revert(
     }
 
     if changes.is_empty() {
-        return memo.expected_ranges.contains(&current_range).then(Vec::new);
+        return memo
+            .expected_ordinal_ranges
+            .contains(&current_range)
+            .then(Vec::new);
     }
     // This also applies if a later step has written the original value: no member is stopped again
     // to reach it.
@@ -151,7 +160,7 @@ pub fn range_changes_to_revert(
     )
 }
 
-/// Formats a range for the description of a step.
+/// Formats a range of pod ordinals for a message to the user.
 pub fn describe_ordinal_range(range: OrdinalRange) -> String {
     format!(
         "replicas {}, ordinals.start {}",
@@ -176,23 +185,23 @@ fn revert_range_step(snapshot: &Snapshot, from: OrdinalRange, to: OrdinalRange) 
     )
 }
 
-/// The step that, after a timeout, sets the StatefulSet's ordinals to match the pods that actually
-/// exist. If they already match, it uses `fallback` instead. Returns `None` if there is nothing to
-/// set, or if another client has changed the ordinals.
-pub fn step_to_match_replicas_to_pods(
+/// Returns the step that sets the StatefulSet's ordinal range to the pods that exist, for use after
+/// a timeout. If the range already matches the pods, the step sets `fallback` instead. Returns
+/// `None` if there is nothing to set, or if another client has changed the range.
+pub fn scale_to_existing_pods_step(
     snapshot: &Snapshot,
     memo: &Memo,
     started_steps: &[StartedStep],
     fallback: Option<OrdinalRange>,
 ) -> Option<Step> {
     let from = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
-    let to = range_matching_pods(snapshot).or(fallback)?;
+    let to = ordinal_range_of_existing_pods(snapshot).or(fallback)?;
 
     // A pod that is missing for any reason other than a change by this operation must come back.
     let was_changed = started_steps
         .iter()
-        .any(|step| step.action.ordinal_range_change().is_some());
-    if !was_changed || !memo.expected_ranges.contains(&from) {
+        .any(|step| step.action.old_and_new_ordinal_range().is_some());
+    if !was_changed || !memo.expected_ordinal_ranges.contains(&from) {
         return None;
     }
 
@@ -203,13 +212,13 @@ pub fn step_to_match_replicas_to_pods(
             description,
             Action::SetOrdinalRange { from, to },
         )
-        .into_reversal(),
+        .into_undo_step(),
     )
 }
 
 /// The ordinal range that matches the existing pods. Returns `None` if the StatefulSet already has
 /// that range.
-pub fn range_matching_pods(snapshot: &Snapshot) -> Option<OrdinalRange> {
+pub fn ordinal_range_of_existing_pods(snapshot: &Snapshot) -> Option<OrdinalRange> {
     let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     let is_staying = |ordinal: &Ordinal, pod: &Pod| {
         ordinal.0 >= current_range.start

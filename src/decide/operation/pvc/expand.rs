@@ -40,23 +40,24 @@ const EXPANSION_TIMEOUT: Duration = Duration::from_secs(600);
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ExpandProcedure {
-    size: Quantity,
+    #[serde(rename = "size")]
+    target_size: Quantity,
     #[serde(rename = "items")]
     pvc_reports: Vec<ClaimReport>,
     /// The requested size of each PVC before the first step.
     #[serde(rename = "requests")]
-    original_requests: BTreeMap<Ordinal, String>,
+    original_requested_sizes: BTreeMap<Ordinal, String>,
     /// The size in bytes of each file system before the first step, if a pod showed it.
     #[serde(rename = "fileSystems")]
     original_file_system_sizes: BTreeMap<Ordinal, u64>,
     /// The size in the claim template, if it is smaller than the new size.
     #[serde(rename = "template")]
-    smaller_template_size: Option<Quantity>,
+    claim_template_size_if_smaller: Option<Quantity>,
     /// The volume claim template that the user should change to the new size. `None` while a
     /// rollout is unfinished.
     #[serde(default)]
     #[serde(rename = "replaceable")]
-    template_to_replace: Option<ClaimTemplate>,
+    claim_template_to_enlarge: Option<ClaimTemplate>,
 }
 
 pub fn begin_expand(
@@ -71,7 +72,7 @@ pub fn begin_expand(
         .collect();
     let growths = match decide_expansion(
         snapshot,
-        snapshot.storage.volumes.known().map_err(Clone::clone)?,
+        snapshot.storage.pvcs.as_result().map_err(Clone::clone)?,
         &classes,
         size,
     )? {
@@ -81,25 +82,25 @@ pub fn begin_expand(
     };
 
     let mut pvc_reports = Vec::new();
-    let mut original_requests = BTreeMap::new();
+    let mut original_requested_sizes = BTreeMap::new();
     let mut original_file_system_sizes = BTreeMap::new();
     for growth in growths {
-        let requested_size = growth.volume.requested_size.clone().unwrap_or_default();
-        let reason = if growth.is_already_requested {
+        let requested_size = growth.pvc.requested_size.clone().unwrap_or_default();
+        let reason = if growth.is_new_size_requested {
             format!("{size} was requested before, and is not finished")
         } else {
             format!("from {requested_size} to {size}")
         };
         pvc_reports.push(ClaimReport::new(
-            &growth.volume,
+            &growth.pvc,
             growth.ordinal,
             ClaimChangeState::WouldExpand,
             reason,
         ));
-        original_requests.insert(growth.ordinal, requested_size);
+        original_requested_sizes.insert(growth.ordinal, requested_size);
         original_file_system_sizes.extend(
             file_system_size(snapshot, growth.ordinal)
-                .known()
+                .as_result()
                 .map(|bytes| (growth.ordinal, *bytes)),
         );
     }
@@ -107,30 +108,30 @@ pub fn begin_expand(
     let template_size = data_claim_template(snapshot).and_then(|name| {
         snapshot
             .storage
-            .template_sizes
+            .claim_template_sizes
             .get(name)?
             .parse::<Quantity>()
             .ok()
     });
-    let smaller_template_size =
+    let claim_template_size_if_smaller =
         template_size.filter(|smaller_template_size| smaller_template_size.bytes < size.bytes);
 
-    Ok(BeginDecision::from_snapshot(
+    Ok(BeginDecision::begin_from_snapshot(
         snapshot,
         ExpandProcedure {
-            size: size.clone(),
+            target_size: size.clone(),
             pvc_reports,
-            original_requests,
+            original_requested_sizes,
             original_file_system_sizes,
-            smaller_template_size,
-            template_to_replace: replaceable_template(snapshot),
+            claim_template_size_if_smaller,
+            claim_template_to_enlarge: enlargeable_claim_template(snapshot),
         },
     ))
 }
 
 impl ExpandProcedure {
     /// The current state of a PVC whose expansion is unfinished, with the reason.
-    fn expansion_status(
+    fn expansion_state_and_reason(
         &self,
         snapshot: &Snapshot,
         item: &ClaimReport,
@@ -146,9 +147,9 @@ impl ExpandProcedure {
         // The API server normalizes sizes: 2048Mi becomes 2Gi.
         let is_requested = requested_size
             .parse::<Quantity>()
-            .is_ok_and(|parsed_size| parsed_size.bytes == self.size.bytes);
+            .is_ok_and(|parsed_size| parsed_size.bytes == self.target_size.bytes);
         let is_unchanged = self
-            .original_requests
+            .original_requested_sizes
             .get(&item.ordinal)
             .is_some_and(|before| before == requested_size);
 
@@ -164,13 +165,13 @@ impl ExpandProcedure {
                 ClaimChangeState::Failed,
                 format!("the storage cannot expand it: {status}"),
             ),
-            None => self.resize_status(snapshot, claim, item.ordinal),
+            None => self.resize_state_and_reason(snapshot, claim, item.ordinal),
         })
     }
 
     /// How far the volume and its file system have grown. Only a running pod shows the size of the
     /// file system (safety G6).
-    fn resize_status(
+    fn resize_state_and_reason(
         &self,
         snapshot: &Snapshot,
         claim: &PvcDetails,
@@ -180,7 +181,7 @@ impl ExpandProcedure {
             .conditions
             .iter()
             .any(|condition| condition == "FileSystemResizePending");
-        if !has_reached_size(claim, &self.size) && !is_resize_pending {
+        if !has_reached_size(claim, &self.target_size) && !is_resize_pending {
             return (
                 ClaimChangeState::Expanding,
                 format!(
@@ -212,7 +213,7 @@ impl ExpandProcedure {
             ),
             Fact::Known(total)
                 if !is_resize_pending
-                    && has_file_system_grown(total, original_size, &self.size) =>
+                    && has_file_system_grown(total, original_size, &self.target_size) =>
             {
                 (
                     ClaimChangeState::Expanded,
@@ -248,7 +249,7 @@ impl ExpandProcedure {
                 "{} of {name} {} {} now.",
                 format_volume_count(expanded_count),
                 if expanded_count == 1 { "has" } else { "have" },
-                self.size
+                self.target_size
             );
         }
 
@@ -262,14 +263,14 @@ impl ExpandProcedure {
     /// The note that a new member would get a smaller volume, because the claim template cannot be
     /// changed.
     fn smaller_template_note(&self, name: &str) -> Option<String> {
-        let template_size = self.smaller_template_size.as_ref()?;
-        let size = &self.size;
+        let template_size = self.claim_template_size_if_smaller.as_ref()?;
+        let size = &self.target_size;
         let fact = format!(
             "The claim template of {name} still requests {template_size}, so a new member would get a \
              volume of that size. Kubernetes does not allow a change of it."
         );
 
-        Some(if self.template_to_replace.is_some() {
+        Some(if self.claim_template_to_enlarge.is_some() {
             format!(
                 "{fact} After the expansion, replace the StatefulSet by one with {size}; its pods \
                  keep running. With Helm or GitOps, change the size there, and delete the \
@@ -287,7 +288,7 @@ impl ExpandProcedure {
 /// The volume claim template that the user could enlarge by recreating the StatefulSet. Returns
 /// `None` during a rollout, because a recreated StatefulSet would give the newest pod template even
 /// to pods that the partition holds back.
-fn replaceable_template(snapshot: &Snapshot) -> Option<ClaimTemplate> {
+fn enlargeable_claim_template(snapshot: &Snapshot) -> Option<ClaimTemplate> {
     ClaimTemplate::for_data_directory(snapshot).filter(|_| !is_rolling_out(snapshot))
 }
 
@@ -314,13 +315,13 @@ impl Procedure for ExpandProcedure {
 
             let description = format!(
                 "expand PVC {} from {from} to {}, and wait for its file system",
-                item.name, self.size
+                item.name, self.target_size
             );
             let action = Action::ExpandPvc {
                 name: item.name.clone(),
                 uid: item.uid.clone(),
                 from,
-                to: self.size.to_string(),
+                to: self.target_size.to_string(),
             };
             steps.push(
                 Step::new(format!("expand {}", item.name), description, action).into_irreversible(),
@@ -346,7 +347,7 @@ impl Procedure for ExpandProcedure {
         OperationSummary::new(self.describe_result(&snapshot.target.name))
     }
 
-    /// Nothing is reverted, because a volume cannot shrink.
+    /// Plans the abort of a PVC expansion. Nothing is undone, because a volume cannot shrink.
     fn plan_abort(
         &self,
         _snapshot: &Snapshot,
@@ -365,13 +366,14 @@ impl Procedure for ExpandProcedure {
         self.completion_summary(snapshot, None)
     }
 
-    /// Always true, because expanding a volume does not depend on the state of the servers.
-    fn is_partition_safe(&self) -> bool {
+    /// Returns `true`: a network partition cannot make an expansion unsafe, because it does not
+    /// depend on the state of the servers.
+    fn tolerates_network_partition(&self) -> bool {
         true
     }
 
     fn record_observations(&mut self, snapshot: &Snapshot) {
-        self.template_to_replace = replaceable_template(snapshot);
+        self.claim_template_to_enlarge = enlargeable_claim_template(snapshot);
 
         while let Some(index) = self
             .pvc_reports
@@ -379,7 +381,8 @@ impl Procedure for ExpandProcedure {
             .position(ClaimReport::is_unfinished)
             .filter(|_| self.first_failed_pvc().is_none())
         {
-            let Ok(status) = self.expansion_status(snapshot, &self.pvc_reports[index]) else {
+            let Ok(status) = self.expansion_state_and_reason(snapshot, &self.pvc_reports[index])
+            else {
                 return;
             };
             let item = &mut self.pvc_reports[index];
@@ -414,45 +417,52 @@ impl Procedure for ExpandProcedure {
 
         let mut report = PvcOperationReport::new(outcome, &self.pvc_reports, why);
         report.message = match outcome {
-            PvcOperationOutcome::Declined | PvcOperationOutcome::NoTerminal => {
+            PvcOperationOutcome::DeclinedByUser | PvcOperationOutcome::NoTerminalToConfirm => {
                 return Some(PvcOperationReport {
                     message: "Nothing was changed.".to_owned(),
                     ..report
                 });
             }
             PvcOperationOutcome::NothingToDo => {
-                format!("Every volume of {name} already has {} or more.", self.size)
+                format!(
+                    "Every volume of {name} already has {} or more.",
+                    self.target_size
+                )
             }
-            PvcOperationOutcome::Planned | PvcOperationOutcome::Denied => {
+            PvcOperationOutcome::Planned | PvcOperationOutcome::RejectedByApiServer => {
                 format!(
                     "{} would be expanded to {}, one after the other.",
                     format_volume_count(report.count_in_state(ClaimChangeState::WouldExpand)),
-                    self.size
+                    self.target_size
                 )
             }
             _ => self.describe_result(name),
         };
 
         if let Some(item) = report
-            .items
+            .claim_reports
             .iter()
             .find(|item| item.state == ClaimChangeState::Failed)
         {
-            (report.rule, report.next_commands) = (
+            (report.refusal_rule, report.next_commands) = (
                 Some(&NOT_EXPANDED),
                 vec![NextCommand::kubectl(&format!("describe pvc {}", item.name))],
             );
         } else if let Some(note) = self
             .smaller_template_note(name)
-            .filter(|_| outcome != PvcOperationOutcome::Stopped)
+            .filter(|_| outcome != PvcOperationOutcome::StoppedByRefusal)
         {
             report.notes = vec![note];
             let is_expanded = matches!(
                 outcome,
                 PvcOperationOutcome::Done | PvcOperationOutcome::NothingToDo
             );
-            if let Some(template) = self.template_to_replace.as_ref().filter(|_| is_expanded) {
-                report.next_commands = template.resize_commands(name, &self.size);
+            if let Some(template) = self
+                .claim_template_to_enlarge
+                .as_ref()
+                .filter(|_| is_expanded)
+            {
+                report.next_commands = template.resize_commands(name, &self.target_size);
             }
         }
 
@@ -463,8 +473,8 @@ impl Procedure for ExpandProcedure {
 fn find_pvc<'a>(snapshot: &'a Snapshot, item: &ClaimReport) -> Result<Option<&'a PvcDetails>, Why> {
     Ok(snapshot
         .storage
-        .volumes
-        .known()
+        .pvcs
+        .as_result()
         .map_err(Clone::clone)?
         .iter()
         .find(|claim| claim.uid == item.uid))
@@ -475,6 +485,11 @@ fn file_system_size(snapshot: &Snapshot, ordinal: Ordinal) -> Fact<u64> {
     let member = snapshot.members.get(&ordinal);
     member.map_or_else(
         || Fact::Unknown(Why::NotRunning("there is no pod".to_owned())),
-        |member| member.files.clone().map(|files| files.space.total),
+        |member| {
+            member
+                .data_dir
+                .clone()
+                .map(|files| files.disk_space.total_bytes)
+        },
     )
 }

@@ -8,9 +8,9 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::finding::NextCommand;
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::waiting::wait_decision;
-use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::volumes::{CHANGED_MEANWHILE, NO_DELETABLE_VOLUME};
 use crate::decide::volumes::prune::{
     DataOnAllMembers, LeftoverDecision, LeftoverVolumes, autoscaler_refusal,
@@ -39,13 +39,13 @@ use crate::decide::wait_reason::WaitReason;
 
 /// How long a PVC may take to disappear. One that no pod mounts is gone within a second.
 const PVC_DELETION_TIMEOUT: Duration = Duration::from_secs(30);
-const NOT_READ_YET_REASON: &str = "its contents are not read yet";
+const VOLUME_UNREAD_MESSAGE: &str = "its contents are not read yet";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PruneProcedure {
     #[serde(rename = "accepted")]
-    accepted_loss: Option<LossToken>,
+    accepted_loss: Option<DataLossToken>,
     /// The StatefulSet's uid and `metadata.generation` when the prune began. If either changes, a
     /// server may have run on the volumes.
     #[serde(rename = "set")]
@@ -56,12 +56,12 @@ pub struct PruneProcedure {
     /// The files that helper pods have read from each volume, kept until it is decided whether to
     /// delete that volume.
     #[serde(rename = "files")]
-    unassessed_files: BTreeMap<Ordinal, Fact<DataDirState>>,
+    datadirs_awaiting_decision: BTreeMap<Ordinal, Fact<DataDirState>>,
     /// The position of the running members when the prune began. Volumes are compared with this
     /// position, so that a volume that was ahead is not deleted just because the members later
     /// reach its seqno.
     #[serde(rename = "survivors")]
-    original_member_data: Option<DataOnAllMembers>,
+    original_member_position: Option<DataOnAllMembers>,
     /// Whether a PVC deletion has begun. If so, the members were already confirmed healthy by two
     /// snapshots several seconds apart.
     #[serde(rename = "deleting")]
@@ -73,7 +73,7 @@ pub struct PruneProcedure {
 }
 
 pub fn begin_prune(
-    accepted_loss: Option<&LossToken>,
+    accepted_loss: Option<&DataLossToken>,
     snapshot: &Snapshot,
     controllers: &OtherControllers,
     stop_record: Option<&ClusterStopRecord>,
@@ -86,11 +86,14 @@ pub fn begin_prune(
     }
 
     let mut pvc_reports = Vec::new();
-    for leftover in require_leftover_volumes(snapshot)? {
+    for leftover in try_find_leftover_volumes(snapshot)? {
         for claim in &leftover.claims {
             let reclaim_policy = claim.reclaim_policy(&snapshot.storage.reclaim_policies);
             let (status, reason) = pods_using_volume(&leftover).map_or(
-                (ClaimChangeState::WouldRead, NOT_READ_YET_REASON.to_owned()),
+                (
+                    ClaimChangeState::WouldRead,
+                    VOLUME_UNREAD_MESSAGE.to_owned(),
+                ),
                 |pods| (ClaimChangeState::Kept, format!("it is used by {pods}")),
             );
             pvc_reports.push(ClaimReport {
@@ -100,7 +103,7 @@ pub fn begin_prune(
         }
     }
 
-    let original_member_data = match data_on_all_members(snapshot) {
+    let original_member_position = match data_on_all_members(snapshot) {
         Err(problems) if !pvc_reports.is_empty() => {
             return Ok(BeginDecision::Refuse(unhealthy_cluster_refusal(
                 snapshot, &problems,
@@ -119,7 +122,7 @@ pub fn begin_prune(
         notes.push(format!("Kubernetes itself deletes the PVCs of {} after a scale-in (whenScaled: Delete){older}.", set.name));
     }
     if let (Err(why), false) = (
-        controllers.horizontal_autoscalers.known(),
+        controllers.horizontal_autoscalers.as_result(),
         pvc_reports.is_empty(),
     ) {
         notes.push(format!(
@@ -129,15 +132,15 @@ pub fn begin_prune(
 
     let accepted_loss = accepted_loss.cloned();
     let stateful_set_uid_and_generation = (set.uid.clone(), set.generation);
-    let unassessed_files = BTreeMap::new();
-    Ok(BeginDecision::from_snapshot(
+    let datadirs_awaiting_decision = BTreeMap::new();
+    Ok(BeginDecision::begin_from_snapshot(
         snapshot,
         PruneProcedure {
             accepted_loss,
             stateful_set_uid_and_generation,
             pvc_reports,
-            unassessed_files,
-            original_member_data,
+            datadirs_awaiting_decision,
+            original_member_position,
             has_begun_deletion: false,
             notes,
             leftover_helper_jobs: Vec::new(),
@@ -145,12 +148,16 @@ pub fn begin_prune(
     ))
 }
 
-fn require_leftover_volumes(snapshot: &Snapshot) -> Result<Vec<LeftoverVolumes>, Why> {
-    snapshot.storage.mounts.known().map_err(Clone::clone)?;
+fn try_find_leftover_volumes(snapshot: &Snapshot) -> Result<Vec<LeftoverVolumes>, Why> {
+    snapshot
+        .storage
+        .pods_by_pvc
+        .as_result()
+        .map_err(Clone::clone)?;
     Ok(find_leftovers(
         snapshot,
-        snapshot.storage.volumes.known().map_err(Clone::clone)?,
-        &snapshot.storage.mounts,
+        snapshot.storage.pvcs.as_result().map_err(Clone::clone)?,
+        &snapshot.storage.pods_by_pvc,
     ))
 }
 
@@ -158,7 +165,7 @@ fn require_leftover_volumes(snapshot: &Snapshot) -> Result<Vec<LeftoverVolumes>,
 fn pods_using_volume(leftover: &LeftoverVolumes) -> Option<String> {
     let pods: Vec<&str> = leftover
         .used_by
-        .known()
+        .as_result()
         .ok()?
         .iter()
         .map(String::as_str)
@@ -173,12 +180,12 @@ impl PruneProcedure {
             .filter(move |item| item.state == status)
     }
 
-    /// Checks that the state on which the decision about `item` is based has not changed.
-    fn verify_unchanged(
+    /// Checks that the facts on which the decision to delete the PVC `item` was based still hold.
+    fn verify_pvc_still_deletable(
         &self,
         snapshot: &Snapshot,
         item: &ClaimReport,
-    ) -> Result<(), CheckFailure> {
+    ) -> Result<(), PreconditionFailure> {
         let set = &snapshot.objects.stateful_set;
         let (uid, generation) = &self.stateful_set_uid_and_generation;
         let refuse_changed = |reason: String| {
@@ -188,7 +195,7 @@ impl PruneProcedure {
             );
             Err(refusal
                 .with_evidence([reason])
-                .suggest_plugin(&format!("pvc list {}", set.name))
+                .suggest_plugin_command(&format!("pvc list {}", set.name))
                 .into())
         };
 
@@ -207,14 +214,14 @@ impl PruneProcedure {
             Err(problems) => return Err(unhealthy_cluster_refusal(snapshot, &problems).into()),
         };
         if self
-            .original_member_data
+            .original_member_position
             .as_ref()
             .is_some_and(|before| !is_same_history(&members, before))
         {
             return refuse_changed("the members have another history now".to_owned());
         }
 
-        match require_leftover_volumes(snapshot)?
+        match try_find_leftover_volumes(snapshot)?
             .iter()
             .find(|leftover| leftover.claims.iter().any(|claim| claim.uid == item.uid))
             .map(pods_using_volume)
@@ -237,16 +244,17 @@ impl PruneProcedure {
         let first_unread = self
             .pvcs_in_state(ClaimChangeState::WouldRead)
             .next()
-            .filter(|_| !self.unassessed_files.is_empty())?;
-        self.verify_unchanged(snapshot, first_unread).ok()?;
+            .filter(|_| !self.datadirs_awaiting_decision.is_empty())?;
+        self.verify_pvc_still_deletable(snapshot, first_unread)
+            .ok()?;
 
-        let members = self.original_member_data.as_ref()?;
-        let mut all_leftovers = require_leftover_volumes(snapshot).ok()?;
+        let members = self.original_member_position.as_ref()?;
+        let mut all_leftovers = try_find_leftover_volumes(snapshot).ok()?;
         for leftover in &mut all_leftovers {
-            leftover.files = self
-                .unassessed_files
+            leftover.data_dir_state = self
+                .datadirs_awaiting_decision
                 .remove(&leftover.ordinal)
-                .unwrap_or(Fact::Unknown(Why::NotAsked));
+                .unwrap_or(Fact::Unknown(Why::NotRequested));
         }
 
         for item in self
@@ -260,30 +268,38 @@ impl PruneProcedure {
             else {
                 continue;
             };
-            (item.state, item.reason, item.loss) = match decide_leftover(
+            (item.state, item.reason, item.loss_token) = match decide_leftover(
                 leftover,
                 find_possibly_diverged_leftover(&all_leftovers, members),
                 members,
                 self.accepted_loss.as_slice(),
             ) {
                 // After a resume, the volume that showed this loss may be gone.
-                LeftoverDecision::Delete { loss: None, .. } if item.loss.is_some() => (
+                LeftoverDecision::Delete {
+                    accepted_loss: None,
+                    ..
+                } if item.loss_token.is_some() => (
                     ClaimChangeState::WouldDelete,
                     item.reason.clone(),
-                    item.loss.take(),
+                    item.loss_token.take(),
                 ),
-                LeftoverDecision::Delete { reason, loss } => {
-                    (ClaimChangeState::WouldDelete, reason, loss)
-                }
-                LeftoverDecision::Keep { reason, loss } => (ClaimChangeState::Kept, reason, loss),
+                LeftoverDecision::Delete {
+                    reason,
+                    accepted_loss,
+                } => (ClaimChangeState::WouldDelete, reason, accepted_loss),
+                LeftoverDecision::Keep {
+                    reason,
+                    loss_to_accept,
+                } => (ClaimChangeState::Kept, reason, loss_to_accept),
             };
         }
 
         Some(())
     }
 
-    /// The plan with all PVC deletions. A volume that has not been read yet gets a placeholder step
-    /// with a different id, so that the user is asked again before the real deletion.
+    /// Builds the plan that deletes the PVCs. A volume that has not been read yet gets a
+    /// placeholder step. The placeholder's id differs from that of the real deletion, so the user
+    /// is asked again before the PVC is deleted.
     fn deletion_plan(&self, snapshot: &Snapshot) -> Plan {
         let mut ordinals: Vec<Ordinal> = self
             .pvcs_in_state(ClaimChangeState::WouldRead)
@@ -318,7 +334,7 @@ impl PruneProcedure {
                         uid: item.uid.clone(),
                     },
                 );
-                match item.data_consequence() {
+                match item.describe_effect_on_data() {
                     Some(data) => Step::new(
                         format!("delete {name}"),
                         format!("delete PVC {name}; {data}"),
@@ -333,11 +349,11 @@ impl PruneProcedure {
                 }
             });
 
-        let mut losses: Vec<LossToken> = self
+        let mut possible_data_losses: Vec<DataLossToken> = self
             .pvcs_in_state(ClaimChangeState::WouldDelete)
-            .filter_map(|item| item.loss.clone())
+            .filter_map(|item| item.loss_token.clone())
             .collect();
-        losses.dedup();
+        possible_data_losses.dedup();
         let redundant = self
             .pvcs_in_state(ClaimChangeState::WouldDelete)
             .map(|item| format!("{}: {}.", item.name, item.reason));
@@ -348,7 +364,7 @@ impl PruneProcedure {
 
         Plan {
             steps: read_step.into_iter().chain(deletions).collect(),
-            losses,
+            possible_data_losses,
             notes,
             ..Plan::default()
         }
@@ -357,9 +373,9 @@ impl PruneProcedure {
     /// The `pvc prune --accept-data-loss` commands that would delete the kept volumes. There is one
     /// command per volume, so that the user accepts each loss separately.
     fn commands_to_accept_losses(&self, name: &str) -> Vec<NextCommand> {
-        let mut losses: Vec<&LossToken> = self
+        let mut losses: Vec<&DataLossToken> = self
             .pvcs_in_state(ClaimChangeState::Kept)
-            .filter_map(|item| item.loss.as_ref())
+            .filter_map(|item| item.loss_token.as_ref())
             .collect();
         losses.dedup();
         losses
@@ -391,7 +407,7 @@ impl PruneProcedure {
             .with_evidence(reasons)
             .with_commands(self.commands_to_accept_losses(name));
         if refusal.suggested_commands.is_empty() {
-            refusal.suggest_plugin(&format!("pvc list {name}"))
+            refusal.suggest_plugin_command(&format!("pvc list {name}"))
         } else {
             refusal
         }
@@ -405,7 +421,7 @@ impl Procedure for PruneProcedure {
             .chain(self.pvcs_in_state(ClaimChangeState::WouldDelete))
             .next()
         {
-            return match self.verify_unchanged(snapshot, item) {
+            return match self.verify_pvc_still_deletable(snapshot, item) {
                 Ok(()) => Ok(Decision::Proceed(self.deletion_plan(snapshot))),
                 Err(failure) => failure.into_refusal().map(Decision::Refuse),
             };
@@ -441,7 +457,7 @@ impl Procedure for PruneProcedure {
         ))
     }
 
-    /// Nothing is reverted, because a deletion is irreversible.
+    /// Plans the abort of a PVC prune. Nothing is undone, because a deletion is irreversible.
     fn plan_abort(
         &self,
         _snapshot: &Snapshot,
@@ -460,11 +476,11 @@ impl Procedure for PruneProcedure {
         self.completion_summary(snapshot, None)
     }
 
-    fn is_partition_safe(&self) -> bool {
+    fn tolerates_network_partition(&self) -> bool {
         self.has_begun_deletion
     }
 
-    fn verify_stable_between(
+    fn verify_stable_between_snapshots(
         &self,
         first: &Snapshot,
         second: &Snapshot,
@@ -478,7 +494,7 @@ impl Procedure for PruneProcedure {
     /// Marks a PVC as deleted only when the snapshot shows that it is gone (safety G6).
     fn record_observations(&mut self, snapshot: &Snapshot) {
         self.assess_volumes(snapshot);
-        let Ok(claims) = snapshot.storage.volumes.known() else {
+        let Ok(claims) = snapshot.storage.pvcs.as_result() else {
             return;
         };
 
@@ -503,7 +519,8 @@ impl Procedure for PruneProcedure {
     }
 
     fn record_result(&mut self, _action: &Action, results: &ActionResults, _is_aborting: bool) {
-        self.unassessed_files.clone_from(&results.leftover_volumes);
+        self.datadirs_awaiting_decision
+            .clone_from(&results.leftover_volumes);
         self.leftover_helper_jobs
             .extend(results.leftover_helper_jobs.clone());
     }
@@ -516,7 +533,7 @@ impl Procedure for PruneProcedure {
         _snapshot: &Snapshot,
         _started_steps: &[StartedStep],
     ) -> bool {
-        self.unassessed_files.clear();
+        self.datadirs_awaiting_decision.clear();
         self.has_begun_deletion = false;
 
         let rereadable = self
@@ -536,7 +553,7 @@ impl Procedure for PruneProcedure {
         outcome: PvcOperationOutcome,
         why: Option<&str>,
     ) -> Option<PvcOperationReport> {
-        if outcome == PvcOperationOutcome::Stopped
+        if outcome == PvcOperationOutcome::StoppedByRefusal
             && self.pvc_reports.iter().all(|item| {
                 matches!(
                     item.state,
@@ -549,7 +566,7 @@ impl Procedure for PruneProcedure {
 
         let mut report = PvcOperationReport::new(outcome, &self.pvc_reports, why);
         for item in report
-            .items
+            .claim_reports
             .iter_mut()
             .filter(|item| item.state == ClaimChangeState::Terminating)
         {
@@ -563,10 +580,10 @@ impl Procedure for PruneProcedure {
 
         report.message = match outcome {
             PvcOperationOutcome::NothingToDo => format!("No volume of {name} is left over."),
-            PvcOperationOutcome::Planned | PvcOperationOutcome::Denied => {
+            PvcOperationOutcome::Planned | PvcOperationOutcome::RejectedByApiServer => {
                 "The contents of the volumes decide. Helper pods would read them first.".to_owned()
             }
-            PvcOperationOutcome::Declined | PvcOperationOutcome::NoTerminal
+            PvcOperationOutcome::DeclinedByUser | PvcOperationOutcome::NoTerminalToConfirm
                 if report.count_in_state(ClaimChangeState::Deleted) == 0 =>
             {
                 "Nothing was deleted.".to_owned()

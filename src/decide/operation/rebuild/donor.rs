@@ -3,23 +3,24 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
+use crate::decide::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad};
 use crate::decide::exit::{ServerAvailability, database_container, server_availability};
 use crate::decide::operation::checks::gates::{
     reasons_against_stop, why_pod_would_not_be_recreated,
 };
-use crate::decide::recover::find_death_proof;
-use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::recover::find_server_down_proof;
+use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::start::TRANSFER_REFUSED;
 use crate::model::fact::Why;
-use crate::model::galera::{Component, GaleraComponents, OtherMemberKind, donor_ordinals};
+use crate::model::galera::{Component, GaleraComponents, UnconfirmedMemberKind, donor_ordinals};
 use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::LoggedFailureCause;
 
-/// The Galera component that continues without the rebuilt member, and the possible donors in it.
+/// The Galera component that keeps running while a member is rebuilt, and which of its members can
+/// be the SST donor.
 pub struct DonorComponent {
     pub component: Component,
     /// The members that can be the donor: Synced, and not desynced by hand.
@@ -49,7 +50,15 @@ impl DonorComponent {
             .and_then(|donor| galera_state_of(snapshot, donor))
             .map_or("", |galera| galera.sst_method.as_str());
         let size = first_donor
-            .and_then(|donor| snapshot.members.get(&donor)?.files.known().ok()?.data_bytes)
+            .and_then(|donor| {
+                snapshot
+                    .members
+                    .get(&donor)?
+                    .data_dir
+                    .as_result()
+                    .ok()?
+                    .data_bytes
+            })
             .map_or_else(String::new, |bytes| format!(", up to {} MiB", bytes >> 20));
 
         let donor_impact = match (method, self.possible_donors.len()) {
@@ -70,18 +79,19 @@ impl DonorComponent {
     }
 }
 
-/// Finds the component that can provide the SST for `member`.
+/// Finds the Galera component that can provide the SST for `member`.
 ///
 /// # Errors
-/// There is none, or the state of a running member is unknown: it may be in a component of its own.
+/// No component can provide it. Also fails if the state of a running member is unknown, because
+/// that member may have formed a separate component.
 pub fn find_donor_component(
     snapshot: &Snapshot,
     member: Ordinal,
-) -> Result<DonorComponent, CheckFailure> {
+) -> Result<DonorComponent, PreconditionFailure> {
     let unknown_state = snapshot
         .members
         .keys()
-        .filter(|ordinal| find_death_proof(snapshot, **ordinal).is_none())
+        .filter(|ordinal| find_server_down_proof(snapshot, **ordinal).is_none())
         .find_map(|ordinal| match server_availability(snapshot, *ordinal) {
             ServerAvailability::Unknown(why) => Some(match why {
                 Why::Forbidden(_) => why.clone(),
@@ -109,10 +119,10 @@ pub fn find_donor_component(
             "{name} cannot be rebuilt at this moment: the members are negotiating their membership"
         );
         let refusal = Refusal::new(&rules::CANNOT_STOP_MEMBER, summary)
-            .into_transient()
+            .mark_as_transient()
             .with_evidence(describe_components(snapshot, &groups));
         return Err(refusal
-            .suggest_plugin(&format!("status {}", snapshot.target.name))
+            .suggest_plugin_command(&format!("status {}", snapshot.target.name))
             .into());
     }
 
@@ -169,30 +179,30 @@ pub fn find_donor_component(
 /// then receive an SST.
 pub fn sst_login_refusal_from_logs(snapshot: &Snapshot) -> Option<Refusal> {
     let mut failures = snapshot
-        .failed_starts
+        .failing_containers
         .iter()
-        .filter_map(|start| Some((&start.pod, start.failure.known().ok()?.as_ref()?)));
-    let (pod, failure) =
-        failures.find(|(_, failure)| failure.cause == Some(LoggedFailureCause::TransferRefused))?;
+        .filter_map(|start| Some((&start.pod, start.failure.as_result().ok()?.as_ref()?)));
+    let (pod, failure) = failures
+        .find(|(_, failure)| failure.cause == Some(LoggedFailureCause::SstLoginRejected))?;
 
     let refusal = sst_login_refusal(
         failure.logged_by_pod.as_deref().unwrap_or("the donor"),
-        &failure.line,
+        &failure.log_line,
     );
     Some(refusal.with_evidence([format!(
         "once the account is corrected, delete the pod {pod}: it then joins without `rebuild`"
     )]))
 }
 
-/// The refusal because a donor rejects the login of the SST account. All members use that account,
-/// so none can receive an SST.
+/// Builds the refusal for a donor that rejects the login of the SST account. All members use that
+/// account, so none can receive an SST.
 pub fn sst_login_refusal(donor: &str, error: &str) -> Refusal {
     let summary = format!(
         "no member can receive an SST: {donor} rejects the login of the SST account (wsrep_sst_auth)"
     );
     let refusal =
         Refusal::new(&TRANSFER_REFUSED, summary).with_evidence([format!("{donor}: {error}")]);
-    refusal.suggest_plugin(&format!("explain {}", TRANSFER_REFUSED.code))
+    refusal.suggest_plugin_command(&format!("explain {}", TRANSFER_REFUSED.code))
 }
 
 /// The possible donors for `member` that would log in with the SST account to send their data.
@@ -216,7 +226,7 @@ pub fn is_crash_looping(snapshot: &Snapshot, member: Ordinal) -> bool {
         .members
         .get(&member)
         .and_then(|member| database_container(snapshot, member));
-    let is_unreachable = matches!(server_availability(snapshot, member), ServerAvailability::Unknown(why) if !matches!(why, Why::Forbidden(_) | Why::NotAsked));
+    let is_unreachable = matches!(server_availability(snapshot, member), ServerAvailability::Unknown(why) if !matches!(why, Why::Forbidden(_) | Why::NotRequested));
     is_unreachable
         && database_container
             .is_some_and(|container| container.restart_count > 0 && !container.is_ready)
@@ -250,10 +260,10 @@ fn describe_components(snapshot: &Snapshot, groups: &GaleraComponents) -> Vec<St
 fn no_donor_refusal(snapshot: &Snapshot, summary: String, because: Vec<String>) -> Refusal {
     Refusal::new(&rules::NO_DONOR, summary)
         .with_evidence(because)
-        .suggest_plugin(&format!("status {}", snapshot.target.name))
+        .suggest_plugin_command(&format!("status {}", snapshot.target.name))
 }
 
-/// The refusal because the state UUID of the other members has changed during the rebuild.
+/// Builds the refusal for a rebuild during which the other members' state UUID has changed.
 pub fn state_uuid_changed_refusal(snapshot: &Snapshot) -> Refusal {
     no_donor_refusal(
         snapshot,
@@ -268,8 +278,9 @@ pub fn state_uuid_changed_refusal(snapshot: &Snapshot) -> Refusal {
 /// Refuses if the member cannot be stopped now.
 ///
 /// If the member is in the primary component, the rules of `can-stop` apply (safety D1). Otherwise
-/// it only has to wait for a state transfer or a membership change among the other members. `load`
-/// is the load allowed on those members, which is limited only before the first step (safety D7).
+/// it has to wait for a state transfer or a membership change among the other members. In both
+/// cases Kubernetes must be able to recreate its pod. `load` is the load allowed on the other
+/// members, which is limited only before the first step (safety D7).
 pub fn member_stop_refusal(
     snapshot: &Snapshot,
     source: &DonorComponent,
@@ -278,15 +289,15 @@ pub fn member_stop_refusal(
 ) -> Result<Option<Refusal>, Why> {
     let component = &source.component;
     let is_still_counted = component
-        .other_members
+        .unconfirmed_members
         .iter()
-        .any(|other| other.kind == OtherMemberKind::Unresponsive(member));
+        .any(|other| other.kind == UnconfirmedMemberKind::Unresponsive(member));
     let is_inside = component.ordinals.contains(&member) || is_still_counted;
 
     let mut reasons = if is_inside {
         reasons_against_stopping_member(snapshot, member, load)?
     } else {
-        component_busy_reasons(snapshot, source)
+        why_component_is_busy(snapshot, source)
     };
     reasons.extend(why_pod_would_not_be_recreated(snapshot, member));
     if reasons.is_empty() {
@@ -297,9 +308,9 @@ pub fn member_stop_refusal(
     let summary = format!("{name} cannot be rebuilt at this moment");
     Ok(Some(
         Refusal::new(&rules::CANNOT_STOP_MEMBER, summary)
-            .into_transient()
+            .mark_as_transient()
             .with_evidence(reasons)
-            .suggest_plugin(&format!("can-stop {name}")),
+            .suggest_plugin_command(&format!("can-stop {name}")),
     ))
 }
 
@@ -310,16 +321,16 @@ fn reasons_against_stopping_member(
 ) -> Result<Vec<String>, Why> {
     reasons_against_stop(
         snapshot,
-        &StopScope {
+        &PodStopRequest {
             ordinals: BTreeSet::from([member]),
-            includes_nodes: false,
+            stops_nodes_too: false,
             tolerated_load,
-            leave_mode: LeaveMode::PossiblyAbrupt,
+            shutdown_mode: MemberShutdownMode::PossiblyAbrupt,
         },
     )
 }
 
-fn component_busy_reasons(snapshot: &Snapshot, source: &DonorComponent) -> Vec<String> {
+fn why_component_is_busy(snapshot: &Snapshot, source: &DonorComponent) -> Vec<String> {
     let mut reasons = Vec::new();
     let groups = GaleraComponents::from_snapshot(snapshot);
     let joiners = groups.joiners(snapshot);
@@ -351,10 +362,11 @@ fn component_busy_reasons(snapshot: &Snapshot, source: &DonorComponent) -> Vec<S
 
     let hanging_member = source
         .component
-        .other_members
+        .unconfirmed_members
         .iter()
         .find_map(|other| match other.kind {
-            OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::InOtherView(ordinal)
+            UnconfirmedMemberKind::Unresponsive(ordinal)
+            | UnconfirmedMemberKind::InOtherView(ordinal)
                 if !joiners.contains(&ordinal) =>
             {
                 Some(ordinal)

@@ -1,6 +1,6 @@
 //! The data that only the rebuilt Galera member has, as far as that is known.
 
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -11,7 +11,7 @@ use crate::model::position::GaleraPosition;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::ClusterStatus;
 
-use super::{GaleraRebuild, member_files};
+use super::{GaleraRebuild, member_datadir_state};
 
 /// The `--accept-data-loss` value for rows that only the rebuilt member has. Returns `None` if the
 /// Galera positions show no such rows.
@@ -19,7 +19,7 @@ pub fn rebuild_loss_token(
     snapshot: &Snapshot,
     memo: &Memo,
     rebuild: &GaleraRebuild,
-) -> Option<LossToken> {
+) -> Option<DataLossToken> {
     let groups = GaleraComponents::from_snapshot(snapshot);
     if groups.primary_components().any(|component| {
         component.ordinals.contains(&rebuild.ordinal)
@@ -36,7 +36,7 @@ pub fn rebuild_loss_token(
         let uuid = galera_state_of(snapshot, rebuild.ordinal)?
             .status
             .cluster_state_uuid;
-        return Some(LossToken(format!("{name}:{uuid}:since-the-split")));
+        return Some(DataLossToken(format!("{name}:{uuid}:since-the-split")));
     }
 
     let highest_of_others = rebuild
@@ -45,7 +45,7 @@ pub fn rebuild_loss_token(
         .filter_map(|ordinal| galera_state_of(snapshot, *ordinal)?.status.last_committed)
         .max();
 
-    member_positions(snapshot, memo, rebuild)
+    rebuilt_member_positions(snapshot, memo, rebuild)
         .into_iter()
         .find_map(|position| {
             let seqno = position
@@ -58,13 +58,13 @@ pub fn rebuild_loss_token(
             // The loss names only this member's position, because that of the others keeps
             // changing.
             (position.uuid != rebuild.state_uuid || is_ahead)
-                .then(|| LossToken(format!("{name}:{}:{seqno}", position.uuid)))
+                .then(|| DataLossToken(format!("{name}:{}:{seqno}", position.uuid)))
         })
 }
 
 /// The Galera positions of the member being rebuilt, from its running server and from its
 /// `grastate.dat`. Unreliable values are left out.
-fn member_positions(
+fn rebuilt_member_positions(
     snapshot: &Snapshot,
     memo: &Memo,
     rebuild: &GaleraRebuild,
@@ -77,8 +77,12 @@ fn member_positions(
             gtid: None,
         }
     });
-    let from_grastate = member_files(snapshot, rebuild.ordinal)
-        .or_else(|| memo.volume_reads.data_directories.get(&rebuild.ordinal))
+    let from_grastate = member_datadir_state(snapshot, rebuild.ordinal)
+        .or_else(|| {
+            memo.volume_read_results
+                .data_directories
+                .get(&rebuild.ordinal)
+        })
         .and_then(|disk| {
             let state = disk.grastate.parsed()?;
             Some(GaleraPosition {
@@ -126,27 +130,31 @@ pub fn unaccepted_loss_refusal(
     // A loss that is found during the operation requires an abort, and a new start with the
     // accepted loss.
     let refusal = if memo
-        .volume_reads
+        .volume_read_results
         .data_directories
         .contains_key(&rebuild.ordinal)
     {
-        refusal.suggest_plugin(&format!("operation abort {}", snapshot.target.name))
+        refusal.suggest_plugin_command(&format!("operation abort {}", snapshot.target.name))
     } else {
         refusal
     };
-    Some(refusal.suggest_plugin(&format!("rebuild {name} --accept-data-loss={}", loss.0)))
+    Some(refusal.suggest_plugin_command(&format!("rebuild {name} --accept-data-loss={}", loss.0)))
 }
 
-/// A note on the position of a member outside the primary component, and on what is unknown about
-/// it.
+/// Returns a note for the plan if the member to rebuild is outside the primary component. The note
+/// gives the member's Galera position and says what is unknown about its data.
 pub fn rebuild_loss_note(
     snapshot: &Snapshot,
     memo: &Memo,
     rebuild: &GaleraRebuild,
 ) -> Option<String> {
     let name = snapshot.pod_name(rebuild.ordinal);
-    if !rebuild.lost_claims.is_empty() {
-        let claims: Vec<&str> = rebuild.lost_claims.keys().map(String::as_str).collect();
+    if !rebuild.lost_pvc_uids_by_name.is_empty() {
+        let claims: Vec<&str> = rebuild
+            .lost_pvc_uids_by_name
+            .keys()
+            .map(String::as_str)
+            .collect();
         return Some(format!(
             "The data in {} cannot be read: if {name} has accepted writes that the others did not receive, they are only on that volume.",
             claims.join(", ")
@@ -159,7 +167,7 @@ pub fn rebuild_loss_note(
         return None;
     }
 
-    let position = member_positions(snapshot, memo, rebuild)
+    let position = rebuilt_member_positions(snapshot, memo, rebuild)
         .into_iter()
         .find(|position| position.seqno.is_some());
     Some(match position {

@@ -22,9 +22,11 @@ use uuid::Uuid;
 use crate::decide::can_stop::ToleratedLoad;
 use crate::decide::component::verify_member_synced;
 use crate::decide::helper::exclusive_mount_conflict;
-use crate::decide::loss_token::LossToken;
-use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, wait_decision};
-use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::loss_token::DataLossToken;
+use crate::decide::operation::plan::waiting::{
+    CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision,
+};
+use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::ONE_POD_ONLY;
 use crate::decide::wait_reason::WaitReason;
@@ -59,25 +61,25 @@ pub struct GaleraRebuild {
     /// The other members that were in the primary component when the rebuild began.
     #[serde(rename = "with")]
     pub other_members: BTreeSet<Ordinal>,
-    /// uid of the pod that runs on the old data. `None`: there was no pod.
+    /// The uid of the member's pod that runs on the old data, or `None` if the member had no pod.
     #[serde(rename = "pod")]
     pub old_pod_uid: Option<String>,
-    /// The data directory, as read in the server's container. `None`: it could not be read.
+    /// The path of the data directory in the server's container, or `None` if it could not be read.
     pub datadir: Option<String>,
     /// Whether the Galera position has been removed from the data directory, which forces an SST at
     /// the next start.
     #[serde(default)]
     #[serde(rename = "reset")]
-    pub is_position_reset: bool,
+    pub is_galera_position_removed: bool,
     /// The names and uids of the PVCs that were lost with their node and must be replaced. Empty if
     /// the member keeps its volume.
     #[serde(default)]
     #[serde(rename = "claims")]
-    pub lost_claims: BTreeMap<String, String>,
+    pub lost_pvc_uids_by_name: BTreeMap<String, String>,
     /// The data loss that the user has accepted.
     #[serde(default)]
     #[serde(rename = "accepted")]
-    pub accepted_loss: Option<LossToken>,
+    pub accepted_loss: Option<DataLossToken>,
 }
 
 /// What the user requests with `rebuild`.
@@ -87,7 +89,7 @@ pub struct RebuildRequest {
     /// Whether the member's volume was lost with its node and has to be replaced.
     pub needs_new_volume: bool,
     /// The value of `--accept-data-loss`, if the user gave one.
-    pub accepted_loss: Option<LossToken>,
+    pub accepted_loss: Option<DataLossToken>,
 }
 
 pub fn not_a_member_refusal(request: &RebuildRequest, snapshot: &Snapshot) -> Option<Refusal> {
@@ -115,7 +117,7 @@ pub fn begin_galera_rebuild(
     } else {
         member_volume::ensure_volume_reachable(snapshot, ordinal)
     };
-    let lost_claims = match claims {
+    let lost_pvc_uids_by_name = match claims {
         Ok(claims) => claims,
         Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
     };
@@ -135,7 +137,9 @@ pub fn begin_galera_rebuild(
 
     let source = match donor::find_donor_component(snapshot, ordinal) {
         Ok(source) => source,
-        Err(CheckFailure::Unknown(why)) if donor::is_crash_looping(snapshot, ordinal) => {
+        Err(PreconditionFailure::MissingInformation(why))
+            if donor::is_crash_looping(snapshot, ordinal) =>
+        {
             return Ok(BeginDecision::Wait {
                 why: why.to_string(),
                 limit: CONVERGENCE_TIMEOUT,
@@ -153,7 +157,7 @@ pub fn begin_galera_rebuild(
     // (safety D7). Later steps do not wait for that: a busy cluster may never have such a moment,
     // and the data is marked already.
     if let Some(refusal) =
-        donor::member_stop_refusal(snapshot, &source, ordinal, ToleratedLoad::Burst)?
+        donor::member_stop_refusal(snapshot, &source, ordinal, ToleratedLoad::FullLoad)?
     {
         return Ok(BeginDecision::Refuse(refusal));
     }
@@ -163,12 +167,12 @@ pub fn begin_galera_rebuild(
         state_uuid: source.component.state_uuid,
         other_members: source.members_except(ordinal),
         old_pod_uid: member_pod(snapshot, ordinal).map(|pod| pod.uid.clone()),
-        datadir: member_files(snapshot, ordinal).map(|disk| disk.datadir.clone()),
-        is_position_reset: false,
-        lost_claims,
+        datadir: member_datadir_state(snapshot, ordinal).map(|disk| disk.datadir.clone()),
+        is_galera_position_removed: false,
+        lost_pvc_uids_by_name,
         accepted_loss: request.accepted_loss.clone(),
     };
-    Ok(BeginDecision::from_snapshot(snapshot, rebuild))
+    Ok(BeginDecision::begin_from_snapshot(snapshot, rebuild))
 }
 
 impl Procedure for GaleraRebuild {
@@ -197,8 +201,8 @@ impl Procedure for GaleraRebuild {
     }
 
     fn record_result(&mut self, action: &Action, _results: &ActionResults, _aborting: bool) {
-        if let Action::InvalidatePosition { pod_uid, .. } = action {
-            (self.is_position_reset, self.old_pod_uid) = (true, pod_uid.clone());
+        if let Action::InvalidateGaleraPosition { pod_uid, .. } = action {
+            (self.is_galera_position_removed, self.old_pod_uid) = (true, pod_uid.clone());
         }
     }
 }
@@ -208,13 +212,13 @@ fn decide_galera_rebuild(
     memo: &Memo,
     rebuild: &GaleraRebuild,
 ) -> Result<Decision, Why> {
-    if memo.second_cluster_stop_step_id.is_some() {
-        return Ok(Decision::Refuse(second_cluster_refusal(snapshot, rebuild)));
+    if memo.split_brain_stop_step_id.is_some() {
+        return Ok(Decision::Refuse(split_brain_refusal(snapshot, rebuild)));
     }
     if let Some(decision) = check_external_changes(snapshot, memo) {
         return Ok(decision);
     }
-    if let Some(step) = stop_second_cluster_step(snapshot, rebuild) {
+    if let Some(step) = stop_split_brain_member_step(snapshot, rebuild) {
         return Ok(Decision::Proceed(Plan {
             steps: vec![step],
             ..Plan::default()
@@ -226,11 +230,11 @@ fn decide_galera_rebuild(
         return Ok(match ensure_rejoined(snapshot, rebuild) {
             Ok(()) => Decision::Done,
             Err(why) => donor::sst_login_refusal_from_logs(snapshot)
-                .map_or_else(|| wait_decision(why, JOIN_TIMEOUT), Decision::Refuse),
+                .map_or_else(|| wait_decision(why, MEMBER_JOIN_TIMEOUT), Decision::Refuse),
         });
     }
 
-    if rebuild.lost_claims.is_empty()
+    if rebuild.lost_pvc_uids_by_name.is_empty()
         && let Some(refusal) = loss::unaccepted_loss_refusal(snapshot, memo, rebuild)
     {
         return Ok(Decision::Refuse(refusal));
@@ -238,8 +242,8 @@ fn decide_galera_rebuild(
 
     // A marked member continues to serve, and receives an SST whenever it restarts: a short limit
     // would have no benefit.
-    let limit = if rebuild.is_position_reset {
-        JOIN_TIMEOUT
+    let limit = if rebuild.is_galera_position_removed {
+        MEMBER_JOIN_TIMEOUT
     } else {
         CONVERGENCE_TIMEOUT
     };
@@ -251,8 +255,10 @@ fn decide_galera_rebuild(
             )));
         }
         // A missing donor may come back. Without one, the old data is the better copy.
-        Err(CheckFailure::Refused(refusal)) => return Ok(wait_decision(refusal.summary, limit)),
-        Err(CheckFailure::Unknown(why)) => return Err(why),
+        Err(PreconditionFailure::Refused(refusal)) => {
+            return Ok(wait_decision(refusal.summary, limit));
+        }
+        Err(PreconditionFailure::MissingInformation(why)) => return Err(why),
     };
     if let Some(refusal) =
         donor::member_stop_refusal(snapshot, &source, rebuild.ordinal, ToleratedLoad::Any)?
@@ -262,18 +268,20 @@ fn decide_galera_rebuild(
             limit,
         ));
     }
-    if let Some(refusal) =
-        member_volume::node_returned_refusal(snapshot, rebuild.ordinal, &rebuild.lost_claims)?
-    {
+    if let Some(refusal) = member_volume::node_returned_refusal(
+        snapshot,
+        rebuild.ordinal,
+        &rebuild.lost_pvc_uids_by_name,
+    )? {
         return Ok(Decision::Refuse(refusal));
     }
 
-    let losses = loss::rebuild_loss_token(snapshot, memo, rebuild)
+    let possible_data_losses = loss::rebuild_loss_token(snapshot, memo, rebuild)
         .into_iter()
         .collect();
     Ok(Decision::Proceed(Plan {
         steps,
-        losses,
+        possible_data_losses,
         notes: galera_rebuild_notes(snapshot, memo, rebuild, &source),
         ..Plan::default()
     }))
@@ -288,11 +296,11 @@ fn forecast_rebuild_steps(
     let mut steps = Vec::new();
     let name = snapshot.pod_name(rebuild.ordinal);
 
-    if rebuild.lost_claims.is_empty() {
-        if !rebuild.is_position_reset {
+    if rebuild.lost_pvc_uids_by_name.is_empty() {
+        if !rebuild.is_galera_position_removed {
             if rebuild.datadir.is_none()
                 && !memo
-                    .volume_reads
+                    .volume_read_results
                     .data_directories
                     .contains_key(&rebuild.ordinal)
             {
@@ -313,7 +321,7 @@ fn forecast_rebuild_steps(
                 "mark the data of {name} in grastate.dat as not to be trusted, with a helper pod: at its next start it requests an SST"
             );
             let datadir_from_helper = memo
-                .volume_reads
+                .volume_read_results
                 .data_directories
                 .get(&rebuild.ordinal)
                 .map(|disk| disk.datadir.clone());
@@ -321,7 +329,7 @@ fn forecast_rebuild_steps(
                 snapshot
                     .objects
                     .stateful_set
-                    .layout
+                    .pod_layout
                     .mounts
                     .first()
                     .map(|mount| mount.path.clone())
@@ -335,7 +343,7 @@ fn forecast_rebuild_steps(
                 ))
             })?;
 
-            let action = Action::InvalidatePosition {
+            let action = Action::InvalidateGaleraPosition {
                 ordinal: rebuild.ordinal,
                 datadir,
                 pod_uid: member_pod(snapshot, rebuild.ordinal).map(|pod| pod.uid.clone()),
@@ -346,7 +354,7 @@ fn forecast_rebuild_steps(
         steps.extend(member_volume::delete_lost_claims_steps(
             snapshot,
             rebuild.ordinal,
-            &rebuild.lost_claims,
+            &rebuild.lost_pvc_uids_by_name,
         )?);
     }
 
@@ -372,15 +380,15 @@ fn must_restart_pod(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> bool {
         return false;
     };
 
-    if (rebuild.is_position_reset || !rebuild.lost_claims.is_empty())
+    if (rebuild.is_galera_position_removed || !rebuild.lost_pvc_uids_by_name.is_empty())
         && ensure_sst_received(snapshot, rebuild).is_ok()
     {
         return false;
     }
 
-    let is_marked =
-        member_files(snapshot, rebuild.ordinal).is_some_and(|disk| !has_trusted_position(disk));
-    let is_old_server_running = rebuild.is_position_reset
+    let is_marked = member_datadir_state(snapshot, rebuild.ordinal)
+        .is_some_and(|disk| !grastate_has_state_uuid(disk));
+    let is_old_server_running = rebuild.is_galera_position_removed
         && is_marked
         && verify_member_synced(snapshot, rebuild.ordinal, rebuild.state_uuid).is_ok();
     is_old_server_running
@@ -390,8 +398,9 @@ fn must_restart_pod(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> bool {
 /// Whether the member is receiving an SST, after this rebuild has removed its Galera position.
 fn is_receiving_sst(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> bool {
     let copying =
-        member_files(snapshot, rebuild.ordinal).and_then(|disk| disk.sst_process.as_ref());
-    rebuild.is_position_reset && copying.is_some_and(|copying| copying.side == TransferSide::Joiner)
+        member_datadir_state(snapshot, rebuild.ordinal).and_then(|disk| disk.sst_process.as_ref());
+    rebuild.is_galera_position_removed
+        && copying.is_some_and(|copying| copying.side == TransferSide::Joiner)
 }
 
 /// Checks that the member has received an SST since the operation began.
@@ -412,13 +421,17 @@ fn ensure_sst_received(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(
         )));
     }
 
-    member_volume::ensure_claims_replaced(snapshot, rebuild.ordinal, &rebuild.lost_claims)?;
+    member_volume::ensure_claims_replaced(
+        snapshot,
+        rebuild.ordinal,
+        &rebuild.lost_pvc_uids_by_name,
+    )?;
     verify_member_synced(snapshot, rebuild.ordinal, rebuild.state_uuid)?;
 
     let member = &snapshot.members[&rebuild.ordinal];
     let disk = member
-        .files
-        .known()
+        .data_dir
+        .as_result()
         .map_err(|why| WaitReason::new(format!("the files of {name} are not known: {why}")))?;
     if disk
         .grastate
@@ -464,21 +477,21 @@ fn ensure_rejoined(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Result<(), W
 
 /// The emergency step that stops the rebuilt member if it has bootstrapped a second cluster instead
 /// of joining the others (safety A7).
-fn stop_second_cluster_step(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Option<Step> {
+fn stop_split_brain_member_step(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Option<Step> {
     let pod =
         member_pod(snapshot, rebuild.ordinal).filter(|pod| pod.deletion_timestamp.is_none())?;
     let was_restarted = rebuild.old_pod_uid.as_ref() != Some(&pod.uid)
-        && (rebuild.is_position_reset
+        && (rebuild.is_galera_position_removed
             || member_volume::ensure_claims_replaced(
                 snapshot,
                 rebuild.ordinal,
-                &rebuild.lost_claims,
+                &rebuild.lost_pvc_uids_by_name,
             )
             .is_ok());
 
     let groups = GaleraComponents::from_snapshot(snapshot);
     let is_primary_alone = groups.primary_components().any(|component| {
-        component.ordinals.iter().eq([&rebuild.ordinal]) && component.other_members.is_empty()
+        component.ordinals.iter().eq([&rebuild.ordinal]) && component.unconfirmed_members.is_empty()
     });
     let are_others_primary = groups
         .primary_components()
@@ -503,7 +516,7 @@ fn stop_second_cluster_step(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Opt
     })
 }
 
-fn second_cluster_refusal(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Refusal {
+fn split_brain_refusal(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Refusal {
     let pod = snapshot.pod_name(rebuild.ordinal);
     let set = &snapshot.target.name;
     let summary = format!(
@@ -511,11 +524,11 @@ fn second_cluster_refusal(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Refus
     );
     Refusal::new(&rules::SECOND_CLUSTER, summary)
         .with_evidence([format!("rebuilt: {pod}")])
-        .suggest_plugin(&format!("status {set}"))
-        .suggest_plugin(&format!("operation resume {set}"))
+        .suggest_plugin_command(&format!("status {set}"))
+        .suggest_plugin_command(&format!("operation resume {set}"))
 }
 
-/// What the user should know before confirming.
+/// Returns the notes that are shown to the user before they confirm the rebuild of a Galera member.
 fn galera_rebuild_notes(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -535,13 +548,13 @@ fn galera_rebuild_notes(
     notes.extend(loss::rebuild_loss_note(snapshot, memo, rebuild));
     notes.extend(member_volume::reclaim_policy_note(
         snapshot,
-        &rebuild.lost_claims,
+        &rebuild.lost_pvc_uids_by_name,
     ));
     notes
 }
 
-fn member_files(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&DataDirState> {
-    snapshot.members.get(&ordinal)?.files.known().ok()
+fn member_datadir_state(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&DataDirState> {
+    snapshot.members.get(&ordinal)?.data_dir.as_result().ok()
 }
 
 fn describe_access_modes(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<String> {
@@ -549,7 +562,7 @@ fn describe_access_modes(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<String> {
     let claims = snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .into_iter()
         .flatten()
         .filter(|claim| claim_names.contains(&claim.name));
@@ -567,6 +580,6 @@ fn describe_access_modes(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<String> {
 
 /// Whether the `grastate.dat` in this data directory has a state UUID, so that a server starting on
 /// it would try to reuse the data.
-fn has_trusted_position(disk: &DataDirState) -> bool {
+fn grastate_has_state_uuid(disk: &DataDirState) -> bool {
     matches!(&disk.grastate, StateFile::Parsed(state) if !state.uuid.is_nil())
 }

@@ -15,18 +15,18 @@ use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::waiting::{Halt, wait_decision};
+use crate::decide::operation::plan::waiting::{PlanningBlocker, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::primary_move::{
     ReplicationProgress, replication_progress, why_data_may_differ,
 };
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::operation::rebuild::replica_checks::{
-    bytes_needed_for_copy, choose_donor, copy_obstacle_refusal, find_rebuild_primary,
+    bytes_needed_for_copy, choose_donor, copy_obstacle_refusal, find_primary_for_rebuild,
     lost_replication_account_refusal, replica_loss_token, writable_replica_refusal,
 };
-use crate::decide::operation::rolling::pod_labels::AddedPodLabels;
-use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::operation::rolling::pod_labels::PodLabelsToRestore;
+use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations::CHANGED_OUTSIDE;
 use crate::decide::rules::primary::CANNOT_REBUILD_REPLICA;
 use crate::decide::stop_record::ClusterStopRecord;
@@ -38,7 +38,7 @@ use crate::model::replication_source::{
 };
 use crate::model::snapshot::Snapshot;
 
-use super::{RebuildRequest, member_files};
+use super::{RebuildRequest, member_datadir_state};
 use crate::decide::operation::checks::member_volume;
 use crate::decide::operation::checks::member_volume::ClaimUids;
 
@@ -56,18 +56,19 @@ pub struct ReplicaRebuild {
     /// The names and uids of the PVCs that were lost with their node. They are replaced first.
     #[serde(default, skip_serializing_if = "ClaimUids::is_empty")]
     #[serde(rename = "lost")]
-    pub lost_claims: ClaimUids,
+    pub lost_pvc_uids: ClaimUids,
     /// Whether a complete copy of the donor's data is on the replica's volume, next to the old
     /// data.
     #[serde(default)]
     #[serde(rename = "copied")]
-    pub has_copy: bool,
-    /// The copy has replaced the old data.
+    pub has_complete_donor_copy: bool,
+    /// Whether the copy of the donor's data has replaced the replica's old data.
     #[serde(default)]
     #[serde(rename = "placed")]
     pub is_data_replaced: bool,
-    #[serde(default, skip_serializing_if = "AddedPodLabels::is_empty")]
-    pub labels: AddedPodLabels,
+    #[serde(default, skip_serializing_if = "PodLabelsToRestore::is_empty")]
+    #[serde(rename = "labels")]
+    pub pod_labels_to_restore: PodLabelsToRestore,
 }
 
 /// Checks whether the rebuild of a replica can begin. `None`: this is not a replication cluster.
@@ -76,14 +77,14 @@ pub fn begin_replica_rebuild(
     snapshot: &Snapshot,
 ) -> Result<Option<BeginDecision<ReplicaRebuild>>, Why> {
     let ordinal = request.ordinal;
-    let prepared = match find_rebuild_primary(snapshot, ordinal) {
+    let prepared = match find_primary_for_rebuild(snapshot, ordinal) {
         Ok(None) => return Ok(None),
         Ok(Some(primary)) => prepare_replica_rebuild(request, snapshot, ordinal, primary),
         Err(refusal) => Err(refusal.into()),
     };
 
     Ok(Some(match prepared {
-        Ok(rebuild) => BeginDecision::from_snapshot(snapshot, rebuild),
+        Ok(rebuild) => BeginDecision::begin_from_snapshot(snapshot, rebuild),
         Err(failure) => BeginDecision::Refuse(failure.into_refusal()?),
     }))
 }
@@ -94,7 +95,7 @@ fn prepare_replica_rebuild(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     primary: Ordinal,
-) -> Result<ReplicaRebuild, CheckFailure> {
+) -> Result<ReplicaRebuild, PreconditionFailure> {
     if let Some(refusal) = manager::rebuild::operator_rebuild_refusal(
         snapshot,
         request.ordinal,
@@ -104,7 +105,7 @@ fn prepare_replica_rebuild(
         return Err(refusal.into());
     }
 
-    let lost_claims = if request.needs_new_volume {
+    let lost_pvc_uids = if request.needs_new_volume {
         member_volume::find_lost_claims(snapshot, ordinal)?
     } else {
         member_volume::ensure_volume_reachable(snapshot, ordinal)?
@@ -115,12 +116,12 @@ fn prepare_replica_rebuild(
         let source = snapshot.pod_name(primary);
         let summary = format!("{source}, the primary of {name}, does not respond");
         return Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-            .suggest_plugin(&format!("status {name}"))
+            .suggest_plugin_command(&format!("status {name}"))
             .into());
     }
     if let Some(refusal) = writable_replica_refusal(snapshot, ordinal, primary) {
         return Err(refusal
-            .suggest_plugin(&format!("rebuild {}", snapshot.pod_name(ordinal)))
+            .suggest_plugin_command(&format!("rebuild {}", snapshot.pod_name(ordinal)))
             .into());
     }
 
@@ -130,10 +131,10 @@ fn prepare_replica_rebuild(
             snapshot.pod_name(ordinal)
         );
         let refusal = Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-            .into_transient()
+            .mark_as_transient()
             .with_evidence([why]);
         return Err(refusal
-            .suggest_plugin(&format!("status {}", snapshot.target.name))
+            .suggest_plugin_command(&format!("status {}", snapshot.target.name))
             .into());
     }
 
@@ -146,7 +147,7 @@ fn prepare_replica_rebuild(
         return Err(lost_replication_account_refusal(snapshot, ordinal).into());
     }
 
-    let datadir = member_files(snapshot, ordinal)
+    let datadir = member_datadir_state(snapshot, ordinal)
         .map_or(datadir, |disk| &disk.datadir)
         .to_owned();
     Ok(ReplicaRebuild {
@@ -154,10 +155,10 @@ fn prepare_replica_rebuild(
         primary,
         datadir,
         copy_id: snapshot.taken_at.to_string(),
-        lost_claims,
-        has_copy: false,
+        lost_pvc_uids,
+        has_complete_donor_copy: false,
         is_data_replaced: false,
-        labels: AddedPodLabels::from_snapshot(snapshot),
+        pod_labels_to_restore: PodLabelsToRestore::from_snapshot(snapshot),
     })
 }
 
@@ -172,7 +173,7 @@ fn changed_roles_refusal(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Optio
                 suggested_commands: Vec::new(),
                 ..refusal
             }
-            .suggest_plugin(&abort),
+            .suggest_plugin_command(&abort),
         );
     }
     if let Some(primary) =
@@ -182,11 +183,11 @@ fn changed_roles_refusal(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Optio
         let expected = snapshot.pod_name(rebuild.primary);
         let summary =
             format!("the primary of {name} is {current}, not {expected} as this rebuild assumed");
-        return Some(Refusal::new(&CHANGED_OUTSIDE, summary).suggest_plugin(&abort));
+        return Some(Refusal::new(&CHANGED_OUTSIDE, summary).suggest_plugin_command(&abort));
     }
 
     let refusal = writable_replica_refusal(snapshot, rebuild.ordinal, rebuild.primary)?;
-    Some(refusal.suggest_plugin(&format!("operation resume {name}")))
+    Some(refusal.suggest_plugin_command(&format!("operation resume {name}")))
 }
 
 /// The step that points the replica to the current primary before its data is replaced. The new
@@ -231,7 +232,8 @@ impl Procedure for ReplicaRebuild {
     }
 
     fn record_observations(&mut self, snapshot: &Snapshot) {
-        self.labels.update(snapshot);
+        self.pod_labels_to_restore
+            .refresh_from_current_pods(snapshot);
     }
 
     fn target_ordinal(&self) -> Option<Ordinal> {
@@ -245,7 +247,7 @@ impl Procedure for ReplicaRebuild {
                 | Action::ReplaceDataWithCopy { .. }
                 | Action::DiscardDonorCopy { .. }
         ) {
-            self.has_copy = matches!(action, Action::CopyFromDonor { .. });
+            self.has_complete_donor_copy = matches!(action, Action::CopyFromDonor { .. });
             self.is_data_replaced = matches!(action, Action::ReplaceDataWithCopy { .. });
         }
     }
@@ -253,12 +255,12 @@ impl Procedure for ReplicaRebuild {
 
 fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Result<Decision, Why> {
     let ordinal = rebuild.ordinal;
-    if rebuild.is_data_replaced && !has_hold_finalizer(snapshot, ordinal) {
+    if rebuild.is_data_replaced && !has_plugin_finalizer(snapshot, ordinal) {
         return Ok(decide_after_restart(snapshot, rebuild));
     }
 
     // On a new volume there is no old data, and once the pod is parked no client reaches it.
-    if rebuild.lost_claims.is_empty()
+    if rebuild.lost_pvc_uids.is_empty()
         && !is_pod_stopped_and_held(snapshot, ordinal)
         && !rebuild.is_data_replaced
         && let Some(refusal) = changed_roles_refusal(snapshot, rebuild)
@@ -270,14 +272,15 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Resu
         Ok(steps) => steps,
         Err(halt) => return halt.into_decision(),
     };
-    let mut notes: Vec<String> = member_volume::reclaim_policy_note(snapshot, &rebuild.lost_claims)
-        .into_iter()
-        .collect();
-    let mut losses = Vec::new();
+    let mut notes: Vec<String> =
+        member_volume::reclaim_policy_note(snapshot, &rebuild.lost_pvc_uids)
+            .into_iter()
+            .collect();
+    let mut possible_data_losses = Vec::new();
 
     if !rebuild.is_data_replaced {
         let mut copy_and_stop = Vec::new();
-        if !rebuild.has_copy {
+        if !rebuild.has_complete_donor_copy {
             let donor = match choose_donor(snapshot, ordinal, rebuild.primary) {
                 Ok((donor, _)) => donor,
                 Err(refusal) => return Ok(wait_decision(refusal.summary, POD_STARTUP_TIMEOUT)),
@@ -292,14 +295,15 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Resu
         if !is_pod_stopped_and_held(snapshot, ordinal) {
             // What the StatefulSet starts on an empty volume is no replica, and clients must not
             // use it: it stops before the copy begins.
-            let stop_index = if rebuild.lost_claims.is_empty() {
+            let stop_index = if rebuild.lost_pvc_uids.is_empty() {
                 copy_and_stop.len()
             } else {
                 0
             };
             // No finalizer can be added to a pod that is being deleted: the next pod gets it.
-            let is_stopping = member_pod(snapshot, ordinal)
-                .is_some_and(|pod| pod.deletion_timestamp.is_some() && !pod.has_parked_finalizer);
+            let is_stopping = member_pod(snapshot, ordinal).is_some_and(|pod| {
+                pod.deletion_timestamp.is_some() && !pod.has_replacement_blocking_finalizer
+            });
             if steps.is_empty() && stop_index == 0 && is_stopping {
                 return Ok(wait_decision(
                     format!("{} is stopping", snapshot.pod_name(ordinal)),
@@ -307,7 +311,7 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Resu
                 ));
             }
             copy_and_stop.insert(stop_index, stop_and_hold_pod_step(snapshot, ordinal));
-            if rebuild.lost_claims.is_empty()
+            if rebuild.lost_pvc_uids.is_empty()
                 && responding_server(snapshot, rebuild.primary).is_none()
             {
                 return Ok(wait_decision(
@@ -316,8 +320,8 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Resu
                 ));
             }
             // Until it stops, the replica may get transactions that were not accepted as a loss.
-            if rebuild.lost_claims.is_empty() {
-                losses.extend(replica_loss_token(snapshot, ordinal, rebuild.primary));
+            if rebuild.lost_pvc_uids.is_empty() {
+                possible_data_losses.extend(replica_loss_token(snapshot, ordinal, rebuild.primary));
             }
         }
 
@@ -330,25 +334,32 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Resu
         rebuild,
         "on the copy, and wait until it has caught up",
     ));
-    steps.extend(rebuild.labels.planned_label_step(snapshot, ordinal));
+    steps.extend(
+        rebuild
+            .pod_labels_to_restore
+            .forecast_relabel_step(snapshot, ordinal),
+    );
     Ok(Decision::Proceed(Plan {
         steps,
-        losses,
+        possible_data_losses,
         notes,
         ..Plan::default()
     }))
 }
 
 /// The steps that replace a lost volume.
-fn replace_volume_steps(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Result<Vec<Step>, Halt> {
+fn replace_volume_steps(
+    snapshot: &Snapshot,
+    rebuild: &ReplicaRebuild,
+) -> Result<Vec<Step>, PlanningBlocker> {
     let ordinal = rebuild.ordinal;
-    let lost_claims = &rebuild.lost_claims;
+    let lost_claims = &rebuild.lost_pvc_uids;
     let name = snapshot.pod_name(ordinal);
     if lost_claims.is_empty() || rebuild.is_data_replaced {
         return Ok(Vec::new());
     }
     if let Some(refusal) = member_volume::node_returned_refusal(snapshot, ordinal, lost_claims)? {
-        return Err(Halt::Refuse(refusal));
+        return Err(PlanningBlocker::Refuse(refusal));
     }
 
     let mut steps = member_volume::delete_lost_claims_steps(snapshot, ordinal, lost_claims)?;
@@ -374,15 +385,15 @@ fn replace_volume_steps(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Result
     }
 
     if let Err(why) = member_volume::ensure_claims_replaced(snapshot, ordinal, lost_claims) {
-        return Err(Halt::wait(why, POD_STARTUP_TIMEOUT));
+        return Err(PlanningBlocker::wait(why, POD_STARTUP_TIMEOUT));
     }
     match member_pod(snapshot, ordinal) {
-        None => Err(Halt::wait(
+        None => Err(PlanningBlocker::wait(
             format!("{name} has no pod yet"),
             POD_STARTUP_TIMEOUT,
         )),
         Some(pod) => match &pod.unscheduled_reason {
-            Some(why) => Err(Halt::wait(
+            Some(why) => Err(PlanningBlocker::wait(
                 format!("{name} cannot be scheduled: {why}"),
                 POD_STARTUP_TIMEOUT,
             )),
@@ -399,25 +410,26 @@ fn stop_and_hold_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
     Step::new(
         format!("stop {pod}"),
         description,
-        Action::StopAndHoldPod { ordinal },
+        Action::StopServerAndHoldPod { ordinal },
     )
 }
 
 /// Whether the plugin's finalizer keeps the Pod object, so that the StatefulSet creates no new pod.
-pub fn has_hold_finalizer(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
-    member_pod(snapshot, ordinal).is_some_and(|pod| pod.has_parked_finalizer)
+pub fn has_plugin_finalizer(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+    member_pod(snapshot, ordinal).is_some_and(|pod| pod.has_replacement_blocking_finalizer)
 }
 
 /// Whether the plugin's finalizer keeps the Pod object, and the server in it has exited.
 fn is_pod_stopped_and_held(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
-    member_pod(snapshot, ordinal)
-        .is_some_and(|pod| pod.is_parked(&snapshot.objects.stateful_set.layout.server_container))
+    member_pod(snapshot, ordinal).is_some_and(|pod| {
+        pod.is_parked(&snapshot.objects.stateful_set.pod_layout.server_container)
+    })
 }
 
 fn copy_data_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild, donor: Ordinal) -> Step {
     let pod = snapshot.pod_name(rebuild.ordinal);
     let source = snapshot.pod_name(donor);
-    let volume_kind = if rebuild.lost_claims.is_empty() {
+    let volume_kind = if rebuild.lost_pvc_uids.is_empty() {
         "volume"
     } else {
         "new volume"
@@ -426,7 +438,7 @@ fn copy_data_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild, donor: Ordinal)
         "copy the data of {source} with mariadb-backup to the {volume_kind} of {pod}, beside the existing data"
     );
     let datadir = rebuild.datadir.clone();
-    let operation_marker = rebuild.copy_id.clone();
+    let copy_id = rebuild.copy_id.clone();
 
     Step::new(
         format!("copy to {pod}"),
@@ -435,14 +447,14 @@ fn copy_data_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild, donor: Ordinal)
             ordinal: rebuild.ordinal,
             donor,
             datadir,
-            operation_marker,
+            copy_id,
         },
     )
 }
 
 fn replace_data_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Step {
     let pod = snapshot.pod_name(rebuild.ordinal);
-    let replaced_data = if rebuild.lost_claims.is_empty() {
+    let replaced_data = if rebuild.lost_pvc_uids.is_empty() {
         "old data"
     } else {
         "empty database"
@@ -450,11 +462,11 @@ fn replace_data_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Step {
     let description = format!("replace the {replaced_data} of {pod} by the copy");
 
     let datadir = rebuild.datadir.clone();
-    let operation_marker = rebuild.copy_id.clone();
+    let copy_id = rebuild.copy_id.clone();
     let action = Action::ReplaceDataWithCopy {
         ordinal: rebuild.ordinal,
         datadir,
-        operation_marker,
+        copy_id,
     };
     Step::new(format!("replace the data of {pod}"), description, action).into_irreversible()
 }
@@ -470,8 +482,8 @@ fn start_replica_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild, detail: &st
     )
 }
 
-/// Decides the next step after the rebuilt server has started. It is made read-only and pointed to
-/// the primary, whatever its copied data and its configuration say.
+/// Decides the next step after the rebuilt replica has started. The replica is always made
+/// read-only and pointed to the primary, regardless of its configuration and the copied data.
 fn decide_after_restart(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Decision {
     let ordinal = rebuild.ordinal;
     let primary = rebuild.primary;
@@ -509,13 +521,18 @@ fn decide_after_restart(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Decisi
             };
             run_unconfirmed(primary_move.repoint_replicas_step(snapshot, vec![ordinal]))
         }
-        ReplicationProgress::Pending(why) => wait_decision(why, POD_STARTUP_TIMEOUT),
+        ReplicationProgress::ConfiguredButNotRunning(why) => {
+            wait_decision(why, POD_STARTUP_TIMEOUT)
+        }
         ReplicationProgress::Replicating => {
             match verify_lag_within(snapshot, ordinal, MAX_LAG_SECONDS) {
                 Err(why) => wait_decision(why, POD_STARTUP_TIMEOUT),
                 // Only now may Services send clients to it.
-                Ok(()) => Decision::Done
-                    .with_steps_appended(rebuild.labels.steps_to_restore_labels(snapshot)),
+                Ok(()) => Decision::Done.with_steps_appended(
+                    rebuild
+                        .pod_labels_to_restore
+                        .steps_to_restore_labels(snapshot),
+                ),
             }
         }
     }
@@ -541,7 +558,7 @@ fn plan_replica_rebuild_abort(
     let mut steps = Vec::new();
     if has_begun(|action| matches!(action, Action::CopyFromDonor { .. }))
         && !has_begun(|action| matches!(action, Action::DiscardDonorCopy { .. }))
-        || rebuild.has_copy
+        || rebuild.has_complete_donor_copy
     {
         let pod = snapshot.pod_name(rebuild.ordinal);
         let datadir = rebuild.datadir.clone();
@@ -555,7 +572,7 @@ fn plan_replica_rebuild_abort(
             action,
         ));
     }
-    if has_hold_finalizer(snapshot, rebuild.ordinal) {
+    if has_plugin_finalizer(snapshot, rebuild.ordinal) {
         steps.push(start_replica_step(
             snapshot,
             rebuild,
@@ -565,7 +582,7 @@ fn plan_replica_rebuild_abort(
 
     if steps.is_empty() {
         rebuild
-            .labels
+            .pod_labels_to_restore
             .plan_abort(snapshot)
             .unwrap_or(Decision::Done)
     } else {
@@ -590,12 +607,12 @@ fn replica_rebuild_notes(
     let source_note = format!(
         "The data is copied from {source}{size}, which stays in service. The copy goes from pod to pod unencrypted."
     );
-    if !rebuild.lost_claims.is_empty() {
+    if !rebuild.lost_pvc_uids.is_empty() {
         return vec![source_note];
     }
 
     let is_space_known =
-        needed_bytes.is_some() && member_files(snapshot, rebuild.ordinal).is_some();
+        needed_bytes.is_some() && member_datadir_state(snapshot, rebuild.ordinal).is_some();
     let space_note = format!(
         "It is unknown whether the volume of {pod} has room for the copy beside the old data."
     );

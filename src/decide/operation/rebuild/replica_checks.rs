@@ -1,11 +1,13 @@
 //! Checks whether a replica can be rebuilt, what that would lose, and which server is copied.
 
-use crate::decide::disputed_primary::{ambiguous_primary_refusal, read_only_command};
+use crate::decide::disputed_primary::{ambiguous_primary_refusal, make_read_only_command};
 use crate::decide::errant::find_replication_primary;
 use crate::decide::helper::exclusive_mount_conflict;
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::primary_move::{ReplicationProgress, replication_progress};
-use crate::decide::operation::rebuild::{RebuildRequest, describe_access_modes, member_files};
+use crate::decide::operation::rebuild::{
+    RebuildRequest, describe_access_modes, member_datadir_state,
+};
 use crate::decide::operation::scale::datadir_if_copyable;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::{CANNOT_REBUILD_REPLICA, SERVER_DIVERGED, TARGET_WRITABLE};
@@ -15,9 +17,9 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{ReplicationPrimary, Topology};
 
-/// The primary whose data the replica will get. `None`: this is a Galera cluster, or no server
-/// responds.
-pub fn find_rebuild_primary(
+/// Finds the primary whose data the rebuilt replica will get. Returns `None` for a Galera cluster,
+/// or if no server responds.
+pub fn find_primary_for_rebuild(
     snapshot: &Snapshot,
     ordinal: Ordinal,
 ) -> Result<Option<Ordinal>, Refusal> {
@@ -42,7 +44,7 @@ pub fn find_rebuild_primary(
                 ["take a backup of that server, and set up the replica from it again".to_owned()];
             return Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
                 .with_evidence(because)
-                .suggest_plugin(&format!("status {name}")));
+                .suggest_plugin_command(&format!("status {name}")));
         }
         _ if snapshot
             .expected_members()
@@ -53,7 +55,8 @@ pub fn find_rebuild_primary(
         _ => Some(find_replication_primary(snapshot).ok_or_else(|| {
             let summary =
                 format!("{name} has no single primary from which {pod} could get its data");
-            Refusal::new(&CANNOT_REBUILD_REPLICA, summary).suggest_plugin(&format!("status {name}"))
+            Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+                .suggest_plugin_command(&format!("status {name}"))
         })?),
     };
 
@@ -62,7 +65,7 @@ pub fn find_rebuild_primary(
             let summary =
                 format!("{pod} is the primary of {name}: make another server the primary first");
             Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-                .suggest_plugin(&format!("switchover {name}")))
+                .suggest_plugin_command(&format!("switchover {name}")))
         }
         found => Ok(found),
     }
@@ -81,11 +84,11 @@ pub fn writable_replica_refusal(
     let slices = snapshot
         .objects
         .endpoint_slices
-        .known()
+        .as_result()
         .into_iter()
         .flatten();
     let services = slices
-        .filter(|slice| slice.endpoints.contains_key(&pod))
+        .filter(|slice| slice.is_ready_by_pod.contains_key(&pod))
         .map(|slice| format!("endpoint of service/{}: {pod}", slice.service));
 
     let summary = format!(
@@ -95,11 +98,11 @@ pub fn writable_replica_refusal(
     let refusal = Refusal::new(&TARGET_WRITABLE, summary)
         .with_evidence([format!("read_only on {pod}: OFF")])
         .with_evidence(services);
-    Some(refusal.with_commands(vec![read_only_command(snapshot, ordinal)]))
+    Some(refusal.with_commands(vec![make_read_only_command(snapshot, ordinal)]))
 }
 
-/// The refusal to rebuild a replica on a new volume when there is no other replica to copy. The
-/// replication credentials were lost with the old volume, and the primary does not store them.
+/// The refusal to rebuild a replica on a new volume when only the primary could be the donor. The
+/// replication credentials were lost with the old volume, and the primary has none to pass on.
 pub fn lost_replication_account_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Refusal {
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(ordinal);
@@ -108,8 +111,8 @@ pub fn lost_replication_account_refusal(snapshot: &Snapshot, ordinal: Ordinal) -
         .with_evidence(["the StatefulSet creates a new volume: set up replication there, then rebuild the replica on it".to_owned()])
         .suggest_kubectl(&format!("delete pvc {} --wait=false", claims.join(" ")))
         .suggest_kubectl(&format!("delete pod {pod}"))
-        .suggest_plugin(&format!("status {name}"))
-        .suggest_plugin(&format!("rebuild {pod}"))
+        .suggest_plugin_command(&format!("status {name}"))
+        .suggest_plugin_command(&format!("rebuild {pod}"))
 }
 
 /// Refuses if the donor's data cannot be copied to the replica's volume, or if replacing the
@@ -135,7 +138,7 @@ pub fn copy_obstacle_refusal(
         );
         return Some(
             Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-                .suggest_plugin(&format!("status {name}")),
+                .suggest_plugin_command(&format!("status {name}")),
         );
     }
     if let Some(refusal) = no_space_refusal(snapshot, ordinal, donor)
@@ -166,11 +169,11 @@ pub fn copy_obstacle_refusal(
     let mut refusal = Refusal::new(&SERVER_DIVERGED, summary)
         .with_evidence([format!("deleted by a rebuild: {}", lost_transactions.0)]);
     if responds {
-        refusal = refusal.suggest_plugin(&format!(
+        refusal = refusal.suggest_plugin_command(&format!(
             "backup errant {pod_name} --to {pod_name}-errant.sql"
         ));
     }
-    Some(refusal.suggest_plugin(&format!(
+    Some(refusal.suggest_plugin_command(&format!(
         "rebuild {pod_name} --accept-data-loss={}",
         lost_transactions.0
     )))
@@ -193,31 +196,33 @@ fn files_outside_datadir_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Optio
         "{}: {}",
         persistent_folder.contents, persistent_folder.path
     )]);
-    Some(refusal.suggest_plugin(&format!("status {}", snapshot.target.name)))
+    Some(refusal.suggest_plugin_command(&format!("status {}", snapshot.target.name)))
 }
 
-/// The refusal if the volume is too small for the copy and the old data.
+/// Returns a refusal if the replica's volume cannot hold both its old data and a copy of the
+/// donor's data.
 fn no_space_refusal(snapshot: &Snapshot, ordinal: Ordinal, donor: Ordinal) -> Option<Refusal> {
     let needed_bytes = bytes_needed_for_copy(snapshot, donor)?;
-    let space = &member_files(snapshot, ordinal)?.space;
-    (space.available < needed_bytes).then(|| {
+    let space = &member_datadir_state(snapshot, ordinal)?.disk_space;
+    (space.available_bytes < needed_bytes).then(|| {
         let name = &snapshot.target.name;
         let pod = snapshot.pod_name(ordinal);
         let summary = format!("the volume of {pod} has no room for a copy beside the old data");
         let because = [
             format!("space for the copy: {} MiB", needed_bytes >> 20),
-            format!("free: {} MiB", space.available >> 20),
+            format!("free: {} MiB", space.available_bytes >> 20),
         ];
-        let size_gib = (space.total + needed_bytes - space.available).div_ceil(1 << 30);
+        let size_gib = (space.total_bytes + needed_bytes - space.available_bytes).div_ceil(1 << 30);
         Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
             .with_evidence(because)
-            .suggest_plugin(&format!("pvc expand {name} --size {size_gib}Gi"))
+            .suggest_plugin_command(&format!("pvc expand {name} --size {size_gib}Gi"))
     })
 }
 
-/// The space that a copy of the donor needs: a tenth more than its data. `None`: it is not known.
+/// Returns the disk space needed to copy the donor's data: its size plus 10%. Returns `None` if the
+/// size is unknown.
 pub fn bytes_needed_for_copy(snapshot: &Snapshot, donor: Ordinal) -> Option<u64> {
-    member_files(snapshot, donor)?
+    member_datadir_state(snapshot, donor)?
         .data_bytes
         .map(|bytes| bytes + bytes / 10)
 }
@@ -228,18 +233,25 @@ pub fn replica_loss_token(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     primary: Ordinal,
-) -> Option<LossToken> {
+) -> Option<DataLossToken> {
     let pod = snapshot.pod_name(ordinal);
     let Some(replica) = responding_server(snapshot, ordinal) else {
-        return Some(LossToken(format!("{pod}:unread")));
+        return Some(DataLossToken(format!("{pod}:unread")));
     };
 
     let primary = responding_server(snapshot, primary)?;
-    let errant = replica.errant_against_primary(primary).into_iter();
+    let errant = replica
+        .errant_ranges_missing_from_primary(primary)
+        .into_iter();
     let errant: Vec<String> = errant
-        .map(|range| format!("{pod}:{}-{}-{}", range.domain, range.server, range.to))
+        .map(|range| {
+            format!(
+                "{pod}:{}-{}-{}",
+                range.domain, range.server, range.last_sequence
+            )
+        })
         .collect();
-    (!errant.is_empty()).then(|| LossToken(errant.join("+")))
+    (!errant.is_empty()).then(|| DataLossToken(errant.join("+")))
 }
 
 /// Chooses the server to copy, and returns it with its data directory. Prefers another replica, to
@@ -259,7 +271,7 @@ pub fn choose_donor(
         match datadir_if_copyable(snapshot, other) {
             Ok(_)
                 if !responding_server(snapshot, other)
-                    .is_some_and(|replica| replica.is_full_replica()) =>
+                    .is_some_and(|replica| replica.replicates_all_rows()) =>
             {
                 reasons.push(format!(
                     "{} has a replication filter, so it may lack rows",
@@ -289,7 +301,7 @@ pub fn choose_donor(
 
     let has_binlog =
         responding_server(snapshot, primary).is_some_and(|server| server.binlog.is_enabled);
-    match member_files(snapshot, primary).filter(|_| has_binlog) {
+    match member_datadir_state(snapshot, primary).filter(|_| has_binlog) {
         Some(disk) => Ok((primary, &disk.datadir)),
         None => {
             reasons.push(format!(
@@ -299,7 +311,7 @@ pub fn choose_donor(
             let summary = format!("no server of {} can be copied", snapshot.target.name);
             Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
                 .with_evidence(reasons)
-                .suggest_plugin(&format!("status {}", snapshot.target.name)))
+                .suggest_plugin_command(&format!("status {}", snapshot.target.name)))
         }
     }
 }

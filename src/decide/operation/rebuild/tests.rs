@@ -1,11 +1,11 @@
 use uuid::Uuid;
 
 use super::RebuildRequest;
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::waiting::JOIN_TIMEOUT;
+use crate::decide::operation::plan::waiting::MEMBER_JOIN_TIMEOUT;
 use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::testing::{self, NewOperation};
 use crate::model::disk::StateFile;
@@ -77,7 +77,9 @@ fn a_replica_of_an_operator_is_rebuilt_unless_the_operator_does_it() {
         .contains("recovery")
     );
 
-    operator_view_mut(&mut snapshot).spec.recovers_replicas = true;
+    operator_view_mut(&mut snapshot)
+        .spec
+        .is_replica_recovery_enabled = true;
     assert!(suggested_commands(&snapshot, &rebuild_request(2)).contains(r#"["suspend", "db"]"#));
     operator_view_mut(&mut snapshot).spec.is_suspended = true;
     assert_eq!(suggested_commands(&snapshot, &rebuild_request(2)), "");
@@ -128,7 +130,7 @@ fn with_inconsistent_member() -> Snapshot {
     ) = (false, false, None, None);
     for ordinal in 0..2 {
         galera_state_mut(&mut snapshot, ordinal)
-            .view
+            .last_primary_view_members
             .retain(|row| Some(row.uuid) != gone);
     }
     snapshot
@@ -136,8 +138,8 @@ fn with_inconsistent_member() -> Snapshot {
 
 /// Puts db-2 into the state after the reset: its data is marked, and the old server still runs.
 fn mark_member_data(snapshot: &mut Snapshot, operation: &mut NewOperation) {
-    member_files_mut(snapshot, 2).grastate = StateFile::Parsed(Grastate::distrusted());
-    operation.rebuild().is_position_reset = true;
+    member_files_mut(snapshot, 2).grastate = StateFile::Parsed(Grastate::forcing_sst());
+    operation.rebuild().is_galera_position_removed = true;
 }
 
 #[test]
@@ -147,7 +149,8 @@ fn a_member_is_marked_and_restarted_and_must_be_synced_again() {
         let first = next_plan(&snapshot, &operation).unwrap();
         assert_eq!(step_ids(&first), ["mark db-2", "restart db-2"]);
         assert!(
-            first.losses.is_empty() && first.steps.iter().all(|step| step.is_irreversible),
+            first.possible_data_losses.is_empty()
+                && first.steps.iter().all(|step| step.is_irreversible),
             "{first:?}"
         );
         assert!(
@@ -205,8 +208,10 @@ fn a_member_is_marked_and_restarted_and_must_be_synced_again() {
 #[test]
 fn views_from_different_moments_are_not_two_components() {
     let mut snapshot = with_inconsistent_member();
-    let stale = galera_state_mut(&mut healthy_galera(), 0).view.clone();
-    galera_state_mut(&mut snapshot, 0).view = stale;
+    let stale = galera_state_mut(&mut healthy_galera(), 0)
+        .last_primary_view_members
+        .clone();
+    galera_state_mut(&mut snapshot, 0).last_primary_view_members = stale;
     assert_eq!(
         try_begin_rebuild(&rebuild_request(2), &snapshot)
             .err()
@@ -224,7 +229,7 @@ fn a_crashing_server_that_cannot_be_asked_for_a_moment_is_waited_for() {
         let container = &mut member.pod.as_mut().unwrap().containers[0];
         (container.restart_count, container.is_ready) = (restarts, false);
         let why = || Why::Failed("container not found".to_owned());
-        (member.server, member.files) = (Fact::Unknown(why()), Fact::Unknown(why()));
+        (member.server, member.data_dir) = (Fact::Unknown(why()), Fact::Unknown(why()));
         Intent::Rebuild(rebuild_request(2)).decide_begin(
             &snapshot,
             &testing::NO_OTHER_CONTROLLERS,
@@ -274,7 +279,7 @@ fn a_member_that_would_get_no_new_pod_is_refused() {
     let Ok(Decision::Wait { limit, .. }) = operation.decide_next(&snapshot) else {
         panic!("no wait")
     };
-    assert_eq!(limit, JOIN_TIMEOUT, "marked data is in no hurry");
+    assert_eq!(limit, MEMBER_JOIN_TIMEOUT, "marked data is in no hurry");
 
     snapshot.members.get_mut(&Ordinal(2)).unwrap().pod = None;
     assert!(
@@ -354,7 +359,7 @@ fn files_that_cannot_be_read_by_exec_are_read_first() {
             reason: "CrashLoopBackOff".to_owned(),
             message: String::new(),
         };
-    (member.server, member.files) = (
+    (member.server, member.data_dir) = (
         Fact::Unknown(Why::NotRunning("it crashes".to_owned())),
         Fact::Unknown(Why::NotRunning("it crashes".to_owned())),
     );
@@ -367,7 +372,7 @@ fn files_that_cannot_be_read_by_exec_are_read_first() {
 
     let mut read = member_files_mut(&mut healthy_galera(), 2).clone();
     operation
-        .volume_reads
+        .volume_read_results
         .data_directories
         .insert(Ordinal(2), read.clone());
     assert_eq!(
@@ -379,19 +384,25 @@ fn files_that_cannot_be_read_by_exec_are_read_first() {
     let foreign = Grastate {
         uuid: Uuid::from_u128(7),
         seqno: Some(5),
-        ..Grastate::distrusted()
+        ..Grastate::forcing_sst()
     };
     (read.grastate, read.gvwstate) = (StateFile::Parsed(foreign), StateFile::Absent);
     operation
-        .volume_reads
+        .volume_read_results
         .data_directories
         .insert(Ordinal(2), read);
     assert_eq!(next_plan(&snapshot, &operation), Err("MDB728".to_owned()));
 
-    operation.rebuild().accepted_loss = Some(LossToken(
+    operation.rebuild().accepted_loss = Some(DataLossToken(
         "db-2:00000000-0000-0000-0000-000000000007:5".to_owned(),
     ));
-    assert_eq!(next_plan(&snapshot, &operation).unwrap().losses.len(), 1);
+    assert_eq!(
+        next_plan(&snapshot, &operation)
+            .unwrap()
+            .possible_data_losses
+            .len(),
+        1
+    );
 }
 
 #[test]
@@ -480,11 +491,14 @@ fn a_rebuild_is_refused_without_a_certain_donor() {
 #[test]
 fn whatever_the_primary_lacks_is_a_loss_until_the_replica_has_stopped() {
     let diverge = |snapshot: &mut Snapshot| {
-        let state = server_report_mut(snapshot, 2).gtid.binlog_state.to_string();
-        server_report_mut(snapshot, 2).gtid.binlog_state =
+        let state = server_report_mut(snapshot, 2)
+            .gtid_variables
+            .binlog_state
+            .to_string();
+        server_report_mut(snapshot, 2).gtid_variables.binlog_state =
             format!("{state},0-90-9999").parse().unwrap();
     };
-    let expected_loss = LossToken("db-2:0-90-9999".to_owned());
+    let expected_loss = DataLossToken("db-2:0-90-9999".to_owned());
     let mut snapshot = healthy_replication();
     let mut operation = try_begin_rebuild(&rebuild_request(2), &snapshot).unwrap();
 
@@ -505,9 +519,11 @@ fn whatever_the_primary_lacks_is_a_loss_until_the_replica_has_stopped() {
     );
 
     // They came while the copy was taken.
-    operation.renewed().has_copy = true;
+    operation.renewed().has_complete_donor_copy = true;
     assert_eq!(
-        next_plan(&snapshot, &operation).unwrap().losses,
+        next_plan(&snapshot, &operation)
+            .unwrap()
+            .possible_data_losses,
         [expected_loss]
     );
 
@@ -556,12 +572,14 @@ fn the_loss_of_data_that_only_the_member_has_must_be_accepted() {
             .to_owned();
         assert!(named_loss.contains(&expected_loss), "{named_loss}");
 
-        operation.rebuild().accepted_loss = Some(LossToken("db-2:of-another-time".to_owned()));
+        operation.rebuild().accepted_loss = Some(DataLossToken("db-2:of-another-time".to_owned()));
         assert_eq!(next_plan(&snapshot, &operation), Err("MDB728".to_owned()));
-        operation.rebuild().accepted_loss = Some(LossToken(named_loss.clone()));
+        operation.rebuild().accepted_loss = Some(DataLossToken(named_loss.clone()));
         assert_eq!(
-            next_plan(&snapshot, &operation).unwrap().losses,
-            [LossToken(named_loss)]
+            next_plan(&snapshot, &operation)
+                .unwrap()
+                .possible_data_losses,
+            [DataLossToken(named_loss)]
         );
     }
 }
@@ -576,7 +594,7 @@ fn with_lost_node() -> Snapshot {
         Some("Unschedulable: 1 node had volume node affinity conflict".to_owned()),
     );
     pod.containers.clear();
-    (member.server, member.files) = (
+    (member.server, member.data_dir) = (
         Fact::Unknown(Why::NotRunning("no node".to_owned())),
         Fact::Unknown(Why::NotRunning("no node".to_owned())),
     );
@@ -585,7 +603,7 @@ fn with_lost_node() -> Snapshot {
     };
     (claims[2].selected_node, claims[2].provisioner) =
         (Some("node-9".to_owned()), Some("local.example".to_owned()));
-    claims[2].is_local = Some(true);
+    claims[2].is_node_local = Some(true);
     snapshot
 }
 
@@ -596,7 +614,7 @@ fn a_volume_that_may_be_on_the_network_is_not_lost_with_its_node() {
         let Fact::Known(claims) = &mut snapshot.objects.claims else {
             panic!("they are known")
         };
-        claims[2].is_local = is_local;
+        claims[2].is_node_local = is_local;
         let refusal_code = try_begin_rebuild(
             &RebuildRequest {
                 needs_new_volume: true,
@@ -679,7 +697,7 @@ fn a_volume_is_replaced_only_when_its_node_is_lost() {
         let mut node = nodes[0].clone();
         node.name = "node-9".to_owned();
         node.taints.extend(taint.map(str::to_owned));
-        nodes.extend(ready.map(|ready| crate::model::kubernetes::Node { ready, ..node }));
+        nodes.extend(ready.map(|readiness| crate::model::kubernetes::Node { readiness, ..node }));
         try_begin_rebuild(&new_volume_request, &snapshot).err()
     };
 
@@ -733,7 +751,7 @@ fn a_volume_is_replaced_only_when_its_node_is_lost() {
 fn a_member_that_bootstraps_a_cluster_of_its_own_is_stopped_at_once() {
     let mut snapshot = healthy_galera();
     let mut operation = try_begin_rebuild(&rebuild_request(2), &snapshot).unwrap();
-    operation.rebuild().is_position_reset = true;
+    operation.rebuild().is_galera_position_removed = true;
     snapshot
         .members
         .get_mut(&Ordinal(2))
@@ -746,11 +764,13 @@ fn a_member_that_bootstraps_a_cluster_of_its_own_is_stopped_at_once() {
     let own_uuid = galera_state_mut(&mut snapshot, 2).status.gcomm_uuid;
     for ordinal in 0..2 {
         galera_state_mut(&mut snapshot, ordinal)
-            .view
+            .last_primary_view_members
             .retain(|row| Some(row.uuid) != own_uuid);
     }
     let apart = galera_state_mut(&mut snapshot, 2);
-    apart.view.retain(|row| Some(row.uuid) == own_uuid);
+    apart
+        .last_primary_view_members
+        .retain(|row| Some(row.uuid) == own_uuid);
     apart.status.incoming_addresses.truncate(1);
 
     let plan = next_plan(&snapshot, &operation).unwrap();
@@ -759,7 +779,7 @@ fn a_member_that_bootstraps_a_cluster_of_its_own_is_stopped_at_once() {
         "{plan:?}"
     );
 
-    operation.second_cluster_stop_step_id = Some(plan.steps[0].id.clone());
+    operation.split_brain_stop_step_id = Some(plan.steps[0].id.clone());
     let Ok(Decision::Refuse(refusal)) = operation.decide_next(&snapshot) else {
         panic!("it continues")
     };

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::action_results::{ActionResults, SavedDatabases};
+use crate::decide::operation::plan::action_results::{ActionResults, PreRestoreDump};
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
@@ -26,38 +26,42 @@ use crate::model::snapshot::Snapshot;
 
 use super::{RestoreRequest, describe_backup, server_to_load_into};
 
-/// A restore into the databases in use, as the journal stores it.
+/// The state of a restore that loads a dump directly into the live databases, as the journal stores
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct InPlaceRestore {
-    pub file: String,
-    pub dump: BackupFileInfo,
+    #[serde(rename = "file")]
+    pub dump_path: String,
+    #[serde(rename = "dump")]
+    pub dump_file_info: BackupFileInfo,
     /// What the restore loads, and how. `None` in journals written by earlier releases, which could
     /// only load a whole backup made by this plugin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<RestoreJob>,
     /// The cluster that the backup was taken from, or the name of a dump made by another program.
     #[serde(rename = "source")]
-    source_name: String,
+    backup_source_name: String,
     /// When the backup was made. Empty if it is not known.
     #[serde(rename = "of")]
     backup_time: String,
     /// The notes to show with the plan. They are not serialized here, because the journal stores
     /// them as part of the plan.
     #[serde(skip)]
-    notes: Vec<String>,
+    plan_notes: Vec<String>,
     #[serde(default)]
-    remarks: Vec<String>,
+    #[serde(rename = "remarks")]
+    closing_remarks: Vec<String>,
     pub databases: Vec<String>,
     #[serde(rename = "saveTo")]
-    pub old_data_file: String,
+    pub pre_restore_dump_path: String,
     /// The saved former contents of the databases. `None`: they have not been saved yet.
     #[serde(default)]
     #[serde(rename = "saved")]
-    pub saved_databases: Option<SavedDatabases>,
+    pub pre_restore_dump: Option<PreRestoreDump>,
     /// The servers that were writable when the restore began.
     #[serde(rename = "writable")]
-    pub writable_servers: BTreeSet<Ordinal>,
+    pub originally_writable_servers: BTreeSet<Ordinal>,
     /// Whether a load has begun, so that the databases may be incomplete.
     #[serde(default)]
     #[serde(rename = "loading")]
@@ -66,19 +70,19 @@ pub struct InPlaceRestore {
     /// loading the backup can be retried.
     #[serde(default)]
     #[serde(rename = "isReset")]
-    is_reset_to_saved_data: bool,
+    is_rolled_back_for_retry: bool,
     #[serde(default)]
     #[serde(rename = "loaded")]
     pub is_backup_loaded: bool,
     /// Whether an abort has put the saved contents of the databases back.
     #[serde(default)]
     #[serde(rename = "reverted")]
-    pub is_reverted: bool,
+    pub is_reverted_by_abort: bool,
     /// Whether clients may have written to the half-loaded databases, which is possible if a server
     /// restarted and became writable. Those writes are saved to a file before the next load.
     #[serde(default)]
     #[serde(rename = "written")]
-    pub may_have_new_writes: bool,
+    pub may_have_unsaved_client_writes: bool,
     /// The local files that hold what clients wrote while the databases were only partly loaded.
     #[serde(default)]
     #[serde(rename = "later")]
@@ -93,8 +97,8 @@ impl InPlaceRestore {
         reason: &StagingObstacle,
         snapshot: &Snapshot,
     ) -> Self {
-        let mut notes = situation.plan_notes(&job);
-        notes.extend([
+        let mut plan_notes = situation.plan_notes(&job);
+        plan_notes.extend([
             format!("It is loaded in place, because {reason}."),
             "Stop your applications first, if you can: their connections are closed, and until the end they cannot write to any database. \
              Accounts that may write on a read-only server (root, or ALL PRIVILEGES) must not do so: that would be lost."
@@ -102,39 +106,39 @@ impl InPlaceRestore {
         ]);
 
         Self {
-            file: job.dump_path.clone(),
-            dump: job.dump.clone(),
+            dump_path: job.dump_path.clone(),
+            dump_file_info: job.dump.clone(),
             databases: job
                 .scope
                 .databases
                 .iter()
-                .map(|database| database.target.clone())
+                .map(|database| database.name_on_cluster.clone())
                 .collect(),
             job: Some(job),
-            source_name: request.source_name.clone(),
+            backup_source_name: request.backup_source_name.clone(),
             backup_time: request.backup_time.clone(),
-            notes,
-            remarks: Vec::new(),
-            old_data_file: request.old_data_file.clone(),
-            saved_databases: None,
-            writable_servers: currently_writable_servers(snapshot).collect(),
+            plan_notes,
+            closing_remarks: Vec::new(),
+            pre_restore_dump_path: request.pre_restore_dump_path.clone(),
+            pre_restore_dump: None,
+            originally_writable_servers: currently_writable_servers(snapshot).collect(),
             has_load_begun: false,
-            is_reset_to_saved_data: false,
+            is_rolled_back_for_retry: false,
             is_backup_loaded: false,
-            is_reverted: false,
-            may_have_new_writes: false,
+            is_reverted_by_abort: false,
+            may_have_unsaved_client_writes: false,
             files_with_writes_during_load: Vec::new(),
         }
     }
 
     /// The step that reloads the contents that the databases had before the restore.
-    fn load_saved_data_step(
+    fn load_pre_restore_dump_step(
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
-        saved: &SavedDatabases,
+        saved: &PreRestoreDump,
     ) -> Step {
-        let file = self.old_data_file.clone();
+        let file = self.pre_restore_dump_path.clone();
         let description = format!(
             "load {file} on {}: the databases as they were before",
             snapshot.pod_name(ordinal)
@@ -147,7 +151,7 @@ impl InPlaceRestore {
         let action = Action::LoadDump {
             ordinal,
             file,
-            dump: saved.dump.clone(),
+            dump_file_info: saved.file_info.clone(),
             databases: saved.databases.clone(),
             databases_to_drop: added.cloned().collect(),
         };
@@ -158,12 +162,12 @@ impl InPlaceRestore {
     /// database completely.
     fn can_repeat_partial_load(&self) -> bool {
         let mut databases = self.job.iter().flat_map(|job| &job.scope.databases);
-        databases.all(|database| database.is_replaced)
+        databases.all(|database| database.is_replaced_entirely)
     }
 
     /// Lists the databases, for use in a sentence.
     #[must_use]
-    pub fn database_names(&self) -> String {
+    pub fn format_database_names(&self) -> String {
         join_database_names(
             &self
                 .databases
@@ -179,34 +183,36 @@ impl InPlaceRestore {
     }
 
     /// Whether a load has begun and has been neither completed nor reverted.
-    pub const fn is_incomplete(&self) -> bool {
-        self.has_load_begun && !self.is_backup_loaded && !self.is_reverted
+    pub const fn is_partly_loaded(&self) -> bool {
+        self.has_load_begun && !self.is_backup_loaded && !self.is_reverted_by_abort
     }
 
     /// The step that dumps the partly loaded databases to a file, if clients may have written to
     /// them. `is_writable` says whether any server currently accepts writes.
-    fn save_writes_during_load_step(&self, target: Ordinal, is_writable: bool) -> Option<Step> {
-        (self.is_incomplete() && (self.may_have_new_writes || is_writable)).then(|| {
-            let databases = self.databases.clone();
-            let file = format!(
-                "{}.{}",
-                self.old_data_file,
-                self.files_with_writes_during_load.len() + 2
-            );
-            let description = format!(
-                "save what clients have written to {} since the load began to {file}",
-                self.database_names()
-            );
-            Step::new(
-                "save later writes",
-                description,
-                Action::DumpDatabases {
-                    ordinal: target,
-                    databases,
-                    file,
-                },
-            )
-        })
+    fn save_client_writes_step(&self, target: Ordinal, is_writable: bool) -> Option<Step> {
+        (self.is_partly_loaded() && (self.may_have_unsaved_client_writes || is_writable)).then(
+            || {
+                let databases = self.databases.clone();
+                let file = format!(
+                    "{}.{}",
+                    self.pre_restore_dump_path,
+                    self.files_with_writes_during_load.len() + 2
+                );
+                let description = format!(
+                    "save what clients have written to {} since the load began to {file}",
+                    self.format_database_names()
+                );
+                Step::new(
+                    "save later writes",
+                    description,
+                    Action::DumpDatabases {
+                        ordinal: target,
+                        databases,
+                        file,
+                    },
+                )
+            },
+        )
     }
 }
 
@@ -231,9 +237,9 @@ impl Procedure for InPlaceRestore {
     ) -> OperationSummary {
         OperationSummary::new(format!(
             "Restored {} on {} from {}.",
-            self.database_names(),
+            self.format_database_names(),
             snapshot.target.name,
-            describe_backup(&self.source_name, &self.backup_time)
+            describe_backup(&self.backup_source_name, &self.backup_time)
         ))
     }
 
@@ -253,7 +259,7 @@ impl Procedure for InPlaceRestore {
         snapshot: &Snapshot,
         _started_steps: &[StartedStep],
     ) -> Vec<Step> {
-        if self.is_incomplete() {
+        if self.is_partly_loaded() {
             Vec::new()
         } else {
             allow_writes_step(snapshot, servers_to_make_writable(snapshot, self))
@@ -275,7 +281,7 @@ impl Procedure for InPlaceRestore {
     }
 
     fn preflight_queries(&self, _snapshot: &Snapshot) -> Vec<PreflightQuery> {
-        match self.writable_servers.first() {
+        match self.originally_writable_servers.first() {
             Some(ordinal) => vec![PreflightQuery::BlockingStatements(*ordinal)],
             None => Vec::new(),
         }
@@ -285,13 +291,13 @@ impl Procedure for InPlaceRestore {
     fn final_remarks(&self, _snapshot: &Snapshot) -> Vec<String> {
         let mut lines = Vec::new();
         if self
-            .saved_databases
+            .pre_restore_dump
             .as_ref()
-            .is_some_and(|saved| saved.dump.is_some())
+            .is_some_and(|saved| saved.file_info.is_some())
         {
             lines.push(format!(
                 "What was replaced is in {}, which `restore` accepts as well.",
-                self.old_data_file
+                self.pre_restore_dump_path
             ));
         }
         for file in &self.files_with_writes_during_load {
@@ -299,42 +305,42 @@ impl Procedure for InPlaceRestore {
                 "A server had restarted during the load: what clients wrote then is in {file}."
             ));
         }
-        lines.extend(self.remarks.iter().cloned());
+        lines.extend(self.closing_remarks.iter().cloned());
         lines
     }
 
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
         if matches!(step.action, Action::LoadDump { .. }) {
             self.has_load_begun = true;
-            self.is_reset_to_saved_data = false;
+            self.is_rolled_back_for_retry = false;
         }
     }
 
     fn record_result(&mut self, action: &Action, results: &ActionResults, aborting: bool) {
         match action {
-            Action::DumpDatabases { file, .. } if *file == self.old_data_file => {
-                self.saved_databases.clone_from(&results.saved_databases);
+            Action::DumpDatabases { file, .. } if *file == self.pre_restore_dump_path => {
+                self.pre_restore_dump.clone_from(&results.pre_restore_dump);
             }
             Action::DumpDatabases { file, .. } => {
-                self.may_have_new_writes = false;
+                self.may_have_unsaved_client_writes = false;
                 if results
-                    .saved_databases
+                    .pre_restore_dump
                     .as_ref()
-                    .is_some_and(|saved| saved.dump.is_some())
+                    .is_some_and(|saved| saved.file_info.is_some())
                 {
                     self.files_with_writes_during_load.push(file.clone());
                 }
             }
             Action::SetReadOnly {
                 read_only: true, ..
-            } => self.may_have_new_writes |= self.is_incomplete(),
-            Action::LoadDump { file, .. } if *file == self.old_data_file && !aborting => {
-                self.is_reset_to_saved_data = true;
+            } => self.may_have_unsaved_client_writes |= self.is_partly_loaded(),
+            Action::LoadDump { file, .. } if *file == self.pre_restore_dump_path && !aborting => {
+                self.is_rolled_back_for_retry = true;
             }
             Action::LoadDump { .. } => {
-                (self.is_backup_loaded, self.is_reverted) = (!aborting, aborting);
+                (self.is_backup_loaded, self.is_reverted_by_abort) = (!aborting, aborting);
                 if let Some(RestoreStepResult::Done(remarks)) = &results.restore_step_result {
-                    self.remarks.clone_from(remarks);
+                    self.closing_remarks.clone_from(remarks);
                 }
             }
             _ => {}
@@ -344,7 +350,7 @@ impl Procedure for InPlaceRestore {
 
 fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Result<Decision, Why> {
     if restore.is_backup_loaded {
-        return Ok(decide_restoring_writes(snapshot, restore));
+        return Ok(decide_making_servers_writable(snapshot, restore));
     }
     if let Some(wait) = wait_for_unresponsive_server(snapshot, restore) {
         return Ok(wait);
@@ -355,14 +361,14 @@ fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Res
     // If clients have been able to write since, the saved data is outdated. But once the databases
     // may be incomplete, it is the only complete copy.
     let is_saved =
-        restore.saved_databases.is_some() && (restore.has_load_begun || make_read_only.is_none());
-    let save_writes = restore.save_writes_during_load_step(target, make_read_only.is_some());
+        restore.pre_restore_dump.is_some() && (restore.has_load_begun || make_read_only.is_none());
+    let save_writes = restore.save_client_writes_step(target, make_read_only.is_some());
 
     let mut steps: Vec<Step> = make_read_only.into_iter().chain(save_writes).collect();
-    let names = restore.database_names();
+    let names = restore.format_database_names();
     if !is_saved {
         let databases = restore.databases.clone();
-        let file = restore.old_data_file.clone();
+        let file = restore.pre_restore_dump_path.clone();
         let description = format!("save {names}, as they are now, to {file}");
         steps.push(Step::new(
             "save the databases",
@@ -375,24 +381,24 @@ fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Res
         ));
     }
 
-    if let Some(saved) = &restore.saved_databases
+    if let Some(saved) = &restore.pre_restore_dump
         && restore.has_load_begun
-        && !restore.is_reset_to_saved_data
+        && !restore.is_rolled_back_for_retry
         && !restore.can_repeat_partial_load()
     {
         steps.push(Step {
             skips_confirmation: true,
-            ..restore.load_saved_data_step(snapshot, target, saved)
+            ..restore.load_pre_restore_dump_step(snapshot, target, saved)
         });
     }
 
     let description = format!(
         "load {} into {names} on {}",
-        describe_backup(&restore.source_name, &restore.backup_time),
+        describe_backup(&restore.backup_source_name, &restore.backup_time),
         snapshot.pod_name(target)
     );
-    let file = restore.file.clone();
-    let dump = Some(restore.dump.clone());
+    let file = restore.dump_path.clone();
+    let dump_file_info = Some(restore.dump_file_info.clone());
     let databases = restore.databases.clone();
     steps.push(Step::new(
         "load the backup",
@@ -400,7 +406,7 @@ fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Res
         Action::LoadDump {
             ordinal: target,
             file,
-            dump,
+            dump_file_info,
             databases,
             databases_to_drop: Vec::new(),
         },
@@ -408,11 +414,11 @@ fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Res
 
     steps.extend(allow_writes_step(
         snapshot,
-        restore.writable_servers.iter().copied(),
+        restore.originally_writable_servers.iter().copied(),
     ));
     Ok(Decision::Proceed(Plan {
         steps,
-        notes: restore.notes.clone(),
+        notes: restore.plan_notes.clone(),
         ..Plan::default()
     }))
 }
@@ -426,11 +432,11 @@ fn plan_in_place_abort(
     restore: &InPlaceRestore,
 ) -> Decision {
     let Some(saved) = restore
-        .saved_databases
+        .pre_restore_dump
         .as_ref()
-        .filter(|_| restore.has_load_begun && !restore.is_reverted)
+        .filter(|_| restore.has_load_begun && !restore.is_reverted_by_abort)
     else {
-        return match decide_restoring_writes(snapshot, restore) {
+        return match decide_making_servers_writable(snapshot, restore) {
             Decision::Done => plan_revert(snapshot, memo, begun_steps),
             decision => decision,
         };
@@ -445,12 +451,12 @@ fn plan_in_place_abort(
     };
 
     let make_read_only = block_writes_step(snapshot, restore);
-    let save_writes = restore.save_writes_during_load_step(target, make_read_only.is_some());
+    let save_writes = restore.save_client_writes_step(target, make_read_only.is_some());
     let mut steps: Vec<Step> = make_read_only.into_iter().chain(save_writes).collect();
-    steps.push(restore.load_saved_data_step(snapshot, target, saved));
+    steps.push(restore.load_pre_restore_dump_step(snapshot, target, saved));
     steps.extend(allow_writes_step(
         snapshot,
-        restore.writable_servers.iter().copied(),
+        restore.originally_writable_servers.iter().copied(),
     ));
     Decision::Proceed(Plan {
         steps,
@@ -459,7 +465,7 @@ fn plan_in_place_abort(
 }
 
 fn read_only_warning(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<String> {
-    if restore.is_incomplete() {
+    if restore.is_partly_loaded() {
         let writable_now: Vec<Ordinal> = currently_writable_servers(snapshot).collect();
         let clients = join_pod_names(snapshot, &writable_now).map_or_else(
             || "clients cannot write".to_owned(),
@@ -467,7 +473,7 @@ fn read_only_warning(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<St
         );
         return Some(format!(
             "the databases may be incomplete, and {clients}: `operation resume` completes the restore, and `operation abort` loads {} again",
-            restore.old_data_file
+            restore.pre_restore_dump_path
         ));
     }
 
@@ -482,10 +488,10 @@ fn read_only_warning(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<St
     })
 }
 
-/// Makes the responding servers writable again, then waits for any that do not respond. The wait is
-/// needed because a hung server may still be read-only, whereas a restarted one comes back
-/// writable.
-fn decide_restoring_writes(snapshot: &Snapshot, restore: &InPlaceRestore) -> Decision {
+/// Decides the next step in making the servers writable again after an in-place restore. Responding
+/// servers come first, and then it waits for the others. It must wait because a hung server may
+/// still be read-only, unlike a restarted one.
+fn decide_making_servers_writable(snapshot: &Snapshot, restore: &InPlaceRestore) -> Decision {
     match allow_writes_step(snapshot, servers_to_make_writable(snapshot, restore)) {
         None => wait_for_unresponsive_server(snapshot, restore).unwrap_or(Decision::Done),
         Some(step) => Decision::Proceed(Plan {
@@ -499,7 +505,7 @@ fn decide_restoring_writes(snapshot: &Snapshot, restore: &InPlaceRestore) -> Dec
 /// may still be read-only.
 fn wait_for_unresponsive_server(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<Decision> {
     let ordinal = restore
-        .writable_servers
+        .originally_writable_servers
         .iter()
         .find(|ordinal| responding_server(snapshot, **ordinal).is_none())?;
     Some(wait_decision(
@@ -513,14 +519,18 @@ fn servers_to_make_writable(
     snapshot: &Snapshot,
     restore: &InPlaceRestore,
 ) -> impl Iterator<Item = Ordinal> {
-    restore.writable_servers.iter().copied().filter(|ordinal| {
-        responding_server(snapshot, *ordinal).is_some_and(|server| server.read_only)
-    })
+    restore
+        .originally_writable_servers
+        .iter()
+        .copied()
+        .filter(|ordinal| {
+            responding_server(snapshot, *ordinal).is_some_and(|server| server.read_only)
+        })
 }
 
 fn block_writes_step(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<Step> {
     let ordinals: Vec<Ordinal> = currently_writable_servers(snapshot)
-        .filter(|ordinal| restore.writable_servers.contains(ordinal))
+        .filter(|ordinal| restore.originally_writable_servers.contains(ordinal))
         .collect();
     let pods = join_pod_names(snapshot, &ordinals)?;
 

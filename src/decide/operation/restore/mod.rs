@@ -29,22 +29,23 @@ use staged::StagedRestore;
 /// What the user requests with a logical `restore`.
 #[derive(Clone, Debug)]
 pub struct RestoreRequest {
-    /// The command-line flags that name the backup and its parts.
-    pub flags: String,
+    /// The command-line flags that select the backup and the parts of it to restore.
+    pub backup_selection_flags: String,
     /// The cluster that the backup was taken from, or the name of a dump made by another program.
-    pub source_name: String,
+    pub backup_source_name: String,
     /// The point in time of the restored data. Empty if it is not known.
     pub backup_time: String,
-    /// The backup's description. `None`: another program has made the dump.
-    pub description: Option<BackupDescription>,
+    /// The description that this plugin wrote with the backup. `None` if another program made the
+    /// dump.
+    pub backup_description: Option<BackupDescription>,
     /// The local file in which the replaced data is saved.
-    pub old_data_file: String,
+    pub pre_restore_dump_path: String,
     /// The contents of the dump and of the cluster, from which the restore is planned. Holds a
     /// refusal if the cluster could not be queried.
     pub dump_and_cluster_contents: Result<RestoreInputs, Refusal>,
 }
 
-/// The procedure that loads a dump.
+/// The two ways to restore a dump: through staging databases, or directly into the live databases.
 #[derive(Debug)]
 pub enum LogicalRestore {
     Staged(Box<StagedRestore>),
@@ -64,7 +65,7 @@ pub(super) fn begin_logical_restore(
     snapshot: &Snapshot,
 ) -> BeginDecision<LogicalRestore> {
     match choose_procedure(request, snapshot) {
-        Ok(procedure) => BeginDecision::from_snapshot(snapshot, procedure),
+        Ok(procedure) => BeginDecision::begin_from_snapshot(snapshot, procedure),
         Err(refusal) => BeginDecision::Refuse(refusal),
     }
 }
@@ -73,19 +74,20 @@ fn choose_procedure(
     request: &RestoreRequest,
     snapshot: &Snapshot,
 ) -> Result<LogicalRestore, Refusal> {
-    let target = target_server(snapshot)?;
+    let target = choose_restore_server(snapshot)?;
     let situation = request
         .dump_and_cluster_contents
         .as_ref()
         .map_err(Clone::clone)?;
     let job = RestoreJob::new(situation, snapshot, target);
-    let bytes = restored_database_bytes(request, &job).max(job.staged_bytes(&situation.inventory));
-    check_compatibility(request, snapshot, target, bytes)?;
+    let bytes =
+        restored_database_bytes(request, &job).max(job.bytes_to_stage(&situation.inventory));
+    ensure_dump_fits_cluster(request, snapshot, target, bytes)?;
 
     let Some(reason) = situation.obstacle_to_staging(snapshot, bytes) else {
         // A member that applies `CREATE FUNCTION` without this setting would stop, or leave.
         if job.needs_trust_function_creators() {
-            require_all_servers(
+            ensure_all_servers_respond(
                 snapshot,
                 "cannot be prepared for the functions of the backup",
             )?;
@@ -96,7 +98,7 @@ fn choose_procedure(
     };
 
     // A server that returns during the restore would accept writes.
-    require_all_servers(snapshot, "cannot be made read-only").map_err(|refusal| {
+    ensure_all_servers_respond(snapshot, "cannot be made read-only").map_err(|refusal| {
         refusal.with_evidence([format!("it must be loaded in place: {reason}")])
     })?;
     Ok(LogicalRestore::InPlace(Box::new(InPlaceRestore::new(
@@ -104,11 +106,11 @@ fn choose_procedure(
     ))))
 }
 
-/// The server into which a dump is loaded.
+/// Chooses the server into which a dump is loaded.
 ///
 /// # Errors
-/// No dump can be loaded now.
-pub fn target_server(snapshot: &Snapshot) -> Result<Ordinal, Refusal> {
+/// The cluster cannot accept a dump now, for example because it is a standby.
+pub fn choose_restore_server(snapshot: &Snapshot) -> Result<Ordinal, Refusal> {
     if let Some(refusal) = refuse_restore_into_standby(snapshot) {
         return Err(refusal);
     }
@@ -122,10 +124,10 @@ fn server_to_load_into(snapshot: &Snapshot) -> Result<Ordinal, Failure> {
         .map(|choice| choice.ordinal)
 }
 
-fn require_all_servers(snapshot: &Snapshot, consequence: &str) -> Result<(), Refusal> {
+fn ensure_all_servers_respond(snapshot: &Snapshot, consequence: &str) -> Result<(), Refusal> {
     let unresponsive = snapshot
         .expected_members()
-        .find_map(|(ordinal, member)| Some((ordinal, member.server.known().err()?)));
+        .find_map(|(ordinal, member)| Some((ordinal, member.server.as_result().err()?)));
     match unresponsive {
         Some((ordinal, why)) => Err(cannot_load_refusal(
             snapshot,
@@ -142,14 +144,14 @@ fn cannot_load_refusal(snapshot: &Snapshot, reason: String) -> Refusal {
         format!("the backup cannot be loaded into {name} now"),
     )
     .with_evidence([reason])
-    .suggest_plugin(&format!("status {name}"))
+    .suggest_plugin_command(&format!("status {name}"))
 }
 
 /// The size in bytes of the databases that are restored in full, according to the backup's
 /// description. Databases without a stated size count as 0.
 fn restored_database_bytes(request: &RestoreRequest, job: &RestoreJob) -> u64 {
     let described = request
-        .description
+        .backup_description
         .iter()
         .flat_map(|backup| &backup.contents.databases);
     described
@@ -162,15 +164,17 @@ fn restored_database_bytes(request: &RestoreRequest, job: &RestoreJob) -> u64 {
         .sum()
 }
 
-fn check_compatibility(
+fn ensure_dump_fits_cluster(
     request: &RestoreRequest,
     snapshot: &Snapshot,
     target: Ordinal,
     bytes: u64,
 ) -> Result<(), Refusal> {
     let name = &snapshot.target.name;
-    let (Some(backup), Some(server)) = (&request.description, responding_server(snapshot, target))
-    else {
+    let (Some(backup), Some(server)) = (
+        &request.backup_description,
+        responding_server(snapshot, target),
+    ) else {
         return Ok(());
     };
 
@@ -197,8 +201,8 @@ fn check_compatibility(
     }
 
     let too_small = snapshot.expected_members().find_map(|(ordinal, member)| {
-        let space = &member.files.known().ok()?.space;
-        let capacity = space.used + space.available;
+        let space = &member.data_dir.as_result().ok()?.disk_space;
+        let capacity = space.used_bytes + space.available_bytes;
         (capacity > 0 && bytes > capacity).then(|| (snapshot.pod_name(ordinal), capacity))
     });
     match too_small {

@@ -24,18 +24,18 @@ use super::{RestoreRequest, describe_backup, server_to_load_into};
 pub struct StagedRestore {
     pub job: RestoreJob,
     #[serde(rename = "label")]
-    backup_label: String,
+    backup_display_name: String,
     #[serde(rename = "saveTo")]
-    pub old_data_file: String,
+    pub pre_restore_dump_path: String,
     /// The notes to show with the plan. They are not serialized here, because the journal stores
     /// them as part of the plan.
     #[serde(skip)]
-    notes: Vec<String>,
+    plan_notes: Vec<String>,
     #[serde(rename = "replaces")]
     replaces_data: bool,
     #[serde(rename = "appends")]
     appends_rows: bool,
-    /// The first step that is not done. `None`: all are.
+    /// The next restore step to run, or `None` if all steps are done.
     #[serde(rename = "next")]
     next_step: Option<RestoreStep>,
     /// The last step of the restore that was begun.
@@ -49,7 +49,8 @@ pub struct StagedRestore {
     /// back.
     #[serde(rename = "rejection")]
     rejection_error: Option<String>,
-    remarks: Vec<String>,
+    #[serde(rename = "remarks")]
+    closing_remarks: Vec<String>,
 }
 
 impl StagedRestore {
@@ -59,9 +60,9 @@ impl StagedRestore {
         job: RestoreJob,
     ) -> Self {
         let replaces_data = situation.replaces_anything();
-        let mut notes = situation.plan_notes(&job);
+        let mut plan_notes = situation.plan_notes(&job);
         if replaces_data {
-            notes.push(
+            plan_notes.push(
                 "Clients can write meanwhile. What they write to replaced tables before the swap is only in the saved file. A transaction \
                  that blocks the swap for 5 s is rolled back."
                     .to_owned(),
@@ -69,9 +70,9 @@ impl StagedRestore {
         }
 
         Self {
-            backup_label: describe_backup(&request.source_name, &request.backup_time),
-            old_data_file: request.old_data_file.clone(),
-            notes,
+            backup_display_name: describe_backup(&request.backup_source_name, &request.backup_time),
+            pre_restore_dump_path: request.pre_restore_dump_path.clone(),
+            plan_notes,
             replaces_data,
             appends_rows: job.appends_rows(&situation.inventory) || job.copies_system_tables,
             job,
@@ -79,11 +80,11 @@ impl StagedRestore {
             last_begun_step: None,
             is_retrying_final_step: false,
             rejection_error: None,
-            remarks: Vec::new(),
+            closing_remarks: Vec::new(),
         }
     }
 
-    /// Whether tables may have been exchanged.
+    /// Whether the restore may already have swapped staged tables with live ones.
     #[must_use]
     pub fn may_have_swapped_tables(&self) -> bool {
         self.last_begun_step >= Some(RestoreStep::SwapTables)
@@ -100,7 +101,7 @@ impl StagedRestore {
         if self.may_have_swapped_tables() {
             lines.push(format!(
                 "databases {}: may have the tables of the backup, without its views and programs; the former tables are in {control}_old*",
-                self.job.scope.target_names()
+                self.job.scope.format_target_database_names()
             ));
         }
 
@@ -114,17 +115,19 @@ impl StagedRestore {
         lines
     }
 
-    /// The file that a step saves tables to.
+    /// Returns the path of the local file to which `step` dumps tables.
     #[must_use]
     pub fn output_file_for_step(&self, step: RestoreStep) -> String {
         match step {
-            RestoreStep::SaveRevertedTables => format!("{}.2", self.old_data_file),
-            _ => self.old_data_file.clone(),
+            RestoreStep::SaveRevertedTables => format!("{}.2", self.pre_restore_dump_path),
+            _ => self.pre_restore_dump_path.clone(),
         }
     }
 
     fn remaining_restore_steps(&self) -> Vec<RestoreStep> {
-        use RestoreStep::{AppendRows, Finish, LoadIntoStaging, SaveReplacedTables, SwapTables};
+        use RestoreStep::{
+            AppendRows, DropStagingAfterSuccess, LoadIntoStaging, SaveReplacedTables, SwapTables,
+        };
 
         // A client may create a table during the load: then it is saved without a step in the plan.
         let should_save = self.replaces_data || self.next_step == Some(SaveReplacedTables);
@@ -133,7 +136,7 @@ impl StagedRestore {
             SwapTables,
             SaveReplacedTables,
             AppendRows,
-            Finish,
+            DropStagingAfterSuccess,
         ]
         .into_iter()
         .filter(|step| {
@@ -145,12 +148,12 @@ impl StagedRestore {
     }
 
     fn remaining_revert_steps(&self) -> Vec<RestoreStep> {
-        use RestoreStep::{DiscardStaging, SaveRevertedTables, SwapBack};
+        use RestoreStep::{DropStagingAfterAbort, SaveRevertedTables, SwapTablesBack};
 
-        [SwapBack, SaveRevertedTables, DiscardStaging]
+        [SwapTablesBack, SaveRevertedTables, DropStagingAfterAbort]
             .into_iter()
             .filter(|step| {
-                if *step == DiscardStaging {
+                if *step == DropStagingAfterAbort {
                     self.last_begun_step.is_some()
                 } else {
                     self.may_have_swapped_tables()
@@ -175,10 +178,10 @@ impl StagedRestore {
         };
 
         let steps = steps.into_iter().map(|step| {
-            let (id, description) = self.id_and_description(step, &snapshot.pod_name(ordinal));
+            let (id, description) = self.step_id_and_description(step, &snapshot.pod_name(ordinal));
             Step {
-                is_irreversible: step == RestoreStep::Finish,
-                skips_confirmation: step > RestoreStep::Finish
+                is_irreversible: step == RestoreStep::DropStagingAfterSuccess,
+                skips_confirmation: step > RestoreStep::DropStagingAfterSuccess
                     || (step == RestoreStep::SaveReplacedTables && !self.replaces_data),
                 ..Step::new(id, description, Action::StagedRestoreStep { ordinal, step })
             }
@@ -190,13 +193,16 @@ impl StagedRestore {
         })
     }
 
-    fn id_and_description(&self, step: RestoreStep, pod: &str) -> (&'static str, String) {
-        let names = self.job.scope.target_names();
+    fn step_id_and_description(&self, step: RestoreStep, pod: &str) -> (&'static str, String) {
+        let names = self.job.scope.format_target_database_names();
         let file = self.output_file_for_step(step);
         match step {
             RestoreStep::LoadIntoStaging => (
                 "stage the backup",
-                format!("load {} into staging databases on {pod}", self.backup_label),
+                format!(
+                    "load {} into staging databases on {pod}",
+                    self.backup_display_name
+                ),
             ),
             RestoreStep::SwapTables => (
                 "swap the tables",
@@ -211,8 +217,10 @@ impl StagedRestore {
                 "add missing accounts and routines, and the rows for tables that stay".to_owned(),
             ),
             RestoreStep::AppendRows => ("add rows", "add the rows for tables that stay".to_owned()),
-            RestoreStep::Finish => ("finish", "drop the staging databases".to_owned()),
-            RestoreStep::SwapBack => (
+            RestoreStep::DropStagingAfterSuccess => {
+                ("finish", "drop the staging databases".to_owned())
+            }
+            RestoreStep::SwapTablesBack => (
                 "swap back",
                 format!("swap the former tables back into {names}"),
             ),
@@ -220,7 +228,9 @@ impl StagedRestore {
                 "save what was restored",
                 format!("save the restored tables, with later writes, to {file}"),
             ),
-            RestoreStep::DiscardStaging => ("discard", "drop the staging databases".to_owned()),
+            RestoreStep::DropStagingAfterAbort => {
+                ("discard", "drop the staging databases".to_owned())
+            }
         }
     }
 }
@@ -229,7 +239,11 @@ impl Procedure for StagedRestore {
     fn decide(&self, snapshot: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
         Ok(match self.rejection_error {
             Some(_) => self.plan_steps(snapshot, self.remaining_revert_steps(), Vec::new()),
-            None => self.plan_steps(snapshot, self.remaining_restore_steps(), self.notes.clone()),
+            None => self.plan_steps(
+                snapshot,
+                self.remaining_restore_steps(),
+                self.plan_notes.clone(),
+            ),
         })
     }
 
@@ -247,10 +261,10 @@ impl Procedure for StagedRestore {
         snapshot: &Snapshot,
         _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
-        let names = self.job.scope.target_names();
+        let names = self.job.scope.format_target_database_names();
         OperationSummary::new(format!(
             "Restored {names} on {} from {}.",
-            snapshot.target.name, self.backup_label
+            snapshot.target.name, self.backup_display_name
         ))
     }
 
@@ -263,7 +277,7 @@ impl Procedure for StagedRestore {
         };
 
         let remarks: String = self
-            .remarks
+            .closing_remarks
             .iter()
             .map(|remark| format!(". {}", remark.trim_end_matches('.')))
             .collect();
@@ -272,20 +286,22 @@ impl Procedure for StagedRestore {
         ))
     }
 
-    /// Always true, because no step of this restore depends on which members can reach each other.
-    fn is_partition_safe(&self) -> bool {
+    /// Returns `true`: a network partition cannot make a staged restore unsafe, because no step
+    /// depends on which members can reach each other.
+    fn tolerates_network_partition(&self) -> bool {
         true
     }
 
     fn final_remarks(&self, _snapshot: &Snapshot) -> Vec<String> {
-        self.remarks.clone()
+        self.closing_remarks.clone()
     }
 
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
         if let Action::StagedRestoreStep { step, .. } = step.action
-            && step <= RestoreStep::Finish
+            && step <= RestoreStep::DropStagingAfterSuccess
         {
-            self.is_retrying_final_step = self.last_begun_step == Some(RestoreStep::Finish);
+            self.is_retrying_final_step =
+                self.last_begun_step == Some(RestoreStep::DropStagingAfterSuccess);
             self.last_begun_step = self.last_begun_step.max(Some(step));
         }
     }
@@ -300,13 +316,15 @@ impl Procedure for StagedRestore {
         match result {
             RestoreStepResult::Done(remarks) => {
                 self.next_step = step.successor();
-                self.remarks.extend(remarks.iter().cloned());
+                self.closing_remarks.extend(remarks.iter().cloned());
             }
-            RestoreStepResult::ContinueAt(next, remarks) => {
+            RestoreStepResult::ContinueAtStep(next, remarks) => {
                 self.next_step = *next;
-                self.remarks.extend(remarks.iter().cloned());
+                self.closing_remarks.extend(remarks.iter().cloned());
             }
-            RestoreStepResult::Rejected(error) => self.rejection_error = Some(error.clone()),
+            RestoreStepResult::StatementRejected(error) => {
+                self.rejection_error = Some(error.clone());
+            }
         }
     }
 }

@@ -1,7 +1,7 @@
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::plan::Decision;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::action_results::{ActionResults, SavedDatabases};
+use crate::decide::operation::plan::action_results::{ActionResults, PreRestoreDump};
 use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepResult};
 use crate::decide::operation::testing::{self, NewOperation};
 use crate::decide::restore::scope::RestoreSelection;
@@ -42,15 +42,15 @@ fn restore_intent(file: &str, version: &str) -> Intent {
     version.clone_into(&mut backup.origin.as_mut().unwrap().server_version);
     backup.contents.databases = vec![Database {
         name: "shop".to_owned(),
-        tables: 3,
+        table_count: 3,
         data_bytes: Some(1 << 20),
     }];
     let request = RestoreRequest {
-        flags: String::new(),
-        source_name: "dump.sql".to_owned(),
+        backup_selection_flags: String::new(),
+        backup_source_name: "dump.sql".to_owned(),
         backup_time: String::new(),
-        description: Some(backup),
-        old_data_file: "/before".to_owned(),
+        backup_description: Some(backup),
+        pre_restore_dump_path: "/before".to_owned(),
         dump_and_cluster_contents: Ok(build_situation(file, RestoreSelection::default()).unwrap()),
     };
 
@@ -115,7 +115,7 @@ fn a_rejected_dump_is_reverted_as_far_as_it_came() {
         complete_next_step(
             &mut restore,
             &snapshot,
-            RestoreStepResult::Rejected("error 1064".to_owned()),
+            RestoreStepResult::StatementRejected("error 1064".to_owned()),
         );
 
         assert_eq!(next_step_ids(&restore, &snapshot), reverting);
@@ -131,7 +131,7 @@ fn a_new_primary_without_the_staged_tables_gets_them_again() {
     complete_next_step(
         &mut restore,
         &snapshot,
-        RestoreStepResult::ContinueAt(Some(RestoreStep::LoadIntoStaging), Vec::new()),
+        RestoreStepResult::ContinueAtStep(Some(RestoreStep::LoadIntoStaging), Vec::new()),
     );
 
     assert_eq!(next_step_ids(&restore, &snapshot), STAGED_STEP_IDS);
@@ -145,20 +145,20 @@ fn in_place_nothing_is_written_between_the_saved_copy_and_the_backup() {
                 server_report_mut(snapshot, ordinal).read_only = true;
             }
         };
-        let nothing = SavedDatabases {
-            dump: None,
+        let nothing = PreRestoreDump {
+            file_info: None,
             databases: Vec::new(),
         };
         let mut restore = begin_test_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6");
         assert_eq!(
-            restore.restoring().writable_servers,
+            restore.restoring().originally_writable_servers,
             writable.clone().map(Ordinal).collect()
         );
         assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS);
 
         make_all_read_only(&mut snapshot);
         assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[1..]);
-        restore.restoring().saved_databases = Some(nothing.clone());
+        restore.restoring().pre_restore_dump = Some(nothing.clone());
         assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[2..]);
 
         // A server has restarted, and clients have written.
@@ -190,7 +190,7 @@ fn in_place_nothing_is_written_between_the_saved_copy_and_the_backup() {
             file: "/before.2".to_owned(),
         };
         let saved = ActionResults {
-            saved_databases: Some(nothing),
+            pre_restore_dump: Some(nothing),
             ..ActionResults::default()
         };
         restore.task.record_result(&save, &saved, false);
@@ -210,8 +210,8 @@ fn a_script_that_has_stopped_halfway_runs_again_on_what_was_saved() {
     );
     server_report_mut(&mut snapshot, 0).read_only = true;
     restore.restoring().has_load_begun = true;
-    restore.restoring().saved_databases = Some(SavedDatabases {
-        dump: None,
+    restore.restoring().pre_restore_dump = Some(PreRestoreDump {
+        file_info: None,
         databases: Vec::new(),
     });
 
@@ -240,13 +240,13 @@ fn what_cannot_be_loaded_is_refused() {
     assert!(refusal(&case_insensitive, "10.11.6").contains("lower_case_table_names"));
 
     let mut small = healthy_replication();
-    let Fact::Known(disk) = &mut small.members.get_mut(&Ordinal(2)).unwrap().files else {
+    let Fact::Known(disk) = &mut small.members.get_mut(&Ordinal(2)).unwrap().data_dir else {
         panic!("files")
     };
-    disk.space = DiskSpace {
-        total: 1 << 19,
-        used: 1 << 18,
-        available: 1 << 18,
+    disk.disk_space = DiskSpace {
+        total_bytes: 1 << 19,
+        used_bytes: 1 << 18,
+        available_bytes: 1 << 18,
     };
     assert!(
         refusal(&small, "10.11.6")

@@ -18,10 +18,11 @@ use crate::decide::operation::plan::{Decision, Step};
 
 type LabelMap = BTreeMap<String, String>;
 
-/// The labels that were added to each ordinal's pod, as the journal stores them.
+/// The role labels and Service-selected labels that pods have in addition to the pod template, by
+/// ordinal. The journal stores them so that they can be put back on replacement pods.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct AddedPodLabels(BTreeMap<Ordinal, LabelledPod>);
+pub struct PodLabelsToRestore(BTreeMap<Ordinal, LabelledPod>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct LabelledPod {
@@ -30,11 +31,11 @@ struct LabelledPod {
     labels: LabelMap,
 }
 
-impl AddedPodLabels {
+impl PodLabelsToRestore {
     #[must_use]
     pub fn from_snapshot(snapshot: &Snapshot) -> Self {
         let mut labels = Self::default();
-        labels.update(snapshot);
+        labels.refresh_from_current_pods(snapshot);
         labels
     }
 
@@ -45,9 +46,9 @@ impl AddedPodLabels {
 
     /// Updates the stored labels from the current pods, for example after a switchover. If a
     /// replacement pod has not received its labels yet, the stored ones are kept.
-    pub fn update(&mut self, snapshot: &Snapshot) {
+    pub fn refresh_from_current_pods(&mut self, snapshot: &Snapshot) {
         for ordinal in snapshot.members.keys() {
-            let Some(pod) = running_pod(snapshot, *ordinal) else {
+            let Some(pod) = non_terminating_pod(snapshot, *ordinal) else {
                 continue;
             };
             if !self.missing_labels(snapshot, *ordinal).is_empty() {
@@ -55,7 +56,7 @@ impl AddedPodLabels {
             }
 
             let uid = pod.uid.clone();
-            let labels = added_labels(snapshot, pod);
+            let labels = labels_lost_on_replacement(snapshot, pod);
             if labels.is_empty() {
                 self.0.remove(ordinal);
             } else {
@@ -64,19 +65,19 @@ impl AddedPodLabels {
         }
     }
 
-    /// The step, listed in the plan after a pod's replacement, that puts the stored labels on the
-    /// new pod.
+    /// Returns the step that puts the stored labels on the replacement pod of `ordinal`. The plan
+    /// lists it after the step that replaces the pod.
     #[must_use]
-    pub fn planned_label_step(&self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<Step> {
+    pub fn forecast_relabel_step(&self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<Step> {
         let labels = labels_matching_role(snapshot, ordinal, &self.0.get(&ordinal)?.labels);
-        label_step(snapshot, ordinal, labels)
+        add_labels_step(snapshot, ordinal, labels)
     }
 
-    /// One step for each new pod that lacks its labels.
+    /// Returns one step for each replacement pod that still lacks labels which its predecessor had.
     #[must_use]
     pub fn steps_to_restore_labels(&self, snapshot: &Snapshot) -> Vec<Step> {
         let step = |ordinal: &Ordinal| {
-            label_step(snapshot, *ordinal, self.missing_labels(snapshot, *ordinal))
+            add_labels_step(snapshot, *ordinal, self.missing_labels(snapshot, *ordinal))
         };
         self.0.keys().filter_map(step).collect()
     }
@@ -89,7 +90,7 @@ impl AddedPodLabels {
             return Some(Decision::Done.with_steps_appended([step]));
         }
 
-        let pod = snapshot.pod_name(self.ordinal_awaiting_pod(snapshot)?);
+        let pod = snapshot.pod_name(self.ordinal_awaiting_replacement_pod(snapshot)?);
         Some(wait_decision(
             format!("{pod} has no new pod yet that could get its labels"),
             POD_STARTUP_TIMEOUT,
@@ -101,7 +102,7 @@ impl AddedPodLabels {
     pub fn missing_labels_warning(&self, snapshot: &Snapshot) -> Option<String> {
         let is_unlabelled = |ordinal: &Ordinal| !self.missing_labels(snapshot, *ordinal).is_empty();
         let unlabelled = self.0.keys().copied().find(is_unlabelled);
-        let ordinal = unlabelled.or_else(|| self.ordinal_awaiting_pod(snapshot))?;
+        let ordinal = unlabelled.or_else(|| self.ordinal_awaiting_replacement_pod(snapshot))?;
 
         let pod = snapshot.pod_name(ordinal);
         let labels = format_labels(&self.0[&ordinal].labels);
@@ -110,19 +111,22 @@ impl AddedPodLabels {
         ))
     }
 
-    fn ordinal_awaiting_pod(&self, snapshot: &Snapshot) -> Option<Ordinal> {
+    fn ordinal_awaiting_replacement_pod(&self, snapshot: &Snapshot) -> Option<Ordinal> {
         let set = &snapshot.objects.stateful_set;
         let mut ordinals = self.0.keys().copied();
         ordinals.find(|ordinal| {
-            set.includes_ordinal(*ordinal) && running_pod(snapshot, *ordinal).is_none()
+            set.includes_ordinal(*ordinal) && non_terminating_pod(snapshot, *ordinal).is_none()
         })
     }
 
     /// The stored labels that a replacement pod does not have yet. A label that another client has
     /// already set on that pod is not included.
     fn missing_labels(&self, snapshot: &Snapshot, ordinal: Ordinal) -> LabelMap {
-        let template = &snapshot.objects.stateful_set.layout.pod_labels;
-        let stored_and_running = self.0.get(&ordinal).zip(running_pod(snapshot, ordinal));
+        let template = &snapshot.objects.stateful_set.pod_layout.pod_labels;
+        let stored_and_running = self
+            .0
+            .get(&ordinal)
+            .zip(non_terminating_pod(snapshot, ordinal));
         let Some((stored, pod)) = stored_and_running.filter(|(stored, pod)| stored.uid != pod.uid)
         else {
             return LabelMap::new();
@@ -138,23 +142,23 @@ impl AddedPodLabels {
     }
 }
 
-fn running_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
+fn non_terminating_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
     let pod = snapshot.members.get(&ordinal)?.pod.as_ref();
     pod.filter(|pod| pod.deletion_timestamp.is_none())
 }
 
-/// The labels that a pod would lose when it is replaced, and that matter because they name a role
-/// or a Service selects them. Pods of mariadb-operator are left out, because the operator labels
-/// them itself.
-fn added_labels(snapshot: &Snapshot, pod: &Pod) -> LabelMap {
+/// Returns the labels that must be put back after `pod` is replaced. These are the labels outside
+/// the pod template that name a role or are selected by a Service. Pods of mariadb-operator have
+/// none, because the operator labels them itself.
+fn labels_lost_on_replacement(snapshot: &Snapshot, pod: &Pod) -> LabelMap {
     if manager::operator_manages_role_labels(snapshot) {
         return LabelMap::new();
     }
 
-    let template = &snapshot.objects.stateful_set.layout.pod_labels;
+    let template = &snapshot.objects.stateful_set.pod_layout.pod_labels;
     let mut labels = pod.labels.clone();
     labels.retain(|key, value| {
-        let mut services = snapshot.objects.services.known().into_iter().flatten();
+        let mut services = snapshot.objects.services.as_result().into_iter().flatten();
         if RoleLabel::from_label(key, value).is_some() {
             template.get(key) != Some(value)
         } else {
@@ -180,7 +184,7 @@ fn labels_matching_role(snapshot: &Snapshot, ordinal: Ordinal, labels: &LabelMap
     labels
 }
 
-fn label_step(snapshot: &Snapshot, ordinal: Ordinal, labels: LabelMap) -> Option<Step> {
+fn add_labels_step(snapshot: &Snapshot, ordinal: Ordinal, labels: LabelMap) -> Option<Step> {
     if labels.is_empty() {
         return None;
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::decide::exit::{ServerAvailability, server_availability};
-use crate::decide::manager::is_operator_unreadable;
+use crate::decide::manager::is_mariadb_object_unreadable;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -18,9 +18,11 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{ReplicationPrimary, Topology};
 
-use super::pod_labels::AddedPodLabels;
-use super::restarted_primary::{RestartedPrimary, single_writable_server, still_read_only_note};
-use super::termination::apply_grace_period_check;
+use super::pod_labels::PodLabelsToRestore;
+use super::restarted_primary::{
+    RestartedPrimary, still_read_only_note, writable_standalone_ordinal,
+};
+use super::termination::refuse_if_pod_was_killed;
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, POD_STARTUP_TIMEOUT, permanent_start_failure,
 };
@@ -38,37 +40,39 @@ use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Proc
 use crate::decide::stop_record::ClusterStopRecord;
 use crate::decide::wait_reason::WaitReason;
 
-/// The state of a restart that cannot be read from the cluster.
+/// The state of a rolling restart, as the journal stores it. Holds only what cannot be read from
+/// the cluster later.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RestartProcedure {
     /// The uid of each pod that is to be replaced.
     #[serde(rename = "pods")]
     pub old_pod_uids: BTreeMap<Ordinal, String>,
-    /// The pod that the user named. `None`: all pods are restarted.
+    /// The single pod that the user asked to restart, or `None` to restart all pods.
     #[serde(rename = "only")]
-    pub named_pod: Option<Ordinal>,
+    pub requested_pod: Option<Ordinal>,
     #[serde(rename = "formation")]
     pub topology: ExpectedTopology,
-    /// The only server, if it accepted writes when the operation began.
+    /// The ordinal of a standalone server that was writable when the restart began. `None` in any
+    /// other case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "singleWriter")]
     pub writable_standalone_server: Option<Ordinal>,
-    #[serde(default, skip_serializing_if = "AddedPodLabels::is_empty")]
+    #[serde(default, skip_serializing_if = "PodLabelsToRestore::is_empty")]
     #[serde(rename = "labels")]
-    pub added_labels: AddedPodLabels,
+    pub pod_labels_to_restore: PodLabelsToRestore,
 }
 
 impl RestartProcedure {
-    fn writable_primary(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
+    fn originally_writable_primary(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
         RestartedPrimary::from_topology(snapshot, self.topology, self.writable_standalone_server)
     }
 
-    /// The primary to make writable again, returned only once its original pod is being deleted or
-    /// is gone. A primary that turns read-only earlier is left alone, because another client did
-    /// that, perhaps for a switchover.
-    fn restarted_primary(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
-        let primary = self.writable_primary(snapshot)?;
+    /// Returns the primary that must be made writable again after its restart. Returns `None` until
+    /// its original pod is terminating or gone. If it turns read-only before then, another client
+    /// did that, perhaps for a switchover.
+    fn primary_to_make_writable(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
+        let primary = self.originally_writable_primary(snapshot)?;
         let old_uid = self.old_pod_uids.get(&primary.0)?;
         let pod = snapshot
             .members
@@ -80,23 +84,23 @@ impl RestartProcedure {
     }
 
     /// The steps that restore the labels and the write access that the replaced pods had.
-    fn correction_steps(&self, snapshot: &Snapshot) -> Vec<Step> {
-        let mut steps = self.added_labels.steps_to_restore_labels(snapshot);
+    fn restore_labels_and_writes_steps(&self, snapshot: &Snapshot) -> Vec<Step> {
+        let mut steps = self.pod_labels_to_restore.steps_to_restore_labels(snapshot);
         steps.extend(
-            self.restarted_primary(snapshot)
+            self.primary_to_make_writable(snapshot)
                 .and_then(|primary| primary.make_writable_step_if_needed(snapshot)),
         );
         steps
     }
 }
 
-/// Decides whether a restart begins. `named_pod` is the pod that the user named, if any.
+/// Decides whether a restart begins. `requested_pod` is the pod that the user named, if any.
 pub fn begin_restart(
-    named_pod: Option<Ordinal>,
+    requested_pod: Option<Ordinal>,
     snapshot: &Snapshot,
 ) -> Result<BeginDecision<RestartProcedure>, Why> {
     let set = &snapshot.objects.stateful_set;
-    if let Some(ordinal) = named_pod.filter(|ordinal| !set.includes_ordinal(*ordinal)) {
+    if let Some(ordinal) = requested_pod.filter(|ordinal| !set.includes_ordinal(*ordinal)) {
         let summary = format!(
             "{} is not a pod of {}",
             snapshot.pod_name(ordinal),
@@ -107,7 +111,8 @@ pub fn begin_restart(
         return Ok(BeginDecision::Refuse(refusal));
     }
 
-    let is_requested = |ordinal: &Ordinal| named_pod.is_none_or(|named_pod| named_pod == *ordinal);
+    let is_requested =
+        |ordinal: &Ordinal| requested_pod.is_none_or(|named_pod| named_pod == *ordinal);
     let old_pod_uids: BTreeMap<Ordinal, String> = snapshot
         .expected_members()
         .filter(|(ordinal, _)| is_requested(ordinal))
@@ -115,13 +120,13 @@ pub fn begin_restart(
         .collect();
     if old_pod_uids.is_empty() {
         let subject =
-            named_pod.map_or_else(|| set.name.clone(), |ordinal| snapshot.pod_name(ordinal));
+            requested_pod.map_or_else(|| set.name.clone(), |ordinal| snapshot.pod_name(ordinal));
         return Ok(BeginDecision::NothingToDo(format!(
             "{subject} has no pod that could be restarted"
         )));
     }
 
-    let broken_pods = pods_to_repair(snapshot, &old_pod_uids, named_pod);
+    let broken_pods = requested_pod_if_broken(snapshot, &old_pod_uids, requested_pod);
     let topology = match topology_with_primary_down(snapshot, &broken_pods) {
         Some(topology) => topology,
         None => match ExpectedTopology::from_snapshot(snapshot, "restart", &broken_pods) {
@@ -132,9 +137,9 @@ pub fn begin_restart(
     if let Err(why) = verify_healthy_for_restart(topology, snapshot, &broken_pods) {
         let summary = format!("{} is not healthy, so no pod of it is restarted", set.name);
         let refusal = Refusal::new(&rules::UNHEALTHY_FOR_RESTART, summary)
-            .into_transient()
+            .mark_as_transient()
             .with_evidence([why.into()])
-            .suggest_plugin(&format!("status {}", set.name));
+            .suggest_plugin_command(&format!("status {}", set.name));
         return Ok(BeginDecision::Refuse(refusal));
     }
 
@@ -145,14 +150,14 @@ pub fn begin_restart(
         return Ok(BeginDecision::Refuse(refusal));
     }
 
-    Ok(BeginDecision::from_snapshot(
+    Ok(BeginDecision::begin_from_snapshot(
         snapshot,
         RestartProcedure {
             old_pod_uids,
-            named_pod,
+            requested_pod,
             topology,
-            writable_standalone_server: single_writable_server(snapshot, topology),
-            added_labels: AddedPodLabels::from_snapshot(snapshot),
+            writable_standalone_server: writable_standalone_ordinal(snapshot, topology),
+            pod_labels_to_restore: PodLabelsToRestore::from_snapshot(snapshot),
         },
     ))
 }
@@ -168,7 +173,7 @@ pub fn refuse_overlapping_budgets(
     plan.steps.iter().find_map(|step| {
         let Action::EvictPod { ordinal } = step.action else { return None };
         let pod = snapshot.pod_name(ordinal);
-        let covers = |budget: &&DisruptionBudget| budget.namespace == snapshot.target.namespace && budget.pods.contains(&pod);
+        let covers = |budget: &&DisruptionBudget| budget.namespace == snapshot.target.namespace && budget.covered_pods.contains(&pod);
         let covering_budgets: Vec<&str> = budgets.iter().filter(covers).map(|budget| budget.name.as_str()).collect();
         let summary = format!("{pod} is covered by several PodDisruptionBudgets, and Kubernetes never evicts such a pod");
         let refusal = Refusal::new(&rules::SEVERAL_BUDGETS, summary).with_evidence([format!("selected by: {}", covering_budgets.join(", "))]);
@@ -176,16 +181,16 @@ pub fn refuse_overlapping_budgets(
     })
 }
 
-/// The pod that the user named for the restart, if its server does not respond or cannot start.
-/// Empty otherwise.
-fn pods_to_repair(
+/// Returns the pod that the user asked to restart if it is broken, and otherwise an empty set. A
+/// pod is broken if its server does not respond or cannot start.
+fn requested_pod_if_broken(
     snapshot: &Snapshot,
     old_pod_uids: &BTreeMap<Ordinal, String>,
     named_pod: Option<Ordinal>,
 ) -> BTreeSet<Ordinal> {
     let is_broken = |ordinal: &Ordinal| {
         let member = &snapshot.members[ordinal];
-        member.server.known().is_err() || permanent_start_failure(snapshot, *ordinal).is_some()
+        member.server.as_result().is_err() || permanent_start_failure(snapshot, *ordinal).is_some()
     };
 
     old_pod_uids
@@ -241,11 +246,11 @@ fn verify_healthy_for_restart(
 
 /// Whether the restart targets a primary that is down or broken. In that case the replicas cannot
 /// be compared with the primary.
-fn is_repairing_primary(snapshot: &Snapshot, restart: &RestartProcedure) -> bool {
-    restart.named_pod.is_some()
-        && restart.named_pod == restart.topology.primary()
+fn is_restarting_broken_primary(snapshot: &Snapshot, restart: &RestartProcedure) -> bool {
+    restart.requested_pod.is_some()
+        && restart.requested_pod == restart.topology.primary()
         && restart
-            .named_pod
+            .requested_pod
             .and_then(|named_pod| responding_server(snapshot, named_pod))
             .is_none()
 }
@@ -260,7 +265,7 @@ impl Procedure for RestartProcedure {
         snapshot: &Snapshot,
         _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
-        let pods = self.named_pod.map_or_else(
+        let pods = self.requested_pod.map_or_else(
             || format!("Every pod of {}", snapshot.target.name),
             |ordinal| snapshot.pod_name(ordinal),
         );
@@ -281,17 +286,20 @@ impl Procedure for RestartProcedure {
         ))
     }
 
-    /// Restarts are not reverted, but the replaced pods get their labels and write access back
-    /// (safety E5).
+    /// Plans the abort of a restart: the replaced pods get their labels and write access back
+    /// (safety E5). The restarts themselves cannot be undone.
     fn plan_abort(
         &self,
         snapshot: &Snapshot,
         _memo: &Memo,
         _started_steps: &[StartedStep],
     ) -> Decision {
-        self.added_labels
+        self.pod_labels_to_restore
             .plan_abort(snapshot)
-            .or_else(|| self.restarted_primary(snapshot)?.plan_abort(snapshot))
+            .or_else(|| {
+                self.primary_to_make_writable(snapshot)?
+                    .plan_abort(snapshot)
+            })
             .unwrap_or(Decision::Done)
     }
 
@@ -300,7 +308,7 @@ impl Procedure for RestartProcedure {
         snapshot: &Snapshot,
         _started_steps: &[StartedStep],
     ) -> Vec<Step> {
-        self.correction_steps(snapshot)
+        self.restore_labels_and_writes_steps(snapshot)
     }
 
     fn blocked_writes_warning(
@@ -308,20 +316,21 @@ impl Procedure for RestartProcedure {
         snapshot: &Snapshot,
         _started_steps: &[StartedStep],
     ) -> Option<String> {
-        let primary = self.restarted_primary(snapshot);
+        let primary = self.primary_to_make_writable(snapshot);
         primary
             .and_then(|primary| primary.read_only_warning(snapshot))
-            .or_else(|| self.added_labels.missing_labels_warning(snapshot))
+            .or_else(|| self.pod_labels_to_restore.missing_labels_warning(snapshot))
     }
 
     fn interrupts_writes(&self) -> bool {
         self.topology.primary().is_some()
             || self.writable_standalone_server.is_some()
-            || !self.added_labels.is_empty()
+            || !self.pod_labels_to_restore.is_empty()
     }
 
     fn record_observations(&mut self, snapshot: &Snapshot) {
-        self.added_labels.update(snapshot);
+        self.pod_labels_to_restore
+            .refresh_from_current_pods(snapshot);
     }
 
     fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
@@ -330,14 +339,16 @@ impl Procedure for RestartProcedure {
             .collect()
     }
 
-    fn verify_stable_between(
+    fn verify_stable_between_snapshots(
         &self,
         first: &Snapshot,
         second: &Snapshot,
         _is_aborting: bool,
     ) -> Result<(), WaitReason> {
         // Replicas may be unable to catch up until the primary has its label.
-        if is_repairing_primary(second, self) || !self.correction_steps(second).is_empty() {
+        if is_restarting_broken_primary(second, self)
+            || !self.restore_labels_and_writes_steps(second).is_empty()
+        {
             Ok(())
         } else {
             self.topology.verify_stable_between(first, second)
@@ -349,7 +360,7 @@ impl Procedure for RestartProcedure {
     }
 
     fn target_ordinal(&self) -> Option<Ordinal> {
-        self.named_pod
+        self.requested_pod
     }
 
     fn preflight_queries(&self, _snapshot: &Snapshot) -> Vec<PreflightQuery> {
@@ -357,7 +368,7 @@ impl Procedure for RestartProcedure {
     }
 
     fn record_result(&mut self, action: &Action, _results: &ActionResults, _is_aborting: bool) {
-        if let Action::OperatorSwitchover { to } = action {
+        if let Action::RequestOperatorSwitchover { to } = action {
             self.topology = ExpectedTopology::Replication {
                 primary: *to,
                 was_writable: true,
@@ -371,7 +382,7 @@ fn decide_restart(
     memo: &Memo,
     restart: &RestartProcedure,
 ) -> Result<Decision, Why> {
-    if is_operator_unreadable(snapshot) {
+    if is_mariadb_object_unreadable(snapshot) {
         return Ok(wait_for_operator_object());
     }
     if let Some(decision) = check_external_changes(snapshot, memo) {
@@ -379,13 +390,13 @@ fn decide_restart(
     }
 
     let pending_pods = pods_to_restart(snapshot, restart);
-    let broken_pods = pods_to_repair(
+    let broken_pods = requested_pod_if_broken(
         snapshot,
         &pending_pods
             .iter()
             .map(|ordinal| (*ordinal, String::new()))
             .collect(),
-        restart.named_pod,
+        restart.requested_pod,
     );
     let is_restarted = |ordinal: &Ordinal| {
         restart.old_pod_uids.contains_key(ordinal) && !pending_pods.contains(ordinal)
@@ -394,7 +405,10 @@ fn decide_restart(
     if let Some(refusal) = refuse_if_bootstrapped_alone(snapshot, is_restarted) {
         return Ok(Decision::Refuse(refusal));
     }
-    let correction = restart.correction_steps(snapshot).into_iter().next();
+    let correction = restart
+        .restore_labels_and_writes_steps(snapshot)
+        .into_iter()
+        .next();
     if let Some(step) = correction.or_else(|| {
         restart
             .topology
@@ -437,11 +451,15 @@ fn decide_restart(
             restart,
             broken_pods.contains(ordinal),
         ));
-        steps.extend(restart.added_labels.planned_label_step(snapshot, *ordinal));
+        steps.extend(
+            restart
+                .pod_labels_to_restore
+                .forecast_relabel_step(snapshot, *ordinal),
+        );
         let primary = restart
-            .writable_primary(snapshot)
+            .originally_writable_primary(snapshot)
             .filter(|primary| primary.0 == *ordinal);
-        steps.extend(primary.map(|primary| primary.planned_make_writable_step(snapshot)));
+        steps.extend(primary.map(|primary| primary.forecast_make_writable_step(snapshot)));
     }
 
     let notes = restart
@@ -453,7 +471,7 @@ fn decide_restart(
             restart.topology,
         ))
         .collect();
-    Ok(apply_grace_period_check(
+    Ok(refuse_if_pod_was_killed(
         snapshot,
         memo,
         Decision::Proceed(Plan {

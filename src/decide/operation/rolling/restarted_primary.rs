@@ -36,14 +36,13 @@ impl RestartedPrimary {
             _ => single_writer,
         };
         ordinal
-            .filter(|_| !manager::operator_manages_roles(snapshot))
+            .filter(|_| !manager::operator_manages_replication_roles(snapshot))
             .map(Self)
     }
 
-    /// The step, listed in the plan, that makes the primary writable after its restart. It is
-    /// always listed, because a changed ConfigMap could make the new pod start read-only even if
-    /// the current one did not.
-    pub fn planned_make_writable_step(self, snapshot: &Snapshot) -> Step {
+    /// Returns the plan's step that makes the primary writable after its restart. The plan always
+    /// lists this step, because a changed ConfigMap could make the new pod start read-only.
+    pub fn forecast_make_writable_step(self, snapshot: &Snapshot) -> Step {
         let pod = snapshot.pod_name(self.0);
         let step = Step::new(
             format!("open {pod}"),
@@ -64,13 +63,15 @@ impl RestartedPrimary {
         (is_read_only
             && !self.is_stopping(snapshot)
             && self.reason_to_stay_read_only(snapshot).is_none())
-        .then(|| self.planned_make_writable_step(snapshot))
+        .then(|| self.forecast_make_writable_step(snapshot))
     }
 
     /// Decides how an abort makes the restarted primary writable: it either waits for the server to
     /// start, or changes `read_only`. Returns `None` if there is nothing to do.
     pub fn plan_abort(self, snapshot: &Snapshot) -> Option<Decision> {
-        if self.is_starting(snapshot) && self.other_writable_server(snapshot).is_none() {
+        if self.is_stopping_or_unresponsive(snapshot)
+            && self.other_writable_server(snapshot).is_none()
+        {
             let why = format!("the primary {} is restarting", snapshot.pod_name(self.0));
             return Some(wait_decision(why, POD_STARTUP_TIMEOUT));
         }
@@ -81,7 +82,7 @@ impl RestartedPrimary {
     /// The warning if the command ends before the server was seen to be writable.
     pub fn read_only_warning(self, snapshot: &Snapshot) -> Option<String> {
         let pod = snapshot.pod_name(self.0);
-        if self.is_starting(snapshot) {
+        if self.is_stopping_or_unresponsive(snapshot) {
             return Some(format!(
                 "the primary {pod} is not back yet; if it starts read-only, `operation resume` makes it writable"
             ));
@@ -102,12 +103,13 @@ impl RestartedPrimary {
         pod.is_some_and(|pod| pod.deletion_timestamp.is_some())
     }
 
-    fn is_starting(self, snapshot: &Snapshot) -> bool {
+    fn is_stopping_or_unresponsive(self, snapshot: &Snapshot) -> bool {
         self.is_stopping(snapshot) || responding_server(snapshot, self.0).is_none()
     }
 
-    /// The reason why the restarted primary must not be made writable, if any. It does not wait for
-    /// replicas to reconnect, which can take up to `MASTER_CONNECT_RETRY` (60 s by default).
+    /// Returns the reason, if any, why the restarted primary must not be made writable. Replicas
+    /// that have not reconnected yet are no such reason, because reconnecting can take up to
+    /// `MASTER_CONNECT_RETRY` (60 s by default).
     fn reason_to_stay_read_only(self, snapshot: &Snapshot) -> Option<String> {
         let has_source =
             responding_server(snapshot, self.0).is_some_and(|server| !server.channels.is_empty());
@@ -144,8 +146,12 @@ impl RestartedPrimary {
     }
 }
 
-/// The only server of a StatefulSet, unless it is known to be read-only.
-pub fn single_writable_server(snapshot: &Snapshot, topology: ExpectedTopology) -> Option<Ordinal> {
+/// Returns the ordinal of a standalone server. Returns `None` if the StatefulSet has several
+/// servers, or if the server is known to be read-only.
+pub fn writable_standalone_ordinal(
+    snapshot: &Snapshot,
+    topology: ExpectedTopology,
+) -> Option<Ordinal> {
     let set = &snapshot.objects.stateful_set;
     let ordinal = Ordinal(set.start_ordinal);
     let is_single = set.replicas == 1
@@ -166,8 +172,9 @@ pub fn still_read_only_note(snapshot: &Snapshot, topology: ExpectedTopology) -> 
         ExpectedTopology::SingleServer => Ordinal(snapshot.objects.stateful_set.start_ordinal),
         _ => return None,
     };
-    responding_server(snapshot, ordinal)
-        .filter(|server| server.read_only && !manager::operator_manages_roles(snapshot))?;
+    responding_server(snapshot, ordinal).filter(|server| {
+        server.read_only && !manager::operator_manages_replication_roles(snapshot)
+    })?;
 
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(ordinal);

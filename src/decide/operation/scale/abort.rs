@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
+use crate::decide::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad};
 use crate::decide::operation::checks::gates::{
     pod_outside_ordinal_range, reasons_against_stop, wait_for_controller,
 };
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{
-    CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
+    CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
 };
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::undo::{
@@ -20,15 +20,15 @@ use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::health::ensure_members_healthy;
-use super::memo::Scale;
+use super::memo::ScaleProcedure;
 use super::steps::retain_volumes_step;
 use super::{joiner, scale_out, seeding};
 
-/// The next step in the abort of a scale.
+/// Decides the next step in aborting a scale operation.
 pub fn plan_scale_abort(
     snapshot: &Snapshot,
     memo: &Memo,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     begun_steps: &[StartedStep],
 ) -> Decision {
     if let Some(wait) = wait_for_controller(snapshot) {
@@ -42,7 +42,7 @@ pub fn plan_scale_abort(
     let state_uuid = scale.state_uuid;
 
     if range_changes.is_some()
-        && current.end() >= memo.original_range.end()
+        && current.end() >= memo.original_ordinal_range.end()
         && let Some(step) = state_uuid
             .and_then(|state_uuid| joiner::delete_joiner_pod_step(snapshot, current, state_uuid))
     {
@@ -104,7 +104,7 @@ pub fn plan_scale_abort(
 /// StatefulSet's ordinals.
 fn wait_before_abort_step(
     snapshot: &Snapshot,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     begun_steps: &[StartedStep],
     range_changes: Option<&[(OrdinalRange, OrdinalRange)]>,
 ) -> Option<Decision> {
@@ -119,7 +119,7 @@ fn wait_before_abort_step(
     }
     if begun_steps
         .iter()
-        .all(|step| step.action.ordinal_range_change().is_none())
+        .all(|step| step.action.old_and_new_ordinal_range().is_none())
     {
         return None;
     }
@@ -130,18 +130,18 @@ fn wait_before_abort_step(
     match ensure_members_healthy(snapshot, scale, current) {
         Ok(()) if removes_member => {
             let ordinals: BTreeSet<_> = current.ordinals().next_back().into_iter().collect();
-            let leave_mode = if current.replicas == 2 {
-                LeaveMode::Graceful
+            let shutdown_mode = if current.replicas == 2 {
+                MemberShutdownMode::Graceful
             } else {
-                LeaveMode::PossiblyAbrupt
+                MemberShutdownMode::PossiblyAbrupt
             };
             match reasons_against_stop(
                 snapshot,
-                &StopScope {
+                &PodStopRequest {
                     ordinals,
-                    includes_nodes: false,
+                    stops_nodes_too: false,
                     tolerated_load: ToleratedLoad::Any,
-                    leave_mode,
+                    shutdown_mode,
                 },
             ) {
                 Ok(reasons) if reasons.is_empty() => None,
@@ -163,13 +163,13 @@ fn wait_before_abort_step(
         {
             None
         }
-        Err(why) => Some(wait_decision(why, JOIN_TIMEOUT)),
+        Err(why) => Some(wait_decision(why, MEMBER_JOIN_TIMEOUT)),
     }
 }
 
 fn revert_range_step(
     snapshot: &Snapshot,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     from: OrdinalRange,
     to: OrdinalRange,
 ) -> Step {
@@ -197,9 +197,9 @@ fn revert_range_step(
     )
 }
 
-/// The ordinal range to set after a timeout if the newest pod could not be scheduled: the current
-/// range without that pod. Otherwise the pod might join hours later, when no command is checking it
-/// (safety B7).
+/// Returns the current ordinal range without the newest pod, if that pod could not be scheduled.
+/// This range is set after a timeout, so that the pod does not join hours later with no command
+/// watching it (safety B7).
 pub fn range_without_unscheduled_pod(snapshot: &Snapshot, memo: &Memo) -> Option<OrdinalRange> {
     let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     let pod = snapshot

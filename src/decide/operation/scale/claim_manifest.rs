@@ -14,8 +14,9 @@ pub enum ClaimManifestError {
     SizeUnknown { template: String },
 }
 
-/// Builds the PVC of a pod as the StatefulSet controller would, but as large as `example_claim`.
-/// `set` is the StatefulSet as the API server returns it.
+/// Builds the manifest of a pod's PVC from the volume claim template, as the StatefulSet controller
+/// would. The size is taken from `example_claim` instead of the template. `set` is the StatefulSet
+/// as the API server returns it.
 ///
 /// # Errors
 /// The template or the size is missing.

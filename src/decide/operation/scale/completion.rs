@@ -41,7 +41,7 @@ pub fn with_kept_volumes_note(
     );
 
     if can_compare_volumes(snapshot) {
-        completion.suggest_plugin(&format!("pvc prune {}", snapshot.target.name))
+        completion.suggest_plugin_command(&format!("pvc prune {}", snapshot.target.name))
     } else {
         completion
     }

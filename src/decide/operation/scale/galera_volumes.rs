@@ -12,11 +12,11 @@ use uuid::Uuid;
 use crate::decide::bootstrap_election::{
     BootstrapEligibility, Disqualification, ElectionCandidate, ReportedPosition,
 };
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, Halt};
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, PlanningBlocker};
 use crate::decide::recover::elect_among_stopped_members;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes as rules;
@@ -31,14 +31,14 @@ use crate::model::position::GaleraPosition;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::WsrepStatus;
 
-use super::memo::{ExistingVolumePolicy, Scale, ScaleRequest};
+use super::memo::{ExistingVolumePolicy, ScaleProcedure, ScaleRequest};
 use super::steps::format_pod_names;
 
 /// What to do with the volumes of earlier Galera members before the first new member starts.
 #[derive(Debug, Default)]
 pub struct StaleVolumePlan {
     pub steps: Vec<Step>,
-    pub losses: Vec<LossToken>,
+    pub losses: Vec<DataLossToken>,
     pub notes: Vec<String>,
 }
 
@@ -51,8 +51,9 @@ pub enum VolumeComparison {
     /// The volume has the cluster's history up to `seqno`.
     SameHistory { seqno: u64, can_join_by_ist: bool },
     /// The volume is not ahead of the cluster, but may hold different rows for the same seqnos.
-    /// This is suspected because the server of `isolated_member` ended as the only member of a
-    /// primary component, and this volume's server is that server or may have been with it.
+    ///
+    /// When it stopped, `isolated_member` was the only member of a primary component. This volume
+    /// either belongs to that member, or its server may have been in that component too.
     MayHaveDiverged {
         uuid: Uuid,
         seqno: u64,
@@ -67,43 +68,47 @@ pub enum VolumeComparison {
 }
 
 /// The state of the running members, with which a volume is compared.
-pub struct MemberStates<'a> {
+pub struct RunningGaleraMembers<'a> {
     pub state_uuid: Uuid,
     /// The highest seqno that a member has committed.
     pub highest_seqno: u64,
-    pub donors: Vec<&'a WsrepStatus>,
+    pub possible_donor_statuses: Vec<&'a WsrepStatus>,
 }
 
-impl<'a> MemberStates<'a> {
+impl<'a> RunningGaleraMembers<'a> {
     fn from_snapshot(
         snapshot: &'a Snapshot,
         state_uuid: Uuid,
         current: OrdinalRange,
     ) -> Result<Self, Why> {
-        let donors: Vec<&WsrepStatus> = current
+        let possible_donor_statuses: Vec<&WsrepStatus> = current
             .ordinals()
             .filter_map(|ordinal| galera_state_of(snapshot, ordinal))
             .map(|galera| &galera.status)
             .collect();
-        let highest_seqno = donors.iter().filter_map(|donor| donor.last_committed).max();
+        let highest_seqno = possible_donor_statuses
+            .iter()
+            .filter_map(|donor| donor.last_committed)
+            .max();
         let highest_seqno = highest_seqno
             .ok_or_else(|| Why::Failed("no member reports its last committed seqno".to_owned()))?;
 
         Ok(Self {
             state_uuid,
             highest_seqno,
-            donors,
+            possible_donor_statuses,
         })
     }
 }
 
-/// Compares the data directory on an existing volume with the running cluster. `isolated_member` is
-/// an ordinal with the same history whose server [ended alone in a primary
-/// component](Disk::was_alone), if there is one. It may be the ordinal of this volume.
+/// Compares the data directory on an existing volume with the running cluster.
+///
+/// `isolated_member` is a former member with the same history that was alone in a primary component
+/// when it stopped, if there is one. It may be this volume's own member.
 pub fn compare_volume(
     candidate: &ElectionCandidate,
     isolated_member: Option<Ordinal>,
-    members: &MemberStates<'_>,
+    members: &RunningGaleraMembers<'_>,
 ) -> VolumeComparison {
     let bars: &[Disqualification] =
         if let BootstrapEligibility::Disqualified(bars) = &candidate.eligibility {
@@ -112,7 +117,7 @@ pub fn compare_volume(
             &[]
         };
 
-    if let BootstrapEligibility::Unread(why) = &candidate.eligibility {
+    if let BootstrapEligibility::FilesUnreadable(why) = &candidate.eligibility {
         return VolumeComparison::Unknown(why.to_string());
     }
     if !candidate.may_have_unique_data() {
@@ -162,7 +167,7 @@ pub fn compare_volume(
                 gtid: None,
             };
             let has_ist_donor = members
-                .donors
+                .possible_donor_statuses
                 .iter()
                 .any(|donor| is_ist_possible(&position, donor) == Some(true));
             VolumeComparison::SameHistory {
@@ -181,15 +186,15 @@ pub fn compare_volume(
 /// this operation created are left out.
 fn find_preexisting_pvcs<'a>(
     snapshot: &'a Snapshot,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
 ) -> Result<BTreeMap<Ordinal, Vec<&'a Claim>>, Why> {
     let set = &snapshot.objects.stateful_set;
-    let new_ordinals = current.end().max(scale.highest_ordinal_range_end)
-        ..current.with_replicas(scale.replicas).end();
+    let new_ordinals = current.end().max(scale.first_unreached_ordinal)
+        ..current.with_replicas(scale.desired_replicas).end();
 
     let mut by_ordinal: BTreeMap<Ordinal, Vec<&Claim>> = BTreeMap::new();
-    for claim in snapshot.objects.claims.known().map_err(Clone::clone)? {
+    for claim in snapshot.objects.claims.as_result().map_err(Clone::clone)? {
         if let Some(ordinal) = set
             .ordinal_of_claim(&claim.name)
             .filter(|ordinal| new_ordinals.contains(&ordinal.0))
@@ -209,14 +214,14 @@ fn find_preexisting_pvcs<'a>(
 pub fn record_preexisting_pvcs(
     snapshot: &Snapshot,
     request: &ScaleRequest,
-    scale: &mut Scale,
+    scale: &mut ScaleProcedure,
     current: OrdinalRange,
 ) -> Result<Option<Refusal>, Why> {
     let stale_claims = find_preexisting_pvcs(snapshot, scale, current)?;
     if stale_claims.is_empty() {
         return Ok(None);
     }
-    if scale.existing_volumes == ExistingVolumePolicy::Refuse {
+    if scale.existing_volume_policy == ExistingVolumePolicy::Refuse {
         return Ok(Some(existing_volumes_refusal(
             snapshot,
             request,
@@ -248,7 +253,7 @@ pub fn record_preexisting_pvcs(
         ));
     }
 
-    scale.preexisting_pvcs = stale_claims
+    scale.preexisting_pvc_uids_by_name = stale_claims
         .values()
         .flatten()
         .map(|claim| (claim.name.clone(), claim.uid.clone()))
@@ -256,14 +261,18 @@ pub fn record_preexisting_pvcs(
     Ok(None)
 }
 
-impl Scale {
-    /// When a scale is resumed, adds the PVCs that appeared for the new ordinals during the
-    /// interruption, so that they are checked too. Other clients may have run servers on them. The
-    /// `seeded` ordinals are skipped, because this operation creates their PVCs. Returns whether
-    /// any PVC was added.
-    pub fn adopt_new_claims(&mut self, snapshot: &Snapshot, seeded: &BTreeSet<Ordinal>) -> bool {
+impl ScaleProcedure {
+    /// Records the PVCs that appeared at the new ordinals while the scale was interrupted, and
+    /// returns whether there were any. They must be checked too, because other clients may have run
+    /// servers on them. The `seeded` ordinals are skipped, because this operation creates their
+    /// PVCs.
+    pub fn record_newly_appeared_pvcs(
+        &mut self,
+        snapshot: &Snapshot,
+        seeded: &BTreeSet<Ordinal>,
+    ) -> bool {
         // Without a flag, such volumes are refused.
-        if self.existing_volumes == ExistingVolumePolicy::Refuse {
+        if self.existing_volume_policy == ExistingVolumePolicy::Refuse {
             return false;
         }
         let Ok(stale_claims) = find_preexisting_pvcs(
@@ -278,14 +287,14 @@ impl Scale {
             .iter()
             .filter(|(ordinal, _)| !seeded.contains(ordinal))
             .flat_map(|(_, claims)| claims);
-        let unknown =
-            others.filter(|claim| self.preexisting_pvcs.get(&claim.name) != Some(&claim.uid));
+        let unknown = others
+            .filter(|claim| self.preexisting_pvc_uids_by_name.get(&claim.name) != Some(&claim.uid));
         let unknown: BTreeMap<String, String> = unknown
             .map(|claim| (claim.name.clone(), claim.uid.clone()))
             .collect();
 
         let has_new_claims = !unknown.is_empty();
-        self.preexisting_pvcs.extend(unknown);
+        self.preexisting_pvc_uids_by_name.extend(unknown);
         has_new_claims
     }
 }
@@ -309,28 +318,28 @@ fn existing_volumes_refusal(
     });
     let refusal = Refusal::new(&rules::STALE_VOLUME, summary).with_evidence(because);
 
-    let command_line = |existing_volumes| {
+    let command_line = |existing_volume_policy| {
         format!(
             "scale {name}{}",
             ScaleRequest {
-                existing_volumes,
+                existing_volume_policy,
                 ..request.clone()
             }
             .command_line_flags()
         )
     };
     refusal
-        .suggest_plugin(&command_line(ExistingVolumePolicy::Reuse))
-        .suggest_plugin(&command_line(ExistingVolumePolicy::Prune))
+        .suggest_plugin_command(&command_line(ExistingVolumePolicy::Reuse))
+        .suggest_plugin_command(&command_line(ExistingVolumePolicy::Prune))
 }
 
 /// Plans what to do with the volumes of earlier members before the next member starts.
 pub fn plan_stale_volumes(
     snapshot: &Snapshot,
     memo: &Memo,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
-) -> Result<StaleVolumePlan, Halt> {
+) -> Result<StaleVolumePlan, PlanningBlocker> {
     let (claims, Some(state_uuid)) = (
         find_preexisting_pvcs(snapshot, scale, current)?,
         scale.state_uuid,
@@ -341,21 +350,21 @@ pub fn plan_stale_volumes(
     let unexpected_claim = claims
         .values()
         .flatten()
-        .find(|claim| scale.preexisting_pvcs.get(&claim.name) != Some(&claim.uid));
+        .find(|claim| scale.preexisting_pvc_uids_by_name.get(&claim.name) != Some(&claim.uid));
     if let Some(claim) = unexpected_claim {
         let summary = format!("PVC {} did not exist when this operation began", claim.name);
         let name = &snapshot.target.name;
         let refusal = Refusal::new(&rules::STALE_VOLUME, summary)
             .with_evidence([format!("metadata.uid: {}", claim.uid)]);
-        let can_resume = scale.existing_volumes != ExistingVolumePolicy::Refuse;
+        let can_resume = scale.existing_volume_policy != ExistingVolumePolicy::Refuse;
         // A resumed operation reads the new volume.
         let refusal = if can_resume {
-            refusal.suggest_plugin(&format!("operation resume {name}"))
+            refusal.suggest_plugin_command(&format!("operation resume {name}"))
         } else {
             refusal
         };
-        return Err(Halt::Refuse(
-            refusal.suggest_plugin(&format!("operation abort {name}")),
+        return Err(PlanningBlocker::Refuse(
+            refusal.suggest_plugin_command(&format!("operation abort {name}")),
         ));
     }
 
@@ -364,7 +373,7 @@ pub fn plan_stale_volumes(
         .flatten()
         .find(|claim| claim.deletion_timestamp.is_some())
     {
-        return Err(Halt::wait(
+        return Err(PlanningBlocker::wait(
             format!("PVC {} is being deleted", claim.name),
             CONVERGENCE_TIMEOUT,
         ));
@@ -377,7 +386,7 @@ pub fn plan_stale_volumes(
         claims
             .values()
             .flatten()
-            .filter(|_| scale.existing_volumes == ExistingVolumePolicy::Prune)
+            .filter(|_| scale.existing_volume_policy == ExistingVolumePolicy::Prune)
             .map(|claim| delete_claim_step(claim))
     };
     let steps: Vec<Step> = read_volumes_steps(snapshot, memo, &claims)
@@ -387,19 +396,22 @@ pub fn plan_stale_volumes(
     if steps.len() > delete_steps().count() {
         let losses = scale
             .accepted_losses()
-            .map(|accepted_loss| LossToken(accepted_loss.to_owned()))
+            .map(|accepted_loss| DataLossToken(accepted_loss.to_owned()))
             .collect();
         return Ok(StaleVolumePlan {
             steps,
             losses,
-            notes: vec![volumes_to_read_note(snapshot, scale, &claims)],
+            notes: vec![volume_inspection_note(snapshot, scale, &claims)],
         });
     }
 
-    let members = MemberStates::from_snapshot(snapshot, state_uuid, current)?;
+    let members = RunningGaleraMembers::from_snapshot(snapshot, state_uuid, current)?;
     let files = data_directories_on_pvcs(memo, &claims);
-    let election =
-        elect_among_stopped_members(snapshot, &files, &memo.volume_reads.recovered_positions);
+    let election = elect_among_stopped_members(
+        snapshot,
+        &files,
+        &memo.volume_read_results.recovered_positions,
+    );
     let was_alone = |ordinal: &Ordinal| {
         let candidate = &election.candidates[ordinal];
         files[ordinal].was_sole_member()
@@ -422,14 +434,14 @@ pub fn plan_stale_volumes(
     let comparisons: BTreeMap<Ordinal, VolumeComparison> =
         election.candidates.iter().map(compare).collect();
 
-    let losses: Vec<LossToken> = comparisons
+    let losses: Vec<DataLossToken> = comparisons
         .iter()
         .filter_map(|(ordinal, comparison)| volume_loss_token(snapshot, *ordinal, comparison))
         .collect();
     if let Some(refusal) = volume_ahead_refusal(snapshot, &comparisons, state_uuid)
         .or_else(|| diverged_volume_refusal(snapshot, scale, &comparisons, &losses))
     {
-        return Err(Halt::Refuse(refusal));
+        return Err(PlanningBlocker::Refuse(refusal));
     }
 
     let notes = comparisons
@@ -438,7 +450,7 @@ pub fn plan_stale_volumes(
             describe_volume(
                 &snapshot.pod_name(*ordinal),
                 comparison,
-                scale.existing_volumes,
+                scale.existing_volume_policy,
             )
         })
         .collect();
@@ -454,7 +466,7 @@ fn data_directories_on_pvcs(
     claims: &BTreeMap<Ordinal, Vec<&Claim>>,
 ) -> BTreeMap<Ordinal, DataDirState> {
     let files = memo
-        .volume_reads
+        .volume_read_results
         .data_directories
         .iter()
         .filter(|(ordinal, _)| claims.contains_key(ordinal));
@@ -482,7 +494,12 @@ fn read_volumes_steps(
     let unread: Vec<Ordinal> = claims
         .keys()
         .copied()
-        .filter(|ordinal| !memo.volume_reads.data_directories.contains_key(ordinal))
+        .filter(|ordinal| {
+            !memo
+                .volume_read_results
+                .data_directories
+                .contains_key(ordinal)
+        })
         .collect();
     if !unread.is_empty() {
         let pods = format_pod_names(snapshot, unread.iter().copied());
@@ -500,18 +517,21 @@ fn read_volumes_steps(
     let election = elect_among_stopped_members(
         snapshot,
         &data_directories_on_pvcs(memo, claims),
-        &memo.volume_reads.recovered_positions,
+        &memo.volume_read_results.recovered_positions,
     );
     let needing_recovery = election.candidates.iter().filter(|(_, candidate)| {
         candidate.may_have_unknown_data()
-            && !candidate.was_recovery_tried
-            && !matches!(candidate.eligibility, BootstrapEligibility::Unread(_))
+            && !candidate.was_position_recovery_tried
+            && !matches!(
+                candidate.eligibility,
+                BootstrapEligibility::FilesUnreadable(_)
+            )
     });
     let datadirs: BTreeMap<Ordinal, String> = needing_recovery
         .filter_map(|(ordinal, _)| {
             Some((
                 *ordinal,
-                memo.volume_reads
+                memo.volume_read_results
                     .data_directories
                     .get(ordinal)?
                     .datadir
@@ -544,17 +564,17 @@ fn volume_loss_token(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     comparison: &VolumeComparison,
-) -> Option<LossToken> {
+) -> Option<DataLossToken> {
     let name = snapshot.pod_name(ordinal);
     match comparison {
         VolumeComparison::OtherHistory { uuid, seqno } => {
             let seqno = seqno.map_or_else(|| "unknown".to_owned(), |seqno| seqno.to_string());
-            Some(LossToken(format!("{name}:{uuid}:{seqno}")))
+            Some(DataLossToken(format!("{name}:{uuid}:{seqno}")))
         }
         VolumeComparison::MayHaveDiverged { uuid, seqno, .. } => {
-            Some(LossToken(format!("{name}:{uuid}:{seqno}")))
+            Some(DataLossToken(format!("{name}:{uuid}:{seqno}")))
         }
-        VolumeComparison::Unknown(_) => Some(LossToken(format!("{name}:unknown:unknown"))),
+        VolumeComparison::Unknown(_) => Some(DataLossToken(format!("{name}:unknown:unknown"))),
         VolumeComparison::NoData(_)
         | VolumeComparison::SameHistory { .. }
         | VolumeComparison::Ahead { .. } => None,
@@ -596,22 +616,22 @@ fn volume_ahead_refusal(
             format!("the volume of {pods} is ahead of {name}: it has rows that no member has");
         Refusal::new(&rules::VOLUME_AHEAD, summary)
             .with_evidence(because)
-            .suggest_plugin(&format!("operation abort {name}"))
+            .suggest_plugin_command(&format!("operation abort {name}"))
     })
 }
 
-/// Refuses if an existing volume may hold data that the cluster lacks, unless the user has accepted
-/// its loss. An SST or a deletion would erase that data, and an IST would leave the member
-/// inconsistent with the cluster.
+/// Refuses if an existing volume may hold data that the cluster lacks, unless the user has chosen
+/// to delete the volumes and has accepted each loss. An SST or a deletion would erase that data,
+/// and an IST would leave the member inconsistent with the cluster.
 fn diverged_volume_refusal(
     snapshot: &Snapshot,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     comparisons: &BTreeMap<Ordinal, VolumeComparison>,
-    losses: &[LossToken],
+    losses: &[DataLossToken],
 ) -> Option<Refusal> {
     let accepted_losses: BTreeSet<&str> = scale.accepted_losses().collect();
     if losses.is_empty()
-        || scale.existing_volumes == ExistingVolumePolicy::Prune
+        || scale.existing_volume_policy == ExistingVolumePolicy::Prune
             && losses
                 .iter()
                 .all(|loss| accepted_losses.contains(loss.0.as_str()))
@@ -642,7 +662,7 @@ fn diverged_volume_refusal(
             ),
             _ => format!(
                 "another state UUID on the volume of {pod}: {}",
-                volume_loss_token(snapshot, *ordinal, comparison).unwrap_or(LossToken(String::new())).0
+                volume_loss_token(snapshot, *ordinal, comparison).unwrap_or(DataLossToken(String::new())).0
             ),
         }
     });
@@ -655,7 +675,7 @@ fn diverged_volume_refusal(
     );
 
     let name = &snapshot.target.name;
-    let consequence = match scale.existing_volumes {
+    let consequence = match scale.existing_volume_policy {
         ExistingVolumePolicy::Prune => "it would be deleted",
         ExistingVolumePolicy::Reuse | ExistingVolumePolicy::Refuse => {
             "a new member would erase it, or keep rows that no other member has"
@@ -666,28 +686,32 @@ fn diverged_volume_refusal(
     Some(
         Refusal::new(&rules::VOLUME_FOREIGN, summary)
             .with_evidence(because)
-            .suggest_plugin(&format!("operation abort {name}"))
-            .suggest_plugin(&accept_loss_command(name, scale, losses)),
+            .suggest_plugin_command(&format!("operation abort {name}"))
+            .suggest_plugin_command(&accept_loss_command(name, scale, losses)),
     )
 }
 
 /// The arguments of the `scale` command that accepts these losses.
-pub(super) fn accept_loss_command(name: &str, scale: &Scale, losses: &[LossToken]) -> String {
+pub(super) fn accept_loss_command(
+    name: &str,
+    scale: &ScaleProcedure,
+    losses: &[DataLossToken],
+) -> String {
     format!(
         "scale {name} --replicas {} --prune-pvcs --accept-data-loss={}",
-        scale.replicas,
-        LossToken::join(losses).0
+        scale.desired_replicas,
+        DataLossToken::join(losses).0
     )
 }
 
-fn volumes_to_read_note(
+fn volume_inspection_note(
     snapshot: &Snapshot,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     claims: &BTreeMap<Ordinal, Vec<&Claim>>,
 ) -> String {
     let pods = format_pod_names(snapshot, claims.keys().copied());
     let name = &snapshot.target.name;
-    let outcome = match scale.existing_volumes {
+    let outcome = match scale.existing_volume_policy {
         ExistingVolumePolicy::Prune => format!(
             "deleted only if they have nothing that {name} lacks, or if their loss was accepted"
         ),

@@ -5,13 +5,13 @@ use crate::decide::wait_reason::WaitReason;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
-use super::memo::Scale;
+use super::memo::ScaleProcedure;
 use super::seeding;
 
 /// Checks that exactly the members of `range` form the cluster, apart from an arbitrator.
 pub(super) fn ensure_members_healthy(
     snapshot: &Snapshot,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     range: OrdinalRange,
 ) -> Result<(), WaitReason> {
     if let Some(state_uuid) = scale.state_uuid {
@@ -37,7 +37,7 @@ pub(super) fn ensure_members_healthy(
             .ok_or_else(|| WaitReason::new(format!("{name} has no pod yet")))?;
         member
             .server
-            .known()
+            .as_result()
             .map_err(|why| WaitReason::new(format!("{name}: {why}")))?;
     }
     Ok(())

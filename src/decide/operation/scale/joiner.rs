@@ -16,9 +16,12 @@ use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::LocalState;
 
-/// The steps that an abort needs before it removes the highest ordinal of `range` while that member
-/// is still joining. They raise another member's quorum weight if necessary. Returns `None` unless
-/// that member is the only one not in sync, and the abort then has to wait.
+/// Returns the steps that make it safe for an abort to remove the highest ordinal of `range` while
+/// that member is still joining. The steps raise another member's quorum weight if necessary.
+///
+/// Returns `None` unless there is exactly one primary component, it has `state_uuid`, and the
+/// joiner is the only member of `range` that is not Synced or a donor in it. Also returns `None` if
+/// the quorum weights are unknown.
 pub fn steps_before_removing_joiner(
     snapshot: &Snapshot,
     range: OrdinalRange,
@@ -119,7 +122,7 @@ pub fn restore_quorum_weight_step(
 
 fn quorum_weight(snapshot: &Snapshot, ordinal: Ordinal) -> Option<u32> {
     galera_state_of(snapshot, ordinal)?
-        .options
+        .provider_options
         .get("pc.weight")?
         .parse()
         .ok()

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::model::names::Ordinal;
 
@@ -14,15 +14,15 @@ use crate::model::names::Ordinal;
 pub struct ScaleRequest {
     pub replicas: u32,
     /// The number of replicas that the cluster must have now (`--current-replicas`).
-    pub expected_replicas: Option<u32>,
-    pub existing_volumes: ExistingVolumePolicy,
+    pub expected_current_replicas: Option<u32>,
+    pub existing_volume_policy: ExistingVolumePolicy,
     /// The value of `--accept-data-loss`, if the user gave one.
-    pub accepted_loss: Option<LossToken>,
+    pub accepted_loss: Option<DataLossToken>,
 }
 
 impl ScaleRequest {
     pub fn command_line_flags(&self) -> String {
-        let volume_flag = match self.existing_volumes {
+        let volume_flag = match self.existing_volume_policy {
             ExistingVolumePolicy::Refuse => "",
             ExistingVolumePolicy::Reuse => " --reuse-pvcs",
             ExistingVolumePolicy::Prune => " --prune-pvcs",
@@ -34,37 +34,38 @@ impl ScaleRequest {
 /// The state of a scale operation on a StatefulSet without an operator, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Scale {
+pub struct ScaleProcedure {
     /// The desired number of members.
-    pub replicas: u32,
+    #[serde(rename = "replicas")]
+    pub desired_replicas: u32,
     /// The state UUID of a Galera cluster. `None`: asynchronous replication.
     #[serde(rename = "history")]
     pub state_uuid: Option<Uuid>,
     #[serde(rename = "volumes")]
-    pub existing_volumes: ExistingVolumePolicy,
+    pub existing_volume_policy: ExistingVolumePolicy,
     /// PVCs that already existed at the new ordinals when the operation began, with their uids.
     #[serde(default)]
     #[serde(rename = "stale")]
-    pub preexisting_pvcs: BTreeMap<String, String>,
+    pub preexisting_pvc_uids_by_name: BTreeMap<String, String>,
     /// How new replicas get their data.
     #[serde(default)]
     pub seeding: Option<ReplicaSeeding>,
     /// One more than the highest ordinal that the StatefulSet has had during this operation. PVCs
     /// of lower ordinals may have been created by the operation itself.
     #[serde(rename = "reached")]
-    pub highest_ordinal_range_end: u32,
+    pub first_unreached_ordinal: u32,
     /// The data loss that the user has accepted.
     #[serde(default)]
     #[serde(rename = "accepted")]
-    pub accepted_loss: Option<LossToken>,
+    pub accepted_loss: Option<DataLossToken>,
 }
 
-impl Scale {
+impl ScaleProcedure {
     /// Each loss that the user has accepted.
     pub(super) fn accepted_losses(&self) -> impl Iterator<Item = &str> {
         self.accepted_loss
             .iter()
-            .flat_map(LossToken::parts)
+            .flat_map(DataLossToken::individual_losses)
             .flat_map(|part| part.split(','))
     }
 }
@@ -73,11 +74,11 @@ impl Scale {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ExistingVolumePolicy {
-    /// The operation is refused.
+    /// Refuses to scale out if volumes already exist at the new ordinals.
     #[default]
     Refuse,
     Reuse,
-    /// The volumes are deleted.
+    /// Deletes the volumes that already exist at the new ordinals.
     Prune,
 }
 
@@ -96,8 +97,8 @@ pub struct ReplicaSeeding {
     /// The names and uids of the PVCs that this operation has created.
     #[serde(default)]
     #[serde(rename = "made")]
-    pub created_claims: BTreeMap<String, String>,
-    /// Ordinals whose volumes have a complete copy.
+    pub created_pvc_uids_by_name: BTreeMap<String, String>,
+    /// The new ordinals whose volumes already hold a complete copy of the donor's data.
     #[serde(default)]
     #[serde(rename = "seeded")]
     pub seeded_ordinals: BTreeSet<Ordinal>,

@@ -29,7 +29,7 @@ use jiff::Timestamp;
 use uuid::Uuid;
 
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
-use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
 use crate::model::member_lookup::galera_state_of;
@@ -49,16 +49,16 @@ use super::plan::action_results::ActionResults;
 use super::plan::begin_decision::BeginDecision;
 use super::plan::memo::Memo;
 use super::plan::{Decision, Plan, StartedStep, Step};
-use super::procedure::undo::step_to_match_replicas_to_pods;
+use super::procedure::undo::scale_to_existing_pods_step;
 use super::procedure::{OperationSummary, Procedure};
 use crate::decide::manager::refusals;
 use crate::decide::stop_record::ClusterStopRecord;
 
 use health::ensure_members_healthy;
-use steps::{format_member_count, unhealthy_cluster_refusal, with_retention_steps};
+use steps::{format_member_count, unhealthy_cluster_refusal, with_pvc_retention_steps};
 
 pub use claim_manifest::{CREATED_BY_ANNOTATION, build_claim_manifest};
-pub use memo::{ExistingVolumePolicy, Scale, ScaleRequest};
+pub use memo::{ExistingVolumePolicy, ScaleProcedure, ScaleRequest};
 pub(super) use seed_donor::datadir_if_copyable;
 
 /// Refuses a scale for reasons that do not depend on the servers.
@@ -74,7 +74,7 @@ pub(super) fn scale_request_refusal(
 pub(super) fn begin_scale(
     request: &ScaleRequest,
     snapshot: &Snapshot,
-) -> Result<BeginDecision<Scale>, Why> {
+) -> Result<BeginDecision<ScaleProcedure>, Why> {
     let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     if request.replicas == current.replicas {
         return Ok(BeginDecision::NothingToDo(format!(
@@ -85,7 +85,7 @@ pub(super) fn begin_scale(
     }
 
     match prepare_scale(request, snapshot, current) {
-        Ok(scale) => Ok(BeginDecision::from_snapshot(snapshot, scale)),
+        Ok(scale) => Ok(BeginDecision::begin_from_snapshot(snapshot, scale)),
         Err(failure) => failure.into_refusal().map(BeginDecision::Refuse),
     }
 }
@@ -95,7 +95,7 @@ fn prepare_scale(
     request: &ScaleRequest,
     snapshot: &Snapshot,
     current: OrdinalRange,
-) -> Result<Scale, CheckFailure> {
+) -> Result<ScaleProcedure, PreconditionFailure> {
     require_complete_snapshot(snapshot)?;
     let is_scale_out = request.replicas > current.replicas;
     let refuse_as_unhealthy = |why: WaitReason| unhealthy_cluster_refusal(snapshot, [why.into()]);
@@ -104,7 +104,7 @@ fn prepare_scale(
         // become one.
         Topology::Replication {
             primary: ReplicationPrimary::Pod(_),
-        } if current.replicas == 1 => Topology::Single,
+        } if current.replicas == 1 => Topology::SingleServer,
         topology => topology,
     };
 
@@ -115,10 +115,14 @@ fn prepare_scale(
         }
         Topology::Replication { .. } => (None, is_scale_out),
         // The volumes of earlier replicas show how they replicated.
-        Topology::Single
+        Topology::SingleServer
             if is_scale_out
-                && request.existing_volumes == ExistingVolumePolicy::Reuse
-                && replica_volumes::all_new_volumes_exist(snapshot, current, request.replicas)? =>
+                && request.existing_volume_policy == ExistingVolumePolicy::Reuse
+                && replica_volumes::all_new_ordinals_have_pvcs(
+                    snapshot,
+                    current,
+                    request.replicas,
+                )? =>
         {
             (None, true)
         }
@@ -139,13 +143,13 @@ fn prepare_scale(
         .then(|| seeding::prepare_seeding(snapshot, request, current))
         .transpose()?;
 
-    let mut scale = Scale {
-        replicas: request.replicas,
+    let mut scale = ScaleProcedure {
+        desired_replicas: request.replicas,
         state_uuid,
-        existing_volumes: request.existing_volumes,
-        preexisting_pvcs: BTreeMap::new(),
+        existing_volume_policy: request.existing_volume_policy,
+        preexisting_pvc_uids_by_name: BTreeMap::new(),
         seeding,
-        highest_ordinal_range_end: current.end(),
+        first_unreached_ordinal: current.end(),
         accepted_loss: request.accepted_loss.clone(),
     };
 
@@ -175,10 +179,10 @@ fn replica_count_refusal(
     request: &ScaleRequest,
 ) -> Option<Refusal> {
     if let Some(expected) = request
-        .expected_replicas
+        .expected_current_replicas
         .filter(|expected| *expected != current.replicas)
     {
-        return Some(unsupported::unexpected_replicas_refusal(
+        return Some(unsupported::replica_count_mismatch_refusal(
             snapshot, current, expected,
         ));
     }
@@ -188,7 +192,7 @@ fn replica_count_refusal(
     if current.replicas == 0 {
         return Some(
             unhealthy_cluster_refusal(snapshot, ["spec.replicas: 0".to_owned()])
-                .suggest_plugin(&format!("start {}", snapshot.target.name)),
+                .suggest_plugin_command(&format!("start {}", snapshot.target.name)),
         );
     }
     (current.with_replicas(request.replicas).end() > ORDINAL_LIMIT)
@@ -209,7 +213,7 @@ fn cluster_state_uuid(snapshot: &Snapshot, current: OrdinalRange) -> Result<Uuid
         })
 }
 
-impl Procedure for Scale {
+impl Procedure for ScaleProcedure {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         decide_scale(snapshot, memo, self)
     }
@@ -246,7 +250,7 @@ impl Procedure for Scale {
         memo: &Memo,
         started_steps: &[StartedStep],
     ) -> Option<Step> {
-        step_to_match_replicas_to_pods(
+        scale_to_existing_pods_step(
             snapshot,
             memo,
             started_steps,
@@ -254,13 +258,13 @@ impl Procedure for Scale {
         )
     }
 
-    fn desired_members(&self) -> Option<u32> {
-        Some(self.replicas)
+    fn desired_member_count(&self) -> Option<u32> {
+        Some(self.desired_replicas)
     }
 
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
-        if let Some((_, to)) = step.action.ordinal_range_change() {
-            self.highest_ordinal_range_end = self.highest_ordinal_range_end.max(to.end());
+        if let Some((_, to)) = step.action.old_and_new_ordinal_range() {
+            self.first_unreached_ordinal = self.first_unreached_ordinal.max(to.end());
         }
     }
 
@@ -270,7 +274,9 @@ impl Procedure for Scale {
         };
         match action {
             Action::CreatePvcs { ordinal, .. } => {
-                seeding.created_claims.extend(results.created_pvcs.clone());
+                seeding
+                    .created_pvc_uids_by_name
+                    .extend(results.created_pvc_uids_by_name.clone());
                 seeding.seeded_ordinals.remove(ordinal);
             }
             Action::SeedVolume { ordinal, .. } => {
@@ -285,31 +291,31 @@ impl Procedure for Scale {
             Action::CreatePvcs { ordinal, .. } => Some(ordinal),
             _ => None,
         });
-        self.adopt_new_claims(snapshot, &seeded.collect())
+        self.record_newly_appeared_pvcs(snapshot, &seeded.collect())
     }
 }
 
-fn decide_scale(snapshot: &Snapshot, memo: &Memo, scale: &Scale) -> Result<Decision, Why> {
+fn decide_scale(snapshot: &Snapshot, memo: &Memo, scale: &ScaleProcedure) -> Result<Decision, Why> {
     let set = &snapshot.objects.stateful_set;
     let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
 
-    if let Some(stray) = &memo.second_cluster_stop_step_id {
+    if let Some(stray) = &memo.split_brain_stop_step_id {
         return Ok(Decision::Refuse(second_cluster_refusal(snapshot, stray)));
     }
     if let Some(decision) = check_external_changes(snapshot, memo) {
         return Ok(decision);
     }
-    if let Some(step) = scale_out::stop_second_cluster_step(snapshot, memo, current) {
+    if let Some(step) = scale_out::stop_split_brain_member_step(snapshot, memo, current) {
         return Ok(Decision::Proceed(Plan {
             steps: vec![step],
             ..Plan::default()
         }));
     }
 
-    let has_desired_size = current.replicas == scale.replicas;
+    let has_desired_size = current.replicas == scale.desired_replicas;
     if set.deletes_claims_when_scaled
         && !has_desired_size
-        && !(memo.was_when_scaled_delete && current == memo.original_range)
+        && !(memo.was_pvc_retention_delete && current == memo.original_ordinal_range)
     {
         // This operation set `whenScaled` to Retain before it changed the range, so another client
         // has set it back to Delete.
@@ -327,14 +333,12 @@ fn decide_scale(snapshot: &Snapshot, memo: &Memo, scale: &Scale) -> Result<Decis
         ));
     }
 
-    if current.replicas > scale.replicas {
+    if current.replicas > scale.desired_replicas {
         return scale_in::decide_scale_in(snapshot, memo, scale, current);
     }
-    if let Some(decision) = scale
-        .seeding
-        .as_ref()
-        .and_then(|seeding| seeding::check_newest_replica(snapshot, memo, seeding, current))
-    {
+    if let Some(decision) = scale.seeding.as_ref().and_then(|seeding| {
+        seeding::decide_if_new_replica_misconfigured(snapshot, memo, seeding, current)
+    }) {
         return Ok(decision);
     }
     if !has_desired_size {
@@ -343,7 +347,7 @@ fn decide_scale(snapshot: &Snapshot, memo: &Memo, scale: &Scale) -> Result<Decis
 
     Ok(match ensure_members_healthy(snapshot, scale, current) {
         Err(why) => scale_out::wait_for_new_member(snapshot, memo, scale, current, why),
-        Ok(()) => match with_retention_steps(snapshot, memo, Vec::new()) {
+        Ok(()) => match with_pvc_retention_steps(snapshot, memo, Vec::new()) {
             steps if steps.is_empty() => Decision::Done,
             steps => Decision::Proceed(Plan {
                 steps,

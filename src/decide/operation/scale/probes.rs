@@ -11,8 +11,9 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::transfer::ByteSize;
 
-/// How many seconds the probe patch that is suggested to the user allows for an SST.
-const SST_ALLOWANCE_SECONDS: u32 = 3 * 3600;
+/// The time, in seconds, that an SST may take under the probe settings which the plugin suggests to
+/// the user.
+const SUGGESTED_SST_TIME_LIMIT_SECONDS: u32 = 3 * 3600;
 
 /// The probe that can kill a starting container, with its name: the startup probe, or else the
 /// liveness probe.
@@ -30,16 +31,16 @@ fn startup_or_liveness_probe(layout: &PodLayout) -> Option<(&'static str, &Probe
 /// The warning that a startup or liveness probe may kill a new member during its SST. It is only a
 /// warning, because the duration of the SST cannot be predicted.
 pub fn probe_timeout_warning(snapshot: &Snapshot) -> Option<String> {
-    let (kind, probe) = startup_or_liveness_probe(&snapshot.objects.stateful_set.layout)?;
+    let (kind, probe) = startup_or_liveness_probe(&snapshot.objects.stateful_set.pod_layout)?;
     let expects_sst =
         matches!(&probe.handler, ProbeHandler::Exec(command) if command.contains("sst"));
-    if expects_sst || probe.seconds_until_kill() >= SST_ALLOWANCE_SECONDS {
+    if expects_sst || probe.seconds_until_kill() >= SUGGESTED_SST_TIME_LIMIT_SECONDS {
         return None;
     }
 
     let members = snapshot.members.values();
     let size = members
-        .filter_map(|member| member.files.known().ok()?.data_bytes)
+        .filter_map(|member| member.data_dir.as_result().ok()?.data_bytes)
         .max();
     let required_speed = size.map(|bytes| {
         let per_second = bytes.div_ceil(u64::from(probe.seconds_until_kill().max(1)));
@@ -58,7 +59,8 @@ pub fn probe_timeout_warning(snapshot: &Snapshot) -> Option<String> {
     ))
 }
 
-/// The forecast that a probe will interrupt the running SST of `joiner`.
+/// Returns a warning if a startup or liveness probe is expected to kill `joiner` before its running
+/// SST completes.
 pub fn predict_probe_kill(snapshot: &Snapshot, joiner: Ordinal) -> Option<String> {
     let pod = snapshot.pod_name(joiner);
     let mut findings = compute_verdict(snapshot).findings.into_iter();
@@ -67,7 +69,8 @@ pub fn predict_probe_kill(snapshot: &Snapshot, joiner: Ordinal) -> Option<String
         .map(|finding| finding.summary)
 }
 
-/// The refusal to wait any longer once a probe has killed `joiner`. `replicas`: the desired number.
+/// Returns a refusal that ends the wait for `joiner` if a probe has killed it. `replicas` is the
+/// desired number of members.
 pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -> Option<Refusal> {
     let set = &snapshot.objects.stateful_set;
     let pod = snapshot.members.get(&joiner)?.pod.as_ref()?;
@@ -76,7 +79,7 @@ pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -
     let database_container = pod
         .containers
         .iter()
-        .find(|container| container.name == set.layout.server_container);
+        .find(|container| container.name == set.pod_layout.server_container);
     database_container.filter(|container| container.restart_count > 0)?;
     let mut findings = compute_verdict(snapshot).findings.into_iter();
     let finding = findings.find(|finding| {
@@ -84,14 +87,15 @@ pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -
     })?;
 
     let name = &set.name;
-    let mut container = json!({"name": set.layout.server_container});
-    if let Some(probe) = &set.layout.startup_probe {
-        let failures = SST_ALLOWANCE_SECONDS / probe.period_seconds.max(1);
+    let mut container = json!({"name": set.pod_layout.server_container});
+    if let Some(probe) = &set.pod_layout.startup_probe {
+        let failures = SUGGESTED_SST_TIME_LIMIT_SECONDS / probe.period_seconds.max(1);
         container["startupProbe"] =
             json!({"failureThreshold": failures.max(probe.failure_threshold)});
     }
-    if set.layout.liveness_probe.is_some() && finding.summary.contains("liveness") {
-        container["livenessProbe"] = json!({"initialDelaySeconds": SST_ALLOWANCE_SECONDS});
+    if set.pod_layout.liveness_probe.is_some() && finding.summary.contains("liveness") {
+        container["livenessProbe"] =
+            json!({"initialDelaySeconds": SUGGESTED_SST_TIME_LIMIT_SECONDS});
     }
     let patch = json!({"spec": {"template": {"spec": {"containers": [container]}}}});
 
@@ -102,12 +106,12 @@ pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -
         ..Refusal::from_finding(&finding)
     }
     .with_evidence([advice.to_owned()])
-    .suggest_plugin(&format!("operation abort {name}"))
+    .suggest_plugin_command(&format!("operation abort {name}"))
     .suggest_kubectl(&format!("patch statefulset {name} -p {patch}"));
     if set.update_strategy != UpdateStrategy::OnDelete {
         refusal = refusal.suggest_kubectl(&format!("rollout status statefulset {name}"));
     }
-    Some(refusal.suggest_plugin(&format!(
+    Some(refusal.suggest_plugin_command(&format!(
         "scale {name} --replicas {replicas} --reuse-pvcs --timeout 3h"
     )))
 }

@@ -4,11 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, Halt};
+use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, PlanningBlocker};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes as rules;
 use crate::decide::volumes::logs::{BinlogHistory, IncomparableBinlog};
@@ -21,7 +21,7 @@ use crate::model::snapshot::Snapshot;
 use crate::model::volumes::StoredData;
 
 use super::galera_volumes;
-use super::memo::{ExistingVolumePolicy, Scale, ScaleRequest};
+use super::memo::{ExistingVolumePolicy, ScaleProcedure, ScaleRequest};
 use super::steps::format_pod_names;
 
 /// What to do with the volumes of earlier replicas before the next replica starts.
@@ -30,29 +30,29 @@ pub struct ReplicaVolumePlan {
     pub steps: Vec<Step>,
     /// Replicas that continue with the data on their old volume.
     pub reused_ordinals: BTreeSet<Ordinal>,
-    pub losses: Vec<LossToken>,
+    pub losses: Vec<DataLossToken>,
     pub notes: Vec<String>,
 }
 
 /// Why a volume must not be reused or deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct VolumeObjection {
+struct UnsafeVolumeReason {
     why: String,
     /// The `--accept-data-loss` value that would allow deleting the volume. `None` if the volume is
     /// not going to be deleted.
-    loss: Option<LossToken>,
+    loss_token: Option<DataLossToken>,
 }
 
 /// Whether PVCs already exist for every ordinal that the scale-out adds.
 ///
 /// # Errors
 /// The PVCs could not be read.
-pub fn all_new_volumes_exist(
+pub fn all_new_ordinals_have_pvcs(
     snapshot: &Snapshot,
     current: OrdinalRange,
     replicas: u32,
 ) -> Result<bool, Why> {
-    let claims = snapshot.objects.claims.known().map_err(Clone::clone)?;
+    let claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;
     let set = &snapshot.objects.stateful_set;
     let has_volume = |name: String| {
         claims
@@ -66,19 +66,19 @@ pub fn all_new_volumes_exist(
 /// Refuses to reuse existing volumes for new replicas if their data cannot be compared with the
 /// primary. The refusal suggests a `kubectl scale` command that starts the replicas without that
 /// check.
-pub fn uncheckable_volumes_refusal(
+pub fn incomparable_volumes_refusal(
     snapshot: &Snapshot,
     current: OrdinalRange,
     request: &ScaleRequest,
 ) -> Result<Option<Refusal>, Why> {
-    if request.existing_volumes != ExistingVolumePolicy::Reuse
-        || !all_new_volumes_exist(snapshot, current, request.replicas)?
+    if request.existing_volume_policy != ExistingVolumePolicy::Reuse
+        || !all_new_ordinals_have_pvcs(snapshot, current, request.replicas)?
     {
         return Ok(None);
     }
     let why = match BinlogHistory::from_snapshot(snapshot) {
         Ok(_) => return Ok(None),
-        Err(IncomparableBinlog::ServerUnknown(why)) => return Err(why),
+        Err(IncomparableBinlog::ServerUnresponsive(why)) => return Err(why),
         Err(why) => why.to_string(),
     };
 
@@ -104,25 +104,25 @@ pub fn uncheckable_volumes_refusal(
 pub fn plan_replica_volumes(
     snapshot: &Snapshot,
     memo: &Memo,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
-) -> Result<ReplicaVolumePlan, Halt> {
-    let claims = leftover_replica_claims(snapshot, scale, current)?;
+) -> Result<ReplicaVolumePlan, PlanningBlocker> {
+    let claims = preexisting_pvcs_by_ordinal(snapshot, scale, current)?;
     if let Some(claim) = claims
         .values()
         .flatten()
         .find(|claim| claim.deletion_timestamp.is_some())
     {
-        return Err(Halt::wait(
+        return Err(PlanningBlocker::wait(
             format!("PVC {} is being deleted", claim.name),
             CONVERGENCE_TIMEOUT,
         ));
     }
 
-    // A server of this operation has already run on the volumes below `highest_ordinal_range_end`.
+    // A server of this operation has already run on the volumes below `first_unreached_ordinal`.
     let (reused_ordinals, unchecked_ordinals): (BTreeSet<Ordinal>, BTreeSet<Ordinal>) = claims
         .keys()
-        .partition(|ordinal| ordinal.0 < scale.highest_ordinal_range_end);
+        .partition(|ordinal| ordinal.0 < scale.first_unreached_ordinal);
     let mut volume_plan = ReplicaVolumePlan {
         reused_ordinals,
         ..ReplicaVolumePlan::default()
@@ -135,42 +135,47 @@ pub fn plan_replica_volumes(
     let unread: Vec<Ordinal> = unchecked_ordinals
         .iter()
         .copied()
-        .filter(|ordinal| !memo.volume_reads.data_directories.contains_key(ordinal))
+        .filter(|ordinal| {
+            !memo
+                .volume_read_results
+                .data_directories
+                .contains_key(ordinal)
+        })
         .collect();
     if unread.is_empty() {
         let binlog_history = BinlogHistory::from_snapshot(snapshot);
-        if let Err(IncomparableBinlog::ServerUnknown(why)) = binlog_history {
+        if let Err(IncomparableBinlog::ServerUnresponsive(why)) = binlog_history {
             return Err(why.into());
         }
 
         let results = unchecked_ordinals.iter().map(|ordinal| {
-            let files = &memo.volume_reads.data_directories[ordinal];
+            let files = &memo.volume_read_results.data_directories[ordinal];
             (
                 *ordinal,
-                check_replica_volume(
+                ensure_no_volume_data_loss(
                     &snapshot.pod_name(*ordinal),
                     original_claim_uid(snapshot, scale, *ordinal),
                     files,
                     &binlog_history,
-                    scale.existing_volumes,
+                    scale.existing_volume_policy,
                 ),
             )
         });
 
-        let objections: Vec<(Ordinal, VolumeObjection)> = results
+        let objections: Vec<(Ordinal, UnsafeVolumeReason)> = results
             .filter_map(|(ordinal, result)| Some((ordinal, result.err()?)))
             .collect();
-        let losses: Vec<LossToken> = objections
+        let losses: Vec<DataLossToken> = objections
             .iter()
-            .filter_map(|(_, objection)| objection.loss.clone())
+            .filter_map(|(_, objection)| objection.loss_token.clone())
             .collect();
-        let is_accepted = |loss: &LossToken| {
+        let is_accepted = |loss: &DataLossToken| {
             scale
                 .accepted_losses()
                 .any(|accepted_loss| accepted_loss == loss.0)
         };
         if losses.len() < objections.len() || !losses.iter().all(is_accepted) {
-            return Err(Halt::Refuse(unsafe_volumes_refusal(
+            return Err(PlanningBlocker::Refuse(unsafe_volumes_refusal(
                 snapshot,
                 scale,
                 &objections,
@@ -189,19 +194,19 @@ pub fn plan_replica_volumes(
         ));
         volume_plan.losses = scale
             .accepted_losses()
-            .map(|accepted_loss| LossToken(accepted_loss.to_owned()))
+            .map(|accepted_loss| DataLossToken(accepted_loss.to_owned()))
             .collect();
         volume_plan.notes.push(format!(
             "The operation ends there if the volumes of {pods} may have transactions that a server lacks, and their loss was not accepted."
         ));
     }
 
-    if scale.existing_volumes == ExistingVolumePolicy::Prune {
+    if scale.existing_volume_policy == ExistingVolumePolicy::Prune {
         volume_plan.steps.extend(
             unchecked_ordinals
                 .iter()
                 .flat_map(|ordinal| &claims[ordinal])
-                .map(|claim| reversible_delete_claim_step(claim)),
+                .map(|claim| abortable_delete_pvc_step(claim)),
         );
     } else {
         volume_plan.notes.push(format!(
@@ -216,7 +221,7 @@ pub fn plan_replica_volumes(
 
 /// The step that deletes a PVC without making the operation irreversible. An abort can still
 /// restore the number of replicas, though not the volume.
-fn reversible_delete_claim_step(claim: &Claim) -> Step {
+fn abortable_delete_pvc_step(claim: &Claim) -> Step {
     let step = galera_volumes::delete_claim_step(claim);
     Step {
         is_irreversible: false,
@@ -225,20 +230,20 @@ fn reversible_delete_claim_step(claim: &Claim) -> Step {
 }
 
 /// The PVCs that existed at the new ordinals when the operation began, by ordinal.
-fn leftover_replica_claims<'a>(
+fn preexisting_pvcs_by_ordinal<'a>(
     snapshot: &'a Snapshot,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
 ) -> Result<BTreeMap<Ordinal, Vec<&'a Claim>>, Why> {
     let set = &snapshot.objects.stateful_set;
-    let new_ordinals = current.end()..current.with_replicas(scale.replicas).end();
+    let new_ordinals = current.end()..current.with_replicas(scale.desired_replicas).end();
 
     let mut by_ordinal: BTreeMap<Ordinal, Vec<&Claim>> = BTreeMap::new();
-    for claim in snapshot.objects.claims.known().map_err(Clone::clone)? {
+    for claim in snapshot.objects.claims.as_result().map_err(Clone::clone)? {
         if let Some(ordinal) = set
             .ordinal_of_claim(&claim.name)
             .filter(|ordinal| new_ordinals.contains(&ordinal.0))
-            && scale.preexisting_pvcs.get(&claim.name) == Some(&claim.uid)
+            && scale.preexisting_pvc_uids_by_name.get(&claim.name) == Some(&claim.uid)
         {
             by_ordinal.entry(ordinal).or_default().push(claim);
         }
@@ -248,32 +253,36 @@ fn leftover_replica_claims<'a>(
 
 /// The uid that this ordinal's first PVC had when the operation began. Available even after that
 /// PVC is deleted.
-fn original_claim_uid<'a>(snapshot: &Snapshot, scale: &'a Scale, ordinal: Ordinal) -> &'a str {
+fn original_claim_uid<'a>(
+    snapshot: &Snapshot,
+    scale: &'a ScaleProcedure,
+    ordinal: Ordinal,
+) -> &'a str {
     let set = &snapshot.objects.stateful_set;
     let first = scale
-        .preexisting_pvcs
+        .preexisting_pvc_uids_by_name
         .iter()
         .find(|(name, _)| set.ordinal_of_claim(name) == Some(ordinal));
     first.map_or("", |(_, uid)| uid.as_str())
 }
 
-/// Checks that no data is lost if a server continues on the volume, or if the volume is deleted.
+/// Checks that reusing or deleting a former replica's volume, as `volumes` requests, loses no data.
 ///
 /// # Errors
-/// Why data may be lost.
-fn check_replica_volume(
+/// Data may be lost. The error says why.
+fn ensure_no_volume_data_loss(
     pod: &str,
     uid: &str,
     files: &DataDirState,
     binlog_history: &Result<BinlogHistory, IncomparableBinlog>,
     volumes: ExistingVolumePolicy,
-) -> Result<(), VolumeObjection> {
+) -> Result<(), UnsafeVolumeReason> {
     let is_reused = volumes == ExistingVolumePolicy::Reuse;
     // No loss can be accepted for a volume that is reused: what only this volume has would return
     // with the replica.
-    let objection = |why: String, lost_data: &str| VolumeObjection {
+    let objection = |why: String, lost_data: &str| UnsafeVolumeReason {
         why,
-        loss: (!is_reused).then(|| LossToken(format!("{pod}:{lost_data}"))),
+        loss_token: (!is_reused).then(|| DataLossToken(format!("{pod}:{lost_data}"))),
     };
     let unknown = |why: &str| {
         objection(
@@ -289,15 +298,15 @@ fn check_replica_volume(
         )),
         StoredData::Empty => Ok(()),
         StoredData::Unknown(why) => Err(unknown(&why)),
-        StoredData::GaleraShutdown { uuid, seqno, .. } => Err(objection(
+        StoredData::StoppedAtGaleraPosition { uuid, seqno, .. } => Err(objection(
             format!("it was used by a Galera member, at {uuid}:{seqno}"),
             &format!("{uuid}:{seqno}"),
         )),
-        StoredData::BinlogShutdown(_) if is_reused && !files.has_replication_source => {
+        StoredData::StoppedAtBinlogPosition(_) if is_reused && !files.has_replication_source => {
             let why = "its server has no replication source (no master.info of the default connection): it may have been a primary";
             Err(objection(why.to_owned(), ""))
         }
-        StoredData::BinlogShutdown(found) => {
+        StoredData::StoppedAtBinlogPosition(found) => {
             let binlog_history = binlog_history
                 .as_ref()
                 .map_err(|why| unknown(&why.to_string()))?;
@@ -319,9 +328,9 @@ fn check_replica_volume(
 
 fn unsafe_volumes_refusal(
     snapshot: &Snapshot,
-    scale: &Scale,
-    objections: &[(Ordinal, VolumeObjection)],
-    losses: &[LossToken],
+    scale: &ScaleProcedure,
+    objections: &[(Ordinal, UnsafeVolumeReason)],
+    losses: &[DataLossToken],
 ) -> Refusal {
     let name = &snapshot.target.name;
     let pods = format_pod_names(snapshot, objections.iter().map(|(ordinal, _)| *ordinal));
@@ -339,11 +348,11 @@ fn unsafe_volumes_refusal(
     // `pvc prune` and another `scale` are refused until this operation is aborted.
     let refusal = Refusal::new(&rules::STALE_VOLUME, summary)
         .with_evidence(because)
-        .suggest_plugin(&format!("operation abort {name}"));
+        .suggest_plugin_command(&format!("operation abort {name}"));
     if losses.is_empty() {
-        refusal.suggest_plugin(&format!("pvc prune {name}"))
+        refusal.suggest_plugin_command(&format!("pvc prune {name}"))
     } else {
-        refusal.suggest_plugin(&galera_volumes::accept_loss_command(name, scale, losses))
+        refusal.suggest_plugin_command(&galera_volumes::accept_loss_command(name, scale, losses))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
+use crate::decide::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad};
 use crate::decide::operation::checks::gates::reasons_against_stop;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
@@ -19,15 +19,15 @@ use crate::model::snapshot::Snapshot;
 use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::health::ensure_members_healthy;
-use super::memo::Scale;
-use super::steps::{fault_tolerance_note, format_pod_names, with_retention_steps};
+use super::memo::ScaleProcedure;
+use super::steps::{fault_tolerance_note, format_pod_names, with_pvc_retention_steps};
 
 /// The members that the scale-in removes, in the order of their removal.
 fn members_to_remove(
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
 ) -> impl Iterator<Item = Ordinal> + use<> {
-    let first_removed = current.with_replicas(scale.replicas).end();
+    let first_removed = current.with_replicas(scale.desired_replicas).end();
     current
         .ordinals()
         .rev()
@@ -38,7 +38,7 @@ fn members_to_remove(
 /// cannot be stopped now.
 pub fn scale_in_refusal(
     snapshot: &Snapshot,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
 ) -> Result<Option<Refusal>, Why> {
     if let Some(refusal) = primary_removal_refusal(snapshot, scale, current) {
@@ -49,14 +49,14 @@ pub fn scale_in_refusal(
     // (safety D7). Later steps do not wait for that: under full load such a moment may never come.
     let reasons = reasons_against_stop(
         snapshot,
-        &removal_scope(scale, current, ToleratedLoad::Burst),
+        &stop_scope_for_scale_in(scale, current, ToleratedLoad::FullLoad),
     )?;
     Ok((!reasons.is_empty()).then(|| cannot_remove_refusal(snapshot, scale, current, reasons)))
 }
 
 fn cannot_remove_refusal(
     snapshot: &Snapshot,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
     reasons: Vec<String>,
 ) -> Refusal {
@@ -73,42 +73,46 @@ fn cannot_remove_refusal(
     );
 
     let refusal = match scale.state_uuid {
-        Some(_) => Refusal::new(&rules::SCALE_NOT_NOW, summary).into_transient(),
+        Some(_) => Refusal::new(&rules::SCALE_NOT_NOW, summary).mark_as_transient(),
         None => Refusal::new(&rules::SERVER_NEEDED, summary),
     };
     let refusal = refusal.with_evidence(reasons);
     removed.first().map_or(refusal.clone(), |first| {
-        refusal.suggest_plugin(&format!("can-stop {}", snapshot.pod_name(*first)))
+        refusal.suggest_plugin_command(&format!("can-stop {}", snapshot.pod_name(*first)))
     })
 }
 
-/// The servers to pass to the `can-stop` check before a scale-in step. For Galera this is only the
-/// next member to remove. For replication it is all replicas to remove, because the remaining
-/// servers must be enough.
-fn removal_scope(scale: &Scale, current: OrdinalRange, tolerated_load: ToleratedLoad) -> StopScope {
+/// Returns the servers that must be safe to stop before the next scale-in step, in the form that
+/// `can-stop` checks. For Galera, this is only the next member to remove. For replication, it is
+/// all replicas to remove, because the remaining servers must suffice without any of them.
+fn stop_scope_for_scale_in(
+    scale: &ScaleProcedure,
+    current: OrdinalRange,
+    tolerated_load: ToleratedLoad,
+) -> PodStopRequest {
     let is_galera = scale.state_uuid.is_some();
     let ordinals: BTreeSet<Ordinal> = members_to_remove(scale, current)
         .take(if is_galera { 1 } else { usize::MAX })
         .collect();
     // One of two members is no majority: it stays Primary only after a graceful shutdown of the
     // other one.
-    let leave_mode = if is_galera && current.replicas == 2 {
-        LeaveMode::Graceful
+    let shutdown_mode = if is_galera && current.replicas == 2 {
+        MemberShutdownMode::Graceful
     } else {
-        LeaveMode::PossiblyAbrupt
+        MemberShutdownMode::PossiblyAbrupt
     };
 
-    StopScope {
+    PodStopRequest {
         ordinals,
-        includes_nodes: false,
+        stops_nodes_too: false,
         tolerated_load,
-        leave_mode,
+        shutdown_mode,
     }
 }
 
 fn primary_removal_refusal(
     snapshot: &Snapshot,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
 ) -> Option<Refusal> {
     let Topology::Replication {
@@ -125,14 +129,14 @@ fn primary_removal_refusal(
         let summary = format!("{pod} is the primary of {name}, and would be removed: first make a server the primary that stays");
         Refusal::new(&rules::SERVER_NEEDED, summary)
             .with_evidence([format!("the replicas of {name} replicate from: {pod}")])
-            .suggest_plugin(&format!("switchover {name} --to {remaining_pod}"))
+            .suggest_plugin_command(&format!("switchover {name} --to {remaining_pod}"))
     })
 }
 
 pub fn decide_scale_in(
     snapshot: &Snapshot,
     memo: &Memo,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
 ) -> Result<Decision, Why> {
     if let Err(why) = ensure_members_healthy(snapshot, scale, current) {
@@ -141,18 +145,20 @@ pub fn decide_scale_in(
     if let Some(refusal) = primary_removal_refusal(snapshot, scale, current) {
         return Ok(Decision::Refuse(refusal));
     }
-    let reasons =
-        reasons_against_stop(snapshot, &removal_scope(scale, current, ToleratedLoad::Any))?;
+    let reasons = reasons_against_stop(
+        snapshot,
+        &stop_scope_for_scale_in(scale, current, ToleratedLoad::Any),
+    )?;
     if !reasons.is_empty() {
         return Ok(wait_decision(reasons.join("; "), CONVERGENCE_TIMEOUT));
     }
 
-    let steps = (scale.replicas..current.replicas)
+    let steps = (scale.desired_replicas..current.replicas)
         .rev()
         .map(|remaining| remove_member_step(snapshot, scale, current, remaining))
         .collect();
     Ok(Decision::Proceed(Plan {
-        steps: with_retention_steps(snapshot, memo, steps),
+        steps: with_pvc_retention_steps(snapshot, memo, steps),
         notes: scale_in_notes(snapshot, memo, scale, current),
         ..Plan::default()
     }))
@@ -160,7 +166,7 @@ pub fn decide_scale_in(
 
 fn remove_member_step(
     snapshot: &Snapshot,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
     remaining: u32,
 ) -> Step {
@@ -182,7 +188,7 @@ fn remove_member_step(
 fn scale_in_notes(
     snapshot: &Snapshot,
     memo: &Memo,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
 ) -> Vec<String> {
     let name = &snapshot.target.name;
@@ -200,19 +206,22 @@ fn scale_in_notes(
                 quorum.without_member(*ordinal)
             })
         });
-        notes.extend(fault_tolerance_note(scale.replicas, quorum_after.as_ref()));
+        notes.extend(fault_tolerance_note(
+            scale.desired_replicas,
+            quorum_after.as_ref(),
+        ));
         notes.extend(
             quorum
-                .filter(|_| scale.replicas == 1)
+                .filter(|_| scale.desired_replicas == 1)
                 .and_then(|quorum| graceful_shutdown_warning(snapshot, current, &quorum)),
         );
-    } else if scale.replicas == 1 {
+    } else if scale.desired_replicas == 1 {
         notes.push("The remaining server is then the only copy, and a new replica has no other replica to copy from.".to_owned());
     }
 
     let pods = format_pod_names(snapshot, removed.iter().copied());
-    notes.push(match why_volumes_cannot_be_checked(snapshot, scale) {
-        Some(why) => unchecked_volumes_note(snapshot, current, &removed, &why),
+    notes.push(match why_volumes_cannot_be_compared(snapshot, scale) {
+        Some(why) => incomparable_volumes_note(snapshot, current, &removed, &why),
         None if scale.state_uuid.is_some() => {
             format!("The volumes of {pods} stay. `kubectl mariadb pvc prune {name}` deletes those that are no longer needed.")
         }
@@ -224,7 +233,7 @@ fn scale_in_notes(
         ),
     });
 
-    if memo.was_when_scaled_delete {
+    if memo.was_pvc_retention_delete {
         notes.push(
             "whenScaled is Delete. During this operation and its abort it is Retain, so that the volumes stay. Then it is Delete again: \
              Kubernetes will delete the volumes of pods that are removed later."
@@ -237,7 +246,7 @@ fn scale_in_notes(
 
 /// The reason why the volumes of removed replicas could not be compared with the primary later, if
 /// any.
-fn why_volumes_cannot_be_checked(snapshot: &Snapshot, scale: &Scale) -> Option<String> {
+fn why_volumes_cannot_be_compared(snapshot: &Snapshot, scale: &ScaleProcedure) -> Option<String> {
     if scale.state_uuid.is_some() {
         return None;
     }
@@ -250,7 +259,7 @@ fn why_volumes_cannot_be_checked(snapshot: &Snapshot, scale: &Scale) -> Option<S
 /// A note on what to do with removed replicas' volumes that cannot be compared with the primary.
 /// `scale` and `pvc prune` leave such volumes alone, and a replica that starts on one resumes from
 /// its own `master.info`.
-fn unchecked_volumes_note(
+fn incomparable_volumes_note(
     snapshot: &Snapshot,
     current: OrdinalRange,
     removed: &BTreeSet<Ordinal>,

@@ -3,7 +3,9 @@
 use crate::decide::component::verify_member_synced;
 use crate::decide::operation::checks::gates::why_pod_would_not_be_recreated;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, JOIN_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::waiting::{
+    CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision,
+};
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::Why;
@@ -15,14 +17,14 @@ use crate::model::snapshot::Snapshot;
 
 use super::galera_volumes::{self, StaleVolumePlan};
 use super::health::ensure_members_healthy;
-use super::memo::Scale;
-use super::steps::{fault_tolerance_note, format_pod_names, with_retention_steps};
+use super::memo::ScaleProcedure;
+use super::steps::{fault_tolerance_note, format_pod_names, with_pvc_retention_steps};
 use super::{probes, seeding, unsupported};
 
 pub fn decide_scale_out(
     snapshot: &Snapshot,
     memo: &Memo,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
 ) -> Result<Decision, Why> {
     match (&scale.seeding, scale.state_uuid) {
@@ -34,7 +36,7 @@ pub fn decide_scale_out(
         (None, None) => {
             return Ok(Decision::Refuse(unsupported::already_below_target_refusal(
                 snapshot,
-                scale.replicas,
+                scale.desired_replicas,
             )));
         }
         (None, Some(_)) => {}
@@ -46,14 +48,14 @@ pub fn decide_scale_out(
 
     let StaleVolumePlan {
         mut steps,
-        losses,
+        losses: possible_data_losses,
         mut notes,
     } = match galera_volumes::plan_stale_volumes(snapshot, memo, scale, current) {
         Ok(volume_plan) => volume_plan,
         Err(halt) => return halt.into_decision(),
     };
 
-    for replicas in current.replicas..scale.replicas {
+    for replicas in current.replicas..scale.desired_replicas {
         let pod = snapshot.pod_name(Ordinal(current.start + replicas));
         let description = format!("start {pod}, and wait until it is Synced with the others");
         steps.push(Step::change_ordinal_range(
@@ -66,8 +68,8 @@ pub fn decide_scale_out(
 
     notes.extend(scale_out_notes(snapshot, memo, scale, current));
     Ok(Decision::Proceed(Plan {
-        steps: with_retention_steps(snapshot, memo, steps),
-        losses,
+        steps: with_pvc_retention_steps(snapshot, memo, steps),
+        possible_data_losses,
         notes,
         ..Plan::default()
     }))
@@ -78,7 +80,7 @@ pub fn decide_scale_out(
 pub fn wait_for_new_member(
     snapshot: &Snapshot,
     memo: &Memo,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
     why: WaitReason,
 ) -> Decision {
@@ -89,7 +91,7 @@ pub fn wait_for_new_member(
         .state_uuid
         .is_some_and(|state_uuid| verify_member_synced(snapshot, newest, state_uuid).is_err());
     if is_unsynced
-        && let Some(refusal) = probes::probe_kill_refusal(snapshot, newest, scale.replicas)
+        && let Some(refusal) = probes::probe_kill_refusal(snapshot, newest, scale.desired_replicas)
     {
         return Decision::Refuse(refusal);
     }
@@ -111,20 +113,20 @@ pub fn wait_for_new_member(
             None => probes::predict_probe_kill(snapshot, newest).unwrap_or_else(|| why.into()),
         },
     };
-    wait_decision(why, JOIN_TIMEOUT)
+    wait_decision(why, MEMBER_JOIN_TIMEOUT)
 }
 
-/// The highest ordinal, if this operation has added it.
+/// Returns the StatefulSet's highest ordinal if this scale-out added it, and otherwise `None`.
 pub fn newest_added_ordinal(memo: &Memo, current: OrdinalRange) -> Option<Ordinal> {
     current
         .ordinals()
         .next_back()
-        .filter(|newest| newest.0 >= memo.original_range.end())
+        .filter(|newest| newest.0 >= memo.original_ordinal_range.end())
 }
 
 /// The emergency step that stops a new member if it has bootstrapped a second cluster instead of
 /// joining the others (safety A7).
-pub fn stop_second_cluster_step(
+pub fn stop_split_brain_member_step(
     snapshot: &Snapshot,
     memo: &Memo,
     current: OrdinalRange,
@@ -132,7 +134,7 @@ pub fn stop_second_cluster_step(
     let newest = newest_added_ordinal(memo, current)?;
     let groups = GaleraComponents::from_snapshot(snapshot);
     let is_primary_alone = groups.primary_components().any(|component| {
-        component.ordinals.iter().eq([&newest]) && component.other_members.is_empty()
+        component.ordinals.iter().eq([&newest]) && component.unconfirmed_members.is_empty()
     });
     let are_others_primary = groups
         .primary_components()
@@ -159,7 +161,7 @@ pub fn stop_second_cluster_step(
 fn scale_out_notes(
     snapshot: &Snapshot,
     memo: &Memo,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     current: OrdinalRange,
 ) -> Vec<String> {
     let mut notes: Vec<String> = sst_note(snapshot, scale, current).into_iter().collect();
@@ -171,15 +173,18 @@ fn scale_out_notes(
         .next()
         .and_then(|component| component.quorum(snapshot));
     let added = current
-        .with_replicas(scale.replicas)
+        .with_replicas(scale.desired_replicas)
         .ordinals()
         .skip(current.replicas as usize);
     let quorum_after =
         quorum.map(|quorum| added.fold(quorum, |quorum, joined| quorum.with_member(joined)));
-    notes.extend(fault_tolerance_note(scale.replicas, quorum_after.as_ref()));
+    notes.extend(fault_tolerance_note(
+        scale.desired_replicas,
+        quorum_after.as_ref(),
+    ));
 
     notes.push("If a new pod cannot be scheduled in time, replicas is set back.".to_owned());
-    if memo.was_when_scaled_delete {
+    if memo.was_pvc_retention_delete {
         notes.push(
             "whenScaled is Delete. During this operation it is Retain, so that `operation abort` deletes no volume.".to_owned(),
         );
@@ -188,14 +193,14 @@ fn scale_out_notes(
 }
 
 /// A note on the new members that need an SST, and on what that means for the donor.
-fn sst_note(snapshot: &Snapshot, scale: &Scale, current: OrdinalRange) -> Option<String> {
+fn sst_note(snapshot: &Snapshot, scale: &ScaleProcedure, current: OrdinalRange) -> Option<String> {
     let first = Ordinal(current.start);
     let method =
         galera_state_of(snapshot, first).map_or("rsync", |galera| galera.sst_method.as_str());
     let data_bytes = snapshot
         .members
         .get(&first)
-        .and_then(|member| member.files.known().ok())
+        .and_then(|member| member.data_dir.as_result().ok())
         .and_then(|disk| disk.data_bytes);
     let size = data_bytes.map_or_else(String::new, |data_bytes| {
         format!(", up to {} MiB", data_bytes >> 20)
@@ -207,12 +212,12 @@ fn sst_note(snapshot: &Snapshot, scale: &Scale, current: OrdinalRange) -> Option
     };
 
     let new_ordinals = current
-        .with_replicas(scale.replicas)
+        .with_replicas(scale.desired_replicas)
         .ordinals()
         .skip(current.replicas as usize);
     let has_stale_claim = |ordinal: &Ordinal| {
         let mut claims = snapshot.objects.stateful_set.claim_names(*ordinal);
-        claims.any(|claim| scale.preexisting_pvcs.contains_key(&claim))
+        claims.any(|claim| scale.preexisting_pvc_uids_by_name.contains_key(&claim))
     };
     let without_volume: Vec<Ordinal> = new_ordinals
         .filter(|ordinal| !has_stale_claim(ordinal))

@@ -6,41 +6,43 @@ use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-/// Why a replica cannot be the donor of a copy. The text follows the name of its pod.
+/// The reason why a replica's data cannot be copied to seed a new replica. The message is printed
+/// after the name of the replica's pod.
 #[derive(Debug, thiserror::Error)]
-pub enum UncopyableReplica {
+pub enum UnfitDonorReason {
     #[error("it does not respond")]
     Unresponsive,
     #[error("it has {0} replication channels, and only one can be copied")]
-    ChannelCount(usize),
+    UnsupportedChannelCount(usize),
     #[error("it replicates by file and position of the binary log, not by GTID")]
-    NoGtid,
+    ReplicatesWithoutGtid,
     #[error("it has a replication filter of its own ({0}), so it may lack rows")]
-    OwnFilter(String),
+    HasOwnReplicationFilter(String),
     #[error("it skips replication errors ({0}), so its rows may differ")]
     SkipsErrors(String),
     #[error("it has a replication delay of {seconds} s")]
     Delayed { seconds: u64 },
     #[error("log_slave_updates is OFF, so a copy of it would not log what it replicates either")]
-    UpdatesNotLogged,
+    LogSlaveUpdatesOff,
     #[error("its pod has no address")]
     NoPodAddress,
     #[error("its data directory is unknown: {0}")]
     DatadirUnknown(Why),
 }
 
-/// No replica can be copied.
+/// The error for a scale-out in which no existing replica can supply the data for a new one.
 #[derive(Debug, thiserror::Error)]
-#[error("{}", self.evidence().join("; "))]
+#[error("{}", self.describe_unfit_replicas().join("; "))]
 pub struct NoSeedDonor {
     /// The pod of each replica, and why it cannot be copied.
-    obstacles: Vec<(String, UncopyableReplica)>,
+    pods_and_unfit_reasons: Vec<(String, UnfitDonorReason)>,
 }
 
 impl NoSeedDonor {
-    /// One line for each replica.
-    pub fn evidence(&self) -> Vec<String> {
-        self.obstacles
+    /// Returns one line per replica, with its pod name and the reason why its data cannot be
+    /// copied.
+    pub fn describe_unfit_replicas(&self) -> Vec<String> {
+        self.pods_and_unfit_reasons
             .iter()
             .map(|(pod, obstacle)| format!("{pod}: {obstacle}"))
             .collect()
@@ -57,7 +59,7 @@ pub fn choose_seed_donor(
     formation: ExpectedTopology,
     first_new_ordinal: u32,
 ) -> Result<(Ordinal, &str), NoSeedDonor> {
-    let mut obstacles = Vec::new();
+    let mut pods_and_unfit_reasons = Vec::new();
     let ordinals: Vec<Ordinal> = snapshot
         .objects
         .stateful_set
@@ -72,50 +74,54 @@ pub fn choose_seed_donor(
     {
         match datadir_if_copyable(snapshot, ordinal) {
             Ok(datadir) => return Ok((ordinal, datadir)),
-            Err(obstacle) => obstacles.push((snapshot.pod_name(ordinal), obstacle)),
+            Err(obstacle) => pods_and_unfit_reasons.push((snapshot.pod_name(ordinal), obstacle)),
         }
     }
 
-    Err(NoSeedDonor { obstacles })
+    Err(NoSeedDonor {
+        pods_and_unfit_reasons,
+    })
 }
 
 /// The data directory of a replica, or the reason why it cannot be copied.
 pub fn datadir_if_copyable(
     snapshot: &Snapshot,
     ordinal: Ordinal,
-) -> Result<&str, UncopyableReplica> {
-    let server = responding_server(snapshot, ordinal).ok_or(UncopyableReplica::Unresponsive)?;
+) -> Result<&str, UnfitDonorReason> {
+    let server = responding_server(snapshot, ordinal).ok_or(UnfitDonorReason::Unresponsive)?;
     let [channel] = &server.channels[..] else {
-        return Err(UncopyableReplica::ChannelCount(server.channels.len()));
+        return Err(UnfitDonorReason::UnsupportedChannelCount(
+            server.channels.len(),
+        ));
     };
     if !channel.uses_gtid {
-        return Err(UncopyableReplica::NoGtid);
+        return Err(UnfitDonorReason::ReplicatesWithoutGtid);
     }
 
     // A filter that all replicas have is in the configuration, so the copy has it, too.
     let mut channels = snapshot
         .members
         .values()
-        .filter_map(|member| member.server.known().ok())
+        .filter_map(|member| member.server.as_result().ok())
         .flat_map(|other| &other.channels);
     if let Some(filter) = channel
         .filters
         .first()
         .filter(|_| channels.any(|other| other.filters != channel.filters))
     {
-        return Err(UncopyableReplica::OwnFilter(filter.clone()));
+        return Err(UnfitDonorReason::HasOwnReplicationFilter(filter.clone()));
     }
 
     if let Some(setting) = server.error_skipping_settings.first() {
-        return Err(UncopyableReplica::SkipsErrors(setting.clone()));
+        return Err(UnfitDonorReason::SkipsErrors(setting.clone()));
     }
     if channel.delay_seconds > 0 {
-        return Err(UncopyableReplica::Delayed {
+        return Err(UnfitDonorReason::Delayed {
             seconds: channel.delay_seconds,
         });
     }
     if !server.binlog.logs_replica_updates && server.binlog.is_enabled {
-        return Err(UncopyableReplica::UpdatesNotLogged);
+        return Err(UnfitDonorReason::LogSlaveUpdatesOff);
     }
 
     let member = &snapshot.members[&ordinal];
@@ -123,10 +129,10 @@ pub fn datadir_if_copyable(
         .pod
         .as_ref()
         .and_then(|pod| pod.ip.as_ref())
-        .ok_or(UncopyableReplica::NoPodAddress)?;
+        .ok_or(UnfitDonorReason::NoPodAddress)?;
     member
-        .files
-        .known()
+        .data_dir
+        .as_result()
         .map(|disk| disk.datadir.as_str())
-        .map_err(|why| UncopyableReplica::DatadirUnknown(why.clone()))
+        .map_err(|why| UnfitDonorReason::DatadirUnknown(why.clone()))
 }

@@ -11,7 +11,7 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::scale::seed_donor::choose_seed_donor;
-use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::STALE_VOLUME;
 use crate::decide::wait_reason::WaitReason;
@@ -21,17 +21,17 @@ use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
-use super::memo::{ExistingVolumePolicy, ReplicaSeeding, Scale, ScaleRequest};
+use super::memo::{ExistingVolumePolicy, ReplicaSeeding, ScaleProcedure, ScaleRequest};
 use super::replica_volumes::{self, ReplicaVolumePlan};
 use super::scale_out;
-use super::steps::{unhealthy_cluster_refusal, with_retention_steps};
+use super::steps::{unhealthy_cluster_refusal, with_pvc_retention_steps};
 
 /// Checks whether new replicas can be seeded, and returns the initial state of the seeding.
 pub fn prepare_seeding(
     snapshot: &Snapshot,
     request: &ScaleRequest,
     current: OrdinalRange,
-) -> Result<ReplicaSeeding, CheckFailure> {
+) -> Result<ReplicaSeeding, PreconditionFailure> {
     let topology = match ExpectedTopology::from_snapshot(snapshot, "scale-out", &BTreeSet::new())? {
         // The replicas of this server were removed earlier, and are added again.
         ExpectedTopology::SingleServer => {
@@ -49,22 +49,24 @@ pub fn prepare_seeding(
     if let Err(why) = topology.verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX) {
         return Err(unhealthy_cluster_refusal(snapshot, [why.into()]).into());
     }
-    if let Some(refusal) = replica_volumes::uncheckable_volumes_refusal(snapshot, current, request)?
+    if let Some(refusal) =
+        replica_volumes::incomparable_volumes_refusal(snapshot, current, request)?
     {
         return Err(refusal.into());
     }
 
     let volumes_exist =
-        replica_volumes::all_new_volumes_exist(snapshot, current, request.replicas)?;
-    if !(volumes_exist && request.existing_volumes == ExistingVolumePolicy::Reuse)
+        replica_volumes::all_new_ordinals_have_pvcs(snapshot, current, request.replicas)?;
+    if !(volumes_exist && request.existing_volume_policy == ExistingVolumePolicy::Reuse)
         && let Err(no_donor) = choose_seed_donor(snapshot, topology, current.end())
     {
         let name = &snapshot.target.name;
         let summary = format!("no replica of {name} can be copied for a new one");
-        let refusal = Refusal::new(&rules::NO_SEED, summary).with_evidence(no_donor.evidence());
+        let refusal = Refusal::new(&rules::NO_SEED, summary)
+            .with_evidence(no_donor.describe_unfit_replicas());
         let reuse_command = format!("scale {name} --replicas {} --reuse-pvcs", request.replicas);
         return Err(refusal
-            .suggest_plugin(&if volumes_exist {
+            .suggest_plugin_command(&if volumes_exist {
                 reuse_command
             } else {
                 format!("status {name}")
@@ -81,7 +83,7 @@ pub fn prepare_seeding(
         topology,
         first_new_ordinal: current.end(),
         operation_id,
-        created_claims: BTreeMap::new(),
+        created_pvc_uids_by_name: BTreeMap::new(),
         seeded_ordinals: BTreeSet::new(),
     })
 }
@@ -124,7 +126,7 @@ fn unbound_claims_refusal(
     let set = &snapshot.objects.stateful_set;
     let name = &snapshot.target.name;
     let new_ordinals = current.end()..current.with_replicas(replicas).end();
-    let claims = snapshot.objects.claims.known().map_err(Clone::clone)?;
+    let claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;
     let unbound_claims = claims.iter().filter(|claim| claim.volume_name.is_none());
     let unbound_claims = unbound_claims.filter(|claim| {
         set.ordinal_of_claim(&claim.name)
@@ -137,14 +139,14 @@ fn unbound_claims_refusal(
     Ok((!because.is_empty()).then(|| {
         let summary = format!("PVCs without a volume exist at the ordinals of new replicas of {name}: delete them first");
         let refusal = Refusal::new(&STALE_VOLUME, summary).with_evidence(because);
-        refusal.suggest_plugin(&format!("pvc list {name}")).suggest_plugin(&format!("pvc prune {name}"))
+        refusal.suggest_plugin_command(&format!("pvc list {name}")).suggest_plugin_command(&format!("pvc prune {name}"))
     }))
 }
 
 pub fn decide_replica_scale_out(
     snapshot: &Snapshot,
     memo: &Memo,
-    scale: &Scale,
+    scale: &ScaleProcedure,
     seeding: &ReplicaSeeding,
     current: OrdinalRange,
 ) -> Result<Decision, Why> {
@@ -157,7 +159,7 @@ pub fn decide_replica_scale_out(
     let ReplicaVolumePlan {
         mut steps,
         reused_ordinals,
-        losses,
+        losses: possible_data_losses,
         mut notes,
     } = match replica_volumes::plan_replica_volumes(snapshot, memo, scale, current) {
         Ok(volume_plan) => volume_plan,
@@ -165,7 +167,7 @@ pub fn decide_replica_scale_out(
     };
 
     let mut used_donor = None;
-    for replicas in current.replicas..scale.replicas {
+    for replicas in current.replicas..scale.desired_replicas {
         let range = current.with_replicas(replicas);
         if reused_ordinals.contains(&Ordinal(range.end())) {
             steps.push(start_new_replica_step(
@@ -185,8 +187,8 @@ pub fn decide_replica_scale_out(
 
     notes.extend(seeding_notes(snapshot, memo, seeding, used_donor));
     Ok(Decision::Proceed(Plan {
-        steps: with_retention_steps(snapshot, memo, steps),
-        losses,
+        steps: with_pvc_retention_steps(snapshot, memo, steps),
+        possible_data_losses,
         notes,
         ..Plan::default()
     }))
@@ -203,11 +205,11 @@ fn add_replica_steps(
     let pod = snapshot.pod_name(ordinal);
     let source = snapshot.pod_name(donor);
 
-    let claims = snapshot.objects.claims.known().map_err(Clone::clone)?;
+    let claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;
     let is_created = |name: &String| {
         let claim = claims.iter().find(|claim| claim.name == *name);
         claim.is_some_and(|claim| {
-            seeding.created_claims.get(name) == Some(&claim.uid)
+            seeding.created_pvc_uids_by_name.get(name) == Some(&claim.uid)
                 && claim.deletion_timestamp.is_none()
         })
     };
@@ -226,7 +228,7 @@ fn add_replica_steps(
             Action::CreatePvcs {
                 ordinal,
                 size_source_ordinal: donor,
-                operation_marker: seeding.operation_id.clone(),
+                operation_id: seeding.operation_id.clone(),
             },
         ));
     }
@@ -270,7 +272,7 @@ fn start_new_replica_step(
 
 /// Checks the replica that was added last. Refuses if it cannot replicate, and makes it read-only
 /// if necessary.
-pub fn check_newest_replica(
+pub fn decide_if_new_replica_misconfigured(
     snapshot: &Snapshot,
     memo: &Memo,
     seeding: &ReplicaSeeding,
@@ -339,10 +341,11 @@ pub fn check_newest_replica(
 
 fn broken_replica_refusal(snapshot: &Snapshot, summary: String, because: String) -> Refusal {
     let refusal = Refusal::new(&rules::NO_SEED, summary).with_evidence([because]);
-    refusal.suggest_plugin(&format!("operation abort {}", snapshot.target.name))
+    refusal.suggest_plugin_command(&format!("operation abort {}", snapshot.target.name))
 }
 
-/// The notes for the plan. `used_donor` is the replica that is copied.
+/// Returns the notes that are shown with the plan for adding replicas. `used_donor` is the replica
+/// whose data is copied.
 fn seeding_notes(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -354,7 +357,7 @@ fn seeding_notes(
         let data_bytes = snapshot
             .members
             .get(&donor)
-            .and_then(|member| member.files.known().ok())
+            .and_then(|member| member.data_dir.as_result().ok())
             .and_then(|disk| disk.data_bytes);
         let size = data_bytes.map_or_else(String::new, |data_bytes| {
             format!(", up to {} MiB", data_bytes >> 20)
@@ -374,7 +377,7 @@ fn seeding_notes(
     {
         notes.push("The primary is read-only, and stays so.".to_owned());
     }
-    if memo.was_when_scaled_delete {
+    if memo.was_pvc_retention_delete {
         notes.push(
             "whenScaled is Delete. During this operation it is Retain, so that `operation abort` deletes no volume.".to_owned(),
         );
@@ -385,7 +388,7 @@ fn seeding_notes(
 
 /// The steps that delete the PVCs created for new replicas that never started. No data is lost,
 /// because these PVCs hold only a full or partial copy of another replica.
-pub fn delete_unused_claims_steps(snapshot: &Snapshot, scale: &Scale) -> Vec<Step> {
+pub fn delete_unused_claims_steps(snapshot: &Snapshot, scale: &ScaleProcedure) -> Vec<Step> {
     let Some(seeding) = &scale.seeding else {
         return Vec::new();
     };
@@ -393,20 +396,20 @@ pub fn delete_unused_claims_steps(snapshot: &Snapshot, scale: &Scale) -> Vec<Ste
     let set = &snapshot.objects.stateful_set;
     let never_started = |name: &str| {
         set.ordinal_of_claim(name).is_some_and(|ordinal| {
-            ordinal.0 >= scale.highest_ordinal_range_end && !set.includes_ordinal(ordinal)
+            ordinal.0 >= scale.first_unreached_ordinal && !set.includes_ordinal(ordinal)
         })
     };
     let claims = snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .into_iter()
         .flatten()
         .filter(|claim| claim.deletion_timestamp.is_none());
 
     claims
         .filter(|claim| {
-            seeding.created_claims.get(&claim.name) == Some(&claim.uid)
+            seeding.created_pvc_uids_by_name.get(&claim.name) == Some(&claim.uid)
                 && never_started(&claim.name)
         })
         .map(|claim| {

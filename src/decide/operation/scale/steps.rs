@@ -18,16 +18,16 @@ pub fn unhealthy_cluster_refusal(
     let name = &snapshot.target.name;
     let summary = format!("{name} is not healthy, so no member is added or removed");
     Refusal::new(&rules::SCALE_NOT_NOW, summary)
-        .into_transient()
+        .mark_as_transient()
         .with_evidence(because)
-        .suggest_plugin(&format!("status {name}"))
+        .suggest_plugin_command(&format!("status {name}"))
 }
 
 /// Surrounds `steps` with a step that sets the PVC retention policy `whenScaled` to `Retain`, and
 /// one that sets it back to `Delete` (safety B2). Setting it back does not delete the PVCs of pods
 /// that are already gone, because Kubernetes applies the policy only when it removes a pod.
-pub fn with_retention_steps(snapshot: &Snapshot, memo: &Memo, steps: Vec<Step>) -> Vec<Step> {
-    if !memo.was_when_scaled_delete {
+pub fn with_pvc_retention_steps(snapshot: &Snapshot, memo: &Memo, steps: Vec<Step>) -> Vec<Step> {
+    if !memo.was_pvc_retention_delete {
         return steps;
     }
 
@@ -43,7 +43,7 @@ pub fn with_retention_steps(snapshot: &Snapshot, memo: &Memo, steps: Vec<Step>) 
         all_steps.push(Step::new(
             "restore whenScaled",
             description,
-            Action::SetWhenScaled { deletes_pvcs: true },
+            Action::SetPvcRetentionWhenScaled { deletes_pvcs: true },
         ));
     }
 
@@ -56,18 +56,18 @@ pub fn retain_volumes_step() -> Step {
     let step = Step::new(
         "keep the volumes",
         description,
-        Action::SetWhenScaled {
+        Action::SetPvcRetentionWhenScaled {
             deletes_pvcs: false,
         },
     );
     Step {
-        undo_action: Some(Action::SetWhenScaled { deletes_pvcs: true }),
+        undo_action: Some(Action::SetPvcRetentionWhenScaled { deletes_pvcs: true }),
         ..step
     }
 }
 
-/// A note on how many members may fail at once, and on whether an odd number of members would be as
-/// good.
+/// Returns a note on how many members can fail at once without loss of quorum. The note also says
+/// if an odd number of members would tolerate as many failures.
 pub fn fault_tolerance_note(replicas: u32, quorum: Option<&Quorum>) -> Option<String> {
     let tolerated_failures = quorum?.tolerated_failures();
     let usual_tolerance = (replicas as usize).saturating_sub(1) / 2;
@@ -106,14 +106,14 @@ pub fn format_pod_names(
         .join(", ")
 }
 
-/// The names of the pods that were removed by a scale-in but whose PVCs still exist.
+/// The names of the pods outside the StatefulSet's ordinal range whose PVCs still exist.
 #[must_use]
 pub fn pods_with_kept_volumes(snapshot: &Snapshot) -> Vec<String> {
     let set = &snapshot.objects.stateful_set;
     let claims = snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .into_iter()
         .flatten()
         .filter(|claim| claim.deletion_timestamp.is_none());

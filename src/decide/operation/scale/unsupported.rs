@@ -11,7 +11,7 @@ use crate::model::topology::Topology;
 use super::replica_volumes;
 use super::steps::{format_member_count, pods_with_kept_volumes};
 
-pub fn unexpected_replicas_refusal(
+pub fn replica_count_mismatch_refusal(
     snapshot: &Snapshot,
     current: OrdinalRange,
     expected: u32,
@@ -23,7 +23,7 @@ pub fn unexpected_replicas_refusal(
     );
     Refusal::new(&rules::REPLICAS_MISMATCH, summary)
         .with_evidence([format!("spec.replicas: {}", current.replicas)])
-        .suggest_plugin(&format!("status {name}"))
+        .suggest_plugin_command(&format!("status {name}"))
 }
 
 pub fn scale_to_zero_refusal(snapshot: &Snapshot) -> Refusal {
@@ -31,7 +31,7 @@ pub fn scale_to_zero_refusal(snapshot: &Snapshot) -> Refusal {
     let summary = format!(
         "{name} cannot be scaled to 0: use `stop`, which records and checks the member that stops last"
     );
-    Refusal::new(&rules::TO_ZERO, summary).suggest_plugin(&format!("stop {name}"))
+    Refusal::new(&rules::TO_ZERO, summary).suggest_plugin_command(&format!("stop {name}"))
 }
 
 pub fn too_many_members_refusal(snapshot: &Snapshot, replicas: u32) -> Refusal {
@@ -47,9 +47,9 @@ pub fn too_many_members_refusal(snapshot: &Snapshot, replicas: u32) -> Refusal {
     )])
 }
 
-/// The refusal because another client has already scaled below this scale-in's target. The plugin
-/// does not add replicas back here, because their volumes may be outdated and only a scale-out
-/// gives them fresh data.
+/// Builds the refusal for a scale-in when another client has already scaled below its target. The
+/// plugin does not add the replicas back, because their volumes may be outdated and only a
+/// scale-out gives them fresh data.
 pub fn already_below_target_refusal(snapshot: &Snapshot, replicas: u32) -> Refusal {
     let name = &snapshot.target.name;
     let summary = format!(
@@ -60,8 +60,8 @@ pub fn already_below_target_refusal(snapshot: &Snapshot, replicas: u32) -> Refus
             "spec.replicas: {}",
             snapshot.objects.stateful_set.replicas
         )])
-        .suggest_plugin(&format!("operation abort {name}"))
-        .suggest_plugin(&format!("scale {name} --replicas {replicas}"))
+        .suggest_plugin_command(&format!("operation abort {name}"))
+        .suggest_plugin_command(&format!("scale {name} --replicas {replicas}"))
 }
 
 /// The refusal to scale a StatefulSet whose topology does not support it, such as independent
@@ -73,7 +73,7 @@ pub fn unscalable_topology_refusal(
 ) -> Refusal {
     let name = &snapshot.target.name;
     match topology {
-        Topology::Single => {
+        Topology::SingleServer => {
             let summary = format!(
                 "{name} is a single server: another pod would be another database, writable and empty"
             );
@@ -87,7 +87,8 @@ pub fn unscalable_topology_refusal(
             // below which all volumes exist.
             let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
             let reusable_replicas = (current.replicas + 1..=replicas).rev().find(|replicas| {
-                replica_volumes::all_new_volumes_exist(snapshot, current, *replicas) == Ok(true)
+                replica_volumes::all_new_ordinals_have_pvcs(snapshot, current, *replicas)
+                    == Ok(true)
             });
             let refusal = refusal.with_evidence(
                 kept_pods
@@ -95,19 +96,21 @@ pub fn unscalable_topology_refusal(
                     .map(|pod| format!("volumes of {pod} still exist")),
             );
             match reusable_replicas {
-                Some(replicas) => refusal
-                    .suggest_plugin(&format!("scale {name} --replicas {replicas} --reuse-pvcs")),
+                Some(replicas) => refusal.suggest_plugin_command(&format!(
+                    "scale {name} --replicas {replicas} --reuse-pvcs"
+                )),
                 None => refusal,
             }
         }
-        Topology::Independent
+        Topology::IndependentServers
         | Topology::Galera
         | Topology::Replication { .. }
         | Topology::Unknown { .. } => {
             let summary = format!(
                 "the servers of {name} do not replicate from each other: each has its own data, and a new one would be empty"
             );
-            Refusal::new(&rules::NOT_SCALABLE, summary).suggest_plugin(&format!("status {name}"))
+            Refusal::new(&rules::NOT_SCALABLE, summary)
+                .suggest_plugin_command(&format!("status {name}"))
         }
     }
 }

@@ -2,13 +2,13 @@
 //! after a failover, or a replica that still replicates from another server. The primary stays
 //! where it is.
 
-use crate::decide::disputed_primary::read_only_command;
+use crate::decide::disputed_primary::make_read_only_command;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::primary_move::{
-    PrimaryMoveWait, ReplicationProgress, WRITE_OUTAGE_TIMEOUT, replication_progress,
+    PrimaryMoveWaitReason, ReplicationProgress, WRITE_OUTAGE_TIMEOUT, replication_progress,
     why_cannot_replicate_from,
 };
 use crate::decide::primary_services::single_pod_services;
@@ -29,7 +29,7 @@ struct UnattachedServer {
     ordinal: Ordinal,
     /// The reason why this server cannot replicate from the primary, as a phrase to put after its
     /// pod's name. `None` if it can.
-    attach_obstacle: Option<String>,
+    why_cannot_replicate: Option<String>,
 }
 
 fn find_unattached_servers(snapshot: &Snapshot, primary: Ordinal) -> Vec<UnattachedServer> {
@@ -41,13 +41,14 @@ fn find_unattached_servers(snapshot: &Snapshot, primary: Ordinal) -> Vec<Unattac
         .expected_members()
         .map(|(ordinal, _)| ordinal)
         .filter(|ordinal| *ordinal != primary);
-    let not_attached = others.filter(|ordinal| !is_attached(snapshot, *ordinal, primary));
+    let not_attached =
+        others.filter(|ordinal| !has_primary_or_external_source(snapshot, *ordinal, primary));
 
     let examine = |ordinal: Ordinal| {
-        let gtid = &responding_server(snapshot, ordinal)?.gtid;
+        let gtid = &responding_server(snapshot, ordinal)?.gtid_variables;
         // It receives nothing from the new primary, so its additional transactions are its own.
         let errant = responding_server(snapshot, ordinal)?
-            .errant_against(primary_server)
+            .errant_ranges_missing_from(primary_server)
             .into_iter()
             .next();
         let errant_reason = errant.map(|errant| {
@@ -64,7 +65,7 @@ fn find_unattached_servers(snapshot: &Snapshot, primary: Ordinal) -> Vec<Unattac
         });
         Some(UnattachedServer {
             ordinal,
-            attach_obstacle: data_obstacle
+            why_cannot_replicate: data_obstacle
                 .or_else(|| why_cannot_replicate_from(snapshot, ordinal, primary)),
         })
     };
@@ -73,7 +74,7 @@ fn find_unattached_servers(snapshot: &Snapshot, primary: Ordinal) -> Vec<Unattac
 }
 
 /// Whether the server replicates from the primary, or from a server outside the StatefulSet.
-fn is_attached(snapshot: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> bool {
+fn has_primary_or_external_source(snapshot: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> bool {
     let has_outside_source = |channel| {
         !matches!(
             resolve_channel_source(snapshot, ordinal, channel),
@@ -102,7 +103,7 @@ pub fn begin_attaching_replicas(
 
     let diverged: Vec<&UnattachedServer> = unattached
         .iter()
-        .filter(|candidate| candidate.attach_obstacle.is_some())
+        .filter(|candidate| candidate.why_cannot_replicate.is_some())
         .collect();
     // A server that has to be rebuilt does not keep the others from being attached.
     if diverged.len() == unattached.len() {
@@ -111,7 +112,10 @@ pub fn begin_attaching_replicas(
             .map(|candidate| snapshot.pod_name(candidate.ordinal))
             .collect();
         let because = diverged.iter().zip(&pods).filter_map(|(candidate, pod)| {
-            Some(format!("{pod} {}", candidate.attach_obstacle.as_ref()?))
+            Some(format!(
+                "{pod} {}",
+                candidate.why_cannot_replicate.as_ref()?
+            ))
         });
         let refusal = Refusal::new(
             &SERVER_DIVERGED,
@@ -120,17 +124,17 @@ pub fn begin_attaching_replicas(
         .with_evidence(because)
         .with_commands(
             writable_unattached_servers(snapshot, &unattached)
-                .map(|pod| read_only_command(snapshot, pod))
+                .map(|pod| make_read_only_command(snapshot, pod))
                 .collect(),
         );
         return Ok(BeginDecision::Refuse(
             pods.iter().fold(refusal, |refusal, pod| {
-                refusal.suggest_plugin(&format!("rebuild {pod}"))
+                refusal.suggest_plugin_command(&format!("rebuild {pod}"))
             }),
         ));
     }
 
-    Ok(BeginDecision::from_snapshot(
+    Ok(BeginDecision::begin_from_snapshot(
         snapshot,
         Switchover::new(first.ordinal, primary, SwitchoverMethod::AttachReplicas),
     ))
@@ -158,14 +162,14 @@ pub fn decide_attaching_replicas(snapshot: &Snapshot, primary: Ordinal) -> Decis
     }
 }
 
-/// Checks that every server that was pointed to the primary replicates from it.
+/// Checks that every server configured to replicate from `primary` is really replicating.
 ///
 /// # Errors
-/// Names a server that does not.
+/// A server is not replicating yet. The error names it.
 pub fn ensure_repointed_servers_replicate(
     snapshot: &Snapshot,
     primary: Ordinal,
-) -> Result<(), PrimaryMoveWait> {
+) -> Result<(), PrimaryMoveWaitReason> {
     let others = snapshot
         .expected_members()
         .map(|(ordinal, _)| ordinal)
@@ -173,7 +177,7 @@ pub fn ensure_repointed_servers_replicate(
     let mut pending_reasons =
         others.filter_map(
             |ordinal| match replication_progress(snapshot, ordinal, primary) {
-                ReplicationProgress::Pending(why) => Some(why),
+                ReplicationProgress::ConfiguredButNotRunning(why) => Some(why),
                 ReplicationProgress::Replicating | ReplicationProgress::NotStarted => None,
             },
         );
@@ -189,7 +193,7 @@ pub fn steps_to_attach_replicas(
     snapshot: &Snapshot,
     primary: Ordinal,
     detached: &[(Ordinal, String)],
-) -> Result<Vec<Step>, PrimaryMoveWait> {
+) -> Result<Vec<Step>, PrimaryMoveWaitReason> {
     let mut unattached = find_unattached_servers(snapshot, primary);
     unattached.retain(|candidate| {
         detached
@@ -202,12 +206,12 @@ pub fn steps_to_attach_replicas(
         .collect();
     let replicas_to_repoint: Vec<Ordinal> = unattached
         .iter()
-        .filter(|candidate| candidate.attach_obstacle.is_none())
+        .filter(|candidate| candidate.why_cannot_replicate.is_none())
         .map(|candidate| candidate.ordinal)
         .collect();
 
     let mut services_by_pod =
-        single_pod_services(snapshot).map_err(PrimaryMoveWait::ServicesUnknown)?;
+        single_pod_services(snapshot).map_err(PrimaryMoveWaitReason::ServicesUnknown)?;
     let primary_move = |from: Ordinal, services: Vec<String>| PrimaryMove {
         has_begun_promotion: true,
         ..PrimaryMove::new(from, primary).with_services(snapshot, services)
@@ -247,7 +251,7 @@ pub fn steps_to_attach_replicas(
 pub fn unattached_server_notes(snapshot: &Snapshot, primary: Ordinal) -> Vec<String> {
     let note = |candidate: UnattachedServer| {
         let pod = snapshot.pod_name(candidate.ordinal);
-        let obstacle = candidate.attach_obstacle?;
+        let obstacle = candidate.why_cannot_replicate?;
         Some(format!(
             "{pod} {obstacle}, so it is not attached. `kubectl mariadb rebuild {pod}` replaces its data."
         ))

@@ -8,7 +8,7 @@ use crate::decide::operation::primary_move::{
     PrimaryMoveError, PromotionObstacle, find_down_replicas, own_errant_transactions,
     replica_repair_commands, why_data_may_differ,
 };
-use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::primary::NO_PROMOTABLE_REPLICA;
 use crate::model::fact::Why;
 use crate::model::member_lookup::responding_server;
@@ -26,12 +26,12 @@ pub fn choose_new_primary(
     from: Ordinal,
     to: Option<Ordinal>,
     request: &SwitchoverRequest,
-) -> Result<Ordinal, CheckFailure> {
+) -> Result<Ordinal, PreconditionFailure> {
     let obstacle_of = |to: Ordinal| -> Result<Option<PromotionObstacle>, Why> {
-        candidate_obstacle(snapshot, from, to, request.has_external_routing)
+        find_candidate_promotion_obstacle(snapshot, from, to, request.has_external_routing)
     };
     let refuse = |to: Ordinal, obstacle: &PromotionObstacle| {
-        CheckFailure::Refused(promotion_refusal(
+        PreconditionFailure::Refused(promotion_refusal(
             snapshot,
             Goal::Switchover,
             (from, to),
@@ -65,8 +65,8 @@ pub fn choose_new_primary(
         .into())
 }
 
-/// The move of the primary from one server to the other. With `has_external_routing`, the user
-/// moves the clients.
+/// Plans the move of the primary role from `from` to `to`. If `has_external_routing` is set, no
+/// Service is changed and the user redirects the clients.
 pub fn plan_primary_move(
     snapshot: &Snapshot,
     from: Ordinal,
@@ -75,7 +75,7 @@ pub fn plan_primary_move(
 ) -> Result<PrimaryMove, PrimaryMoveError> {
     let absent_replicas = find_down_replicas(snapshot, from, Some(to));
     if has_external_routing {
-        PrimaryMove::without_services(snapshot, from, to, absent_replicas)
+        PrimaryMove::for_switchover_without_services(snapshot, from, to, absent_replicas)
             .map_err(PrimaryMoveError::Obstacle)
     } else {
         PrimaryMove::for_switchover(snapshot, from, to, absent_replicas)
@@ -104,13 +104,13 @@ pub fn replicas_by_lag(snapshot: &Snapshot, primary: Ordinal) -> Vec<Ordinal> {
 ///
 /// # Errors
 /// Required information about the cluster could not be read.
-pub fn candidate_obstacle(
+pub fn find_candidate_promotion_obstacle(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Ordinal,
     has_external_routing: bool,
 ) -> Result<Option<PromotionObstacle>, Why> {
-    if !manager::operator_manages_roles(snapshot) {
+    if !manager::operator_manages_replication_roles(snapshot) {
         return match plan_primary_move(snapshot, from, to, has_external_routing) {
             Ok(_) => Ok(None),
             Err(PrimaryMoveError::Obstacle(obstacle)) => Ok(Some(obstacle)),

@@ -16,7 +16,9 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::{Switchover, SwitchoverMethod, attach};
-use crate::decide::operation::switchover::failover::{must_be_fenced, primary_may_run_refusal};
+use crate::decide::operation::switchover::failover::{
+    must_be_fenced, refuse_if_primary_maybe_running,
+};
 
 /// Begins a switchover that makes `chosen` the primary when several servers each appear to be the
 /// primary. Returns `None` if there is no such conflict, or if `chosen` is not one of those
@@ -46,11 +48,14 @@ pub fn begin_resolving_primary_conflict(
         resolves_primary_conflict: true,
         ..Switchover::new(from, chosen, SwitchoverMethod::AttachReplicas)
     };
-    Ok(Some(BeginDecision::from_snapshot(snapshot, switchover)))
+    Ok(Some(BeginDecision::begin_from_snapshot(
+        snapshot, switchover,
+    )))
 }
 
-/// Refuses to make `chosen` the primary if `rival`, another server that appears to be the primary,
-/// is ahead of it, or is unresponsive and may still accept writes.
+/// Refuses to make `chosen` the primary if that could lose writes on `rival`, another server that
+/// appears to be the primary. This applies if `rival` has all transactions of `chosen` and more, or
+/// if it does not respond and may still accept writes.
 fn competing_primary_refusal(
     snapshot: &Snapshot,
     chosen: Ordinal,
@@ -64,11 +69,11 @@ fn competing_primary_refusal(
         let is_behind = servers_ahead_of(snapshot, chosen).contains(&rival)
             && !servers_ahead_of(snapshot, rival).contains(&chosen);
         let summary = format!("{rival_pod} has every transaction of {chosen_pod}, and more");
-        let state = &rival_server.gtid.binlog_state;
+        let state = &rival_server.gtid_variables.binlog_state;
         return Ok(is_behind.then(|| {
             Refusal::new(&NO_PROMOTABLE_REPLICA, summary)
                 .with_evidence([format!("gtid_binlog_state on {rival_pod}: {state}")])
-                .suggest_plugin(&format!("switchover {name} --to {rival_pod}"))
+                .suggest_plugin_command(&format!("switchover {name} --to {rival_pod}"))
         }));
     }
 
@@ -77,9 +82,9 @@ fn competing_primary_refusal(
         let summary = format!("{rival_pod} does not respond, but runs and may accept writes");
         Refusal::new(&PRIMARY_MAY_RUN, summary)
             .suggest_kubectl(&format!("delete pod {rival_pod}"))
-            .suggest_plugin(&format!("{retry_command} {name}"))
+            .suggest_plugin_command(&format!("{retry_command} {name}"))
     });
-    Ok(primary_may_run_refusal(snapshot, rival, &retry_command)?.or(unfenced_refusal))
+    Ok(refuse_if_primary_maybe_running(snapshot, rival, &retry_command)?.or(unfenced_refusal))
 }
 
 /// Plans how to resolve a conflict between several apparent primaries: make the others read-only,
@@ -91,7 +96,7 @@ pub fn decide_primary_conflict_resolution(
     let primary = switchover.to;
     let pod = snapshot.pod_name(switchover.to);
     let decision = attach::decide_attaching_replicas(snapshot, primary);
-    if switchover.is_primary_moved || responding_server(snapshot, primary).is_none() {
+    if switchover.is_promotion_done_or_requested || responding_server(snapshot, primary).is_none() {
         return decision;
     }
 
@@ -109,7 +114,7 @@ pub fn decide_primary_conflict_resolution(
         format!("make {pod} writable, and record in the journal that it is the primary"),
         Action::PromoteReplica {
             ordinal: primary,
-            semi_sync: None,
+            semi_sync_to_apply: None,
         },
     );
     plan.steps

@@ -8,7 +8,7 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::primary_move::routing;
 use crate::decide::primary_services::{primary_label, single_pod_services};
-use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations::UNSUPPORTED_TOPOLOGY;
 use crate::decide::rules::primary::NO_PROMOTABLE_REPLICA;
 
@@ -19,11 +19,11 @@ use crate::model::snapshot::Snapshot;
 
 use super::{Switchover, SwitchoverMethod};
 
-/// Finds the member to which a Service sends the writes.
+/// Finds the Galera member that receives client writes through a Service.
 ///
 /// # Errors
 /// There is no such member or more than one, or the Services could not be read.
-pub fn find_writer_member(snapshot: &Snapshot) -> Result<Ordinal, CheckFailure> {
+pub fn find_writer_member(snapshot: &Snapshot) -> Result<Ordinal, PreconditionFailure> {
     let name = &snapshot.target.name;
     let services = single_pod_services(snapshot)?;
     let mut members = services.keys();
@@ -66,14 +66,14 @@ pub fn begin_galera_switchover(
         .or_else(|| others().next())
         .ok_or_else(|| Refusal::new(&NO_PROMOTABLE_REPLICA, summary))?;
 
-    let names = single_pod_services(snapshot)
+    let service_names = single_pod_services(snapshot)
         .unwrap_or_default()
         .remove(&from)
         .unwrap_or_default();
     Ok(Switchover::new(
         from,
         to,
-        SwitchoverMethod::RepointServices { names },
+        SwitchoverMethod::RepointServices { service_names },
     ))
 }
 
@@ -105,7 +105,7 @@ fn decide_repointing_services(
     from: Ordinal,
     to: Ordinal,
 ) -> Decision {
-    let SwitchoverMethod::RepointServices { names } = &switchover.method else {
+    let SwitchoverMethod::RepointServices { service_names } = &switchover.method else {
         return Decision::Done;
     };
     let services_by_pod = match single_pod_services(snapshot) {
@@ -122,7 +122,7 @@ fn decide_repointing_services(
         .get(&from)
         .into_iter()
         .flatten()
-        .filter(|name| names.contains(name))
+        .filter(|name| service_names.contains(name))
         .cloned()
         .collect();
     if services.is_empty() {
@@ -146,7 +146,7 @@ fn decide_repointing_services(
         },
     );
 
-    let open_connections_note = match switchover.drain {
+    let open_connections_note = match switchover.connection_drain {
         None => format!(
             " Connections that clients keep open stay on {old}, which remains writable: `--drain` closes them."
         ),
@@ -169,7 +169,7 @@ pub fn with_drain_step(
     switchover: &Switchover,
     decision: Decision,
 ) -> Decision {
-    let Some(drain) = switchover.drain.filter(|drain| !drain.is_done) else {
+    let Some(drain) = switchover.connection_drain.filter(|drain| !drain.is_done) else {
         return decision;
     };
 

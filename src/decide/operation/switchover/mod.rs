@@ -23,9 +23,9 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::primary as rules;
 use crate::model::fact::Why;
 use crate::model::member_lookup::responding_server;
@@ -53,13 +53,16 @@ use refusals::{no_primary_refusal, promotion_refusal};
 /// What the user requests with `switchover`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SwitchoverRequest {
-    /// The pod that becomes the primary; `None`: the best one.
+    /// The name of the pod that becomes the primary. `None` lets the plugin choose the best
+    /// candidate.
     pub to: Option<String>,
-    /// The pod that must be the primary now.
+    /// The pod that the user expects to be the current primary. The switchover is refused if the
+    /// primary is another pod.
     pub expected_primary: Option<String>,
     /// How many seconds a replica may be behind.
     pub max_lag_seconds: u64,
-    /// Whether the user moves the clients, so that no Service is changed (`--routing external`).
+    /// Whether the user redirects clients to the new primary, so that the plugin changes no Service
+    /// (`--routing external`).
     pub has_external_routing: bool,
     /// How many seconds clients get to finish on the old Galera member before their connections are
     /// closed. `None` leaves the connections open.
@@ -97,31 +100,33 @@ pub struct Switchover {
     pub to: Ordinal,
     #[serde(rename = "way")]
     pub method: SwitchoverMethod,
-    /// The switchover between the servers of a plain StatefulSet, once it has begun.
+    /// The progress of moving the primary role, for a cluster without an operator. `None` until the
+    /// move has begun.
     #[serde(default, rename = "handover")]
     pub primary_move: Option<PrimaryMove>,
     /// Whether the new server is the primary, or mariadb-operator has been told to promote it.
     #[serde(default)]
     #[serde(rename = "moved")]
-    pub is_primary_moved: bool,
+    pub is_promotion_done_or_requested: bool,
     /// The replicas that ran no server during the switchover.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "away")]
     pub down_replicas: BTreeSet<Ordinal>,
-    /// How long no client could write.
+    /// How long clients were unable to write during the switchover, in milliseconds.
     #[serde(default)]
     #[serde(rename = "unwritableMs")]
     pub write_outage_ms: Option<u64>,
-    /// The state of a failover. `None` in a planned switchover.
+    /// The details of the failed primary if this operation is a failover. `None` in a planned
+    /// switchover.
     #[serde(default)]
     #[serde(rename = "failed")]
     pub failed_primary: Option<FailedPrimary>,
-    /// When the promotion began.
     #[serde(default)]
     #[serde(rename = "promoted")]
-    pub promoted_at: Option<Timestamp>,
+    pub promotion_started_at: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub drain: Option<ClientDrain>,
+    #[serde(rename = "drain")]
+    pub connection_drain: Option<ClientDrain>,
     /// Whether several servers each appeared to be the primary, and this switchover makes the
     /// user's choice the only one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -129,7 +134,8 @@ pub struct Switchover {
     pub resolves_primary_conflict: bool,
 }
 
-/// The closing of the client connections to the old Galera member (`--drain`).
+/// The state of closing the client connections to the Galera member that received the writes before
+/// a switchover (`--drain`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientDrain {
@@ -159,41 +165,46 @@ pub struct FailedPrimary {
     /// Whether the old primary responded, but no replica could connect to it.
     #[serde(default)]
     #[serde(rename = "isolated")]
-    pub is_isolated: bool,
+    pub is_unreachable_from_replicas: bool,
     /// The replicas that cannot replicate from the new primary and were left unchanged, each with
     /// the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "detached")]
-    pub detached_replicas: Vec<(Ordinal, String)>,
+    pub unattachable_replicas_with_reasons: Vec<(Ordinal, String)>,
     /// Whether a different replica was elected after the user's confirmation, because it turned out
     /// to have received more transactions.
     #[serde(default)]
     #[serde(rename = "reelected")]
-    pub was_reelected: bool,
+    pub was_new_primary_reelected: bool,
     /// The data losses that the user has accepted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub losses: Vec<LossToken>,
+    #[serde(rename = "losses")]
+    pub accepted_losses: Vec<DataLossToken>,
 }
 
-/// What a switchover changes, and who changes it.
+/// The way in which a switchover is carried out, which depends on the kind of cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum SwitchoverMethod {
-    /// The plugin reconfigures the servers of a plain StatefulSet. With `has_external_routing`, the
-    /// user moves the clients.
+    /// The plugin itself reconfigures replication on the servers of a cluster without an operator.
+    /// If `has_external_routing` is set, no Service is changed and the user redirects the clients.
     #[serde(rename = "servers")]
     ReconfigureServers {
         #[serde(rename = "external")]
         has_external_routing: bool,
     },
-    /// Only these Services of a Galera cluster are changed.
+    /// In a Galera cluster, the named Services are pointed to another member. No server is
+    /// reconfigured.
     #[serde(rename = "services")]
-    RepointServices { names: Vec<String> },
+    RepointServices {
+        #[serde(rename = "names")]
+        service_names: Vec<String>,
+    },
     /// mariadb-operator does the switchover.
     #[serde(rename = "operator")]
     DelegateToOperator {},
-    /// The requested server is the primary already, and the servers that do not replicate from it
-    /// are attached to it.
+    /// The requested server is already the primary. The switchover only makes the other servers
+    /// replicate from it, where they do not yet.
     #[serde(rename = "strays")]
     AttachReplicas,
 }
@@ -209,8 +220,8 @@ pub fn begin_switchover(
     };
 
     // With `--expected-primary`, the user relies on a primary that is certain.
-    if let Some(chosen) =
-        to.filter(|_| is_plain_replication(snapshot) && request.expected_primary.is_none())
+    if let Some(chosen) = to
+        .filter(|_| is_replication_without_operator(snapshot) && request.expected_primary.is_none())
         && let Some(beginning) = dispute::begin_resolving_primary_conflict(snapshot, chosen)?
     {
         return Ok(beginning);
@@ -231,11 +242,11 @@ pub fn begin_switchover(
             format!("the primary of {name} is {pod}, not {expected}"),
         );
         return Ok(BeginDecision::Refuse(
-            refusal.suggest_plugin(&format!("status {name}")),
+            refusal.suggest_plugin_command(&format!("status {name}")),
         ));
     }
 
-    let is_plain = is_plain_replication(snapshot);
+    let is_plain = is_replication_without_operator(snapshot);
     if to == Some(from) {
         let nothing_to_do = || {
             Ok(BeginDecision::NothingToDo(format!(
@@ -258,37 +269,37 @@ pub fn begin_switchover(
         let summary =
             format!("{pod} stays the primary of {name}: not every server has caught up with it");
         let refusal = Refusal::new(&rules::REPLICAS_BEHIND, summary)
-            .into_transient()
+            .mark_as_transient()
             .with_evidence([why.into()])
-            .suggest_plugin(&format!("status {name}"));
+            .suggest_plugin_command(&format!("status {name}"));
         return Ok(BeginDecision::Refuse(refusal));
     }
 
-    let mut switchover = match choose_switchover(snapshot, from, to, request) {
+    let mut switchover = match choose_new_primary_and_method(snapshot, from, to, request) {
         Ok(switchover) => switchover,
         Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
     };
     if Topology::from_snapshot(snapshot) == Topology::Galera {
-        switchover.drain = request.drain_seconds.map(|timeout_seconds| ClientDrain {
+        switchover.connection_drain = request.drain_seconds.map(|timeout_seconds| ClientDrain {
             timeout_seconds,
             is_done: false,
         });
     }
 
-    Ok(BeginDecision::from_snapshot(snapshot, switchover))
+    Ok(BeginDecision::begin_from_snapshot(snapshot, switchover))
 }
 
 /// Chooses the new primary, and the method that suits the cluster.
-fn choose_switchover(
+fn choose_new_primary_and_method(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Option<Ordinal>,
     request: &SwitchoverRequest,
-) -> Result<Switchover, CheckFailure> {
-    if manager::operator_manages_roles(snapshot) {
+) -> Result<Switchover, PreconditionFailure> {
+    if manager::operator_manages_replication_roles(snapshot) {
         // An unknown fact is reported first, then the operator's refusal, then the candidate's.
         let chosen = candidates::choose_new_primary(snapshot, from, to, request);
-        if !matches!(chosen, Err(CheckFailure::Unknown(_))) {
+        if !matches!(chosen, Err(PreconditionFailure::MissingInformation(_))) {
             operator::ensure_operator_can_switch(snapshot)?;
         }
         Ok(Switchover::new(
@@ -296,7 +307,7 @@ fn choose_switchover(
             chosen?,
             SwitchoverMethod::DelegateToOperator {},
         ))
-    } else if is_plain_replication(snapshot) {
+    } else if is_replication_without_operator(snapshot) {
         let to = candidates::choose_new_primary(snapshot, from, to, request)?;
         let method = SwitchoverMethod::ReconfigureServers {
             has_external_routing: request.has_external_routing,
@@ -331,20 +342,20 @@ fn resolve_requested_pod(
     Err(refusal.with_evidence([format!("its pods: {}", pods.join(", "))]))
 }
 
-/// Finds the current primary. Among independent servers, it is the writable one that the user
-/// names.
+/// Finds the current primary. If the servers are independent of each other, `requested` counts as
+/// the primary provided that it is writable.
 ///
 /// # Errors
-/// There is no primary, or a required fact is not known.
+/// There is no primary, or required information about the cluster could not be read.
 fn find_current_primary(
     snapshot: &Snapshot,
     requested: Option<Ordinal>,
-) -> Result<Ordinal, CheckFailure> {
+) -> Result<Ordinal, PreconditionFailure> {
     let topology = Topology::from_snapshot(snapshot);
     let is_eligible = |ordinal: &Ordinal| {
         let is_writable_source = responding_server(snapshot, *ordinal)
             .is_some_and(|server| !server.read_only && server.channels.is_empty());
-        is_writable_source && !manager::operator_manages_roles(snapshot)
+        is_writable_source && !manager::operator_manages_replication_roles(snapshot)
     };
 
     match topology {
@@ -358,13 +369,13 @@ fn find_current_primary(
         Topology::Unknown { .. }
         | Topology::Replication {
             primary: ReplicationPrimary::Unidentified,
-        } => Err(CheckFailure::Unknown(Why::Failed(
+        } => Err(PreconditionFailure::MissingInformation(Why::Failed(
             "it is unknown which server is the primary: too few servers respond".to_owned(),
         ))),
-        Topology::Independent => requested
+        Topology::IndependentServers => requested
             .filter(is_eligible)
             .ok_or_else(|| no_primary_refusal(snapshot, &topology).into()),
-        Topology::Single
+        Topology::SingleServer
         | Topology::Replication {
             primary:
                 ReplicationPrimary::OutsideStatefulSet { .. } | ReplicationPrimary::Ambiguous(_),
@@ -379,19 +390,19 @@ impl Switchover {
             to,
             method,
             primary_move: None,
-            is_primary_moved: false,
+            is_promotion_done_or_requested: false,
             down_replicas: BTreeSet::new(),
             write_outage_ms: None,
             failed_primary: None,
-            promoted_at: None,
-            drain: None,
+            promotion_started_at: None,
+            connection_drain: None,
             resolves_primary_conflict: false,
         }
     }
 
     /// Records whether the new primary still has its replication settings from when it was a
     /// replica.
-    pub fn record_replica_settings_kept(&mut self, is_kept: bool) {
+    pub fn set_replica_settings_kept(&mut self, is_kept: bool) {
         if let Some(failed) = &mut self.failed_primary {
             failed.new_primary_kept_replica_settings = is_kept;
         }
@@ -400,7 +411,7 @@ impl Switchover {
     /// Whether this is a failover that has not begun to promote a server yet.
     #[must_use]
     pub const fn is_failover_before_promotion(&self) -> bool {
-        self.failed_primary.is_some() && self.promoted_at.is_none()
+        self.failed_primary.is_some() && self.promotion_started_at.is_none()
     }
 
     /// Whether the old primary is back after a failover, with transactions that the new one lacks.
@@ -408,7 +419,7 @@ impl Switchover {
     pub fn has_old_primary_diverged(&self, snapshot: &Snapshot) -> bool {
         let both = responding_server(snapshot, self.from).zip(responding_server(snapshot, self.to));
         self.failed_primary.is_some()
-            && self.is_primary_moved
+            && self.is_promotion_done_or_requested
             && both.is_some_and(|(old, new)| own_errant_transactions(old, new).is_some())
     }
 
@@ -426,9 +437,10 @@ impl Switchover {
     }
 }
 
-/// The replicas that a switchover in a plain StatefulSet does not wait for.
+/// Returns the replicas that a switchover does not wait for because they are down. Empty for Galera
+/// clusters and for clusters with an operator.
 fn replicas_to_skip(snapshot: &Snapshot, from: Ordinal, to: Option<Ordinal>) -> BTreeSet<Ordinal> {
-    if is_plain_replication(snapshot) {
+    if is_replication_without_operator(snapshot) {
         find_down_replicas(snapshot, from, to)
     } else {
         BTreeSet::new()
@@ -436,8 +448,8 @@ fn replicas_to_skip(snapshot: &Snapshot, from: Ordinal, to: Option<Ordinal>) -> 
 }
 
 /// Whether the cluster is not Galera, and no operator manages it.
-fn is_plain_replication(snapshot: &Snapshot) -> bool {
-    !manager::operator_manages_roles(snapshot)
+fn is_replication_without_operator(snapshot: &Snapshot) -> bool {
+    !manager::operator_manages_replication_roles(snapshot)
         && Topology::from_snapshot(snapshot) != Topology::Galera
 }
 
@@ -530,7 +542,7 @@ impl Procedure for Switchover {
         plan_switchover_abort(snapshot, self, begun_steps)
     }
 
-    fn verify_stable_between(
+    fn verify_stable_between_snapshots(
         &self,
         first: &Snapshot,
         second: &Snapshot,
@@ -587,7 +599,7 @@ impl Procedure for Switchover {
                 milliseconds % 1000 / 10
             ));
         }
-        if self.drain.is_some_and(|drain| drain.is_done) {
+        if self.connection_drain.is_some_and(|drain| drain.is_done) {
             lines.push(format!(
                 "The client connections to {} were closed.",
                 snapshot.pod_name(self.from)
@@ -612,7 +624,7 @@ impl Procedure for Switchover {
             if let Some(primary_move) = &mut self.primary_move {
                 primary_move.record_promotion_start(ordinal);
             }
-            self.promoted_at.get_or_insert(at);
+            self.promotion_started_at.get_or_insert(at);
         }
     }
 
@@ -622,27 +634,29 @@ impl Procedure for Switchover {
         }
 
         match action {
-            Action::OperatorSwitchover { to } => self.is_primary_moved = *to == self.to,
+            Action::RequestOperatorSwitchover { to } => {
+                self.is_promotion_done_or_requested = *to == self.to;
+            }
             Action::PromoteReplica { .. } if self.resolves_primary_conflict => {
-                self.is_primary_moved = true;
+                self.is_promotion_done_or_requested = true;
             }
             Action::DrainConnections { .. } => {
-                if let Some(drain) = &mut self.drain {
+                if let Some(drain) = &mut self.connection_drain {
                     drain.is_done = true;
                 }
             }
             Action::BeginPrimaryMove { primary_move } => {
                 if let Some(failed) = &mut self.failed_primary {
-                    failed.was_reelected = true;
+                    failed.was_new_primary_reelected = true;
                     failed
-                        .detached_replicas
-                        .clone_from(&primary_move.detached_replicas);
+                        .unattachable_replicas_with_reasons
+                        .clone_from(&primary_move.unattachable_replicas_with_reasons);
                 }
                 self.to = primary_move.to;
                 self.primary_move = Some(primary_move.clone());
             }
             Action::FinishPrimaryMove { ordinal, .. } => {
-                self.is_primary_moved = *ordinal == self.to;
+                self.is_promotion_done_or_requested = *ordinal == self.to;
                 self.down_replicas = self
                     .primary_move
                     .take()
@@ -660,7 +674,8 @@ impl Procedure for Switchover {
         _started_steps: &[StartedStep],
     ) -> bool {
         if matches!(self.method, SwitchoverMethod::DelegateToOperator { .. }) {
-            self.is_primary_moved = operator::is_requested_primary(snapshot, self.to);
+            self.is_promotion_done_or_requested =
+                operator::is_primary_in_operator_spec(snapshot, self.to);
         }
         false
     }
@@ -687,7 +702,7 @@ fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Dec
         }
     };
 
-    if switchover.is_primary_moved {
+    if switchover.is_promotion_done_or_requested {
         let health = switchover
             .target_topology(snapshot)
             .and_then(|formation| formation.verify_healthy(snapshot, &switchover.down_replicas));
@@ -721,7 +736,7 @@ fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Dec
         }
     };
 
-    let mut steps = vec![primary_move.begin_step(snapshot)];
+    let mut steps = vec![primary_move.record_move_start_step(snapshot)];
     match primary_move.remaining_steps(snapshot) {
         Ok(remaining) => steps.extend(remaining),
         Err(why) => return Ok(wait_decision(why, WRITE_OUTAGE_TIMEOUT)),

@@ -27,7 +27,7 @@ use crate::decide::operation::operator_settings::wait_for_operator_object;
 const OPERATOR_SWITCHOVER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The conditions of the `MariaDB` object that mariadb-operator sets to False while it is changing
 /// a Galera cluster.
-const GALERA_IDLE_CONDITIONS: [&str; 4] =
+const CONDITIONS_TRUE_WHEN_GALERA_IDLE: [&str; 4] =
     ["GaleraReady", "Updated", "StorageResized", "BackupRestored"];
 
 /// The primary of a Galera cluster, as the operator reports it.
@@ -42,14 +42,14 @@ pub fn ensure_operator_can_switch(snapshot: &Snapshot) -> Result<(), Refusal> {
     let Some(view) = mariadb_object(snapshot) else {
         return Err(
             refuse(format!("the MariaDB object of {name} cannot be read"))
-                .suggest_plugin(&format!("status {name}")),
+                .suggest_plugin_command(&format!("status {name}")),
         );
     };
 
     if view.spec.is_suspended {
         let summary =
             format!("mariadb-operator is suspended for {name}: it would not move the primary");
-        return Err(refuse(summary).suggest_plugin(&format!("unsuspend {name}")));
+        return Err(refuse(summary).suggest_plugin_command(&format!("unsuspend {name}")));
     }
 
     if let Some(max_scale) = &view.spec.max_scale_ref {
@@ -62,7 +62,7 @@ pub fn ensure_operator_can_switch(snapshot: &Snapshot) -> Result<(), Refusal> {
     let pending_changes = match view.spec.mode {
         ClusterMode::Replication => operator_busy_reasons(snapshot, view),
         ClusterMode::Galera | ClusterMode::Standalone => {
-            unmet_conditions(view, &GALERA_IDLE_CONDITIONS).collect()
+            unmet_conditions(view, &CONDITIONS_TRUE_WHEN_GALERA_IDLE).collect()
         }
     };
     if !pending_changes.is_empty() {
@@ -70,9 +70,9 @@ pub fn ensure_operator_can_switch(snapshot: &Snapshot) -> Result<(), Refusal> {
             "mariadb-operator is changing {name}: it would not move the primary now, or stop in the middle"
         );
         return Err(refuse(summary)
-            .into_transient()
+            .mark_as_transient()
             .with_evidence(pending_changes)
-            .suggest_plugin(&format!("status {name}")));
+            .suggest_plugin_command(&format!("status {name}")));
     }
 
     Ok(())
@@ -82,7 +82,7 @@ pub fn decide_operator_switchover(snapshot: &Snapshot, switchover: &Switchover) 
     let Some(view) = mariadb_object(snapshot) else {
         return wait_for_operator_object();
     };
-    if switchover.is_primary_moved && view.spec.primary_index != Some(switchover.to) {
+    if switchover.is_promotion_done_or_requested && view.spec.primary_index != Some(switchover.to) {
         return Decision::Refuse(primary_changed_by_other_client_refusal(
             snapshot,
             switchover.to,
@@ -92,7 +92,7 @@ pub fn decide_operator_switchover(snapshot: &Snapshot, switchover: &Switchover) 
 
     let from = snapshot.pod_name(switchover.from);
     let to = snapshot.pod_name(switchover.to);
-    if !switchover.is_primary_moved {
+    if !switchover.is_promotion_done_or_requested {
         let description = format!(
             "let mariadb-operator make {to} the primary instead of {from}, and wait until all others replicate from it"
         );
@@ -104,7 +104,7 @@ pub fn decide_operator_switchover(snapshot: &Snapshot, switchover: &Switchover) 
         let steps = vec![Step::new(
             format!("make {to} the primary"),
             description,
-            Action::OperatorSwitchover { to: switchover.to },
+            Action::RequestOperatorSwitchover { to: switchover.to },
         )];
         return Decision::Proceed(Plan {
             steps,
@@ -186,7 +186,7 @@ pub fn cancel_operator_switchover_step(
     is_under_way.then(|| {
         let pod = snapshot.pod_name(switchover.from);
         let description = format!("tell mariadb-operator to keep {pod} as the primary: the operator makes it writable again");
-        Step::new(format!("keep {pod} the primary"), description, Action::OperatorSwitchover { to: switchover.from })
+        Step::new(format!("keep {pod} the primary"), description, Action::RequestOperatorSwitchover { to: switchover.from })
     })
 }
 
@@ -210,6 +210,6 @@ fn operator_switchover_notes(
 
 /// Whether the spec of the `MariaDB` object requests this server as the primary.
 #[must_use]
-pub fn is_requested_primary(snapshot: &Snapshot, primary: Ordinal) -> bool {
+pub fn is_primary_in_operator_spec(snapshot: &Snapshot, primary: Ordinal) -> bool {
     mariadb_object(snapshot).is_some_and(|view| view.spec.primary_index == Some(primary))
 }

@@ -6,8 +6,8 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
 
-/// A sentence, without its full stop, that says which servers accept writes. `None` for a Galera
-/// cluster, where every member does.
+/// Returns a sentence that says which servers accept writes, without a final period. Returns `None`
+/// for a Galera cluster, where every member accepts writes.
 #[must_use]
 pub fn describe_writable_servers(snapshot: &Snapshot) -> Option<String> {
     if Topology::from_snapshot(snapshot) == Topology::Galera {

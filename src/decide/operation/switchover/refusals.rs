@@ -28,11 +28,11 @@ pub fn promotion_refusal(
     let because = [obstacle.reason().to_owned()];
 
     match obstacle {
-        PromotionObstacle::NoService(_) => {
+        PromotionObstacle::NoPrimaryService(_) => {
             let summary = format!("clients of {old} would not reach {new}");
             Refusal::new(&rules::CLIENTS_NOT_REROUTED, summary)
                 .with_evidence(because)
-                .suggest_plugin(&format!(
+                .suggest_plugin_command(&format!(
                     "{} {name} --to {new} --routing external",
                     goal.command_name()
                 ))
@@ -48,15 +48,15 @@ pub fn promotion_refusal(
                 format!("{new} cannot become the primary"),
             )
             .with_evidence(because)
-            .with_evidence(missing_settings(snapshot, from, to))
+            .with_evidence(describe_missing_server_settings(snapshot, from, to))
             .with_commands(replica_repair_commands(snapshot, from))
         }
     }
 }
 
-/// Lists all settings that the switchover needs and the servers' configuration lacks. They are
-/// reported together because changing them requires a restart.
-fn missing_settings(
+/// The missing settings that a switchover needs and that require a restart. They are listed
+/// together, so that the user learns all of them at once.
+fn describe_missing_server_settings(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Ordinal,
@@ -67,9 +67,9 @@ fn missing_settings(
         (!logs_replicated_writes, to, "log_bin, log_slave_updates=ON"),
         (starts_writable(snapshot, from), from, "read_only=ON"),
     ];
-    let missing = missing
-        .into_iter()
-        .filter(|(is_missing, ..)| *is_missing && !manager::operator_manages_roles(snapshot));
+    let missing = missing.into_iter().filter(|(is_missing, ..)| {
+        *is_missing && !manager::operator_manages_replication_roles(snapshot)
+    });
     missing.map(|(_, ordinal, setting)| {
         format!(
             "required in the configuration of {}: {setting}",
@@ -86,10 +86,12 @@ pub fn no_primary_refusal(snapshot: &Snapshot, topology: &Topology) -> Refusal {
 
     let name = &snapshot.target.name;
     let problem = match topology {
-        Topology::Single => {
+        Topology::SingleServer => {
             "has one server, so there is no other one that could become the primary".to_owned()
         }
-        Topology::Independent => "has servers that do not replicate from each other".to_owned(),
+        Topology::IndependentServers => {
+            "has servers that do not replicate from each other".to_owned()
+        }
         Topology::Replication {
             primary: ReplicationPrimary::OutsideStatefulSet { host, .. },
         } => {
@@ -98,7 +100,7 @@ pub fn no_primary_refusal(snapshot: &Snapshot, topology: &Topology) -> Refusal {
         _ => "has replicas that do not all replicate from one primary".to_owned(),
     };
     Refusal::new(&UNSUPPORTED_TOPOLOGY, format!("{name} {problem}"))
-        .suggest_plugin(&format!("status {name}"))
+        .suggest_plugin_command(&format!("status {name}"))
 }
 
 /// The refusal if another client has chosen a third server as the primary.

@@ -14,7 +14,7 @@ use crate::model::replication_source::upstream_channel;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
-use super::candidates::{candidate_obstacle, replicas_by_lag};
+use super::candidates::{find_candidate_promotion_obstacle, replicas_by_lag};
 use crate::decide::operation::switchover::failover::last_direct_write_on_replica;
 
 type ScorecardRows = Vec<(&'static str, String)>;
@@ -29,14 +29,14 @@ pub fn busy_primary_refusal(
     primary: Ordinal,
     activity: &Fact<PrimaryClientActivity>,
 ) -> Option<Refusal> {
-    let blockers = &activity.known().ok()?.read_only_blockers;
+    let blockers = &activity.as_result().ok()?.read_only_blockers;
     let summary = format!(
         "no client could write until these statements and locks on {} have ended",
         snapshot.pod_name(primary)
     );
     let refusal = Refusal::new(&PRIMARY_BUSY, summary).with_evidence(blockers.clone());
     (!blockers.is_empty())
-        .then(|| refusal.suggest_plugin(&format!("status {}", snapshot.target.name)))
+        .then(|| refusal.suggest_plugin_command(&format!("status {}", snapshot.target.name)))
 }
 
 /// Builds the summary of checks for each server: the old primary, the new one, and the other
@@ -54,22 +54,25 @@ pub fn build_scorecards(
         .map(|ordinal| (ordinal, "replica"));
 
     let scorecard_of = |(ordinal, role): (Ordinal, &'static str)| {
-        let mut checks = match snapshot.members.get(&ordinal).map(|member| &member.server) {
-            None => vec![("server", "has no pod".to_owned())],
-            Some(Fact::Unknown(why)) => vec![("server", why.to_string())],
-            Some(Fact::Known(member_server)) if ordinal == from => {
-                primary_rows(member_server, activity)
-            }
-            Some(Fact::Known(member_server)) => {
-                replica_rows(snapshot, ordinal, member_server, from)
-            }
-        };
+        let mut check_names_and_results =
+            match snapshot.members.get(&ordinal).map(|member| &member.server) {
+                None => vec![("server", "has no pod".to_owned())],
+                Some(Fact::Unknown(why)) => vec![("server", why.to_string())],
+                Some(Fact::Known(member_server)) if ordinal == from => {
+                    primary_scorecard_rows(member_server, activity)
+                }
+                Some(Fact::Known(member_server)) => {
+                    replica_scorecard_rows(snapshot, ordinal, member_server, from)
+                }
+            };
 
-        checks.push(("location", describe_location(snapshot, ordinal)));
+        check_names_and_results
+            .push(("location", describe_node_zone_and_volume(snapshot, ordinal)));
         if ordinal == from {
-            checks.extend(promotion_on_restart_warning(snapshot).map(|risk| ("restart", risk)));
+            check_names_and_results
+                .extend(promotion_on_restart_warning(snapshot).map(|risk| ("restart", risk)));
         } else {
-            checks.extend(
+            check_names_and_results.extend(
                 why_not_eligible(snapshot, from, ordinal, activity.is_some())
                     .map(|why| ("not eligible", why)),
             );
@@ -78,7 +81,7 @@ pub fn build_scorecards(
         ServerScorecard {
             pod: snapshot.pod_name(ordinal),
             role,
-            checks,
+            check_names_and_results,
         }
     };
 
@@ -99,7 +102,7 @@ fn why_not_eligible(
         return why_not_promotable(snapshot, ordinal, from);
     }
     let Ok(Some(PromotionObstacle::UnfitCandidate(why))) =
-        candidate_obstacle(snapshot, from, ordinal, true)
+        find_candidate_promotion_obstacle(snapshot, from, ordinal, true)
     else {
         return None;
     };
@@ -112,17 +115,20 @@ fn promotion_on_restart_warning(snapshot: &Snapshot) -> Option<String> {
     let statement = snapshot
         .objects
         .stateful_set
-        .layout
-        .promoting_statement
+        .pod_layout
+        .promotion_sql_at_startup
         .as_ref()?;
     Some(format!(
         "the pod template contains `{statement}`: if that runs at every start, this server does not stay a replica"
     ))
 }
 
-fn primary_rows(primary: &Server, activity: Option<&Fact<PrimaryClientActivity>>) -> ScorecardRows {
+fn primary_scorecard_rows(
+    primary: &Server,
+    activity: Option<&Fact<PrimaryClientActivity>>,
+) -> ScorecardRows {
     let mut checks = vec![
-        ("GTID", format_position(&primary.gtid.binlog_pos)),
+        ("GTID", format_position(&primary.gtid_variables.binlog_pos)),
         ("semi-sync", describe_semi_sync(primary)),
     ];
     match activity {
@@ -135,7 +141,7 @@ fn primary_rows(primary: &Server, activity: Option<&Fact<PrimaryClientActivity>>
             ),
             (
                 "transactions",
-                format_list(
+                format_truncated_list(
                     &activity.open_transactions,
                     "will be rolled back: ",
                     "no long one",
@@ -145,20 +151,23 @@ fn primary_rows(primary: &Server, activity: Option<&Fact<PrimaryClientActivity>>
                 "backup",
                 match &activity.backup_check_error {
                     Some(why) if activity.running_backups.is_empty() => format!("unknown: {why}"),
-                    _ => format_list(
+                    _ => format_truncated_list(
                         &activity.running_backups,
                         "may fail or block the switchover: ",
                         "none is running",
                     ),
                 },
             ),
-            ("events", format_list(&activity.enabled_events, "", "none")),
+            (
+                "events",
+                format_truncated_list(&activity.enabled_events, "", "none"),
+            ),
         ]),
     }
     checks
 }
 
-fn replica_rows(
+fn replica_scorecard_rows(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     replica: &Server,
@@ -169,8 +178,12 @@ fn replica_rows(
         .filter(|channel| channel.uses_gtid)
         .map(|channel| format!("received {}, ", format_position(&channel.gtid_io_pos)));
     let errant = match responding_server(snapshot, primary) {
-        Some(primary) => format_list(&replica.errant_against_primary(primary), "", "none"),
-        None => format_list(
+        Some(primary) => format_truncated_list(
+            &replica.errant_ranges_missing_from_primary(primary),
+            "",
+            "none",
+        ),
+        None => format_truncated_list(
             last_direct_write_on_replica(snapshot, ordinal).as_slice(),
             "",
             "none that the replicas show",
@@ -182,7 +195,7 @@ fn replica_rows(
             "replication",
             channel.map_or_else(
                 || "has no single source in the cluster".to_owned(),
-                describe_threads,
+                describe_replication_threads,
             ),
         ),
         (
@@ -190,7 +203,7 @@ fn replica_rows(
             format!(
                 "{}applied {}",
                 received.unwrap_or_default(),
-                format_position(&replica.gtid.slave_pos)
+                format_position(&replica.gtid_variables.slave_pos)
             ),
         ),
         ("errant GTIDs", errant),
@@ -199,7 +212,7 @@ fn replica_rows(
     ]
 }
 
-fn describe_threads(channel: &ReplicationChannel) -> String {
+fn describe_replication_threads(channel: &ReplicationChannel) -> String {
     let sql = if channel.is_sql_thread_running {
         "Yes"
     } else {
@@ -241,13 +254,13 @@ fn describe_semi_sync(server: &Server) -> String {
     .to_owned()
 }
 
-fn describe_location(snapshot: &Snapshot, ordinal: Ordinal) -> String {
+fn describe_node_zone_and_volume(snapshot: &Snapshot, ordinal: Ordinal) -> String {
     let member = snapshot.members.get(&ordinal);
     let Some(name) = member.and_then(|member| member.pod.as_ref()?.node.as_ref()) else {
         return "on no node".to_owned();
     };
 
-    let zone = match snapshot.objects.nodes.known() {
+    let zone = match snapshot.objects.nodes.as_result() {
         Ok(nodes) => nodes
             .iter()
             .find(|node| node.name == *name)
@@ -255,8 +268,8 @@ fn describe_location(snapshot: &Snapshot, ordinal: Ordinal) -> String {
         Err(_) => Some("zone unknown".to_owned()),
     };
     let volume = member
-        .and_then(|member| member.files.known().ok())
-        .map(|disk| format!("volume {}% full", disk.space.used_percent()));
+        .and_then(|member| member.data_dir.as_result().ok())
+        .map(|disk| format!("volume {}% full", disk.disk_space.used_percent()));
 
     let mut parts = vec![format!("node {name}")];
     parts.extend(zone);
@@ -272,7 +285,7 @@ fn format_position(gtids: &GtidList) -> String {
     }
 }
 
-fn format_list(entries: &[impl ToString], prefix: &str, if_empty: &str) -> String {
+fn format_truncated_list(entries: &[impl ToString], prefix: &str, if_empty: &str) -> String {
     let shown: Vec<String> = entries
         .iter()
         .take(MAX_LISTED_ENTRIES)

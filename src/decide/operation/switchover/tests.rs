@@ -128,7 +128,7 @@ fn an_idle_operator_is_asked_to_move_the_primary() {
     );
 
     server_report_mut(&mut snapshot, 1).semi_sync_timeout_ms = Some(LOWERED_SEMI_SYNC_TIMEOUT_MS);
-    operation.switchover().is_primary_moved = true;
+    operation.switchover().is_promotion_done_or_requested = true;
     operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal(1));
     assert!(why_no_next_step(&snapshot, &operation).contains("has not made db-1 the primary yet"));
 
@@ -139,7 +139,7 @@ fn an_idle_operator_is_asked_to_move_the_primary() {
         .unwrap();
     assert_eq!(
         cancel_step.action,
-        Action::OperatorSwitchover { to: Ordinal(0) }
+        Action::RequestOperatorSwitchover { to: Ordinal(0) }
     );
 
     operator_view_mut(&mut snapshot)
@@ -290,7 +290,7 @@ fn a_galera_switchover_repoints_the_writer_service() {
 
     let slice = EndpointSlice {
         service: "db-sql".to_owned(),
-        endpoints: [("db-2".to_owned(), true)].into(),
+        is_ready_by_pod: [("db-2".to_owned(), true)].into(),
         ..Default::default()
     };
     moved.objects.endpoint_slices = Fact::Known(vec![slice]);
@@ -317,7 +317,9 @@ fn an_operator_is_not_given_a_replica_with_other_data() {
     );
 
     let id = server_report_mut(&mut snapshot, 2).server_id;
-    server_report_mut(&mut snapshot, 2).gtid.binlog_state = format!("0-{id}-3515").parse().unwrap();
+    server_report_mut(&mut snapshot, 2)
+        .gtid_variables
+        .binlog_state = format!("0-{id}-3515").parse().unwrap();
     let why = why_not_begun(&snapshot, SwitchoverRequest::default());
     assert!(
         why.contains("db-1 has a replication delay")

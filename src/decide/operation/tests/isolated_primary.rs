@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::memo::VolumeReads;
+use crate::decide::operation::plan::memo::VolumeReadResults;
 use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::testing::NewOperation;
 use crate::decide::stop_record::BootstrapNode;
@@ -47,10 +47,10 @@ fn stopped_cluster(seqnos: [u64; 3], isolated: usize) -> (Snapshot, NewOperation
         };
         (Ordinal(ordinal), files)
     });
-    recovery.volume_reads.data_directories = files.collect::<BTreeMap<_, _>>();
+    recovery.volume_read_results.data_directories = files.collect::<BTreeMap<_, _>>();
 
     snapshot.objects.stateful_set.replicas = 0;
-    recovery.expected_ranges = vec![OrdinalRange::from_stateful_set(
+    recovery.expected_ordinal_ranges = vec![OrdinalRange::from_stateful_set(
         &snapshot.objects.stateful_set,
     )];
     recovery.bootstrap().bootstrap_node = Some(BOOTSTRAP_NODE);
@@ -68,9 +68,9 @@ fn recovery_plan(snapshot: &Snapshot, recovery: &NewOperation) -> Plan {
 /// Resets `recovery` to what a new operation would know after reading the current files.
 fn reset_to_new_operation(snapshot: &Snapshot, recovery: &mut NewOperation, seqnos: [u64; 3]) {
     recovery.bootstrap().bootstrap_node = None;
-    recovery.volume_reads = VolumeReads {
-        data_directories: recovery.volume_reads.data_directories.clone(),
-        ..VolumeReads::default()
+    recovery.volume_read_results = VolumeReadResults {
+        data_directories: recovery.volume_read_results.data_directories.clone(),
+        ..VolumeReadResults::default()
     };
 
     if let Action::RecoverPositions { datadirs } =
@@ -85,12 +85,12 @@ fn reset_to_new_operation(snapshot: &Snapshot, recovery: &mut NewOperation, seqn
             (
                 *ordinal,
                 RecoveredPosition {
-                    recovered_by: RecoveredBy::Helper,
+                    recovered_by: RecoveredBy::HelperPod,
                     position: Fact::Known(position),
                 },
             )
         });
-        recovery.volume_reads.recovered_positions = positions.collect();
+        recovery.volume_read_results.recovered_positions = positions.collect();
     }
 }
 
@@ -116,7 +116,7 @@ fn members_of_an_isolated_component_are_remembered_between_two_writes() {
                 let Some((ordinal, after)) = next else { break };
                 written.push((ordinal.0, after.uuid));
                 recovery
-                    .volume_reads
+                    .volume_read_results
                     .data_directories
                     .get_mut(&ordinal)
                     .unwrap()

@@ -6,7 +6,7 @@ mod storage;
 mod stored;
 mod unreadable_member;
 
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
@@ -15,7 +15,7 @@ use crate::model::testing::{healthy_galera, healthy_replication, member_files_mu
 use super::lifecycle::intent::Intent;
 use super::plan::action::Action;
 use super::plan::{Decision, Plan, Step};
-use super::procedure::undo::range_matching_pods;
+use super::procedure::undo::ordinal_range_of_existing_pods;
 use super::rolling::restart::refuse_overlapping_budgets;
 use super::rolling::upgrade::UpgradeRequest;
 use super::testing::{begin_test_operation, default_intent, try_begin_operation};
@@ -40,27 +40,33 @@ fn plan_with_ids(ids: &[&str]) -> Plan {
 fn a_plan_is_covered_if_it_has_the_same_or_fewer_steps_in_the_same_order() {
     let confirmed = plan_with_ids(&["a", "b", "c"]);
     for ids in [&["a", "b", "c"][..], &["b", "c"], &["a", "c"], &[]] {
-        assert!(plan_with_ids(ids).is_covered_by(&confirmed), "{ids:?}");
+        assert!(
+            plan_with_ids(ids).is_covered_by_confirmed_plan(&confirmed),
+            "{ids:?}"
+        );
     }
     for ids in [&["c", "a"][..], &["d"], &["a", "b", "c", "c"]] {
-        assert!(!plan_with_ids(ids).is_covered_by(&confirmed), "{ids:?}");
+        assert!(
+            !plan_with_ids(ids).is_covered_by_confirmed_plan(&confirmed),
+            "{ids:?}"
+        );
     }
 
     // A step that tidies up requires no confirmation.
     let mut with_cleanup = plan_with_ids(&["b", "tidy up", "c"]);
     with_cleanup.steps[1].skips_confirmation = true;
-    assert!(with_cleanup.is_covered_by(&confirmed));
+    assert!(with_cleanup.is_covered_by_confirmed_plan(&confirmed));
 
     let loss = Plan {
-        losses: vec![LossToken("seqno 5..7 on db-1".to_owned())],
+        possible_data_losses: vec![DataLossToken("seqno 5..7 on db-1".to_owned())],
         ..plan_with_ids(&["a"])
     };
     assert!(
-        !loss.is_covered_by(&confirmed),
+        !loss.is_covered_by_confirmed_plan(&confirmed),
         "a new loss was not agreed to"
     );
-    assert!(plan_with_ids(&["a"]).is_covered_by(&Plan {
-        losses: loss.losses,
+    assert!(plan_with_ids(&["a"]).is_covered_by_confirmed_plan(&Plan {
+        possible_data_losses: loss.possible_data_losses,
         ..confirmed
     }));
 }
@@ -124,11 +130,11 @@ fn replication_is_refused_before_anything_is_touched() {
 #[test]
 fn the_matching_range_ends_at_the_highest_remaining_pod() {
     let mut snapshot = healthy_galera();
-    assert_eq!(range_matching_pods(&snapshot), None);
+    assert_eq!(ordinal_range_of_existing_pods(&snapshot), None);
 
     snapshot.objects.stateful_set.replicas = 2;
     assert_eq!(
-        range_matching_pods(&snapshot),
+        ordinal_range_of_existing_pods(&snapshot),
         Some(OrdinalRange {
             start: 0,
             replicas: 3
@@ -137,13 +143,13 @@ fn the_matching_range_ends_at_the_highest_remaining_pod() {
     );
 
     snapshot.members.remove(&Ordinal(2));
-    assert_eq!(range_matching_pods(&snapshot), None);
+    assert_eq!(ordinal_range_of_existing_pods(&snapshot), None);
 
     // The lowest pod is missing while the others run. They must not be stopped.
     snapshot.objects.stateful_set.replicas = 3;
     snapshot.members.remove(&Ordinal(0));
     assert_eq!(
-        range_matching_pods(&snapshot),
+        ordinal_range_of_existing_pods(&snapshot),
         Some(OrdinalRange {
             start: 0,
             replicas: 2
@@ -212,7 +218,7 @@ fn a_paused_rollout_prevents_a_recovery() {
 #[test]
 fn a_pod_that_would_bootstrap_at_its_next_start_is_not_restarted() {
     let mut snapshot = healthy_galera();
-    member_files_mut(&mut snapshot, 0).bootstrap_switches =
+    member_files_mut(&mut snapshot, 0).bootstrap_settings =
         vec!["file /etc/mysql/conf.d/wsrep.cnf".to_owned()];
     let image = Some("mariadb:11.8.7".to_owned());
 
@@ -249,8 +255,8 @@ fn a_pod_of_several_budgets_is_never_evicted() {
         name: name.to_owned(),
         namespace: snapshot.target.namespace.clone(),
         disruptions_allowed: 1,
-        is_current: true,
-        pods: pods.iter().map(|pod| (*pod).to_owned()).collect(),
+        is_status_up_to_date: true,
+        covered_pods: pods.iter().map(|pod| (*pod).to_owned()).collect(),
     };
 
     let disjoint_budgets = [budget("one", &["db-0", "db-1"]), budget("other", &["db-2"])];

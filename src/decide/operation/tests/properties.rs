@@ -61,7 +61,7 @@ fn simulate_operation(
         };
 
         assert!(
-            operation.is_aborting || plan.is_covered_by(&operation.confirmed_plan),
+            operation.is_aborting || plan.is_covered_by_confirmed_plan(&operation.confirmed_plan),
             "{plan:?}"
         );
         let is_killed_at = |at| kill_point == Some((step_count, at));
@@ -71,7 +71,7 @@ fn simulate_operation(
 
         let step = &plan.steps[0];
         assert!(
-            cluster.stopping_count() == 0 || step.action.ordinal_range_change().is_none(),
+            cluster.stopping_count() == 0 || step.action.old_and_new_ordinal_range().is_none(),
             "another one is still leaving: {plan:?}"
         );
         operation.begin_step(step, noon());
@@ -87,11 +87,11 @@ fn simulate_operation(
             return SimulatedRunEnd::Killed;
         }
 
-        if let Some((_, to)) = step.action.ordinal_range_change() {
-            operation.memo.expected_ranges = vec![to];
+        if let Some((_, to)) = step.action.old_and_new_ordinal_range() {
+            operation.memo.expected_ordinal_ranges = vec![to];
         }
         let results = ActionResults {
-            stopped_grastates: read_grastates.into_iter().collect(),
+            grastates_of_stopped_members: read_grastates.into_iter().collect(),
             startup_test_result: Some(BootstrapTestResult::OptionRead),
             ..ActionResults::default()
         };
@@ -146,7 +146,7 @@ fn stop_record_of(
     cluster: &SimulatedGalera,
     last_stopped_member: Ordinal,
 ) -> ClusterStopRecord {
-    let template_image = cluster.snapshot().objects.stateful_set.layout.image;
+    let template_image = cluster.snapshot().objects.stateful_set.pod_layout.image;
     ClusterStopRecord {
         stopped_at: noon(),
         stopped_by: "someone".to_owned(),

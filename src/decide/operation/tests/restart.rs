@@ -54,7 +54,7 @@ fn galera_without_db_1() -> Snapshot {
     let mut snapshot = healthy_galera();
     for ordinal in [0, 2] {
         galera_state_mut(&mut snapshot, ordinal)
-            .view
+            .last_primary_view_members
             .retain(|row| row.name != "db-1");
     }
     snapshot
@@ -69,7 +69,7 @@ fn a_cluster_of_two_is_not_restarted_if_a_member_would_be_killed() {
     assert!(is_refused(&snapshot));
 
     // The hook may shut the server down.
-    snapshot.objects.stateful_set.layout.has_pre_stop_hook = true;
+    snapshot.objects.stateful_set.pod_layout.has_pre_stop_hook = true;
     assert!(!is_refused(&snapshot));
 }
 
@@ -88,7 +88,7 @@ fn a_member_that_bootstraps_its_own_cluster_ends_the_restart() {
         .unwrap()
         .uid = "another".to_owned();
     galera_state_mut(&mut split_cluster, 2)
-        .view
+        .last_primary_view_members
         .retain(|row| row.name == "db-2");
 
     match restart.decide_next(&split_cluster) {

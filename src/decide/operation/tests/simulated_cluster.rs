@@ -66,7 +66,7 @@ impl SimulatedGalera {
         let claims: Vec<_> = base_snapshot
             .objects
             .claims
-            .known()
+            .as_result()
             .unwrap()
             .iter()
             .skip(range.start as usize)
@@ -230,7 +230,7 @@ impl SimulatedGalera {
                 self.state.range = *to;
                 self.generation += 1;
             }
-            Action::SetWhenScaled { deletes_pvcs } => {
+            Action::SetPvcRetentionWhenScaled { deletes_pvcs } => {
                 self.state.deletes_pvcs = *deletes_pvcs;
                 self.generation += 1;
             }
@@ -284,7 +284,7 @@ impl SimulatedGalera {
             .collect();
         for (ordinal, status) in &statuses {
             let galera: &mut GaleraState = galera_state_mut(&mut snapshot, ordinal.0);
-            (galera.status, galera.view) = (status.clone(), view.clone());
+            (galera.status, galera.last_primary_view_members) = (status.clone(), view.clone());
         }
 
         let wanted: BTreeSet<Ordinal> = self.state.range.ordinals().collect();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::galera::progress::BootstrapChoice;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{Decision, Plan};
@@ -31,7 +31,7 @@ fn crashed_cluster(choice: Option<(u32, Option<&str>)>) -> (Snapshot, NewOperati
     let mut snapshot = healthy_galera();
     let mut recovery = NewOperation::recovery(&snapshot);
     let disk = || -> DataDirState {
-        let Fact::Known(mut disk) = healthy_galera().members[&Ordinal(0)].files.clone() else {
+        let Fact::Known(mut disk) = healthy_galera().members[&Ordinal(0)].data_dir.clone() else {
             panic!("files")
         };
         let state = Grastate {
@@ -47,18 +47,18 @@ fn crashed_cluster(choice: Option<(u32, Option<&str>)>) -> (Snapshot, NewOperati
     if let Some((ordinal, accepted)) = choice {
         recovery.choose(BootstrapChoice {
             ordinal: Ordinal(ordinal),
-            accepted_loss: accepted.map(|words| LossToken(words.to_owned())),
+            accepted_loss: accepted.map(|words| DataLossToken(words.to_owned())),
         });
     }
-    recovery.volume_reads.data_directories =
+    recovery.volume_read_results.data_directories =
         BTreeMap::from([(Ordinal(0), disk()), (Ordinal(1), disk())]);
-    recovery.volume_reads.unreadable_directories = BTreeMap::from([(
+    recovery.volume_read_results.unreadable_directories = BTreeMap::from([(
         Ordinal(2),
         Why::Failed("its helper pod did not start".to_owned()),
     )]);
 
     snapshot.objects.stateful_set.replicas = 0;
-    recovery.expected_ranges = vec![OrdinalRange::from_stateful_set(
+    recovery.expected_ordinal_ranges = vec![OrdinalRange::from_stateful_set(
         &snapshot.objects.stateful_set,
     )];
     snapshot.members.clear();
@@ -66,7 +66,7 @@ fn crashed_cluster(choice: Option<(u32, Option<&str>)>) -> (Snapshot, NewOperati
 }
 
 fn set_recovered_positions(recovery: &mut NewOperation, seqnos: [u64; 2]) {
-    recovery.volume_reads.recovered_positions = (0..2)
+    recovery.volume_read_results.recovered_positions = (0..2)
         .map(|ordinal| {
             let position = GaleraPosition {
                 uuid: STATE_UUID,
@@ -76,7 +76,7 @@ fn set_recovered_positions(recovery: &mut NewOperation, seqnos: [u64; 2]) {
             (
                 Ordinal(ordinal),
                 RecoveredPosition {
-                    recovered_by: RecoveredBy::Helper,
+                    recovered_by: RecoveredBy::HelperPod,
                     position: Fact::Known(position),
                 },
             )
@@ -166,8 +166,11 @@ fn unreadable_data_is_given_up_only_by_its_own_token() {
     set_recovered_positions(&mut recovery, [60, 60]);
     let election_plan = expect_plan(&snapshot, &recovery);
     assert_eq!(
-        (election_plan.steps[0].id.as_str(), &election_plan.losses),
-        ("elect db-0", &vec![LossToken(LOSS_TOKEN.to_owned())])
+        (
+            election_plan.steps[0].id.as_str(),
+            &election_plan.possible_data_losses
+        ),
+        ("elect db-0", &vec![DataLossToken(LOSS_TOKEN.to_owned())])
     );
     assert!(
         step_ids(&election_plan).contains(&"mark db-2"),
@@ -209,7 +212,10 @@ fn the_loss_of_a_member_that_is_ahead_is_named_as_well() {
         ["recover positions"]
     );
     set_recovered_positions(&mut recovery, [57, 60]);
-    assert_eq!(expect_plan(&snapshot, &recovery).losses, [LossToken(both)]);
+    assert_eq!(
+        expect_plan(&snapshot, &recovery).possible_data_losses,
+        [DataLossToken(both)]
+    );
 
     // A token that names more than is lost was meant for another state.
     set_recovered_positions(&mut recovery, [60, 60]);
@@ -255,7 +261,7 @@ fn an_unreadable_member_is_invalidated_before_it_starts() {
         assert!(!step_ids(&expect_plan(&snapshot, &recovery)).contains(&"mark db-2"));
 
         // An unknown PVC may still exist.
-        snapshot.objects.claims = Fact::Unknown(Why::NotAsked);
+        snapshot.objects.claims = Fact::Unknown(Why::NotRequested);
         assert!(step_ids(&expect_plan(&snapshot, &recovery)).contains(&"mark db-2"));
     }
 }

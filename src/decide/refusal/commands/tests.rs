@@ -9,7 +9,7 @@ fn explain_is_never_the_only_command_of_a_refusal() {
         let bare = Refusal::new(rule, "refused");
         let explained = bare
             .clone()
-            .suggest_plugin(&format!("explain {}", rule.code));
+            .suggest_plugin_command(&format!("explain {}", rule.code));
 
         for refusal in [bare, explained] {
             assert!(!refusal.next_commands("db")[0].is_explain(), "{refusal:?}");
@@ -19,7 +19,7 @@ fn explain_is_never_the_only_command_of_a_refusal() {
 
 #[test]
 fn a_refusal_with_a_command_of_its_own_gets_no_other() {
-    let refusal = Refusal::new(all_rules()[0], "refused").suggest_plugin("start db");
+    let refusal = Refusal::new(all_rules()[0], "refused").suggest_plugin_command("start db");
     assert_eq!(
         refusal.next_commands("db"),
         [NextCommand::plugin("start db")]

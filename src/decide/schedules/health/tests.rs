@@ -6,7 +6,7 @@ use crate::model::testing::noon;
 #[test]
 fn a_nightly_cron_job_is_judged_by_its_last_run_and_its_last_success() {
     let ago = |hours: i64| Some(noon() - hours.hours());
-    for (last_scheduled, last_success, is_running, expected) in [
+    for (last_scheduled_at, last_success_at, is_running, expected) in [
         (ago(9), ago(8), false, "Ok"),
         (ago(9), ago(32), false, "Failed"),
         (ago(9), None, false, "Failed"),
@@ -23,10 +23,10 @@ fn a_nightly_cron_job_is_judged_by_its_last_run_and_its_last_success() {
             is_suspended: false,
             is_running,
             created_at: ago(10),
-            last_scheduled,
-            last_success,
-            storage: None,
-            copies_logs: false,
+            last_scheduled_at,
+            last_success_at,
+            storage_location: None,
+            copies_binlogs: false,
         };
         let state = format!("{:?}", BackupSchedule::from_cron_job(&job, noon()).state);
         assert!(state.starts_with(expected), "{job:?}: {state}");

@@ -34,9 +34,9 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
     findings[0].next_commands.insert(0, first_command);
 }
 
-/// Returns the `kubectl delete` command if `finding` is about a hung server. It is suggested even
-/// during an unfinished operation, because it needs no lock and the operation would wait for that
-/// server.
+/// Returns the `kubectl delete` command if `finding` is about a hung server. The command is
+/// suggested even during an unfinished operation: it needs no lock, and the operation would wait
+/// for that server.
 fn hung_pod_delete_command(finding: &Finding) -> Option<&NextCommand> {
     let is_deletion = |command: &&NextCommand| matches!(command, NextCommand::Kubectl(args) if args[0] == "delete");
     let first = finding.next_commands.first().filter(is_deletion);
@@ -46,7 +46,7 @@ fn hung_pod_delete_command(finding: &Finding) -> Option<&NextCommand> {
 /// Whether resuming the unfinished operation would wait forever: it needs a healthy cluster, and
 /// only another operation can repair the cluster.
 fn would_resume_wait_forever(context: &VerdictContext, findings: &[Finding]) -> bool {
-    let Some(goal) = unfinished_goal(context) else {
+    let Some(goal) = unfinished_operation_goal(context) else {
         return false;
     };
     let replaces_pods = matches!(goal, Goal::Stop | Goal::Restart | Goal::Upgrade);
@@ -76,14 +76,14 @@ fn would_resume_wait_forever(context: &VerdictContext, findings: &[Finding]) -> 
 
 /// The goal of the unfinished operation. `None` if there is none, or if a newer version of the
 /// plugin started it.
-fn unfinished_goal(context: &VerdictContext) -> Option<Goal> {
+fn unfinished_operation_goal(context: &VerdictContext) -> Option<Goal> {
     let unfinished = context
         .snapshot
         .objects
         .journal_summary
-        .known()
+        .as_result()
         .ok()?
         .unfinished_operation
         .as_ref()?;
-    serde_json::from_value(unfinished.goal.as_str().into()).ok()
+    serde_json::from_value(unfinished.name.as_str().into()).ok()
 }

@@ -11,16 +11,16 @@ use crate::model::operator::ClusterMode;
 
 use super::{affected_ordinals, replication};
 
-/// Returns the commands that start a StatefulSet that was scaled to 0 without this plugin. If it
-/// might be a Galera cluster, `galera recover` is suggested. That command finds out from the
-/// volumes, and otherwise prints how to start the cluster.
-pub(super) fn scaled_to_zero_commands(context: &VerdictContext) -> Vec<NextCommand> {
+/// Returns the commands that start a StatefulSet that was scaled to 0 without this plugin. For a
+/// possible Galera cluster, they suggest `galera recover`. That command reads the volumes, and
+/// prints how to start the cluster if it is not Galera.
+pub(super) fn commands_to_start_from_zero(context: &VerdictContext) -> Vec<NextCommand> {
     let name = &context.snapshot.target.name;
     let declared_mode = context
         .snapshot
         .objects
         .manager
-        .operator_view()
+        .mariadb_object()
         .map(|view| view.spec.mode);
 
     let start = NextCommand::plugin(&match (
@@ -54,10 +54,10 @@ fn delete_stuck_pods_command(context: &VerdictContext) -> Option<NextCommand> {
         .then(|| NextCommand::kubectl(&format!("delete pod {}", names.join(" "))))
 }
 
-/// Returns the commands that restart hung servers. If the cluster can continue without the pod,
-/// that is a plain `kubectl delete pod`. The plugin's `restart` is more demanding: it requires all
-/// other servers to be healthy, and no unfinished operation.
-pub(super) fn hung_server_commands(
+/// Returns the commands that restart hung servers. A plain `kubectl delete pod` is used if the
+/// cluster can continue without the pod. The plugin's `restart` would require all other servers to
+/// be healthy, and no unfinished operation.
+pub(super) fn restart_hung_server_commands(
     context: &VerdictContext,
     finding: &Finding,
 ) -> Vec<NextCommand> {
@@ -77,24 +77,25 @@ pub(super) fn hung_server_commands(
         .collect()
 }
 
-/// Whether the cluster continues without this server: it is a replica of a running primary, or a
-/// Galera member that is not needed for the quorum and rejoins at its next start.
+/// Whether the cluster keeps working without this server. True for a replica of a running primary.
+/// Also true for a Galera member that is not needed for the quorum and rejoins at its next start.
 fn can_continue_without(context: &VerdictContext, ordinal: Ordinal) -> bool {
     if !context.is_galera() {
         return replication::intact_running_primary(context)
             .is_some_and(|primary| primary != ordinal)
-            && (context.files(ordinal)).is_some_and(|disk| disk.starts_read_only != Some(false));
+            && (context.data_dir_state(ordinal))
+                .is_some_and(|disk| disk.starts_read_only != Some(false));
     }
 
-    let layout = &context.snapshot.objects.stateful_set.layout;
-    let joins_again = layout.bootstrap_switches.is_empty()
-        && (context.files(ordinal)).is_some_and(|disk| disk.bootstrap_switches.is_empty());
+    let layout = &context.snapshot.objects.stateful_set.pod_layout;
+    let joins_again = layout.bootstrap_settings.is_empty()
+        && (context.data_dir_state(ordinal)).is_some_and(|disk| disk.bootstrap_settings.is_empty());
     let keeps_quorum = context.components.primary_components().any(|component| {
         component
             .ordinals
             .iter()
             .all(|other| context.can_serve_clients(*other) == Some(true))
-            && match component.other_members.len() {
+            && match component.unconfirmed_members.len() {
                 0 => true,
                 1 => component
                     .quorum(context.snapshot)
@@ -110,7 +111,7 @@ fn pod_claims<'a>(
     ordinal: Ordinal,
 ) -> Option<impl Iterator<Item = &'a Claim>> {
     let names = &context.pod(ordinal)?.claim_names;
-    let claims = context.snapshot.objects.claims.known().ok()?;
+    let claims = context.snapshot.objects.claims.as_result().ok()?;
     Some(claims.iter().filter(|claim| names.contains(&claim.name)))
 }
 
@@ -123,16 +124,16 @@ fn data_outlives_pod(context: &VerdictContext, ordinal: Ordinal) -> bool {
 
 /// Returns `rebuild --new-volume` commands for pods whose local volume is on a node that is down.
 /// Empty if no running server can provide a copy of the data.
-pub(super) fn lost_volume_commands(
+pub(super) fn rebuild_on_new_volume_commands(
     context: &VerdictContext,
     finding: &Finding,
 ) -> Vec<NextCommand> {
-    if !super::has_copy_source(context, finding) {
+    if !super::has_server_to_rebuild_from(context, finding) {
         return Vec::new();
     }
 
     let is_lost =
-        |claim: &Claim| claim.is_local == Some(true) && context.snapshot.is_node_down(claim);
+        |claim: &Claim| claim.is_node_local == Some(true) && context.snapshot.is_node_down(claim);
     affected_ordinals(context, finding)
         .filter(|ordinal| {
             pod_claims(context, *ordinal).is_some_and(|mut claims| claims.any(is_lost))

@@ -13,8 +13,8 @@ use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::{affected_ordinals, rebuild_commands};
 
-/// The rules whose repair is to give the replica a copy of another server.
-const REPAIRED_BY_REBUILD_RULES: &[&Rule] = &[
+/// The diagnostic rules whose findings are repaired by rebuilding the replica from another server.
+const RULES_REQUIRING_REBUILD: &[&Rule] = &[
     &rule::SQL_STOPPED,
     &rule::PURGED,
     &rule::DIVERGED,
@@ -24,10 +24,12 @@ const REPAIRED_BY_REBUILD_RULES: &[&Rule] = &[
     &rule::ERRANT,
 ];
 
-/// The rules whose repair is to make the server a replica of the primary.
-const REPAIRED_BY_REPOINTING_RULES: &[&Rule] = &[&rule::WRONG_SOURCE, &rule::NOT_REPLICATING];
+/// The diagnostic rules whose findings are repaired by making the server replicate from the
+/// primary.
+const RULES_REQUIRING_CHANGE_MASTER: &[&Rule] = &[&rule::WRONG_SOURCE, &rule::NOT_REPLICATING];
 
-/// Whether the repair of this finding may have to wait until another server is back.
+/// Whether the repair of a finding of `rule` may have to wait until another server is running
+/// again.
 pub(super) fn repair_may_need_other_server(rule: &Rule) -> bool {
     let role_rules = [
         &rule::NO_PRIMARY,
@@ -37,8 +39,8 @@ pub(super) fn repair_may_need_other_server(rule: &Rule) -> bool {
     ];
     [
         &role_rules,
-        REPAIRED_BY_REBUILD_RULES,
-        REPAIRED_BY_REPOINTING_RULES,
+        RULES_REQUIRING_REBUILD,
+        RULES_REQUIRING_CHANGE_MASTER,
     ]
     .concat()
     .contains(&rule)
@@ -49,7 +51,7 @@ fn primary_ordinal(context: &VerdictContext) -> Option<Ordinal> {
         Topology::Replication {
             primary: ReplicationPrimary::Pod(primary),
         } => Some(primary),
-        Topology::Single => context
+        Topology::SingleServer => context
             .responding_servers()
             .next()
             .map(|(ordinal, _)| ordinal),
@@ -95,11 +97,11 @@ pub(super) fn replication_repair_commands(
 
     let others = || affected_ordinals(context, finding).filter(|ordinal| *ordinal != primary);
     match *finding.rule {
-        _ if REPAIRED_BY_REPOINTING_RULES.contains(&finding.rule) && !has_operator(context) => {
+        _ if RULES_REQUIRING_CHANGE_MASTER.contains(&finding.rule) && !has_operator(context) => {
             vec![attach_replicas_command(context, primary)]
         }
-        _ if REPAIRED_BY_REPOINTING_RULES.contains(&finding.rule)
-            || REPAIRED_BY_REBUILD_RULES.contains(&finding.rule) =>
+        _ if RULES_REQUIRING_CHANGE_MASTER.contains(&finding.rule)
+            || RULES_REQUIRING_REBUILD.contains(&finding.rule) =>
         {
             rebuild_commands(&context.pod_names(others()))
         }
@@ -115,13 +117,13 @@ pub(super) fn replication_repair_commands(
         rule::LAG => others()
             .map(|replica| process_list_command(context, replica))
             .collect(),
-        rule::SERVICE_ELSEWHERE => repoint_service_commands(context, primary),
+        rule::SERVICE_ELSEWHERE => commands_to_fix_service_selector(context, primary),
         _ => Vec::new(),
     }
 }
 
-/// Returns a `switchover` command whose target is the current primary. It keeps the primary, and
-/// only makes the other servers replicate from it.
+/// Returns the command that makes the other servers replicate from the current primary. It is a
+/// `switchover` to that same primary.
 fn attach_replicas_command(context: &VerdictContext, primary: Ordinal) -> NextCommand {
     let name = &context.snapshot.target.name;
     let pod = context.pod_name(primary);
@@ -132,7 +134,7 @@ fn attach_replicas_command(context: &VerdictContext, primary: Ordinal) -> NextCo
 /// read-only replicas. mariadb-operator must name the same primary, and must not be switching it.
 fn writable_primary_command(context: &VerdictContext, primary: Ordinal) -> Option<NextCommand> {
     let objects = &context.snapshot.objects;
-    let view = objects.manager.operator_view()?;
+    let view = objects.manager.mariadb_object()?;
     let is_settled = view.status.current_primary_index == Some(primary)
         && view
             .spec
@@ -141,7 +143,7 @@ fn writable_primary_command(context: &VerdictContext, primary: Ordinal) -> Optio
         && !view.status.is_condition_false("PrimarySwitched")
         && objects
             .journal_summary
-            .known()
+            .as_result()
             .is_ok_and(|undertaking| undertaking.unfinished_operation.is_none());
 
     let is_replica = |ordinal| {
@@ -186,14 +188,17 @@ fn start_replica_command(context: &VerdictContext, replica: Ordinal) -> NextComm
     )
 }
 
-/// Returns the command that points the only Service for writers to the primary. It applies if that
-/// Service selects a read-only replica by pod name.
-fn repoint_service_commands(context: &VerdictContext, primary: Ordinal) -> Vec<NextCommand> {
+/// Returns the commands that make the Service for writing clients select the primary. They apply
+/// only if there is one such Service, and it selects a read-only replica by pod name.
+fn commands_to_fix_service_selector(
+    context: &VerdictContext,
+    primary: Ordinal,
+) -> Vec<NextCommand> {
     let services = context
         .snapshot
         .objects
         .services
-        .known()
+        .as_result()
         .map_or(&[][..], Vec::as_slice);
     let mut by_name = services
         .iter()

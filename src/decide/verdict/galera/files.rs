@@ -18,20 +18,21 @@ use crate::decide::exit::ServerAvailability;
 
 pub(super) fn state_file_findings(context: &VerdictContext) -> Vec<Finding> {
     let mut findings = Vec::new();
-    findings.extend(check_all_down(context));
-    findings.extend(check_incomplete_copies(context));
+    findings.extend(check_all_members_down(context));
+    findings.extend(check_interrupted_state_transfers(context));
     findings.extend(check_zero_uuid_on_disk(context));
     findings.extend(check_missing_grastate(context));
     findings.extend(check_broken_gvwstate(context));
     findings.extend(check_several_safe_to_bootstrap(context));
     findings.extend(check_state_uuids_on_disk(context));
-    findings.extend(check_member_ahead(context));
+    findings.extend(check_member_ahead_of_cluster(context));
     findings.extend(bootstrap_setting_findings(context));
     findings
 }
 
-/// Members whose server accepts no statements, and whose files are known.
-fn members_without_sql<'a>(
+/// Returns the members whose server is down or accepts no SQL, each with its data directory.
+/// Members whose directory was not read are left out.
+fn members_not_accepting_sql<'a>(
     context: &VerdictContext<'a>,
 ) -> impl Iterator<Item = (Ordinal, &'a DataDirState)> {
     context
@@ -45,12 +46,12 @@ fn members_without_sql<'a>(
                 ServerAvailability::NotAcceptingSql | ServerAvailability::Down
             )
         })
-        .filter_map(|ordinal| Some((ordinal, context.files(ordinal)?)))
+        .filter_map(|ordinal| Some((ordinal, context.data_dir_state(ordinal)?)))
 }
 
 /// Whether it is certain that the cluster has no primary component. This is false if a server that
 /// could not be queried might be in one.
-fn is_certainly_without_primary(context: &VerdictContext) -> bool {
+fn certainly_lacks_primary_component(context: &VerdictContext) -> bool {
     !has_primary_component(context) && unresponsive_members(context).is_empty()
 }
 
@@ -77,10 +78,10 @@ fn describe_state_files(disk: &DataDirState) -> String {
         StateFile::Parsed(_) => "gvwstate.dat present",
     };
 
-    let marks = if disk.transfer_markers.is_empty() {
+    let marks = if disk.sst_marker_files.is_empty() {
         String::new()
     } else {
-        format!(", {}", disk.transfer_markers.join(", "))
+        format!(", {}", disk.sst_marker_files.join(", "))
     };
     format!("{grastate}, {gvwstate}{marks}")
 }
@@ -91,7 +92,7 @@ fn with_state_file_evidence(
     is_affected: impl Fn(Ordinal, &DataDirState) -> bool,
 ) -> Finding {
     for (ordinal, disk) in
-        members_without_sql(context).filter(|(ordinal, disk)| is_affected(*ordinal, disk))
+        members_not_accepting_sql(context).filter(|(ordinal, disk)| is_affected(*ordinal, disk))
     {
         finding = finding.with_evidence(
             format!("state files of {}", context.pod_name(ordinal)),
@@ -101,9 +102,8 @@ fn with_state_file_evidence(
     finding
 }
 
-/// The finding that no member responds to SQL, and that at least one of them cannot start by
-/// itself.
-fn check_all_down(context: &VerdictContext) -> Option<Finding> {
+/// Returns a finding if no member accepts SQL and at least one of them cannot start by itself.
+fn check_all_members_down(context: &VerdictContext) -> Option<Finding> {
     let wanted: Vec<Ordinal> = context.desired_ordinals().collect();
     let is_off = |ordinal: &Ordinal| {
         matches!(
@@ -147,7 +147,7 @@ pub(super) fn is_past_first_start(context: &VerdictContext) -> bool {
                     .parsed()
                     .is_some_and(|state| !state.uuid.is_nil())
         };
-        has_ended || context.files(ordinal).is_some_and(has_saved_state)
+        has_ended || context.data_dir_state(ordinal).is_some_and(has_saved_state)
     };
 
     context.desired_ordinals().all(|ordinal| {
@@ -157,13 +157,13 @@ pub(super) fn is_past_first_start(context: &VerdictContext) -> bool {
 
 /// Returns a finding for data directories that an interrupted state transfer left incomplete.
 /// Directories whose transfer may still be running are not reported.
-fn check_incomplete_copies(context: &VerdictContext) -> Option<Finding> {
+fn check_interrupted_state_transfers(context: &VerdictContext) -> Option<Finding> {
     let is_incomplete = |_: Ordinal, disk: &DataDirState| {
-        (disk.grastate == StateFile::Empty || !disk.transfer_markers.is_empty())
+        (disk.grastate == StateFile::Empty || !disk.sst_marker_files.is_empty())
             && is_certainly_not_receiving_transfer(context, disk)
     };
     let names = context.pod_names(
-        members_without_sql(context)
+        members_not_accepting_sql(context)
             .filter(|(ordinal, disk)| is_incomplete(*ordinal, disk))
             .map(|(ordinal, _)| ordinal),
     );
@@ -181,11 +181,12 @@ fn check_incomplete_copies(context: &VerdictContext) -> Option<Finding> {
 
 /// Whether it is certain that no state transfer into this data directory is running now.
 fn is_certainly_not_receiving_transfer(context: &VerdictContext, disk: &DataDirState) -> bool {
-    is_certainly_without_primary(context)
+    certainly_lacks_primary_component(context)
         || (disk.process == ServerProcess::NotRunning && has_primary_component(context))
 }
 
-/// The finding for directories that have a zero UUID but no marker of a state transfer.
+/// Returns a finding for data directories whose `grastate.dat` has the all-zero UUID, with no sign
+/// of a state transfer.
 fn check_zero_uuid_on_disk(context: &VerdictContext) -> Option<Finding> {
     let is_untrusted = |_: Ordinal, disk: &DataDirState| {
         let is_nil = disk
@@ -193,11 +194,11 @@ fn check_zero_uuid_on_disk(context: &VerdictContext) -> Option<Finding> {
             .parsed()
             .is_some_and(|state| state.uuid.is_nil());
         is_nil
-            && disk.transfer_markers.is_empty()
+            && disk.sst_marker_files.is_empty()
             && is_certainly_not_receiving_transfer(context, disk)
     };
     let names = context.pod_names(
-        members_without_sql(context)
+        members_not_accepting_sql(context)
             .filter(|(ordinal, disk)| is_untrusted(*ordinal, disk))
             .map(|(ordinal, _)| ordinal),
     );
@@ -214,14 +215,15 @@ fn check_zero_uuid_on_disk(context: &VerdictContext) -> Option<Finding> {
 }
 
 fn check_missing_grastate(context: &VerdictContext) -> Option<Finding> {
-    let lacks_grastate =
-        |_: Ordinal, disk: &DataDirState| disk.is_initialised && disk.grastate == StateFile::Absent;
+    let lacks_grastate = |_: Ordinal, disk: &DataDirState| {
+        disk.has_mysql_schema && disk.grastate == StateFile::Absent
+    };
     let names = context.pod_names(
-        members_without_sql(context)
+        members_not_accepting_sql(context)
             .filter(|(ordinal, disk)| lacks_grastate(*ordinal, disk))
             .map(|(ordinal, _)| ordinal),
     );
-    if names.is_empty() || !is_certainly_without_primary(context) {
+    if names.is_empty() || !certainly_lacks_primary_component(context) {
         return None;
     }
 
@@ -244,7 +246,7 @@ fn check_broken_gvwstate(context: &VerdictContext) -> Option<Finding> {
         )
     };
     let names = context.pod_names(
-        members_without_sql(context)
+        members_not_accepting_sql(context)
             .filter(|(ordinal, disk)| is_broken(*ordinal, disk))
             .map(|(ordinal, _)| ordinal),
     );
@@ -267,11 +269,11 @@ fn check_several_safe_to_bootstrap(context: &VerdictContext) -> Option<Finding> 
             .is_some_and(|state| state.safe_to_bootstrap == Some(true))
     };
     let names = context.pod_names(
-        members_without_sql(context)
+        members_not_accepting_sql(context)
             .filter(|(ordinal, disk)| is_marked_safe(*ordinal, disk))
             .map(|(ordinal, _)| ordinal),
     );
-    if names.len() < 2 || !is_certainly_without_primary(context) {
+    if names.len() < 2 || !certainly_lacks_primary_component(context) {
         return None;
     }
 
@@ -285,8 +287,8 @@ fn check_several_safe_to_bootstrap(context: &VerdictContext) -> Option<Finding> 
     Some(with_state_file_evidence(context, finding, is_marked_safe).with_pods(names))
 }
 
-/// The state UUIDs of the primary components that respond.
-fn primary_state_uuids(context: &VerdictContext) -> BTreeSet<Uuid> {
+/// The state UUIDs of the Galera primary components that the responding members belong to.
+fn primary_component_state_uuids(context: &VerdictContext) -> BTreeSet<Uuid> {
     let primary = responding_members(context).filter(|(_, galera)| galera.status.is_primary());
     primary
         .map(|(_, galera)| galera.status.cluster_state_uuid)
@@ -296,14 +298,14 @@ fn primary_state_uuids(context: &VerdictContext) -> BTreeSet<Uuid> {
 
 /// Returns a finding for data directories whose state UUID differs from that of the other members.
 fn check_state_uuids_on_disk(context: &VerdictContext) -> Option<Finding> {
-    let primary_uuids = primary_state_uuids(context);
+    let primary_uuids = primary_component_state_uuids(context);
     let saved_uuid = |disk: &DataDirState| {
         disk.grastate
             .parsed()
             .map(|state| state.uuid)
             .filter(|uuid| !uuid.is_nil())
     };
-    let saved_uuids: BTreeSet<Uuid> = members_without_sql(context)
+    let saved_uuids: BTreeSet<Uuid> = members_not_accepting_sql(context)
         .filter_map(|(_, disk)| saved_uuid(disk))
         .collect();
     // Primary components with different state UUIDs are another finding.
@@ -318,7 +320,7 @@ fn check_state_uuids_on_disk(context: &VerdictContext) -> Option<Finding> {
         saved_uuid(disk).is_some_and(|uuid| !primary_uuids.contains(&uuid))
     };
     let names = context.pod_names(
-        members_without_sql(context)
+        members_not_accepting_sql(context)
             .filter(|(ordinal, disk)| has_other_uuid(*ordinal, disk))
             .map(|(ordinal, _)| ordinal),
     );
@@ -338,8 +340,8 @@ fn check_state_uuids_on_disk(context: &VerdictContext) -> Option<Finding> {
 
 /// The finding for a stopped member with more transactions than the primary component, according to
 /// its files or the log of its latest start.
-fn check_member_ahead(context: &VerdictContext) -> Option<Finding> {
-    let primary_uuids = primary_state_uuids(context);
+fn check_member_ahead_of_cluster(context: &VerdictContext) -> Option<Finding> {
+    let primary_uuids = primary_component_state_uuids(context);
     let primary_statuses = || {
         responding_members(context)
             .filter(|(_, galera)| galera.status.is_primary())
@@ -365,16 +367,19 @@ fn check_member_ahead(context: &VerdictContext) -> Option<Finding> {
             .is_some_and(|state| is_ahead(&state.uuid, state.seqno))
     };
 
-    let by_files = members_without_sql(context)
+    let by_files = members_not_accepting_sql(context)
         .filter(|(ordinal, disk)| is_ahead_on_disk(*ordinal, disk))
         .map(|(ordinal, _)| ordinal);
     let starts: BTreeMap<Ordinal, String> = context
         .snapshot
-        .last_starts
+        .last_start_outcomes
         .iter()
         .filter_map(|(ordinal, start)| {
-            let start = start.known().ok()?.as_ref()?;
-            Some((*ordinal, ahead_evidence_in_log(start, received, is_ahead)?))
+            let start = start.as_result().ok()?.as_ref()?;
+            Some((
+                *ordinal,
+                log_evidence_of_being_ahead(start, received, is_ahead)?,
+            ))
         })
         .collect();
 
@@ -425,7 +430,7 @@ fn with_stop_commands(
         .is_some_and(|operator| operator.owns_stateful_set);
 
     let finding = if is_operator_owned {
-        finding.suggest_plugin(&format!("suspend {name}"))
+        finding.suggest_plugin_command(&format!("suspend {name}"))
     } else {
         finding
     };
@@ -451,13 +456,15 @@ fn with_stop_commands(
 
 /// Returns evidence from a member's start log that it is ahead of the primary component, if there
 /// is any. `received` is the last seqno that the primary component has received.
-fn ahead_evidence_in_log(
+fn log_evidence_of_being_ahead(
     start: &LastStartOutcome,
     received: u64,
     is_ahead: impl Fn(&Uuid, Option<u64>) -> bool,
 ) -> Option<String> {
     match start {
-        LastStartOutcome::NothingApplied(position) if is_ahead(&position.uuid, position.seqno) => {
+        LastStartOutcome::NoWriteSetsApplied(position)
+            if is_ahead(&position.uuid, position.seqno) =>
+        {
             Some(format!("it starts from {position}"))
         }
         LastStartOutcome::AheadOfGroup {
@@ -466,7 +473,7 @@ fn ahead_evidence_in_log(
         } if *own_seqno > received => Some(format!(
             "it has seqno {own_seqno}, the group was at {group_seqno}, and it aborted (Reversing history)"
         )),
-        LastStartOutcome::NothingApplied(_) | LastStartOutcome::AheadOfGroup { .. } => None,
+        LastStartOutcome::NoWriteSetsApplied(_) | LastStartOutcome::AheadOfGroup { .. } => None,
     }
 }
 
@@ -477,8 +484,8 @@ fn bootstrap_setting_findings(context: &VerdictContext) -> Vec<Finding> {
         .snapshot
         .objects
         .stateful_set
-        .layout
-        .bootstrap_switches;
+        .pod_layout
+        .bootstrap_settings;
     // A flag of the running server came from its start script or from the template, and those
     // decide the next start. Its environment is that of the template.
     let is_persistent = |switch: &&String| {
@@ -490,7 +497,7 @@ fn bootstrap_setting_findings(context: &VerdictContext) -> Vec<Finding> {
         .snapshot
         .objects
         .manager
-        .operator_view()
+        .mariadb_object()
         .is_some_and(|view| {
             view.status.is_condition_false("GaleraReady")
                 || view.status.condition("GaleraConfigured").is_none()
@@ -498,7 +505,7 @@ fn bootstrap_setting_findings(context: &VerdictContext) -> Vec<Finding> {
     let is_in_use =
         |switch: &&String| is_operator_bootstrapping && switch.ends_with("/1-bootstrap.cnf");
     let leftover_switches = |disk: &DataDirState| -> Vec<String> {
-        disk.bootstrap_switches
+        disk.bootstrap_settings
             .iter()
             .filter(is_persistent)
             .filter(|switch| !is_in_use(switch))
@@ -508,7 +515,9 @@ fn bootstrap_setting_findings(context: &VerdictContext) -> Vec<Finding> {
 
     let pods_with_switches: Vec<(Ordinal, Vec<String>)> = context
         .pods()
-        .filter_map(|(ordinal, _)| Some((ordinal, leftover_switches(context.files(ordinal)?))))
+        .filter_map(|(ordinal, _)| {
+            Some((ordinal, leftover_switches(context.data_dir_state(ordinal)?)))
+        })
         .filter(|(_, switches)| !switches.is_empty())
         .collect();
 

@@ -11,14 +11,14 @@ use crate::model::wsrep::LocalState;
 use super::{responding_members, with_member_evidence};
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
 
-/// A send queue with more write sets than this is reported.
+/// The length of a Galera send queue, in write sets, above which it is reported.
 const SEND_QUEUE_THRESHOLD: u64 = 16;
-/// Flow control pauses are reported if they take more than this percentage of the uptime.
-const PAUSED_PERCENT_THRESHOLD: u128 = 5;
+/// The percentage of its uptime that a member may be paused by flow control before it is reported.
+const MAX_FLOW_CONTROL_PAUSE_PERCENT: u128 = 5;
 /// The minimum number of write sets that a full gcache should hold. A smaller gcache is reported.
 const MIN_GCACHE_WRITE_SETS: u64 = 1000;
 
-pub(super) fn load_findings(context: &VerdictContext) -> Vec<Finding> {
+pub(super) fn workload_findings(context: &VerdictContext) -> Vec<Finding> {
     let findings = [
         check_receive_queue(context),
         check_flow_control(context),
@@ -33,7 +33,8 @@ pub(super) fn load_findings(context: &VerdictContext) -> Vec<Finding> {
         .collect()
 }
 
-/// One finding about all members for which `value_of` returns a value, if there are any.
+/// Builds one finding that names all members for which `value_of` returns a value, with those
+/// values as evidence. `None` if there is no such member.
 fn finding_for_members(
     context: &VerdictContext,
     rule: &'static Rule,
@@ -47,7 +48,7 @@ fn finding_for_members(
         .collect();
     let finding = Finding::new(rule, format!("{summary_prefix} {}", join_with_and(&names)));
     let finding = with_member_evidence(context, finding, source, |_, galera| value_of(galera))
-        .suggest_plugin(&context.status_command());
+        .suggest_plugin_command(&context.status_command_arguments());
     (!names.is_empty()).then(|| finding.with_pods(names))
 }
 
@@ -85,7 +86,7 @@ fn check_flow_control(context: &VerdictContext) -> Option<Finding> {
             })
         },
     );
-    is_active.then(|| finding.suggest_plugin(&context.status_command()))
+    is_active.then(|| finding.suggest_plugin_command(&context.status_command_arguments()))
 }
 
 fn check_flow_control_pauses(context: &VerdictContext) -> Option<Finding> {
@@ -93,7 +94,7 @@ fn check_flow_control_pauses(context: &VerdictContext) -> Option<Finding> {
         let paused_ns = u128::from(server.galera.as_ref()?.status.flow_control.paused_ns);
         (paused_ns * 100)
             .checked_div(server.uptime.as_nanos())
-            .filter(|share| *share > PAUSED_PERCENT_THRESHOLD)
+            .filter(|share| *share > MAX_FLOW_CONTROL_PAUSE_PERCENT)
     };
     let often_paused: Vec<(Ordinal, u128)> = context
         .responding_servers()
@@ -130,8 +131,8 @@ fn check_send_queue(context: &VerdictContext) -> Option<Finding> {
     )
 }
 
-/// Returns a finding if even the best donor has few write sets in its gcache for an IST, or if no
-/// donor reports that number.
+/// Returns a finding if even the best donor's gcache holds too few write sets to make an IST
+/// likely. A finding is also returned if no donor reports that number.
 fn check_gcache_coverage(context: &VerdictContext) -> Option<Finding> {
     let can_donate = |galera: &GaleraState| {
         galera.status.is_primary()

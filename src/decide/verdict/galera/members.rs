@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::galera as rule;
 use crate::model::disk::{DataDirState, ServerProcess, StateFile};
-use crate::model::galera::{OtherMemberKind, is_ist_possible};
+use crate::model::galera::{UnconfirmedMemberKind, is_ist_possible};
 use crate::model::gvwstate::is_same_server;
 use crate::model::names::Ordinal;
 use crate::model::position::GaleraPosition;
@@ -25,14 +25,14 @@ use crate::decide::verdict::context::{
 use crate::decide::verdict::kubernetes;
 
 /// The port of Galera's group communication.
-const GROUP_PORT: u16 = 4567;
+const GROUP_COMMUNICATION_PORT: u16 = 4567;
 /// How many seconds a server that starts with a `gvwstate.dat` may take to find the other members
 /// listed there.
 const REJOIN_GRACE_SECS: i64 = 60;
 
 /// The codes of the state file findings that explain why a member accepts no SQL. Such a member is
 /// not also reported as starting.
-const STATE_FILE_CAUSE_CODES: &[&str] = &[
+const STATE_FILE_FINDING_CODES: &[&str] = &[
     rule::INCOMPLETE_COPY.code,
     rule::UNTRUSTED_DIRECTORY.code,
     rule::GRASTATE_MISSING.code,
@@ -41,8 +41,8 @@ const STATE_FILE_CAUSE_CODES: &[&str] = &[
     rule::STOPPED_MEMBER_AHEAD.code,
 ];
 
-/// Returns the findings about individual Galera members. A member whose problem `file_findings`
-/// already explain is not also reported as starting.
+/// Returns the findings about individual Galera members. A member is not reported as starting if
+/// one of `file_findings` already explains its problem.
 pub(super) fn member_findings(context: &VerdictContext, file_findings: &[Finding]) -> Vec<Finding> {
     let mut findings = responding_member_findings(context);
     let joiners = joining_members(context);
@@ -57,11 +57,13 @@ pub(super) fn member_findings(context: &VerdictContext, file_findings: &[Finding
     });
     for (ordinal, pod) in without_sql {
         let is_explained = file_findings.iter().any(|finding| {
-            STATE_FILE_CAUSE_CODES.contains(&finding.rule.code) && finding.pods.contains(&pod.name)
+            STATE_FILE_FINDING_CODES.contains(&finding.rule.code)
+                && finding.pods.contains(&pod.name)
         });
         let starting = || {
-            (!is_explained)
-                .then(|| kubernetes::no_sql_finding(context, ordinal, pod).with_pods([&pod.name]))
+            (!is_explained).then(|| {
+                kubernetes::not_accepting_sql_finding(context, ordinal, pod).with_pods([&pod.name])
+            })
         };
         findings.extend(
             check_waiting_for_members(context, ordinal)
@@ -259,7 +261,7 @@ fn joining_members(context: &VerdictContext) -> BTreeSet<Ordinal> {
     joiners.retain(|ordinal| {
         match context
             .member(*ordinal)
-            .and_then(|member| member.server.known().ok())
+            .and_then(|member| member.server.as_result().ok())
         {
             Some(server) => server
                 .galera
@@ -272,7 +274,7 @@ fn joining_members(context: &VerdictContext) -> BTreeSet<Ordinal> {
     let donor_may_exist =
         has_primary_component(context) || !unresponsive_members(context).is_empty();
     let is_receiving = |ordinal: &Ordinal| {
-        let Some(disk) = context.files(*ordinal) else {
+        let Some(disk) = context.data_dir_state(*ordinal) else {
             return false;
         };
         context.availability(*ordinal) == ServerAvailability::NotAcceptingSql
@@ -299,7 +301,7 @@ pub(super) fn shows_state_transfer(disk: &DataDirState) -> bool {
         StateFile::Parsed(state) => state.uuid.is_nil(),
         StateFile::Absent | StateFile::Malformed { .. } => false,
     };
-    is_state_invalid || !disk.transfer_markers.is_empty()
+    is_state_invalid || !disk.sst_marker_files.is_empty()
 }
 
 fn check_joining(context: &VerdictContext, joiners: &BTreeSet<Ordinal>) -> Option<Finding> {
@@ -321,7 +323,7 @@ fn check_joining(context: &VerdictContext, joiners: &BTreeSet<Ordinal>) -> Optio
                 format!("wsrep_local_state_comment on {name}"),
                 &galera.status.state_comment,
             );
-        } else if let Some(disk) = context.files(*ordinal) {
+        } else if let Some(disk) = context.data_dir_state(*ordinal) {
             finding = finding.with_evidence(
                 format!("data directory of {name}"),
                 describe_join_method(context, disk),
@@ -339,13 +341,14 @@ fn check_joining(context: &VerdictContext, joiners: &BTreeSet<Ordinal>) -> Optio
     )
 }
 
-/// Describes, from its data directory, how a joiner that accepts no SQL yet is joining.
+/// Describes how a member is joining the cluster, judging by its data directory. Used while its
+/// server accepts no SQL yet.
 fn describe_join_method(context: &VerdictContext, disk: &DataDirState) -> String {
     if shows_state_transfer(disk) {
-        let marks = if disk.transfer_markers.is_empty() {
+        let marks = if disk.sst_marker_files.is_empty() {
             "grastate.dat".to_owned()
         } else {
-            disk.transfer_markers.join(", ")
+            disk.sst_marker_files.join(", ")
         };
         return format!("full state transfer (SST) in progress: {marks}");
     }
@@ -394,8 +397,8 @@ fn check_donors(context: &VerdictContext, joiners: &BTreeSet<Ordinal>) -> Option
         context
             .components
             .primary_components()
-            .flat_map(|component| &component.other_members)
-            .any(|other| other.kind == OtherMemberKind::External)
+            .flat_map(|component| &component.unconfirmed_members)
+            .any(|other| other.kind == UnconfirmedMemberKind::External)
     };
     let is_manual_desync = responding_members(context)
         .any(|(ordinal, galera)| donors.contains(&ordinal) && galera.desync);
@@ -452,7 +455,7 @@ fn check_donors(context: &VerdictContext, joiners: &BTreeSet<Ordinal>) -> Option
 /// Returns a finding if a server accepts no SQL because it waits for all members listed in its
 /// `gvwstate.dat`.
 fn check_waiting_for_members(context: &VerdictContext, ordinal: Ordinal) -> Option<Finding> {
-    let disk = context.files(ordinal)?;
+    let disk = context.data_dir_state(ordinal)?;
     let StateFile::Parsed(saved) = &disk.gvwstate else {
         return None;
     };
@@ -463,14 +466,14 @@ fn check_waiting_for_members(context: &VerdictContext, ordinal: Ordinal) -> Opti
         return None;
     };
     if has_primary_component(context)
-        || !listening_ports.contains(&GROUP_PORT)
+        || !listening_ports.contains(&GROUP_COMMUNICATION_PORT)
         || listening_ports.contains(&3306)
     {
         return None;
     }
 
     let awaited: Vec<String> = saved
-        .members
+        .segments_by_member
         .keys()
         .filter(|uuid| !is_same_server(**uuid, saved.my_uuid))
         .filter_map(|uuid| missing_member_name(context, *uuid))
@@ -494,7 +497,7 @@ fn check_waiting_for_members(context: &VerdictContext, ordinal: Ordinal) -> Opti
     .with_evidence(format!("server process of {name}"), describe_process(disk))
     .with_evidence(
         format!("members in gvwstate.dat of {name}"),
-        saved.members.len(),
+        saved.segments_by_member.len(),
     );
     Some(
         finding
@@ -503,8 +506,8 @@ fn check_waiting_for_members(context: &VerdictContext, ordinal: Ordinal) -> Opti
     )
 }
 
-/// Returns a name for the member `uuid` from a `gvwstate.dat`, if that member is missing. `None` if
-/// its server is running, whether it responds or is waiting for the others.
+/// Returns a display name for the member that a `gvwstate.dat` lists as `uuid`. Returns `None` if
+/// that member is not missing, because its server responds or is waiting for the others.
 fn missing_member_name(context: &VerdictContext, uuid: uuid::Uuid) -> Option<String> {
     let is_waiting = |disk: &DataDirState| {
         disk.process != ServerProcess::NotRunning
@@ -517,7 +520,7 @@ fn missing_member_name(context: &VerdictContext, uuid: uuid::Uuid) -> Option<Str
         .snapshot
         .members
         .values()
-        .any(|member| member.files.known().is_ok_and(is_waiting));
+        .any(|member| member.data_dir.as_result().is_ok_and(is_waiting));
     if is_present
         || responding_members(context).any(|(_, galera)| {
             galera
@@ -530,7 +533,7 @@ fn missing_member_name(context: &VerdictContext, uuid: uuid::Uuid) -> Option<Str
     }
 
     let row = responding_members(context)
-        .flat_map(|(_, galera)| &galera.view)
+        .flat_map(|(_, galera)| &galera.last_primary_view_members)
         .find(|row| is_same_server(row.uuid, uuid));
     let absent: Vec<Ordinal> = context
         .desired_ordinals()
@@ -554,7 +557,7 @@ fn missing_member_name(context: &VerdictContext, uuid: uuid::Uuid) -> Option<Str
 /// Returns a finding for a server that cannot start without help: it has already failed, has no
 /// `gvwstate.dat`, and has no primary component to join.
 fn check_needs_recovery(context: &VerdictContext, ordinal: Ordinal) -> Option<Finding> {
-    let disk = context.files(ordinal)?;
+    let disk = context.data_dir_state(ordinal)?;
     let container = context.database_container(ordinal)?;
     let has_failed = container
         .last_termination

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::galera as rule;
-use crate::model::galera::{Component, OtherMemberKind};
+use crate::model::galera::{Component, UnconfirmedMemberKind};
 use crate::model::names::Ordinal;
 use crate::model::server::{GaleraState, Server};
 use crate::model::wsrep::{ClusterStatus, LocalState, WsrepStatus};
@@ -25,15 +25,15 @@ pub(super) fn galera_findings(context: &VerdictContext) -> Vec<Finding> {
     }
 
     let mut findings = component_findings(context);
-    findings.extend(check_no_primary(context));
-    findings.extend(check_pods_outside_component(context));
+    findings.extend(check_no_primary_component(context));
+    findings.extend(check_pods_not_in_component(context));
     findings.extend(external_member_findings(context));
     findings.extend(check_quorum_margin(context));
     let file_findings = files::state_file_findings(context);
     findings.extend(members::member_findings(context, &file_findings));
-    findings.extend(transfer::transfer_findings(context));
+    findings.extend(transfer::state_transfer_findings(context));
     findings.extend(file_findings);
-    findings.extend(load::load_findings(context));
+    findings.extend(load::workload_findings(context));
     findings
 }
 
@@ -81,13 +81,13 @@ fn primary_components<'a>(context: &'a VerdictContext) -> Vec<&'a Component> {
 /// respond.
 fn ordinals_in_view(component: &Component) -> BTreeSet<Ordinal> {
     let unresponsive = component
-        .other_members
+        .unconfirmed_members
         .iter()
         .filter_map(|other| match other.kind {
-            OtherMemberKind::Unresponsive(ordinal) => Some(ordinal),
-            OtherMemberKind::Arbitrator
-            | OtherMemberKind::InOtherView(_)
-            | OtherMemberKind::External => None,
+            UnconfirmedMemberKind::Unresponsive(ordinal) => Some(ordinal),
+            UnconfirmedMemberKind::Arbitrator
+            | UnconfirmedMemberKind::InOtherView(_)
+            | UnconfirmedMemberKind::External => None,
         });
     component
         .ordinals
@@ -101,7 +101,8 @@ pub(super) fn has_primary_component(context: &VerdictContext) -> bool {
     responding_members(context).any(|(_, galera)| galera.status.is_primary())
 }
 
-/// Pods whose servers may run although they do not respond.
+/// The ordinals of the members whose server is hung or could not be queried, and so may still be
+/// running.
 fn unresponsive_members(context: &VerdictContext) -> Vec<Ordinal> {
     let may_be_running = |ordinal: &Ordinal| {
         matches!(
@@ -137,7 +138,7 @@ fn with_member_evidence<'a>(
 /// The names in a member's own view of the cluster.
 fn format_view(galera: &GaleraState) -> String {
     galera
-        .view
+        .last_primary_view_members
         .iter()
         .map(|member| member.name.as_str())
         .collect::<Vec<_>>()
@@ -206,7 +207,7 @@ fn component_findings(context: &VerdictContext) -> Vec<Finding> {
                     format_view(galera)
                 ))
             });
-        findings.push(finding.suggest_plugin(&context.status_command()));
+        findings.push(finding.suggest_plugin_command(&context.status_command_arguments()));
     }
 
     findings
@@ -270,8 +271,8 @@ fn split_brain_finding(context: &VerdictContext, primaries: &[&Component]) -> Fi
     finding.with_pods(context.pod_names(members))
 }
 
-/// The finding that no responding member is Primary.
-fn check_no_primary(context: &VerdictContext) -> Option<Finding> {
+/// Returns a finding if no responding Galera member is in a primary component.
+fn check_no_primary_component(context: &VerdictContext) -> Option<Finding> {
     let responding: Vec<Ordinal> = responding_members(context)
         .map(|(ordinal, _)| ordinal)
         .collect();
@@ -334,7 +335,7 @@ fn cluster_status_name(status: &WsrepStatus) -> &str {
 
 /// Returns a finding for pods that could not be queried and are not members of the only primary
 /// component.
-fn check_pods_outside_component(context: &VerdictContext) -> Option<Finding> {
+fn check_pods_not_in_component(context: &VerdictContext) -> Option<Finding> {
     let [component] = primary_components(context)[..] else {
         return None;
     };
@@ -370,9 +371,9 @@ fn check_pods_outside_component(context: &VerdictContext) -> Option<Finding> {
 fn external_member_findings(context: &VerdictContext) -> Vec<Finding> {
     let mut findings = Vec::new();
     for component in context.components.primary_components() {
-        let others_of_kind = |kind: OtherMemberKind| {
+        let others_of_kind = |kind: UnconfirmedMemberKind| {
             component
-                .other_members
+                .unconfirmed_members
                 .iter()
                 .filter(move |other| other.kind == kind)
         };
@@ -387,7 +388,7 @@ fn external_member_findings(context: &VerdictContext) -> Vec<Finding> {
                     .count()
             })
             .max();
-        let arbitrators = others_of_kind(OtherMemberKind::Arbitrator)
+        let arbitrators = others_of_kind(UnconfirmedMemberKind::Arbitrator)
             .count()
             .max(empty_addresses.unwrap_or(0));
         let with_views = |finding| {
@@ -417,7 +418,7 @@ fn external_member_findings(context: &VerdictContext) -> Vec<Finding> {
             ));
         }
 
-        let strangers: Vec<String> = others_of_kind(OtherMemberKind::External)
+        let strangers: Vec<String> = others_of_kind(UnconfirmedMemberKind::External)
             .map(|member| format!("{} ({})", member.name, member.address))
             .collect();
         if !strangers.is_empty() {
@@ -431,8 +432,8 @@ fn external_member_findings(context: &VerdictContext) -> Vec<Finding> {
     findings
 }
 
-/// The finding that the loss of one more member would end the quorum, or that the number of votes
-/// is even.
+/// Returns a finding if losing one more member would end the quorum, or if the number of votes is
+/// even.
 fn check_quorum_margin(context: &VerdictContext) -> Option<Finding> {
     let [component] = primary_components(context)[..] else {
         return None;

@@ -12,16 +12,16 @@ use crate::model::transfer::{ByteSize, StateTransfer};
 /// A failing probe that will restart the container of a joining member, and the time left until
 /// then.
 struct ProbeDeadline<'a> {
-    /// `startup` or `liveness`.
+    /// The kind of the failing probe: `startup` or `liveness`.
     probe_kind: &'static str,
     probe: &'a Probe,
     /// Seconds since the container started.
-    age_secs: u64,
+    container_age_secs: u64,
     /// Seconds until the probe ends the container.
-    remaining_secs: u64,
+    secs_until_restart: u64,
 }
 
-pub(super) fn transfer_findings(context: &VerdictContext) -> Vec<Finding> {
+pub(super) fn state_transfer_findings(context: &VerdictContext) -> Vec<Finding> {
     StateTransfer::find_all(context.snapshot, &context.components)
         .iter()
         .filter_map(|transfer| check_probe_deadline(context, transfer))
@@ -33,7 +33,9 @@ pub(super) fn transfer_progress(context: &VerdictContext, joiner: Ordinal) -> Op
     let transfers = StateTransfer::find_all(context.snapshot, &context.components);
     transfers
         .iter()
-        .find(|transfer| transfer.joiner == Some(joiner) && transfer.received_bytes.known().is_ok())
+        .find(|transfer| {
+            transfer.joiner == Some(joiner) && transfer.received_bytes.as_result().is_ok()
+        })
         .map(describe_transfer)
 }
 
@@ -42,10 +44,10 @@ pub(super) fn transfer_progress(context: &VerdictContext, joiner: Ordinal) -> Op
 fn describe_transfer(transfer: &StateTransfer) -> String {
     let total_text = transfer
         .total_bytes
-        .known()
+        .as_result()
         .map(|total| format!(" of about {}", ByteSize(*total)))
         .unwrap_or_default();
-    let received = transfer.received_bytes.known().map_or_else(
+    let received = transfer.received_bytes.as_result().map_or_else(
         |_| "?".to_owned(),
         |received| ByteSize(*received).to_string(),
     );
@@ -65,7 +67,8 @@ fn describe_transfer(transfer: &StateTransfer) -> String {
     format!("{received}{total_text}{running}{pace}{left}")
 }
 
-/// The finding that a transfer needs more time at its present speed than the joiner's probe allows.
+/// Returns a finding if a failing probe will restart the joiner before its state transfer can
+/// finish at the present speed.
 fn check_probe_deadline(context: &VerdictContext, transfer: &StateTransfer) -> Option<Finding> {
     let joiner = transfer.joiner?;
     let deadline = probe_deadline(context, joiner)?;
@@ -75,7 +78,7 @@ fn check_probe_deadline(context: &VerdictContext, transfer: &StateTransfer) -> O
         return None;
     }
     let left = transfer.remaining_seconds();
-    if left.is_some_and(|left| left <= deadline.remaining_secs) {
+    if left.is_some_and(|left| left <= deadline.secs_until_restart) {
         return None;
     }
 
@@ -89,7 +92,7 @@ fn check_probe_deadline(context: &VerdictContext, transfer: &StateTransfer) -> O
     };
     let summary = format!(
         "the {probe_kind} probe of {name} will end its state transfer before it is complete: {requirement}, and has {}",
-        format_seconds(to_signed_secs(deadline.remaining_secs))
+        format_seconds(to_signed_secs(deadline.secs_until_restart))
     );
 
     let mut finding =
@@ -97,7 +100,7 @@ fn check_probe_deadline(context: &VerdictContext, transfer: &StateTransfer) -> O
             format!("{probe_kind} probe of {name}"),
             format!(
                 "has failed since the start, {} ago; period {} s, failureThreshold {}: ends the container after {}",
-                format_seconds(to_signed_secs(deadline.age_secs)),
+                format_seconds(to_signed_secs(deadline.container_age_secs)),
                 probe.period_seconds,
                 probe.failure_threshold,
                 format_seconds(i64::from(probe.seconds_until_kill()))
@@ -106,7 +109,7 @@ fn check_probe_deadline(context: &VerdictContext, transfer: &StateTransfer) -> O
 
     if let Some(left) = left {
         // Doubled, because what was copied has to be applied, and copies get slower.
-        let sufficient_threshold = (deadline.age_secs + left)
+        let sufficient_threshold = (deadline.container_age_secs + left)
             .saturating_mul(2)
             .div_ceil(u64::from(probe.period_seconds.max(1)));
         finding = finding.with_evidence("sufficient failureThreshold", sufficient_threshold);
@@ -117,9 +120,10 @@ fn check_probe_deadline(context: &VerdictContext, transfer: &StateTransfer) -> O
 /// Returns when the kubelet will restart the joiner's container, if one of its probes has been
 /// failing ever since the container started.
 fn probe_deadline<'a>(context: &VerdictContext<'a>, joiner: Ordinal) -> Option<ProbeDeadline<'a>> {
-    let layout = &context.snapshot.objects.stateful_set.layout;
+    let layout = &context.snapshot.objects.stateful_set.pod_layout;
     let container = context.database_container(joiner)?;
-    let age_secs = u64::try_from(kubernetes::container_age_secs(context, joiner)?).ok()?;
+    let container_age_secs =
+        u64::try_from(kubernetes::container_age_secs(context, joiner)?).ok()?;
     let (probe_kind, probe) = match (&layout.startup_probe, &layout.liveness_probe) {
         (Some(probe), _) if container.has_started == Some(false) => ("startup", probe),
         (None, Some(probe)) if events::is_liveness_failing(context, joiner) => ("liveness", probe),
@@ -127,12 +131,13 @@ fn probe_deadline<'a>(context: &VerdictContext<'a>, joiner: Ordinal) -> Option<P
         _ => return None,
     };
 
-    let remaining_secs = u64::from(probe.seconds_until_kill()).checked_sub(age_secs)?;
+    let secs_until_restart =
+        u64::from(probe.seconds_until_kill()).checked_sub(container_age_secs)?;
     Some(ProbeDeadline {
         probe_kind,
         probe,
-        age_secs,
-        remaining_secs,
+        container_age_secs,
+        secs_until_restart,
     })
 }
 

@@ -25,12 +25,12 @@ fn recent_events<'a>(
         .snapshot
         .objects
         .events
-        .known()
+        .as_result()
         .ok()
         .into_iter()
         .flatten();
     events.filter(move |event| {
-        event.object == object
+        event.involved_object == object
             && event
                 .last_seen_at
                 .is_some_and(|last| seconds_since(taken, last) < MAX_EVENT_AGE_SECS)
@@ -75,7 +75,7 @@ fn with_event(context: &VerdictContext, finding: Finding, event: &Event) -> Find
     };
 
     finding.with_evidence(
-        format!("event {} of {}{times}", event.reason, event.object),
+        format!("event {} of {}{times}", event.reason, event.involved_object),
         event.message.trim(),
     )
 }
@@ -110,7 +110,7 @@ pub(super) fn check_probe_kills(
         finding = with_event(context, finding, failure);
     }
 
-    let layout = &context.snapshot.objects.stateful_set.layout;
+    let layout = &context.snapshot.objects.stateful_set.pod_layout;
     let probe = if probe_kind == "startup" {
         &layout.startup_probe
     } else {
@@ -133,8 +133,9 @@ pub(super) fn check_probe_kills(
     )
 }
 
-/// The kind of probe and the kubelet's event about the kill: `Container mariadb failed startup
-/// probe, will be restarted`.
+/// Finds the kubelet's event about killing the container after a failed probe, and returns it with
+/// the kind of that probe. Such an event reads `Container mariadb failed startup probe, will be
+/// restarted`.
 fn find_kill_event<'a>(
     context: &VerdictContext<'a>,
     pod: &Pod,
@@ -199,13 +200,14 @@ fn infer_probe_kill<'a>(
     let has_enough_failures = if probe_kind == "liveness" {
         reached_liveness_threshold(context, pod)
     } else {
-        exceeded_startup_probe(context, end)
+        exceeded_startup_probe_deadline(context, end)
     };
     (is_near_end && has_enough_failures).then_some((probe_kind, event))
 }
 
-/// Whether the event reports a failure of this probe. A probe that "errored" could not be run, as
-/// in a container that has just died, and the kubelet does not count it.
+/// Whether the event reports a failure of the probe of kind `probe_kind`. An "errored" probe does
+/// not count, as it does not for the kubelet. Such a probe could not be run, for example because
+/// the container had just died.
 fn is_probe_failure(event: &Event, probe_kind: &str) -> bool {
     event.reason == "Unhealthy"
         && event
@@ -236,19 +238,19 @@ fn reached_liveness_threshold(context: &VerdictContext, pod: &Pod) -> bool {
         .snapshot
         .objects
         .stateful_set
-        .layout
+        .pod_layout
         .liveness_probe
         .as_ref()
         .is_some_and(|probe| count >= probe.failure_threshold)
 }
 
 /// Whether the terminated container ran at least as long as its startup probe allows for a start.
-fn exceeded_startup_probe(context: &VerdictContext, end: &ContainerTermination) -> bool {
+fn exceeded_startup_probe_deadline(context: &VerdictContext, end: &ContainerTermination) -> bool {
     let probe = context
         .snapshot
         .objects
         .stateful_set
-        .layout
+        .pod_layout
         .startup_probe
         .as_ref();
     let run_secs = end

@@ -14,14 +14,14 @@ use crate::model::names::Ordinal;
 use crate::decide::exit::ServerAvailability;
 use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
-pub(super) use pods::{container_age_secs, no_sql_finding};
+pub(super) use pods::{container_age_secs, not_accepting_sql_finding};
 
 pub(super) fn kubernetes_findings(context: &VerdictContext) -> Vec<Finding> {
     let mut findings = stateful_set_findings(context);
-    let (node_findings, on_bad_nodes) = nodes::check_nodes(context);
+    let (node_findings, on_bad_nodes) = nodes::node_findings_and_affected_members(context);
     findings.extend(node_findings);
     findings.extend(check_missing_pods(context));
-    findings.extend(check_no_server_runs(context));
+    findings.extend(check_all_servers_down(context));
 
     for (ordinal, pod) in context.pods() {
         if !on_bad_nodes.contains(&ordinal) {
@@ -180,8 +180,8 @@ fn check_missing_pods(context: &VerdictContext) -> Option<Finding> {
     Some(finding.suggest_kubectl(&describe).with_pods(missing_pods))
 }
 
-/// The finding that all servers are down, so that it is unknown what kind of cluster this is.
-fn check_no_server_runs(context: &VerdictContext) -> Option<Finding> {
+/// Returns a finding if all servers are down, which leaves the kind of cluster unknown.
+fn check_all_servers_down(context: &VerdictContext) -> Option<Finding> {
     let wanted: Vec<Ordinal> = context.desired_ordinals().collect();
     let is_down = |ordinal: &Ordinal| context.availability(*ordinal) == ServerAvailability::Down;
     let has_ended = |ordinal: &Ordinal| {
@@ -233,7 +233,7 @@ fn check_rollout_state(context: &VerdictContext) -> Option<Finding> {
 
     let (rule, pods, summary) = match set.update_strategy {
         UpdateStrategy::OnDelete if outdated.is_empty() => return None,
-        UpdateStrategy::OnDelete if context.operator_deletes_old_pods() => {
+        UpdateStrategy::OnDelete if context.operator_deletes_outdated_pods() => {
             let pods = names_of(&outdated);
             let summary = format!(
                 "the operator's rollout has not finished: {} still {} an older revision",
@@ -295,7 +295,7 @@ fn check_rollout_state(context: &VerdictContext) -> Option<Finding> {
     }
 
     let finding = if rule == &rule::PARTITION_PAUSED {
-        finding.suggest_plugin(&format!("upgrade {}", set.name))
+        finding.suggest_plugin_command(&format!("upgrade {}", set.name))
     } else {
         finding
     };

@@ -12,8 +12,10 @@ use crate::model::names::Ordinal;
 
 /// Returns one finding for each node that is NotReady, gone or cordoned. The second value lists the
 /// members whose problems these findings explain.
-pub(super) fn check_nodes(context: &VerdictContext) -> (Vec<Finding>, Vec<Ordinal>) {
-    let Ok(nodes) = context.snapshot.objects.nodes.known() else {
+pub(super) fn node_findings_and_affected_members(
+    context: &VerdictContext,
+) -> (Vec<Finding>, Vec<Ordinal>) {
+    let Ok(nodes) = context.snapshot.objects.nodes.as_result() else {
         return (Vec::new(), Vec::new());
     };
 
@@ -77,7 +79,7 @@ fn node_finding(
         );
     };
 
-    match &node.ready {
+    match &node.readiness {
         NodeReady::Unresponsive { since } => {
             let since = since.map_or_else(
                 || "an unknown time".to_owned(),

@@ -23,7 +23,9 @@ pub(super) fn check_unfinished_operation(context: &VerdictContext) -> Option<Fin
         format!("started, in configmap/kubectl-mariadb.{name}"),
         format!("{:.0}", operation.started_at),
     );
-    Some(with_operation_command(context, finding, operation))
+    Some(with_unfinished_operation_command(
+        context, finding, operation,
+    ))
 }
 
 /// The finding that the StatefulSet is scaled to 0, with the reason and the command to run next.
@@ -36,9 +38,9 @@ pub(super) fn scaled_to_zero_finding(context: &VerdictContext) -> Finding {
             .with_evidence(format!("spec.replicas of statefulset/{set}"), 0)
     };
 
-    let undertaking = snapshot.objects.journal_summary.known();
+    let undertaking = snapshot.objects.journal_summary.as_result();
     if let Some(operation) = unfinished_operation(context) {
-        return with_operation_command(
+        return with_unfinished_operation_command(
             context,
             finding(&format!(
                 "; {} is unfinished",
@@ -48,13 +50,13 @@ pub(super) fn scaled_to_zero_finding(context: &VerdictContext) -> Finding {
         );
     }
 
-    let finding = match undertaking.map(|known| &known.stopped) {
+    let finding = match undertaking.map(|known| &known.stop_record) {
         Ok(Some(stopped)) => {
             let ago = format_age(snapshot.taken_at, stopped.stopped_at);
             finding(&format!("; {} stopped it {ago} ago", stopped.stopped_by))
-                .suggest_plugin(&format!("start {set}"))
+                .suggest_plugin_command(&format!("start {set}"))
         }
-        Ok(None) | Err(Why::NotAsked) => finding(""),
+        Ok(None) | Err(Why::NotRequested) => finding(""),
         Err(why) => finding("").with_evidence(
             "an unfinished operation, or a stop with this plugin",
             format!("? ({why})"),
@@ -68,7 +70,7 @@ fn unfinished_operation<'a>(context: &VerdictContext<'a>) -> Option<&'a Unfinish
         .snapshot
         .objects
         .journal_summary
-        .known()
+        .as_result()
         .ok()?
         .unfinished_operation
         .as_ref()
@@ -81,12 +83,12 @@ fn unfinished_operation<'a>(context: &VerdictContext<'a>) -> Option<&'a Unfinish
 /// ```
 fn describe_operation(context: &VerdictContext, operation: &UnfinishedOperation) -> String {
     // A newer version may know other operations.
-    let goal = serde_json::from_value::<Goal>(serde_json::Value::String(operation.goal.clone()));
+    let goal = serde_json::from_value::<Goal>(serde_json::Value::String(operation.name.clone()));
     let verb = goal
         .as_ref()
-        .map_or(operation.goal.as_str(), |goal| goal.command_name());
+        .map_or(operation.name.as_str(), |goal| goal.command_name());
     let by = operation
-        .holder
+        .executing_client
         .as_ref()
         .map_or_else(String::new, |holder| format!(" by {}", holder.user_at_host));
 
@@ -96,18 +98,18 @@ fn describe_operation(context: &VerdictContext, operation: &UnfinishedOperation)
     )
 }
 
-fn with_operation_command(
+fn with_unfinished_operation_command(
     context: &VerdictContext,
     finding: Finding,
     operation: &UnfinishedOperation,
 ) -> Finding {
     let name = &context.snapshot.target.name;
-    let heartbeat_age = seconds_since(context.snapshot.taken_at, operation.renewed_at);
-    if operation.holder.is_some() && heartbeat_age < HEARTBEAT_TIMEOUT_SECS {
+    let heartbeat_age = seconds_since(context.snapshot.taken_at, operation.last_heartbeat_at);
+    if operation.executing_client.is_some() && heartbeat_age < HEARTBEAT_TIMEOUT_SECS {
         return finding
             .with_evidence("last heartbeat", format!("{} s ago", heartbeat_age.max(0)))
-            .suggest_plugin(&format!("operation show {name}"));
+            .suggest_plugin_command(&format!("operation show {name}"));
     }
 
-    finding.suggest_plugin(&format!("operation resume {name}"))
+    finding.suggest_plugin_command(&format!("operation resume {name}"))
 }

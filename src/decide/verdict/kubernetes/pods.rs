@@ -17,9 +17,9 @@ use crate::model::names::Ordinal;
 
 /// How many seconds a starting server may take to respond before its start counts as unusually
 /// long.
-const LONG_START_SECS: i64 = 600;
+const SLOW_START_THRESHOLD_SECS: i64 = 600;
 /// A container that exits within this many seconds counts as having failed to start.
-const FAILED_START_SECS: i64 = 120;
+const FAILED_START_WINDOW_SECS: i64 = 120;
 
 /// Seconds that Kubernetes is given to catch up: to remove a pod after its grace period, or to mark
 /// a healthy one Ready.
@@ -55,7 +55,7 @@ pub(super) fn check_pod(context: &VerdictContext, ordinal: Ordinal, pod: &Pod) -
         ServerAvailability::Responding | ServerAvailability::Unknown(_) => return None,
         ServerAvailability::Hung => hung_server_finding(context, ordinal, name),
         ServerAvailability::NotAcceptingSql if context.is_galera() => return None,
-        ServerAvailability::NotAcceptingSql => no_sql_finding(context, ordinal, pod),
+        ServerAvailability::NotAcceptingSql => not_accepting_sql_finding(context, ordinal, pod),
         ServerAvailability::Down => check_down_pod(context, ordinal, pod)?,
     };
     Some(finding.suggest_kubectl(&describe).with_pods([name]))
@@ -70,7 +70,7 @@ fn hung_server_finding(context: &VerdictContext, ordinal: Ordinal, name: &str) -
     if let Some(why) = context.server_error(ordinal) {
         finding = finding.with_evidence(format!("SQL on {name}"), why);
     }
-    match context.files(ordinal) {
+    match context.data_dir_state(ordinal) {
         Some(disk) => {
             finding.with_evidence(format!("server process of {name}"), describe_process(disk))
         }
@@ -78,9 +78,9 @@ fn hung_server_finding(context: &VerdictContext, ordinal: Ordinal, name: &str) -
     }
 }
 
-/// The finding for a container that responds while its server accepts no statements. For Galera,
-/// more specific causes are checked first.
-pub(in crate::decide::verdict) fn no_sql_finding(
+/// Builds the finding for a running container whose server accepts no SQL. For Galera, the caller
+/// looks for more specific causes first.
+pub(in crate::decide::verdict) fn not_accepting_sql_finding(
     context: &VerdictContext,
     ordinal: Ordinal,
     pod: &Pod,
@@ -88,7 +88,7 @@ pub(in crate::decide::verdict) fn no_sql_finding(
     let name = &pod.name;
     let taken = context.snapshot.taken_at;
     if context
-        .files(ordinal)
+        .data_dir_state(ordinal)
         .is_some_and(|disk| disk.has_server_exited)
     {
         return dead_server_finding(context, ordinal, name);
@@ -101,7 +101,7 @@ pub(in crate::decide::verdict) fn no_sql_finding(
     }
 
     let (rule, summary) = match container_age_secs(context, ordinal) {
-        Some(running) if running > LONG_START_SECS => (
+        Some(running) if running > SLOW_START_THRESHOLD_SECS => (
             &rule::SLOW_START,
             format!(
                 "the server of {name} has been starting for {}",
@@ -115,22 +115,22 @@ pub(in crate::decide::verdict) fn no_sql_finding(
     if let Some(why) = context.server_error(ordinal) {
         finding = finding.with_evidence(format!("SQL on {name}"), why);
     }
-    if let Some(disk) = context.files(ordinal) {
+    if let Some(disk) = context.data_dir_state(ordinal) {
         finding =
             finding.with_evidence(format!("server process of {name}"), describe_process(disk));
     }
     finding.suggest_kubectl(&format!("logs {name} --tail=50"))
 }
 
-/// Returns the finding for a running container whose server process has died. A restart is
-/// suggested only in a way that keeps the pod's data.
+/// Returns the finding for a running container whose server process has died. Any restart that the
+/// finding suggests keeps the pod's data.
 fn dead_server_finding(context: &VerdictContext, ordinal: Ordinal, name: &str) -> Finding {
     let set = &context.snapshot.target.name;
     let container = &context
         .snapshot
         .objects
         .stateful_set
-        .layout
+        .pod_layout
         .server_container;
     let finding = Finding::new(
         &rule::SERVER_DIED,
@@ -153,7 +153,7 @@ fn dead_server_finding(context: &VerdictContext, ordinal: Ordinal, name: &str) -
 
     let has_cluster =
         !context.is_galera() || context.components.primary_components().next().is_some();
-    finding.suggest_plugin(&if has_cluster {
+    finding.suggest_plugin_command(&if has_cluster {
         format!("restart {set} --pod {name}")
     } else {
         format!("galera recover {set}")
@@ -198,7 +198,7 @@ fn check_down_pod(context: &VerdictContext, ordinal: Ordinal, pod: &Pod) -> Opti
             .snapshot
             .objects
             .stateful_set
-            .layout
+            .pod_layout
             .server_container,
     ) {
         if let Some(finding) = check_init_container(name, container) {
@@ -220,7 +220,7 @@ fn check_down_pod(context: &VerdictContext, ordinal: Ordinal, pod: &Pod) -> Opti
 fn check_init_container(pod: &str, container: &Container) -> Option<Finding> {
     let subject = format!("init container {} of {pod}", container.name);
     let finding = match &container.state {
-        ContainerState::Waiting { reason, message } if is_pull_problem(reason) => {
+        ContainerState::Waiting { reason, message } if is_image_pull_failure(reason) => {
             image_pull_finding(&subject, &container.image, reason, message)
         }
         ContainerState::Waiting { reason, .. } if reason == "CrashLoopBackOff" => {
@@ -250,7 +250,7 @@ fn down_container_finding(
     let logs = format!("logs {name} -c {} --previous --tail=50", container.name);
 
     match &container.state {
-        ContainerState::Waiting { reason, message } if is_pull_problem(reason) => {
+        ContainerState::Waiting { reason, message } if is_image_pull_failure(reason) => {
             image_pull_finding(
                 &format!("container {} of {name}", container.name),
                 &container.image,
@@ -268,7 +268,7 @@ fn down_container_finding(
                 .with_evidence(state_source, reason),
             }
         }
-        ContainerState::Waiting { reason, message } if is_starting_reason(reason) => {
+        ContainerState::Waiting { reason, message } if means_container_is_starting(reason) => {
             Finding::new(&rule::STARTING, format!("{name} is starting"))
                 .with_evidence(state_source, join_reason_message(reason, message))
         }
@@ -342,7 +342,7 @@ fn image_pull_finding(container: &str, image: &str, reason: &str, message: &str)
     )
 }
 
-fn is_pull_problem(reason: &str) -> bool {
+fn is_image_pull_failure(reason: &str) -> bool {
     [
         "ErrImagePull",
         "ImagePullBackOff",
@@ -353,7 +353,7 @@ fn is_pull_problem(reason: &str) -> bool {
     .contains(&reason)
 }
 
-fn is_starting_reason(reason: &str) -> bool {
+fn means_container_is_starting(reason: &str) -> bool {
     ["ContainerCreating", "PodInitializing"].contains(&reason)
 }
 
@@ -364,13 +364,13 @@ fn crash_loop_termination(container: &Container, now: Timestamp) -> Option<&Cont
         end.exit_code != 0
             && end
                 .finished_at
-                .is_some_and(|at| seconds_since(now, at) < LONG_START_SECS)
+                .is_some_and(|at| seconds_since(now, at) < SLOW_START_THRESHOLD_SECS)
     };
     // A server that ran for long and was killed once more does not crash in a loop.
     let was_short_run = |end: &&ContainerTermination| {
         end.started_at
             .zip(end.finished_at)
-            .is_some_and(|(started, at)| seconds_since(at, started) < FAILED_START_SECS)
+            .is_some_and(|(started, at)| seconds_since(at, started) < FAILED_START_WINDOW_SECS)
     };
 
     container

@@ -13,7 +13,7 @@ pub(super) fn backup_findings(
     context: &VerdictContext,
     operator: &OperatorObjects,
 ) -> Vec<Finding> {
-    let Ok(backups) = operator.backups.known() else {
+    let Ok(backups) = operator.backups.as_result() else {
         return Vec::new();
     };
     if backups.is_empty() {
@@ -30,12 +30,12 @@ pub(super) fn backup_findings(
         [
             check_backup_failed(context, operator, backup),
             check_backup_waiting(operator, backup),
-            check_backup_late(context, operator, backup),
+            check_backup_overdue(context, operator, backup),
         ]
     };
     let falsely_complete = backups
         .iter()
-        .filter_map(|backup| check_failed_backup_shown_complete(operator, backup));
+        .filter_map(|backup| check_backup_falsely_complete(operator, backup));
     active
         .flat_map(check)
         .flatten()
@@ -43,7 +43,7 @@ pub(super) fn backup_findings(
         .collect()
 }
 
-fn backup_label(backup: &OperatorBackup) -> String {
+fn backup_kind_and_name(backup: &OperatorBackup) -> String {
     format!("{} {}", backup.kind.kind_name(), backup.name)
 }
 
@@ -51,7 +51,7 @@ fn kubectl_describe_arguments(operator: &OperatorObjects, backup: &OperatorBacku
     format!(
         "describe {}.{} {}",
         backup.kind.resource_name(),
-        operator.group.name(),
+        operator.api_group.name(),
         backup.name
     )
 }
@@ -67,7 +67,7 @@ fn describe_last_success(context: &VerdictContext, backup: &OperatorBackup) -> S
 fn with_complete_condition(finding: Finding, backup: &OperatorBackup) -> Finding {
     match &backup.complete_condition {
         Some(complete) => finding.with_evidence(
-            format!("condition Complete of {}", backup_label(backup)),
+            format!("condition Complete of {}", backup_kind_and_name(backup)),
             complete,
         ),
         None => finding,
@@ -79,7 +79,7 @@ fn check_backup_failed(
     operator: &OperatorObjects,
     backup: &OperatorBackup,
 ) -> Option<Finding> {
-    let (at, why) = backup.last_failure()?;
+    let (at, why) = backup.last_failure_time_and_reason()?;
     let ago = at
         .map(|at| format!(" {} ago", format_age(context.snapshot.taken_at, at)))
         .unwrap_or_default();
@@ -88,18 +88,21 @@ fn check_backup_failed(
         &rule::FAILED,
         format!(
             "{} failed{ago}; its last success: {}",
-            backup_label(backup),
+            backup_kind_and_name(backup),
             describe_last_success(context, backup)
         ),
     )
-    .with_evidence(format!("newest run of {}", backup_label(backup)), why);
+    .with_evidence(
+        format!("newest run of {}", backup_kind_and_name(backup)),
+        why,
+    );
     Some(
         with_complete_condition(finding, backup)
             .suggest_kubectl(&kubectl_describe_arguments(operator, backup)),
     )
 }
 
-fn check_failed_backup_shown_complete(
+fn check_backup_falsely_complete(
     operator: &OperatorObjects,
     backup: &OperatorBackup,
 ) -> Option<Finding> {
@@ -107,7 +110,7 @@ fn check_failed_backup_shown_complete(
         .complete_condition
         .as_ref()
         .filter(|complete| complete.status == Some(true))?;
-    if !complete.reports_failure() && backup.last_failure().is_none() {
+    if !complete.reports_failure() && backup.last_failure_time_and_reason().is_none() {
         return None;
     }
 
@@ -115,11 +118,11 @@ fn check_failed_backup_shown_complete(
         &rule::FAILED_SHOWN_COMPLETE,
         format!(
             "{} is shown as complete although it failed",
-            backup_label(backup)
+            backup_kind_and_name(backup)
         ),
     )
     .with_evidence(
-        format!("condition Complete of {}", backup_label(backup)),
+        format!("condition Complete of {}", backup_kind_and_name(backup)),
         complete,
     );
     Some(finding.suggest_kubectl(&kubectl_describe_arguments(operator, backup)))
@@ -135,7 +138,7 @@ fn check_backup_waiting(operator: &OperatorObjects, backup: &OperatorBackup) -> 
         &rule::WAITS_FOR_READY,
         format!(
             "{} waits: for the operator, the cluster is not Ready",
-            backup_label(backup)
+            backup_kind_and_name(backup)
         ),
     );
     Some(
@@ -145,7 +148,7 @@ fn check_backup_waiting(operator: &OperatorObjects, backup: &OperatorBackup) -> 
 }
 
 /// The finding for a scheduled backup that has not succeeded for more than two intervals.
-fn check_backup_late(
+fn check_backup_overdue(
     context: &VerdictContext,
     operator: &OperatorObjects,
     backup: &OperatorBackup,
@@ -158,12 +161,12 @@ fn check_backup_late(
         &rule::LATE,
         format!(
             "{} is late; its last success: {}",
-            backup_label(backup),
+            backup_kind_and_name(backup),
             describe_last_success(context, backup)
         ),
     )
     .with_evidence(
-        format!("spec.schedule.cron of {}", backup_label(backup)),
+        format!("spec.schedule.cron of {}", backup_kind_and_name(backup)),
         backup.schedule.as_deref().unwrap_or_default(),
     );
     Some(
@@ -179,7 +182,7 @@ pub(super) fn check_archived_binlogs_ahead(
     operator: &OperatorObjects,
     view: &MariaDbObject,
 ) -> Option<Finding> {
-    let archive = view.spec.binary_log_archive.as_ref()?;
+    let archive = view.spec.point_in_time_recovery_ref.as_ref()?;
     let archived = view.status.last_archived_gtid?;
     let primary = view.status.current_primary_index?;
     let server = context
@@ -187,9 +190,9 @@ pub(super) fn check_archived_binlogs_ahead(
         .members
         .get(&primary)?
         .server
-        .known()
+        .as_result()
         .ok()?;
-    let reached = server.gtid.binlog_pos.0.get(&archived.domain);
+    let reached = server.gtid_variables.binlog_pos.0.get(&archived.domain);
     if reached.is_some_and(|reached| reached.sequence >= archived.sequence) {
         return None;
     }
@@ -213,7 +216,7 @@ pub(super) fn check_archived_binlogs_ahead(
             )
             .suggest_kubectl(&format!(
                 "describe pointintimerecoveries.{} {archive}",
-                operator.group.name()
+                operator.api_group.name()
             )),
     )
 }

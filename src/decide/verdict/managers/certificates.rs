@@ -10,12 +10,12 @@ use crate::decide::verdict::context::VerdictContext;
 
 use super::OperatorContext;
 
-/// A certificate should have been renewed this many seconds before it expires.
+/// How many seconds before its expiry a certificate should have been renewed.
 const RENEWAL_MARGIN_SECS: i64 = 14 * 86_400;
 
 /// Checks the expiry of the server certificate that the `MariaDB` object reports.
 pub(super) fn check_operator_certificate(context: &OperatorContext) -> Option<Finding> {
-    let expires_at = context.view.status.server_certificate_not_after?;
+    let expires_at = context.mariadb_object.status.server_certificate_not_after?;
     let finding = check_expiry(
         context.cluster,
         expires_at,
@@ -25,7 +25,10 @@ pub(super) fn check_operator_certificate(context: &OperatorContext) -> Option<Fi
     Some(
         finding
             .with_evidence(
-                format!("status.tls.serverCert.notAfter of {}", context.object_ref()),
+                format!(
+                    "status.tls.serverCert.notAfter of {}",
+                    context.mariadb_object_ref()
+                ),
                 expires_at,
             )
             .suggest_kubectl(&context.kubectl_describe_arguments()),
@@ -37,7 +40,7 @@ pub(super) fn server_certificate_findings(context: &VerdictContext) -> Vec<Findi
     let mut findings = Vec::new();
     for (ordinal, pod) in context.pods() {
         let Some(certificate) = context
-            .files(ordinal)
+            .data_dir_state(ordinal)
             .and_then(|files| files.certificate.as_ref())
         else {
             continue;

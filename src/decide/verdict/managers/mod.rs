@@ -22,16 +22,18 @@ pub(super) fn manager_findings(context: &VerdictContext) -> Vec<Finding> {
 
     findings.extend(backups::backup_findings(context, operator));
     findings.extend(operator::leftover_claim_findings(context));
-    if let Some(view) = context.snapshot.objects.manager.operator_view() {
+    if let Some(mariadb_object) = context.snapshot.objects.manager.mariadb_object() {
         let operator_context = OperatorContext {
             cluster: context,
             operator,
-            view,
+            mariadb_object,
         };
         findings.extend(operator::operator_findings(&operator_context));
         findings.extend(primary::primary_findings(&operator_context));
         findings.extend(backups::check_archived_binlogs_ahead(
-            context, operator, view,
+            context,
+            operator,
+            mariadb_object,
         ));
     }
 
@@ -42,28 +44,28 @@ pub(super) fn manager_findings(context: &VerdictContext) -> Vec<Finding> {
 struct OperatorContext<'a> {
     cluster: &'a VerdictContext<'a>,
     operator: &'a OperatorObjects,
-    view: &'a MariaDbObject,
+    mariadb_object: &'a MariaDbObject,
 }
 
 impl OperatorContext<'_> {
     /// The `MariaDB` object as `kubectl` names it: `mariadb/NAME`.
-    fn object_ref(&self) -> String {
+    fn mariadb_object_ref(&self) -> String {
         mariadb_ref(self.operator)
     }
 
     fn kubectl_describe_arguments(&self) -> String {
         format!(
             "describe mariadbs.{} {}",
-            self.operator.group.name(),
+            self.operator.api_group.name(),
             self.operator.name
         )
     }
 
     /// Adds the condition of this name as evidence, if the object has it.
     fn with_condition(&self, finding: Finding, name: &str) -> Finding {
-        match self.view.status.condition(name) {
+        match self.mariadb_object.status.condition(name) {
             Some(condition) => finding.with_evidence(
-                format!("condition {name} of {}", self.object_ref()),
+                format!("condition {name} of {}", self.mariadb_object_ref()),
                 condition,
             ),
             None => finding,
@@ -98,7 +100,7 @@ pub(super) fn check_misleading_ready(
         .manager
         .operator()
         .filter(|operator| operator.owns_stateful_set)?;
-    let view = operator.view.known().ok()?;
+    let view = operator.mariadb_object.as_result().ok()?;
     let ready = view
         .status
         .condition("Ready")

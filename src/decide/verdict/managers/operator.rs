@@ -11,10 +11,11 @@ use crate::model::operator::{ClusterMode, Condition, MaintenanceMode, OperatorVe
 use super::{OperatorContext, certificates};
 
 /// How many seconds a reconciliation step of the operator may keep failing before it is reported.
-const STEP_FAILURE_GRACE_SECS: i64 = 60;
-/// Seconds after which a rollout should have replaced a pod.
+const RECONCILE_FAILURE_GRACE_SECS: i64 = 60;
+/// How many seconds a rollout may take to replace a pod before it is reported as stuck.
 const ROLLOUT_STUCK_SECS: i64 = 600;
-/// Seconds after which the scale-out of a small cluster should be complete.
+/// How many seconds a scale-out may take before it is reported as stuck. The limit is enough for a
+/// small cluster.
 const SCALE_OUT_STUCK_SECS: i64 = 300;
 /// The condition that reports whether binary logs are archived (mariadb-operator 26.3 and later).
 const BINLOGS_ARCHIVED_CONDITION: &str = "BinlogsArchived";
@@ -25,17 +26,17 @@ const FIRST_SAFE_OPERATOR_VERSION: OperatorVersion = OperatorVersion::new(26, 10
 pub(super) fn operator_findings(context: &OperatorContext) -> Vec<Finding> {
     let findings = [
         check_suspended(context),
-        check_failing_step(context),
+        check_reconcile_failure(context),
         check_operator_blocked(context),
         check_binlog_archiving(context),
         check_maintenance(context),
         check_stuck_scale_out(context),
         check_forced_bootstrap(context),
-        check_recovering(context),
+        check_recovery_in_progress(context),
         check_operator_rollout(context),
         check_replica_count(context),
         check_mariadb_being_deleted(context),
-        check_ownership(context),
+        check_stateful_set_ownership(context),
         check_replicas_start_writable(context),
         check_known_bugs(context),
         certificates::check_operator_certificate(context),
@@ -44,7 +45,7 @@ pub(super) fn operator_findings(context: &OperatorContext) -> Vec<Finding> {
 }
 
 fn check_suspended(context: &OperatorContext) -> Option<Finding> {
-    if !context.view.spec.is_suspended {
+    if !context.mariadb_object.spec.is_suspended {
         return None;
     }
 
@@ -52,7 +53,10 @@ fn check_suspended(context: &OperatorContext) -> Option<Finding> {
         &rule::SUSPENDED,
         "the operator is suspended: no failover, no recovery, no changes",
     );
-    let finding = finding.with_evidence(format!("spec.suspend of {}", context.object_ref()), true);
+    let finding = finding.with_evidence(
+        format!("spec.suspend of {}", context.mariadb_object_ref()),
+        true,
+    );
     Some(
         context
             .with_condition(finding, "Ready")
@@ -60,10 +64,11 @@ fn check_suspended(context: &OperatorContext) -> Option<Finding> {
     )
 }
 
-/// The finding that the condition Ready is False because a step of the operator failed.
-fn check_failing_step(context: &OperatorContext) -> Option<Finding> {
+/// Returns a finding if the `MariaDB` object is not Ready because the operator fails to reconcile
+/// it.
+fn check_reconcile_failure(context: &OperatorContext) -> Option<Finding> {
     let ready = context
-        .view
+        .mariadb_object
         .status
         .condition("Ready")
         .filter(|ready| ready.status == Some(false) && ready.reason == "Failed")?;
@@ -75,7 +80,7 @@ fn check_failing_step(context: &OperatorContext) -> Option<Finding> {
         )
     } else if context
         .condition_age_secs(ready)
-        .is_some_and(|age| age >= STEP_FAILURE_GRACE_SECS)
+        .is_some_and(|age| age >= RECONCILE_FAILURE_GRACE_SECS)
     {
         Finding::new(
             &rule::STEP_FAILS,
@@ -86,8 +91,8 @@ fn check_failing_step(context: &OperatorContext) -> Option<Finding> {
     };
 
     let finding = context.with_condition(finding, "Ready").with_evidence(
-        format!("spec.replicas of {}", context.object_ref()),
-        context.view.spec.replicas,
+        format!("spec.replicas of {}", context.mariadb_object_ref()),
+        context.mariadb_object.spec.replicas,
     );
     Some(finding.suggest_kubectl(&context.kubectl_describe_arguments()))
 }
@@ -101,7 +106,7 @@ fn check_operator_blocked(context: &OperatorContext) -> Option<Finding> {
     };
     // Ready repeats the message of another condition.
     let condition = context
-        .view
+        .mariadb_object
         .status
         .conditions
         .iter()
@@ -123,7 +128,7 @@ fn check_operator_blocked(context: &OperatorContext) -> Option<Finding> {
 /// failure does not block the operator's other work.
 fn check_binlog_archiving(context: &OperatorContext) -> Option<Finding> {
     let archived = context
-        .view
+        .mariadb_object
         .status
         .condition(BINLOGS_ARCHIVED_CONDITION)
         .filter(|archived| archived.status == Some(false))?;
@@ -141,8 +146,8 @@ fn check_binlog_archiving(context: &OperatorContext) -> Option<Finding> {
 /// Returns a finding if the operator's maintenance mode is set. It is reported even while the
 /// operator is suspended, because the mode takes effect when it resumes.
 fn check_maintenance(context: &OperatorContext) -> Option<Finding> {
-    let mode = context.view.spec.maintenance?;
-    let finding = match context.view.active_maintenance() {
+    let mode = context.mariadb_object.spec.maintenance?;
+    let finding = match context.mariadb_object.active_maintenance() {
         Some(MaintenanceMode {
             is_cordoned: true, ..
         }) => Finding::new(
@@ -165,14 +170,14 @@ fn check_maintenance(context: &OperatorContext) -> Option<Finding> {
     let disable_patch = r#"{"spec":{"maintenance":{"enabled":false}}}"#;
     let patch = format!(
         "patch mariadbs.{} {} --type=merge -p {disable_patch}",
-        context.operator.group.name(),
+        context.operator.api_group.name(),
         context.operator.name
     );
     Some(
         context
             .with_condition(
                 finding.with_evidence(
-                    format!("spec.maintenance of {}", context.object_ref()),
+                    format!("spec.maintenance of {}", context.mariadb_object_ref()),
                     mode,
                 ),
                 "Ready",
@@ -184,7 +189,7 @@ fn check_maintenance(context: &OperatorContext) -> Option<Finding> {
 /// The finding that a scale-out has not added the new replicas in time.
 fn check_stuck_scale_out(context: &OperatorContext) -> Option<Finding> {
     let scaled = context
-        .view
+        .mariadb_object
         .status
         .condition("ScaledOut")
         .filter(|scaled| scaled.status == Some(false) && scaled.reason == "ScalingOut")?;
@@ -197,8 +202,8 @@ fn check_stuck_scale_out(context: &OperatorContext) -> Option<Finding> {
 
     let finding = Finding::new(&rule::SCALE_OUT_HANGS, "the operator's scale-out is stuck");
     let mut finding = context.with_condition(finding, "ScaledOut").with_evidence(
-        format!("spec.replicas of {}", context.object_ref()),
-        context.view.spec.replicas,
+        format!("spec.replicas of {}", context.mariadb_object_ref()),
+        context.mariadb_object.spec.replicas,
     );
 
     let claims = context
@@ -206,7 +211,7 @@ fn check_stuck_scale_out(context: &OperatorContext) -> Option<Finding> {
         .snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .map_or(&[][..], Vec::as_slice);
     if let Some(claim) = claims
         .iter()
@@ -220,8 +225,12 @@ fn check_stuck_scale_out(context: &OperatorContext) -> Option<Finding> {
 }
 
 fn check_forced_bootstrap(context: &OperatorContext) -> Option<Finding> {
-    let pod = context.view.spec.force_bootstrap_pod.as_ref()?;
-    let finding = if context.view.status.is_condition_false("GaleraReady") {
+    let pod = context.mariadb_object.spec.force_bootstrap_pod.as_ref()?;
+    let finding = if context
+        .mariadb_object
+        .status
+        .is_condition_false("GaleraReady")
+    {
         Finding::new(
             &rule::FORCED_BOOTSTRAP_PENDING,
             format!("the operator bootstraps from {pod}, whatever data the other pods have"),
@@ -238,7 +247,7 @@ fn check_forced_bootstrap(context: &OperatorContext) -> Option<Finding> {
     let finding = finding.with_evidence(
         format!(
             "spec.galera.recovery.forceClusterBootstrapInPod of {}",
-            context.object_ref()
+            context.mariadb_object_ref()
         ),
         pod,
     );
@@ -246,7 +255,7 @@ fn check_forced_bootstrap(context: &OperatorContext) -> Option<Finding> {
     let remove_patch = r#"{"spec":{"galera":{"recovery":{"forceClusterBootstrapInPod":null}}}}"#;
     let patch = format!(
         "patch mariadbs.{} {} --type=merge -p {remove_patch}",
-        context.operator.group.name(),
+        context.operator.api_group.name(),
         context.operator.name
     );
     Some(
@@ -257,12 +266,16 @@ fn check_forced_bootstrap(context: &OperatorContext) -> Option<Finding> {
     )
 }
 
-fn check_recovering(context: &OperatorContext) -> Option<Finding> {
-    if !context.view.status.is_condition_false("GaleraReady") {
+fn check_recovery_in_progress(context: &OperatorContext) -> Option<Finding> {
+    if !context
+        .mariadb_object
+        .status
+        .is_condition_false("GaleraReady")
+    {
         return None;
     }
 
-    let recovery = context.view.status.recovery.as_ref();
+    let recovery = context.mariadb_object.status.recovery.as_ref();
     let phase = match recovery {
         None => "it has read no state file yet".to_owned(),
         Some(recovery) => match (&recovery.bootstrap_pod, recovery.has_restarted_pods) {
@@ -274,7 +287,7 @@ fn check_recovering(context: &OperatorContext) -> Option<Finding> {
                 "it has read {} state files and recovered {} positions, of {} pods",
                 recovery.grastates.len(),
                 recovery.recovered_positions.len(),
-                context.view.spec.replicas
+                context.mariadb_object.spec.replicas
             ),
         },
     };
@@ -307,16 +320,16 @@ fn check_recovering(context: &OperatorContext) -> Option<Finding> {
     Some(finding.suggest_kubectl(&context.kubectl_describe_arguments()))
 }
 
-/// The finding for a rollout of the operator that is stuck or held.
+/// Returns a finding if a rollout by mariadb-operator is stuck or on hold.
 fn check_operator_rollout(context: &OperatorContext) -> Option<Finding> {
     let updated = context
-        .view
+        .mariadb_object
         .status
         .condition("Updated")
         .filter(|updated| updated.status == Some(false))?;
     let set = &context.cluster.snapshot.objects.stateful_set;
     let strategy = context
-        .view
+        .mariadb_object
         .spec
         .update_strategy
         .as_deref()
@@ -346,7 +359,10 @@ fn check_operator_rollout(context: &OperatorContext) -> Option<Finding> {
     };
 
     let finding = finding.with_evidence(
-        format!("spec.updateStrategy.type of {}", context.object_ref()),
+        format!(
+            "spec.updateStrategy.type of {}",
+            context.mariadb_object_ref()
+        ),
         strategy,
     );
     let mut finding = context.with_condition(context.with_condition(finding, "Updated"), "Ready");
@@ -358,9 +374,14 @@ fn check_operator_rollout(context: &OperatorContext) -> Option<Finding> {
 }
 
 fn check_replica_count(context: &OperatorContext) -> Option<Finding> {
-    let declared = context.view.spec.replicas;
+    let declared = context.mariadb_object.spec.replicas;
     let set = &context.cluster.snapshot.objects.stateful_set;
-    if declared == set.replicas || context.view.status.is_condition_false("ScaledOut") {
+    if declared == set.replicas
+        || context
+            .mariadb_object
+            .status
+            .is_condition_false("ScaledOut")
+    {
         return None;
     }
 
@@ -370,7 +391,7 @@ fn check_replica_count(context: &OperatorContext) -> Option<Finding> {
     );
     let finding = Finding::new(&rule::REPLICAS_DIFFER, summary)
         .with_evidence(
-            format!("spec.replicas of {}", context.object_ref()),
+            format!("spec.replicas of {}", context.mariadb_object_ref()),
             declared,
         )
         .with_evidence(
@@ -378,9 +399,12 @@ fn check_replica_count(context: &OperatorContext) -> Option<Finding> {
             set.replicas,
         );
 
-    let finding = match context.view.spec.update_strategy.as_deref() {
+    let finding = match context.mariadb_object.spec.update_strategy.as_deref() {
         Some("Never") => finding.with_evidence(
-            format!("spec.updateStrategy.type of {}", context.object_ref()),
+            format!(
+                "spec.updateStrategy.type of {}",
+                context.mariadb_object_ref()
+            ),
             "Never",
         ),
         _ => finding,
@@ -393,22 +417,25 @@ fn check_replica_count(context: &OperatorContext) -> Option<Finding> {
 }
 
 fn check_mariadb_being_deleted(context: &OperatorContext) -> Option<Finding> {
-    let deleted_at = context.view.deletion_timestamp?;
+    let deleted_at = context.mariadb_object.deletion_timestamp?;
     let finding = Finding::new(
         &rule::DELETED,
-        format!("MariaDB {} is being deleted", context.view.name),
+        format!("MariaDB {} is being deleted", context.mariadb_object.name),
     );
     Some(
         finding
             .with_evidence(
-                format!("metadata.deletionTimestamp of {}", context.object_ref()),
+                format!(
+                    "metadata.deletionTimestamp of {}",
+                    context.mariadb_object_ref()
+                ),
                 deleted_at,
             )
             .suggest_kubectl(&context.kubectl_describe_arguments()),
     )
 }
 
-fn check_ownership(context: &OperatorContext) -> Option<Finding> {
+fn check_stateful_set_ownership(context: &OperatorContext) -> Option<Finding> {
     let set = &context.cluster.snapshot.objects.stateful_set;
     if context.operator.owns_stateful_set {
         return None;
@@ -420,20 +447,19 @@ fn check_ownership(context: &OperatorContext) -> Option<Finding> {
     );
     let summary = format!(
         "MariaDB {} exists, but does not own the StatefulSet of its name",
-        context.view.name
+        context.mariadb_object.name
     );
     let finding = Finding::new(&rule::NOT_OWNED, summary)
         .with_evidence(format!("owner of statefulset/{}", set.name), owner)
         .with_evidence(
-            format!("uid of {}", context.object_ref()),
-            &context.view.uid,
+            format!("uid of {}", context.mariadb_object_ref()),
+            &context.mariadb_object.uid,
         );
     Some(finding.suggest_kubectl(&context.kubectl_describe_arguments()))
 }
 
 /// Returns a finding if replicas are writable after each start, until the operator sets
-/// `read_only`. It is reported instead of MDB343 and MDB345, which would otherwise appear for every
-/// replica of the operator.
+/// `read_only`. This one finding replaces MDB343 and MDB345, which would appear for every replica.
 fn check_replicas_start_writable(context: &OperatorContext) -> Option<Finding> {
     let replicas = context
         .cluster
@@ -442,7 +468,7 @@ fn check_replicas_start_writable(context: &OperatorContext) -> Option<Finding> {
     let starts_read_only = |ordinal: Ordinal| {
         context
             .cluster
-            .files(ordinal)
+            .data_dir_state(ordinal)
             .and_then(|disk| disk.starts_read_only)
     };
     let names = context.cluster.pod_names(
@@ -468,12 +494,12 @@ fn check_replicas_start_writable(context: &OperatorContext) -> Option<Finding> {
 }
 
 fn check_known_bugs(context: &OperatorContext) -> Option<Finding> {
-    let (version, source, image) = running_operator_version(context)?;
+    let (version, source, image) = operator_version_origin_and_image(context)?;
     if version >= FIRST_SAFE_OPERATOR_VERSION {
         return None;
     }
 
-    let (rule, summary) = match context.view.spec.mode {
+    let (rule, summary) = match context.mariadb_object.spec.mode {
         ClusterMode::Galera => (
             &rule::RECOVERY_CHOICE,
             format!("the Galera recovery of operator {version} may choose the wrong pod"),
@@ -488,14 +514,14 @@ fn check_known_bugs(context: &OperatorContext) -> Option<Finding> {
 }
 
 /// Returns the operator's version, a description of where it was read, and the image name. The
-/// operator's Deployment is preferred to its agents in the pods, because it may be newer and it
-/// performs recovery and switchover.
-fn running_operator_version<'a>(
+/// version is read from the operator's Deployment if possible, otherwise from its agents in the
+/// pods. The Deployment may be newer, and it performs recovery and switchover.
+fn operator_version_origin_and_image<'a>(
     context: &OperatorContext<'a>,
 ) -> Option<(OperatorVersion, String, &'a str)> {
     if let (Fact::Known(version), Ok([first, ..])) = (
-        context.operator.version(),
-        context.operator.deployments.known().map(Vec::as_slice),
+        context.operator.operator_version(),
+        context.operator.deployments.as_result().map(Vec::as_slice),
     ) {
         return Some((
             version,
@@ -504,9 +530,9 @@ fn running_operator_version<'a>(
         ));
     }
 
-    let image = context.view.spec.data_plane_image.as_deref()?;
+    let image = context.mariadb_object.spec.data_plane_image.as_deref()?;
     Some((
-        context.view.data_plane_version()?,
+        context.mariadb_object.data_plane_version()?,
         "image of the operator's agent in the pods".to_owned(),
         image,
     ))
@@ -515,7 +541,7 @@ fn running_operator_version<'a>(
 /// Findings for PVCs that scale-ins and scale-outs have left.
 pub(super) fn leftover_claim_findings(context: &VerdictContext) -> Vec<Finding> {
     let (Ok(claims), set) = (
-        context.snapshot.objects.claims.known(),
+        context.snapshot.objects.claims.as_result(),
         &context.snapshot.objects.stateful_set,
     ) else {
         return Vec::new();
@@ -525,7 +551,7 @@ pub(super) fn leftover_claim_findings(context: &VerdictContext) -> Vec<Finding> 
         .snapshot
         .objects
         .manager
-        .operator_view()
+        .mariadb_object()
         .is_some_and(|view| {
             view.status.is_condition_false("ScaledOut")
                 || view.status.is_condition_false("ReplicaRecovered")

@@ -11,14 +11,15 @@ use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::OperatorContext;
 
-/// Seconds after which a switchover should be over: with default settings it takes 10 s.
+/// How many seconds a switchover may take before it is reported as stuck. With default settings, it
+/// takes 10 s.
 const SWITCHOVER_STUCK_SECS: i64 = 60;
 
 pub(super) fn primary_findings(context: &OperatorContext) -> Vec<Finding> {
     let findings = [
         check_switchover(context),
         check_pending_switchover(context),
-        check_primary_differs(context),
+        check_operator_primary_mismatch(context),
         check_primary_not_serving(context),
         check_primary_service(context),
         check_galera_role_labels(context),
@@ -80,7 +81,7 @@ pub(super) fn check_role_labels(context: &VerdictContext) -> Option<Finding> {
 
 fn check_switchover(context: &OperatorContext) -> Option<Finding> {
     let switched = context
-        .view
+        .mariadb_object
         .status
         .condition("PrimarySwitched")
         .filter(|switched| switched.status == Some(false))?;
@@ -103,7 +104,7 @@ fn check_switchover(context: &OperatorContext) -> Option<Finding> {
     let finding =
         context.with_condition(context.with_condition(finding, "PrimarySwitched"), "Ready");
     let operator_primary = context
-        .view
+        .mariadb_object
         .status
         .current_primary
         .as_deref()
@@ -111,7 +112,7 @@ fn check_switchover(context: &OperatorContext) -> Option<Finding> {
     Some(
         finding
             .with_evidence(
-                format!("status.currentPrimary of {}", context.object_ref()),
+                format!("status.currentPrimary of {}", context.mariadb_object_ref()),
                 operator_primary,
             )
             .suggest_kubectl(&context.kubectl_describe_arguments()),
@@ -119,9 +120,14 @@ fn check_switchover(context: &OperatorContext) -> Option<Finding> {
 }
 
 fn check_pending_switchover(context: &OperatorContext) -> Option<Finding> {
-    let wanted = context.view.spec.primary_index?;
-    let current = context.view.status.current_primary_index?;
-    if wanted == current || context.view.status.is_condition_false("PrimarySwitched") {
+    let wanted = context.mariadb_object.spec.primary_index?;
+    let current = context.mariadb_object.status.current_primary_index?;
+    if wanted == current
+        || context
+            .mariadb_object
+            .status
+            .is_condition_false("PrimarySwitched")
+    {
         return None;
     }
 
@@ -132,24 +138,30 @@ fn check_pending_switchover(context: &OperatorContext) -> Option<Finding> {
     );
     let finding = Finding::new(&rule::SWITCHOVER_PENDING, summary)
         .with_evidence(
-            format!("primary.podIndex of {}", context.object_ref()),
+            format!("primary.podIndex of {}", context.mariadb_object_ref()),
             wanted,
         )
         .with_evidence(
-            format!("status.currentPrimaryPodIndex of {}", context.object_ref()),
+            format!(
+                "status.currentPrimaryPodIndex of {}",
+                context.mariadb_object_ref()
+            ),
             current,
         );
     Some(finding.suggest_kubectl(&context.kubectl_describe_arguments()))
 }
 
-fn check_primary_differs(context: &OperatorContext) -> Option<Finding> {
-    let operator_primary = context.view.status.current_primary.as_ref()?;
+fn check_operator_primary_mismatch(context: &OperatorContext) -> Option<Finding> {
+    let operator_primary = context.mariadb_object.status.current_primary.as_ref()?;
     let primary = context
         .cluster
         .pod_name(primary_reported_by_servers(context.cluster)?);
-    if context.view.spec.mode != ClusterMode::Replication
+    if context.mariadb_object.spec.mode != ClusterMode::Replication
         || *operator_primary == primary
-        || context.view.status.is_condition_false("PrimarySwitched")
+        || context
+            .mariadb_object
+            .status
+            .is_condition_false("PrimarySwitched")
     {
         return None;
     }
@@ -159,7 +171,7 @@ fn check_primary_differs(context: &OperatorContext) -> Option<Finding> {
         format!("for the operator, {operator_primary} is the primary; by SQL it is {primary}"),
     )
     .with_evidence(
-        format!("status.currentPrimary of {}", context.object_ref()),
+        format!("status.currentPrimary of {}", context.mariadb_object_ref()),
         operator_primary,
     )
     .with_evidence("primary by SQL", &primary);
@@ -174,11 +186,11 @@ fn check_primary_differs(context: &OperatorContext) -> Option<Finding> {
 /// another pod could.
 fn check_primary_not_serving(context: &OperatorContext) -> Option<Finding> {
     let operator_primary = context
-        .view
+        .mariadb_object
         .status
         .current_primary
         .as_ref()
-        .filter(|_| context.view.spec.mode == ClusterMode::Galera)?;
+        .filter(|_| context.mariadb_object.spec.mode == ClusterMode::Galera)?;
     let ordinal = Ordinal::from_pod_name(&context.cluster.snapshot.target.name, operator_primary)?;
 
     let others: Vec<String> = context
@@ -199,7 +211,7 @@ fn check_primary_not_serving(context: &OperatorContext) -> Option<Finding> {
     );
     let finding = Finding::new(&rule::PRIMARY_NOT_SERVING, summary);
     let finding = finding.with_evidence(
-        format!("status.currentPrimary of {}", context.object_ref()),
+        format!("status.currentPrimary of {}", context.mariadb_object_ref()),
         operator_primary,
     );
     Some(
@@ -215,12 +227,16 @@ fn check_primary_not_serving(context: &OperatorContext) -> Option<Finding> {
 /// writable.
 fn check_galera_role_labels(context: &OperatorContext) -> Option<Finding> {
     let operator_primary = context
-        .view
+        .mariadb_object
         .status
         .current_primary
         .as_ref()
-        .filter(|_| context.view.spec.mode == ClusterMode::Galera)?;
-    if context.view.status.is_condition_false("PrimarySwitched") {
+        .filter(|_| context.mariadb_object.spec.mode == ClusterMode::Galera)?;
+    if context
+        .mariadb_object
+        .status
+        .is_condition_false("PrimarySwitched")
+    {
         return None;
     }
 
@@ -251,7 +267,7 @@ fn check_galera_role_labels(context: &OperatorContext) -> Option<Finding> {
     }
     let key = label.key.clone();
     let finding = finding.with_evidence(
-        format!("status.currentPrimary of {}", context.object_ref()),
+        format!("status.currentPrimary of {}", context.mariadb_object_ref()),
         operator_primary,
     );
     Some(
@@ -265,18 +281,18 @@ fn check_galera_role_labels(context: &OperatorContext) -> Option<Finding> {
 /// the operator has chosen. For replication clusters, MDB351 covers this.
 fn check_primary_service(context: &OperatorContext) -> Option<Finding> {
     let operator_primary = context
-        .view
+        .mariadb_object
         .status
         .current_primary
         .as_ref()
-        .filter(|_| context.view.spec.mode == ClusterMode::Galera)?;
-    let name = format!("{}-primary", context.view.name);
+        .filter(|_| context.mariadb_object.spec.mode == ClusterMode::Galera)?;
+    let name = format!("{}-primary", context.mariadb_object.name);
     let service = context
         .cluster
         .snapshot
         .objects
         .services
-        .known()
+        .as_result()
         .ok()?
         .iter()
         .find(|service| service.name == name)?;
@@ -292,7 +308,7 @@ fn check_primary_service(context: &OperatorContext) -> Option<Finding> {
         Finding::new(&rule::PRIMARY_SERVICE, summary)
             .with_evidence(format!("selector of service/{name}"), selected)
             .with_evidence(
-                format!("status.currentPrimary of {}", context.object_ref()),
+                format!("status.currentPrimary of {}", context.mariadb_object_ref()),
                 operator_primary,
             )
             .suggest_kubectl(&format!("describe service {name}")),

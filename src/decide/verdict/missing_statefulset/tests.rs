@@ -4,19 +4,19 @@ use crate::model::testing::{healthy_operator_view, noon};
 
 #[test]
 fn it_reports_the_state_of_the_object() {
-    let mut view = healthy_operator_view();
-    view.status.conditions = vec![Condition {
+    let mut mariadb_object = healthy_operator_view();
+    mariadb_object.status.conditions = vec![Condition {
         name: "Ready".into(),
         status: Some(false),
         reason: "Failed".into(),
         message: "no permission".into(),
         since: None,
     }];
-    view.spec.is_suspended = true;
-    let verdict = verdict_without_statefulset(&UncreatedCluster {
-        taken_at: noon(),
-        view: view.clone(),
-        failed_jobs: Vec::new(),
+    mariadb_object.spec.is_suspended = true;
+    let verdict = verdict_without_statefulset(&ClusterWithoutStatefulSet {
+        observed_at: noon(),
+        mariadb_object: mariadb_object.clone(),
+        failing_job_containers: Vec::new(),
     });
     assert_eq!(
         verdict.headline,
@@ -24,12 +24,12 @@ fn it_reports_the_state_of_the_object() {
     );
     assert_eq!(verdict.findings[0].evidence.len(), 3);
 
-    view.status.conditions.clear();
-    view.deletion_timestamp = Some(noon());
-    let verdict = verdict_without_statefulset(&UncreatedCluster {
-        taken_at: noon(),
-        view,
-        failed_jobs: Vec::new(),
+    mariadb_object.status.conditions.clear();
+    mariadb_object.deletion_timestamp = Some(noon());
+    let verdict = verdict_without_statefulset(&ClusterWithoutStatefulSet {
+        observed_at: noon(),
+        mariadb_object,
+        failing_job_containers: Vec::new(),
     });
     assert!(
         verdict.headline.contains("has not reported a status yet"),

@@ -11,7 +11,8 @@ use crate::model::server::Server;
 
 use super::ReplicationRoles;
 
-/// A replica that is more than this many seconds behind is reported.
+/// The replication lag, in seconds, above which a replica is reported. A configured replication
+/// delay is added to this limit.
 const MAX_LAG_SECS: u64 = 30;
 
 pub(super) fn channel_findings(context: &VerdictContext, roles: &ReplicationRoles) -> Vec<Finding> {
@@ -35,20 +36,20 @@ pub(super) fn channel_findings(context: &VerdictContext, roles: &ReplicationRole
             findings.push(finding.with_pods([&pod_name]));
         }
 
-        for (channel, source) in &roles.sources[&ordinal] {
-            let check = ChannelCheck {
+        for (channel, replication_source) in &roles.channels_with_sources[&ordinal] {
+            let check = ChannelContext {
                 context,
                 roles,
                 ordinal,
                 pod_name: &pod_name,
                 server,
                 channel,
-                source,
+                replication_source,
             };
             let results = [
                 check.check_threads(),
                 check.check_lag(),
-                check.check_source(),
+                check.check_replication_source(),
                 check.check_server_id(),
                 check.check_uses_gtid(),
             ];
@@ -64,18 +65,18 @@ pub(super) fn channel_findings(context: &VerdictContext, roles: &ReplicationRole
     findings
 }
 
-/// One replication channel, with the server and cluster facts that its checks need.
-struct ChannelCheck<'a> {
+/// One replication channel, together with the server and cluster data needed to diagnose it.
+struct ChannelContext<'a> {
     context: &'a VerdictContext<'a>,
     roles: &'a ReplicationRoles<'a>,
     ordinal: Ordinal,
     pod_name: &'a str,
     server: &'a Server,
     channel: &'a ReplicationChannel,
-    source: &'a ReplicationSource,
+    replication_source: &'a ReplicationSource,
 }
 
-impl ChannelCheck<'_> {
+impl ChannelContext<'_> {
     fn new_finding(&self, rule: &'static Rule, phrase: &str) -> Finding {
         let channel_suffix = if self.server.channels.len() > 1 {
             format!(" (channel `{}`)", self.channel.name)
@@ -169,7 +170,7 @@ impl ChannelCheck<'_> {
     /// Whether the replication source of this channel is down. If so, the finding about the source
     /// already explains the replica's connection error.
     fn is_source_down(&self) -> bool {
-        let ReplicationSource::Pod(source) = self.source else {
+        let ReplicationSource::Pod(source) = self.replication_source else {
             return false;
         };
         let availability = self.context.availability(*source);
@@ -210,13 +211,13 @@ impl ChannelCheck<'_> {
     fn describe_positions(&self) -> String {
         format!(
             "{}, {}",
-            self.channel.gtid_io_pos, self.server.gtid.slave_pos
+            self.channel.gtid_io_pos, self.server.gtid_variables.slave_pos
         )
     }
 
     /// The finding for a channel whose source is not the primary.
-    fn check_source(&self) -> Option<Finding> {
-        let source = match self.source {
+    fn check_replication_source(&self) -> Option<Finding> {
+        let source = match self.replication_source {
             ReplicationSource::Pod(source) => *source,
             ReplicationSource::OutsideStatefulSet { host, .. } => {
                 return Some(self.new_finding(
@@ -234,7 +235,7 @@ impl ChannelCheck<'_> {
         let source_name = self.context.pod_name(source);
         let primary_name = self.context.pod_name(primary);
 
-        let (rule, phrase) = if self.is_relay_of(source, primary) {
+        let (rule, phrase) = if self.relays_primary_transactions(source, primary) {
             (
                 &rule::CHAINED,
                 format!("replicates from {source_name}, a replica of the primary {primary_name}"),
@@ -250,7 +251,7 @@ impl ChannelCheck<'_> {
 
     /// Whether `source` passes on the transactions of `primary`: it is a working replica of it, and
     /// writes what it replicates to its own binary log.
-    fn is_relay_of(&self, source: Ordinal, primary: Ordinal) -> bool {
+    fn relays_primary_transactions(&self, source: Ordinal, primary: Ordinal) -> bool {
         let Some((_, server)) = self
             .context
             .responding_servers()
@@ -258,11 +259,15 @@ impl ChannelCheck<'_> {
         else {
             return false;
         };
-        let replicates_from_primary = self.roles.sources.get(&source).is_some_and(|channels| {
-            channels.iter().any(|(channel, channel_source)| {
-                *channel_source == ReplicationSource::Pod(primary) && channel.is_running()
-            })
-        });
+        let replicates_from_primary =
+            self.roles
+                .channels_with_sources
+                .get(&source)
+                .is_some_and(|channels| {
+                    channels.iter().any(|(channel, channel_source)| {
+                        *channel_source == ReplicationSource::Pod(primary) && channel.is_running()
+                    })
+                });
         replicates_from_primary && server.binlog.is_enabled && server.binlog.logs_replica_updates
     }
 
@@ -304,7 +309,7 @@ impl ChannelCheck<'_> {
 
         let siblings = self
             .roles
-            .sources
+            .channels_with_sources
             .iter()
             .filter(|(ordinal, _)| **ordinal != self.ordinal);
         let others_use_gtid = siblings
@@ -312,7 +317,7 @@ impl ChannelCheck<'_> {
             .any(|(channel, _)| channel.uses_gtid);
 
         let version = &self.server.version;
-        let finding = if others_use_gtid || version.resets_use_gtid() {
+        let finding = if others_use_gtid || version.upgrade_resets_master_use_gtid() {
             self.new_finding(&rule::LOST_GTID, "no longer replicates by GTID")
                 .with_evidence(format!("version of {}", self.pod_name), &version.text)
         } else {

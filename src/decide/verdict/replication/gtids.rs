@@ -39,11 +39,11 @@ pub(super) fn gtid_findings(context: &VerdictContext, roles: &ReplicationRoles) 
                 Finding::new(&rule::ERRANT, summary)
                     .with_evidence(
                         format!("gtid_binlog_state on {name}"),
-                        &server.gtid.binlog_state,
+                        &server.gtid_variables.binlog_state,
                     )
                     .with_evidence(
                         format!("gtid_binlog_state on {}", context.pod_name(primary)),
-                        &source.gtid.binlog_state,
+                        &source.gtid_variables.binlog_state,
                     )
                     .with_pods([name]),
             );
@@ -53,10 +53,13 @@ pub(super) fn gtid_findings(context: &VerdictContext, roles: &ReplicationRoles) 
                     &rule::NOT_COMPARABLE,
                     format!("the position of {name} cannot be compared with the primary's"),
                 )
-                .with_evidence(format!("gtid_slave_pos on {name}"), &server.gtid.slave_pos)
+                .with_evidence(
+                    format!("gtid_slave_pos on {name}"),
+                    &server.gtid_variables.slave_pos,
+                )
                 .with_evidence(
                     format!("gtid_current_pos on {}", context.pod_name(primary)),
-                    &source.gtid.current_pos,
+                    &source.gtid_variables.current_pos,
                 )
                 .with_pods([name]),
             );
@@ -77,7 +80,7 @@ pub fn transactions_lost_by_primary(
         snapshot
             .members
             .iter()
-            .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)))
+            .filter_map(|(ordinal, member)| Some((*ordinal, member.server.as_result().ok()?)))
     };
     let Some((_, source)) = servers().find(|(ordinal, _)| *ordinal == primary) else {
         return Vec::new();
@@ -100,7 +103,7 @@ pub fn transactions_lost_by_primary(
 fn check_primary_lost_data(context: &VerdictContext, primary: Ordinal) -> Option<Finding> {
     let lost = transactions_lost_by_primary(context.snapshot, primary);
     let source = primary;
-    let newest = lost.iter().max_by_key(|(_, errant)| errant.to)?;
+    let newest = lost.iter().max_by_key(|(_, errant)| errant.last_sequence)?;
 
     let name = &context.snapshot.target.name;
     let primary = context.pod_name(primary);
@@ -109,7 +112,7 @@ fn check_primary_lost_data(context: &VerdictContext, primary: Ordinal) -> Option
         "the primary {primary} lacks transactions that it wrote itself ({}): {replica} has them",
         newest.1
     );
-    let finding = Finding::new(&rule::PRIMARY_LOST_DATA, summary).suggest_plugin(&format!(
+    let finding = Finding::new(&rule::PRIMARY_LOST_DATA, summary).suggest_plugin_command(&format!(
         "backup create {name} --from {replica} --to {replica}.sql"
     ));
 
@@ -117,7 +120,7 @@ fn check_primary_lost_data(context: &VerdictContext, primary: Ordinal) -> Option
         let state = context
             .responding_servers()
             .find(|(other, _)| *other == ordinal)
-            .map(|(_, server)| &server.gtid.binlog_state);
+            .map(|(_, server)| &server.gtid_variables.binlog_state);
         state
             .filter(|state| !state.is_empty())
             .map_or_else(|| "empty".to_owned(), ToString::to_string)
@@ -136,13 +139,13 @@ fn check_primary_lost_data(context: &VerdictContext, primary: Ordinal) -> Option
     )
 }
 
-/// Whether the GTIDs of `server` cannot be compared with those of `source`. That is so if it has a
-/// GTID domain that `source` lacks, and no binary log that shows the origin of those transactions.
+/// Whether the GTIDs of `server` cannot be compared with those of `source`. True if `server` has a
+/// GTID domain that `source` lacks, and no binary log shows where those transactions came from.
 fn has_incomparable_gtids(server: &Server, source: &Server) -> bool {
-    let known = source.gtid.applied_position();
-    server.gtid.binlog_state.is_empty()
+    let known = source.gtid_variables.applied_position();
+    server.gtid_variables.binlog_state.is_empty()
         && server
-            .gtid
+            .gtid_variables
             .slave_pos
             .0
             .keys()

@@ -7,7 +7,7 @@ mod services;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::disputed_primary::{
-    ambiguous_primary_finding, read_only_command, servers_ahead_of,
+    ambiguous_primary_finding, make_read_only_command, servers_ahead_of,
 };
 use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::replication as rule;
@@ -31,18 +31,18 @@ pub(super) fn replication_findings(context: &VerdictContext) -> Vec<Finding> {
             &ReplicationRoles::new(context, &ReplicationPrimary::Unidentified),
         ),
         Topology::Unknown { .. } => Vec::new(),
-        Topology::Single => check_single_server_read_only(context).into_iter().collect(),
-        Topology::Independent => check_independent_servers(context)
+        Topology::SingleServer => check_single_server_read_only(context).into_iter().collect(),
+        Topology::IndependentServers => check_independent_servers(context)
             .into_iter()
             .chain(check_mixed_versions(context, &rule::MIXED_VERSIONS))
             .collect(),
         Topology::Replication { primary } => {
             let roles = ReplicationRoles::new(context, primary);
-            let mut findings = writer_findings(context, &roles, primary);
+            let mut findings = writability_findings(context, &roles, primary);
             findings.extend(channels::channel_findings(context, &roles));
             findings.extend(gtids::gtid_findings(context, &roles));
             findings.extend(role_mismatch_findings(context, &roles));
-            findings.extend(check_promotable(context, &roles));
+            findings.extend(check_replicas_promotable(context, &roles));
             findings.extend(check_skipped_errors(context, &roles));
             findings.extend(check_external_replicas(context, &roles));
             findings.extend(services::writer_service_findings(context, &roles));
@@ -52,10 +52,11 @@ pub(super) fn replication_findings(context: &VerdictContext) -> Vec<Finding> {
     }
 }
 
-/// A phrase that names the primary and counts the replicas, if that much is clear.
+/// Returns a phrase that names the primary and counts the replicas. `None` if the roles are
+/// unclear.
 pub(super) fn replication_summary(context: &VerdictContext) -> Option<String> {
     match &context.topology {
-        Topology::Single => {
+        Topology::SingleServer => {
             let (ordinal, server) = context.responding_servers().next()?;
             let mode = if server.read_only {
                 "is read-only"
@@ -110,7 +111,7 @@ pub(super) fn replication_summary(context: &VerdictContext) -> Option<String> {
             }
             Some(phrases.join(", "))
         }
-        Topology::Galera | Topology::Independent | Topology::Unknown { .. } => None,
+        Topology::Galera | Topology::IndependentServers | Topology::Unknown { .. } => None,
     }
 }
 
@@ -129,16 +130,19 @@ struct ReplicationRoles<'a> {
     primary: Option<Ordinal>,
     /// The writable servers that do not replicate from another pod. A replica of an external server
     /// is included only if other pods replicate from it.
-    writers: Vec<Ordinal>,
+    writable_servers: Vec<Ordinal>,
     /// Writable servers that replicate in a circle.
-    ring: Vec<Ordinal>,
+    circular_replication_members: Vec<Ordinal>,
     /// The channels of each server, each with its source.
-    sources: BTreeMap<Ordinal, Vec<(&'a ReplicationChannel, ReplicationSource)>>,
+    channels_with_sources: BTreeMap<Ordinal, Vec<(&'a ReplicationChannel, ReplicationSource)>>,
 }
 
 impl<'a> ReplicationRoles<'a> {
     fn new(context: &VerdictContext<'a>, topology_primary: &ReplicationPrimary) -> Self {
-        let sources: BTreeMap<Ordinal, Vec<(&ReplicationChannel, ReplicationSource)>> = context
+        let channels_with_sources: BTreeMap<
+            Ordinal,
+            Vec<(&ReplicationChannel, ReplicationSource)>,
+        > = context
             .responding_servers()
             .map(|(ordinal, server)| {
                 let channels = server.channels.iter().map(|channel| {
@@ -152,13 +156,13 @@ impl<'a> ReplicationRoles<'a> {
             .collect();
 
         let is_source = |ordinal: &Ordinal| {
-            sources
+            channels_with_sources
                 .values()
                 .flatten()
                 .any(|(_, source)| *source == ReplicationSource::Pod(*ordinal))
         };
         let is_replica = |ordinal: &Ordinal| {
-            let channels = &sources[ordinal];
+            let channels = &channels_with_sources[ordinal];
             channels
                 .iter()
                 .any(|(_, source)| matches!(source, ReplicationSource::Pod(_)))
@@ -169,19 +173,20 @@ impl<'a> ReplicationRoles<'a> {
             .filter(|(_, server)| !server.read_only)
             .map(|(ordinal, _)| ordinal)
             .collect();
-        let writers: Vec<Ordinal> = writable
+        let writable_servers: Vec<Ordinal> = writable
             .iter()
             .copied()
             .filter(|ordinal| !is_replica(ordinal))
             .collect();
 
-        let primary = match (topology_primary, writers.as_slice()) {
+        let primary = match (topology_primary, writable_servers.as_slice()) {
             (ReplicationPrimary::Pod(primary), _) => Some(*primary),
             (ReplicationPrimary::OutsideStatefulSet { .. }, [only]) => Some(*only),
             _ => None,
         };
         let ring = replication_ring(context.snapshot);
-        let ring = if ring.iter().all(|ordinal| writable.contains(ordinal)) {
+        let circular_replication_members = if ring.iter().all(|ordinal| writable.contains(ordinal))
+        {
             ring
         } else {
             Vec::new()
@@ -189,9 +194,9 @@ impl<'a> ReplicationRoles<'a> {
 
         Self {
             primary,
-            writers,
-            ring,
-            sources,
+            writable_servers,
+            circular_replication_members,
+            channels_with_sources,
         }
     }
 
@@ -218,15 +223,15 @@ impl<'a> ReplicationRoles<'a> {
 
 /// Returns findings if no server is writable, the primary is read-only, or several servers are
 /// writable.
-fn writer_findings(
+fn writability_findings(
     context: &VerdictContext,
     roles: &ReplicationRoles,
     topology_primary: &ReplicationPrimary,
 ) -> Vec<Finding> {
     let dispute = ambiguous_primary_finding(context.snapshot);
     let mut findings = Vec::new();
-    if roles.writers.len() > 1 {
-        let names = context.pod_names(roles.writers.iter().copied());
+    if roles.writable_servers.len() > 1 {
+        let names = context.pod_names(roles.writable_servers.iter().copied());
         let summary = format!(
             "{} accept writes: there is more than one primary",
             join_with_and(&names)
@@ -236,9 +241,12 @@ fn writer_findings(
         finding.next_commands = match (&dispute, roles.primary) {
             (Some(dispute), _) => dispute.next_commands.clone(),
             (None, Some(primary)) => {
-                let others = roles.writers.iter().filter(|writer| **writer != primary);
+                let others = roles
+                    .writable_servers
+                    .iter()
+                    .filter(|writer| **writer != primary);
                 others
-                    .map(|other| read_only_command(context.snapshot, *other))
+                    .map(|other| make_read_only_command(context.snapshot, *other))
                     .collect()
             }
             (None, None) => Vec::new(),
@@ -250,8 +258,8 @@ fn writer_findings(
         findings.push(dispute);
         return findings;
     }
-    if !roles.ring.is_empty() {
-        findings.push(ring_finding(context, roles));
+    if !roles.circular_replication_members.is_empty() {
+        findings.push(circular_replication_finding(context, roles));
         return findings;
     }
 
@@ -270,7 +278,7 @@ fn writer_findings(
             ReplicationPrimary::OutsideStatefulSet { .. }
         )
     {
-        findings.extend(check_primary_has_source(context, roles));
+        findings.extend(check_primary_is_also_replica(context, roles));
         return findings;
     }
 
@@ -315,11 +323,12 @@ fn writer_findings(
                 context.pod_name(ordinal)
             );
             let finding = Finding::new(&rule::NO_PRIMARY, summary);
-            let has_operator = context.snapshot.objects.manager.operator_view().is_some();
+            let has_operator = context.snapshot.objects.manager.mariadb_object().is_some();
             if has_operator {
                 finding
             } else {
-                finding.suggest_plugin(&format!("failover {}", context.snapshot.target.name))
+                finding
+                    .suggest_plugin_command(&format!("failover {}", context.snapshot.target.name))
             }
         }
         (None, _) => Finding::new(
@@ -341,10 +350,10 @@ fn writer_findings(
 /// transactions that the primary lacks.
 fn make_writable_commands(context: &VerdictContext, primary: Ordinal) -> Vec<NextCommand> {
     let objects = &context.snapshot.objects;
-    let journal = objects.journal_summary.known();
+    let journal = objects.journal_summary.as_result();
     let has_source =
         |(ordinal, server): (Ordinal, &Server)| ordinal == primary && !server.channels.is_empty();
-    if objects.manager.operator_view().is_some()
+    if objects.manager.mariadb_object().is_some()
         || journal.is_ok_and(|journal| journal.unfinished_operation.is_some())
         || context.responding_servers().any(has_source)
         || !servers_ahead_of(context.snapshot, primary).is_empty()
@@ -357,7 +366,7 @@ fn make_writable_commands(context: &VerdictContext, primary: Ordinal) -> Vec<Nex
     context
         .responding_servers()
         .filter(|(_, server)| !server.read_only)
-        .map(|(ordinal, _)| read_only_command(context.snapshot, ordinal))
+        .map(|(ordinal, _)| make_read_only_command(context.snapshot, ordinal))
         .chain([NextCommand::sql_write(
             name,
             &pod,
@@ -378,7 +387,7 @@ fn with_role_evidence(
             format!("read_only on {name}"),
             if server.read_only { "ON" } else { "OFF" },
         );
-        for (channel, _) in &roles.sources[&ordinal] {
+        for (channel, _) in &roles.channels_with_sources[&ordinal] {
             finding = finding.with_evidence(format!("Master_Host on {name}"), &channel.source_host);
         }
     }
@@ -386,8 +395,8 @@ fn with_role_evidence(
 }
 
 /// The finding for writable servers that each replicate from the next one.
-fn ring_finding(context: &VerdictContext, roles: &ReplicationRoles) -> Finding {
-    let names = context.pod_names(roles.ring.iter().copied());
+fn circular_replication_finding(context: &VerdictContext, roles: &ReplicationRoles) -> Finding {
+    let names = context.pod_names(roles.circular_replication_members.iter().copied());
     let ring_path: Vec<&str> = names
         .iter()
         .chain(names.first())
@@ -402,19 +411,17 @@ fn ring_finding(context: &VerdictContext, roles: &ReplicationRoles) -> Finding {
 }
 
 /// The finding for a primary that replicates from another pod.
-fn check_primary_has_source(context: &VerdictContext, roles: &ReplicationRoles) -> Option<Finding> {
+fn check_primary_is_also_replica(
+    context: &VerdictContext,
+    roles: &ReplicationRoles,
+) -> Option<Finding> {
     let primary = roles.primary?;
-    let pod_source =
-        roles
-            .sources
-            .get(&primary)?
-            .iter()
-            .find_map(|(channel, source)| match source {
-                ReplicationSource::Pod(pod) => Some((*channel, *pod)),
-                ReplicationSource::OutsideStatefulSet { .. } | ReplicationSource::Unidentified => {
-                    None
-                }
-            });
+    let pod_source = roles.channels_with_sources.get(&primary)?.iter().find_map(
+        |(channel, source)| match source {
+            ReplicationSource::Pod(pod) => Some((*channel, *pod)),
+            ReplicationSource::OutsideStatefulSet { .. } | ReplicationSource::Unidentified => None,
+        },
+    );
     let (channel, pod) = pod_source?;
 
     let name = context.pod_name(primary);
@@ -444,13 +451,18 @@ fn role_mismatch_findings(context: &VerdictContext, roles: &ReplicationRoles) ->
             "do not replicate from any server",
         ],
         context.responding_servers().filter(is_detached),
-        |server| ("gtid_current_pos", server.gtid.current_pos.to_string()),
+        |server| {
+            (
+                "gtid_current_pos",
+                server.gtid_variables.current_pos.to_string(),
+            )
+        },
     ));
 
     let is_writable_replica = |(ordinal, server): &(Ordinal, &Server)| {
         !server.read_only
-            && !roles.writers.contains(ordinal)
-            && !roles.ring.contains(ordinal)
+            && !roles.writable_servers.contains(ordinal)
+            && !roles.circular_replication_members.contains(ordinal)
             && roles.primary != Some(*ordinal)
     };
     let writable_replicas = finding_for_servers(
@@ -467,14 +479,14 @@ fn role_mismatch_findings(context: &VerdictContext, roles: &ReplicationRoles) ->
         finding.next_commands = context
             .responding_servers()
             .filter(is_writable_replica)
-            .map(|(ordinal, _)| read_only_command(context.snapshot, ordinal))
+            .map(|(ordinal, _)| make_read_only_command(context.snapshot, ordinal))
             .collect();
         findings.push(finding);
     }
 
     let starts_read_only = |ordinal: Ordinal| {
         context
-            .files(ordinal)
+            .data_dir_state(ordinal)
             .and_then(|disk| disk.starts_read_only)
     };
     let restarts_writable = |(ordinal, server): &(Ordinal, &Server)| {
@@ -515,8 +527,8 @@ fn role_mismatch_findings(context: &VerdictContext, roles: &ReplicationRoles) ->
     findings
 }
 
-/// One finding about all of these servers, if there are any. `phrases` has the singular and the
-/// plural of the summary.
+/// Builds one finding that names all of `servers`, or returns `None` if there are none. `phrases`
+/// holds the singular and the plural form of the summary.
 fn finding_for_servers<'a>(
     context: &VerdictContext,
     rule: &'static Rule,
@@ -542,7 +554,10 @@ fn finding_for_servers<'a>(
 }
 
 /// The finding for replicas whose binary log settings prevent their promotion.
-fn check_promotable(context: &VerdictContext, roles: &ReplicationRoles) -> Option<Finding> {
+fn check_replicas_promotable(
+    context: &VerdictContext,
+    roles: &ReplicationRoles,
+) -> Option<Finding> {
     // A replica that the operator promotes starts a binary log of its own.
     let is_operator_managed = context.operator_configures_replicas();
     let lacks_binlog = |(_, server): &(Ordinal, &Server)| {
@@ -599,7 +614,7 @@ fn check_external_replicas(context: &VerdictContext, roles: &ReplicationRoles) -
     );
     let mut finding = Finding::new(&rule::REPLICAS_ELSEWHERE, summary).with_evidence(
         format!("Slaves_connected on {name}"),
-        server.replicas_connected,
+        server.connected_replica_count,
     );
     for host in &server.replica_hosts {
         finding = finding.with_evidence(
@@ -660,7 +675,7 @@ fn check_independent_servers(context: &VerdictContext) -> Option<Finding> {
     );
     for (ordinal, server) in context.responding_servers() {
         let mode = if server.read_only { "ON" } else { "OFF" };
-        let value = format!("none, {mode}, {}", server.gtid.binlog_pos);
+        let value = format!("none, {mode}, {}", server.gtid_variables.binlog_pos);
         finding = finding.with_evidence(
             format!(
                 "replication channels, read_only, gtid_binlog_pos on {}",

@@ -17,7 +17,7 @@ pub(super) fn writer_service_findings(
         return Vec::new();
     };
     let primary = context.pod_name(primary);
-    let Ok(slices) = context.snapshot.objects.endpoint_slices.known() else {
+    let Ok(slices) = context.snapshot.objects.endpoint_slices.as_result() else {
         return Vec::new();
     };
 
@@ -26,7 +26,7 @@ pub(super) fn writer_service_findings(
         let ready_pods: BTreeSet<&String> = slices
             .iter()
             .filter(|slice| slice.service == service.name)
-            .flat_map(|slice| &slice.endpoints)
+            .flat_map(|slice| &slice.is_ready_by_pod)
             .filter(|(_, is_ready)| **is_ready)
             .map(|(pod, _)| pod)
             .collect();

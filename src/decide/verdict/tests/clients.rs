@@ -19,31 +19,41 @@ pub(super) fn client_cases() -> Vec<RuleCase> {
             rule: &rule::CONNECTIONS_USED_UP,
             base: single_server_snapshot,
             // Our own connection is the additional one, which is reserved for administrators.
-            trigger: |snapshot| server_report_mut(snapshot, 0).connections.current = 152,
-            near_miss: |snapshot| server_report_mut(snapshot, 0).connections.current = 151,
+            trigger: |snapshot| server_report_mut(snapshot, 0).connections.connected = 152,
+            near_miss: |snapshot| server_report_mut(snapshot, 0).connections.connected = 151,
         },
         RuleCase {
             rule: &rule::FEW_CONNECTIONS_LEFT,
             base: single_server_snapshot,
-            trigger: |snapshot| server_report_mut(snapshot, 0).connections.current = 145,
-            near_miss: |snapshot| server_report_mut(snapshot, 0).connections.current = 140,
+            trigger: |snapshot| server_report_mut(snapshot, 0).connections.connected = 145,
+            near_miss: |snapshot| server_report_mut(snapshot, 0).connections.connected = 140,
         },
         RuleCase {
             rule: &rule::ACCEPTS_NO_NETWORK,
             base: healthy_replication,
             trigger: |snapshot| {
-                server_report_mut(snapshot, 1).access.bind_address = Some("127.0.0.1".to_owned());
+                server_report_mut(snapshot, 1).client_access.bind_address =
+                    Some("127.0.0.1".to_owned());
             },
             near_miss: |snapshot| {
-                server_report_mut(snapshot, 1).access.bind_address = Some("127.0.0.1".to_owned());
-                snapshot.objects.stateful_set.layout.has_sql_proxy = true;
+                server_report_mut(snapshot, 1).client_access.bind_address =
+                    Some("127.0.0.1".to_owned());
+                snapshot.objects.stateful_set.pod_layout.has_sql_proxy = true;
             },
         },
         RuleCase {
             rule: &rule::REJECTS_WRITES,
             base: single_server_snapshot,
-            trigger: |snapshot| server_report_mut(snapshot, 0).access.innodb_force_recovery = 4,
-            near_miss: |snapshot| server_report_mut(snapshot, 0).access.innodb_force_recovery = 3,
+            trigger: |snapshot| {
+                server_report_mut(snapshot, 0)
+                    .client_access
+                    .innodb_force_recovery = 4;
+            },
+            near_miss: |snapshot| {
+                server_report_mut(snapshot, 0)
+                    .client_access
+                    .innodb_force_recovery = 3;
+            },
         },
         RuleCase {
             rule: &rule::SERVER_DIED,
@@ -71,14 +81,14 @@ fn kill_server_process(snapshot: &mut Snapshot) {
 }
 
 fn unfinished_recovery(holder: Option<&str>) -> JournalSummary {
-    let holder = holder.map(|who| ClientIdentity {
+    let executing_client = holder.map(|who| ClientIdentity {
         user_at_host: who.to_owned(),
     });
     let unfinished = UnfinishedOperation {
-        goal: "recover".to_owned(),
+        name: "recover".to_owned(),
         started_at: time_at(-300),
-        renewed_at: time_at(-5),
-        holder,
+        last_heartbeat_at: time_at(-5),
+        executing_client,
     };
     JournalSummary {
         unfinished_operation: Some(unfinished),
@@ -101,7 +111,7 @@ fn a_cluster_that_refuses_all_clients_is_critical() {
     type Change = fn(&mut Snapshot);
     let client_cases: [(Change, &str); 5] = [
         (
-            |snapshot| server_report_mut(snapshot, 0).connections.current = 152,
+            |snapshot| server_report_mut(snapshot, 0).connections.connected = 152,
             "db-0 refuses new clients: all 151 connections are in use",
         ),
         (
@@ -109,11 +119,15 @@ fn a_cluster_that_refuses_all_clients_is_critical() {
             "db-0 refuses new clients: all its connections are in use",
         ),
         (
-            |snapshot| server_report_mut(snapshot, 0).access.skip_networking = true,
+            |snapshot| server_report_mut(snapshot, 0).client_access.skip_networking = true,
             "db-0 accepts connections from its own pod only, so no client can connect (skip_networking: ON)",
         ),
         (
-            |snapshot| server_report_mut(snapshot, 0).access.innodb_read_only = true,
+            |snapshot| {
+                server_report_mut(snapshot, 0)
+                    .client_access
+                    .innodb_read_only = true;
+            },
             "db-0 accepts no writes (innodb_read_only: ON)",
         ),
         (
@@ -138,15 +152,19 @@ fn a_cluster_that_refuses_all_clients_is_critical() {
 
     // The others serve.
     let mut snapshot = healthy_galera();
-    server_report_mut(&mut snapshot, 1).access.skip_networking = true;
+    server_report_mut(&mut snapshot, 1)
+        .client_access
+        .skip_networking = true;
     assert_eq!(compute_verdict(&snapshot).state, ClusterState::Degraded);
 }
 
 #[test]
 fn while_an_image_prepares_its_database_the_server_is_starting() {
     let mut snapshot = single_server_snapshot();
-    server_report_mut(&mut snapshot, 0).access.skip_networking = true;
-    member_files_mut(&mut snapshot, 0).is_init_server = true;
+    server_report_mut(&mut snapshot, 0)
+        .client_access
+        .skip_networking = true;
+    member_files_mut(&mut snapshot, 0).is_temporary_init_server = true;
     pod_of(&mut snapshot, 0).is_ready = false;
     assert_eq!(warning_codes(&snapshot), ["MDB109"]);
 }
@@ -172,7 +190,7 @@ fn the_command_for_a_dead_server_never_deletes_its_data() {
     );
 
     let lost = commands_after(|snapshot| {
-        snapshot.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir;
+        snapshot.objects.stateful_set.pod_layout.mounts[0].source = VolumeSource::EmptyDir;
     });
     assert!(!lost.contains("restart") && lost.contains("cp"), "{lost}");
 }
@@ -205,7 +223,7 @@ fn a_stateful_set_at_0_shows_the_reason() {
         stopped_by: "eve@laptop".to_owned(),
     };
     let (headline, next) = with_undertaking(JournalSummary {
-        stopped: Some(stopped),
+        stop_record: Some(stopped),
         ..JournalSummary::default()
     });
     assert!(

@@ -27,7 +27,7 @@ fn a_hung_pod_is_only_deleted_if_the_cluster_continues_without_it() {
     let mut bootstraps = healthy_galera();
     let switch = "file /etc/mysql/conf.d/bootstrap.cnf".to_owned();
     member_files_mut(&mut bootstraps, 1)
-        .bootstrap_switches
+        .bootstrap_settings
         .push(switch);
     let mut starts_writable = healthy_replication();
     member_files_mut(&mut starts_writable, 1).starts_read_only = Some(false);

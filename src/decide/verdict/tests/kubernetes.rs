@@ -18,7 +18,7 @@ fn add_event(snapshot: &mut Snapshot, object: &str, reason: &str, message: &str,
         panic!("no events")
     };
     let event = Event {
-        object: object.into(),
+        involved_object: object.into(),
         reason: reason.into(),
         message: message.into(),
         count: 3,
@@ -61,7 +61,7 @@ fn set_startup_probe(snapshot: &mut Snapshot, patience: u32) {
         failure_threshold: patience,
         handler: ProbeHandler::Exec("healthcheck.sh".into()),
     };
-    snapshot.objects.stateful_set.layout.startup_probe = Some(probe);
+    snapshot.objects.stateful_set.pod_layout.startup_probe = Some(probe);
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn a_liveness_probe_is_blamed_for_a_kill_only_after_enough_failures() {
             failure_threshold,
             handler: ProbeHandler::Exec("healthcheck.sh".into()),
         };
-        snapshot.objects.stateful_set.layout.liveness_probe = Some(probe);
+        snapshot.objects.stateful_set.pod_layout.liveness_probe = Some(probe);
         for message in messages {
             add_event(&mut snapshot, "Pod/db-2", "Unhealthy", message, 31);
         }
@@ -371,7 +371,7 @@ pub(super) fn kubernetes_cases() -> Vec<RuleCase> {
             rule: &rule::NODE_NOT_READY,
             base: healthy_galera,
             trigger: |snapshot| {
-                nodes_of(snapshot)[1].ready =
+                nodes_of(snapshot)[1].readiness =
                     NodeReady::No("KubeletNotReady: container runtime is down".to_owned());
             },
             near_miss: |snapshot| nodes_of(snapshot)[1].is_cordoned = true,
@@ -531,7 +531,7 @@ fn slow_start(snapshot: &mut Snapshot, age: i64) {
 }
 
 pub(super) fn fail_node(snapshot: &mut Snapshot) {
-    nodes_of(snapshot)[2].ready = NodeReady::Unresponsive {
+    nodes_of(snapshot)[2].readiness = NodeReady::Unresponsive {
         since: Some(time_at(-90)),
     };
     make_unknown(snapshot, 2, timed_out());
@@ -549,7 +549,9 @@ fn a_dead_node_is_one_error_and_not_five() {
     let mut snapshot = healthy_galera();
     fail_node(&mut snapshot);
     for ordinal in 0..2 {
-        galera_state_mut(&mut snapshot, ordinal).view.pop();
+        galera_state_mut(&mut snapshot, ordinal)
+            .last_primary_view_members
+            .pop();
         galera_state_mut(&mut snapshot, ordinal).status.cluster_size = 2;
         galera_state_mut(&mut snapshot, ordinal)
             .status
@@ -646,7 +648,7 @@ fn a_process_stopped_by_a_signal_is_reported_even_after_a_timeout() {
     member_of(&mut snapshot, 0).server = Fact::Unknown(timed_out());
     member_files_mut(&mut snapshot, 0).process = crate::model::disk::ServerProcess::Running {
         pid: 1,
-        state: 'T',
+        proc_stat_state: 'T',
         listening_ports: vec![3306],
     };
     assert_eq!(warning_codes(&snapshot), ["MDB120", "MDB118"]);
@@ -663,7 +665,7 @@ fn ordinals_are_counted_from_the_first_one() {
     server_report_mut(&mut snapshot, 3).read_only = true;
     server_report_mut(&mut snapshot, 3).channels =
         vec![crate::model::testing::running_channel_from(0, "0-10-3514")];
-    server_report_mut(&mut snapshot, 3).gtid =
+    server_report_mut(&mut snapshot, 3).gtid_variables =
         crate::model::testing::gtid_variables("0-10-3514", "0-10-3514");
     pod_of(&mut snapshot, 3).node = Some("node-2".to_owned());
     pod_of(&mut snapshot, 3).claim_names.clear();

@@ -196,7 +196,7 @@ fn container_of(snapshot: &mut Snapshot, ordinal: u32) -> &mut Container {
 fn make_unknown(snapshot: &mut Snapshot, ordinal: u32, why: Why) {
     let member = member_of(snapshot, ordinal);
     member.server = Fact::Unknown(why.clone());
-    member.files = Fact::Unknown(why);
+    member.data_dir = Fact::Unknown(why);
 }
 
 /// Stops the container of one member, and leaves it in this state.
@@ -254,7 +254,7 @@ fn close_sql_socket(snapshot: &mut Snapshot, ordinal: u32) {
 /// Makes the server of one member fail queries with this obstacle. Its files can still be read.
 fn obstruct_sql(snapshot: &mut Snapshot, ordinal: u32, obstacle: SqlObstacle) {
     let message = "ERROR 2002 (HY000): Can't connect to local server".to_owned();
-    member_of(snapshot, ordinal).server = Fact::Unknown(Why::NoSql { obstacle, message });
+    member_of(snapshot, ordinal).server = Fact::Unknown(Why::SqlUnavailable { obstacle, message });
 }
 
 fn timed_out() -> Why {

@@ -40,12 +40,12 @@ fn all_whys() -> Vec<Why> {
         SqlObstacle::Unresponsive,
         SqlObstacle::TlsMismatch,
     ];
-    let sql = obstacles.map(|obstacle| Why::NoSql {
+    let sql = obstacles.map(|obstacle| Why::SqlUnavailable {
         obstacle,
         message: "no".to_owned(),
     });
     let others = [
-        Why::NotAsked,
+        Why::NotRequested,
         Why::NotRunning("nothing runs".to_owned()),
         Why::Forbidden("create pods/exec".to_owned()),
         timed_out(),
@@ -66,7 +66,7 @@ fn apply_damage(snapshot: &mut Snapshot, kind: u32, ordinal: u32, why: &Why) {
 
     match kind {
         0 => member.server = Fact::Unknown(why.clone()),
-        1 => member.files = Fact::Unknown(why.clone()),
+        1 => member.data_dir = Fact::Unknown(why.clone()),
         2 => make_unknown(snapshot, ordinal, why.clone()),
         3 => remove_pod(snapshot, ordinal),
         4 if member.pod.is_some() => member.pod.as_mut().unwrap().containers.clear(),
@@ -124,7 +124,7 @@ proptest! {
             .objects
             .stateful_set
             .desired_ordinals()
-            .filter(|ordinal| snapshot.members.get(ordinal).is_none_or(|member| member.server.known().is_err()))
+            .filter(|ordinal| snapshot.members.get(ordinal).is_none_or(|member| member.server.as_result().is_err()))
             .map(|ordinal| snapshot.pod_name(ordinal))
             .collect();
         if !unknown.is_empty() {

@@ -210,21 +210,23 @@ pub(super) fn replication_cases() -> Vec<RuleCase> {
             rule: &rule::NOT_COMPARABLE,
             base,
             trigger: |snapshot| {
-                server_report_mut(snapshot, 2).gtid = gtid_variables("", "0-10-3514,9-99-4");
+                server_report_mut(snapshot, 2).gtid_variables =
+                    gtid_variables("", "0-10-3514,9-99-4");
             },
             near_miss: |snapshot| {
-                server_report_mut(snapshot, 2).gtid = gtid_variables("", "0-10-3514");
+                server_report_mut(snapshot, 2).gtid_variables = gtid_variables("", "0-10-3514");
             },
         },
         RuleCase {
             rule: &rule::ERRANT,
             base,
             trigger: |snapshot| {
-                server_report_mut(snapshot, 2).gtid.binlog_state =
+                server_report_mut(snapshot, 2).gtid_variables.binlog_state =
                     "0-10-3514,0-12-3515".parse().unwrap();
             },
             near_miss: |snapshot| {
-                server_report_mut(snapshot, 2).gtid = gtid_variables("0-10-3520", "0-10-3520");
+                server_report_mut(snapshot, 2).gtid_variables =
+                    gtid_variables("0-10-3520", "0-10-3520");
             },
         },
         RuleCase {
@@ -308,10 +310,13 @@ pub(super) fn replication_cases() -> Vec<RuleCase> {
             rule: &rule::PRIMARY_LOST_DATA,
             base,
             // Its volume is new: it has written nothing yet, or begins again.
-            trigger: |snapshot| server_report_mut(snapshot, 0).gtid = gtid_variables("", ""),
+            trigger: |snapshot| {
+                server_report_mut(snapshot, 0).gtid_variables = gtid_variables("", "");
+            },
             // It has written more since it was queried.
             near_miss: |snapshot| {
-                server_report_mut(snapshot, 0).gtid.binlog_state = "0-10-3510".parse().unwrap();
+                server_report_mut(snapshot, 0).gtid_variables.binlog_state =
+                    "0-10-3510".parse().unwrap();
             },
         },
         RuleCase {
@@ -349,7 +354,7 @@ pub(super) fn replication_cases() -> Vec<RuleCase> {
         RuleCase {
             rule: &rule::REPLICAS_ELSEWHERE,
             base: single_server_snapshot,
-            trigger: |snapshot| server_report_mut(snapshot, 0).replicas_connected = 1,
+            trigger: |snapshot| server_report_mut(snapshot, 0).connected_replica_count = 1,
             near_miss: no_change,
         },
     ]
@@ -371,10 +376,10 @@ fn add_service(snapshot: &mut Snapshot, name: &str, pods: &[&str]) {
         selector,
         ..Service::default()
     });
-    let endpoints = pods.iter().map(|pod| ((*pod).to_owned(), true)).collect();
+    let is_ready_by_pod = pods.iter().map(|pod| ((*pod).to_owned(), true)).collect();
     slices.push(EndpointSlice {
         service: name.to_owned(),
-        endpoints,
+        is_ready_by_pod,
         ..EndpointSlice::default()
     });
 }
@@ -443,18 +448,24 @@ fn failed_over_cluster() -> Snapshot {
         server_id: 11,
         ..writable_server(1)
     };
-    server_report_mut(&mut snapshot, 1).gtid = gtid_variables("0-11-3520", "0-10-3514");
-    server_report_mut(&mut snapshot, 1).gtid.binlog_state = "0-10-3514,0-11-3520".parse().unwrap();
+    server_report_mut(&mut snapshot, 1).gtid_variables = gtid_variables("0-11-3520", "0-10-3514");
+    server_report_mut(&mut snapshot, 1)
+        .gtid_variables
+        .binlog_state = "0-10-3514,0-11-3520".parse().unwrap();
     server_report_mut(&mut snapshot, 2).channels = vec![running_channel_from(1, "0-11-3520")];
-    server_report_mut(&mut snapshot, 2).gtid = gtid_variables("0-11-3520", "0-11-3520");
-    server_report_mut(&mut snapshot, 2).gtid.binlog_state = "0-10-3514,0-11-3520".parse().unwrap();
+    server_report_mut(&mut snapshot, 2).gtid_variables = gtid_variables("0-11-3520", "0-11-3520");
+    server_report_mut(&mut snapshot, 2)
+        .gtid_variables
+        .binlog_state = "0-10-3514,0-11-3520".parse().unwrap();
     snapshot
 }
 
 #[test]
 fn an_old_primary_that_comes_back_writable_is_a_second_primary_with_its_own_transactions() {
     let mut snapshot = failed_over_cluster();
-    server_report_mut(&mut snapshot, 0).gtid.binlog_state = "0-10-3516".parse().unwrap();
+    server_report_mut(&mut snapshot, 0)
+        .gtid_variables
+        .binlog_state = "0-10-3516".parse().unwrap();
     assert_eq!(warning_codes(&snapshot), ["MDB303", "MDB341"]);
 
     let errant = compute_verdict(&snapshot)
@@ -478,8 +489,10 @@ fn a_replica_that_missed_a_failover_is_reported_although_its_threads_run() {
         channels: vec![running_channel_from(1, "0-11-3520")],
         ..writable_server(0)
     };
-    server_report_mut(&mut snapshot, 0).gtid = gtid_variables("0-11-3520", "0-11-3520");
-    server_report_mut(&mut snapshot, 0).gtid.binlog_state = "0-10-3514,0-11-3520".parse().unwrap();
+    server_report_mut(&mut snapshot, 0).gtid_variables = gtid_variables("0-11-3520", "0-11-3520");
+    server_report_mut(&mut snapshot, 0)
+        .gtid_variables
+        .binlog_state = "0-10-3514,0-11-3520".parse().unwrap();
     server_report_mut(&mut snapshot, 0)
         .binlog
         .logs_replica_updates = false;
@@ -558,7 +571,7 @@ fn an_idle_standby_cluster_has_no_primary_of_its_own() {
 #[test]
 fn what_the_primary_wrote_after_its_response_is_not_errant_on_a_replica() {
     let mut snapshot = healthy_replication();
-    server_report_mut(&mut snapshot, 1).gtid = gtid_variables("0-10-3600", "0-10-3600");
+    server_report_mut(&mut snapshot, 1).gtid_variables = gtid_variables("0-10-3600", "0-10-3600");
     assert_eq!(warning_codes(&snapshot), Vec::<&str>::new());
 }
 

@@ -85,6 +85,6 @@ fn a_service_that_sends_clients_to_unhealthy_servers_is_reported() {
     let Fact::Known(slices) = &mut replicas.objects.endpoint_slices else {
         panic!("known")
     };
-    slices[1].endpoints.insert("db-1".to_owned(), false);
+    slices[1].is_ready_by_pod.insert("db-1".to_owned(), false);
     assert_eq!(summary_of(&replicas), None);
 }

@@ -15,7 +15,7 @@ const ALL_CAUSES: &[LoggedFailureCause] = &[
     LoggedFailureCause::UnknownSetting,
     LoggedFailureCause::ConfigUnreadable,
     LoggedFailureCause::NoRootPassword,
-    LoggedFailureCause::DataInUse,
+    LoggedFailureCause::DataDirInUse,
     LoggedFailureCause::PortInUse,
     LoggedFailureCause::NoMemory,
     LoggedFailureCause::LibraryMissing,
@@ -23,10 +23,10 @@ const ALL_CAUSES: &[LoggedFailureCause] = &[
     LoggedFailureCause::DataOfNewerVersion,
     LoggedFailureCause::DataCorrupt,
     LoggedFailureCause::BootstrapRefused,
-    LoggedFailureCause::OwnNameNotResolved,
+    LoggedFailureCause::NodeAddressNotResolved,
     LoggedFailureCause::PeersNotResolved,
-    LoggedFailureCause::TransferRefused,
-    LoggedFailureCause::TransferFailed,
+    LoggedFailureCause::SstLoginRejected,
+    LoggedFailureCause::SstFailed,
     LoggedFailureCause::NoPrimaryComponent,
 ];
 
@@ -36,7 +36,7 @@ pub(super) fn start_cases() -> Vec<RuleCase> {
         base: healthy_galera,
         trigger: |snapshot| {
             add_failed_start(snapshot, 0, Some(LoggedFailureCause::UnknownSetting));
-            snapshot.failed_starts[0].job = Some("db-0-recovery".to_owned());
+            snapshot.failing_containers[0].job = Some("db-0-recovery".to_owned());
         },
         near_miss: |snapshot| {
             add_failed_start(snapshot, 0, Some(LoggedFailureCause::UnknownSetting));
@@ -63,17 +63,17 @@ pub(super) fn cause_codes() -> BTreeSet<&'static str> {
 fn add_failed_start(snapshot: &mut Snapshot, ordinal: u32, cause: Option<LoggedFailureCause>) {
     let failure = StartFailure {
         cause,
-        line: "the line".to_owned(),
+        log_line: "the line".to_owned(),
         logged_by_pod: None,
     };
     let container = snapshot
         .objects
         .stateful_set
-        .layout
+        .pod_layout
         .server_container
         .clone();
     let pod = snapshot.pod_name(Ordinal(ordinal));
-    snapshot.failed_starts.push(FailingContainer {
+    snapshot.failing_containers.push(FailingContainer {
         pod,
         container,
         job: None,
@@ -144,14 +144,14 @@ fn a_container_that_runs_between_two_failures_has_the_same_finding() {
     };
     let is_crash_looping = |codes: &BTreeSet<&str>| codes.contains(kubernetes::CRASH_LOOP.code);
 
-    let refused = codes_between_failures(Some(LoggedFailureCause::TransferRefused), 15);
+    let refused = codes_between_failures(Some(LoggedFailureCause::SstLoginRejected), 15);
     assert!(
         is_crash_looping(&refused) && !is_starting(&refused),
         "{refused:?}"
     );
 
     // It runs for longer than before: the cause is gone.
-    let later = codes_between_failures(Some(LoggedFailureCause::TransferRefused), 40);
+    let later = codes_between_failures(Some(LoggedFailureCause::SstLoginRejected), 40);
     assert!(
         !is_crash_looping(&later) && is_starting(&later),
         "{later:?}"

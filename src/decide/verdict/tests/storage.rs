@@ -67,13 +67,18 @@ pub(super) fn storage_cases() -> Vec<RuleCase> {
             rule: &rule::LOST_WITH_POD,
             base,
             trigger: |snapshot| {
-                snapshot.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir;
+                snapshot.objects.stateful_set.pod_layout.mounts[0].source = VolumeSource::EmptyDir;
             },
             near_miss: |snapshot| {
-                let mut scratch = snapshot.objects.stateful_set.layout.mounts[0].clone();
+                let mut scratch = snapshot.objects.stateful_set.pod_layout.mounts[0].clone();
                 scratch.path = "/tmp".to_owned();
                 scratch.source = VolumeSource::EmptyDir;
-                snapshot.objects.stateful_set.layout.mounts.push(scratch);
+                snapshot
+                    .objects
+                    .stateful_set
+                    .pod_layout
+                    .mounts
+                    .push(scratch);
             },
         },
         RuleCase {
@@ -135,7 +140,7 @@ pub(super) fn storage_cases() -> Vec<RuleCase> {
             base,
             trigger: |snapshot| {
                 obstruct_sql(snapshot, 1, SqlObstacle::NoSocket);
-                member_of(snapshot, 1).files = Fact::Unknown(timed_out());
+                member_of(snapshot, 1).data_dir = Fact::Unknown(timed_out());
             },
             near_miss: |snapshot| obstruct_sql(snapshot, 1, SqlObstacle::NoSocket),
         },
@@ -153,7 +158,7 @@ pub(super) fn storage_cases() -> Vec<RuleCase> {
             rule: &unreadable::FILES_UNREADABLE,
             base,
             trigger: |snapshot| {
-                member_of(snapshot, 1).files =
+                member_of(snapshot, 1).data_dir =
                     Fact::Unknown(Why::Failed("no data directory was found".to_owned()));
             },
             near_miss: |snapshot| {
@@ -166,12 +171,12 @@ pub(super) fn storage_cases() -> Vec<RuleCase> {
             trigger: |snapshot| {
                 snapshot.objects.nodes = Fact::Unknown(Why::Forbidden("list nodes".to_owned()));
             },
-            near_miss: |snapshot| snapshot.objects.nodes = Fact::Unknown(Why::NotAsked),
+            near_miss: |snapshot| snapshot.objects.nodes = Fact::Unknown(Why::NotRequested),
         },
         RuleCase {
             rule: &unreadable::NOT_ASKED,
             base,
-            trigger: |snapshot| (0..3).for_each(|n| make_unknown(snapshot, n, Why::NotAsked)),
+            trigger: |snapshot| (0..3).for_each(|n| make_unknown(snapshot, n, Why::NotRequested)),
             near_miss: |snapshot| {
                 (0..3).for_each(|n| make_unknown(snapshot, n, timed_out()));
             },
@@ -197,10 +202,10 @@ fn claims_of(snapshot: &mut Snapshot) -> &mut Vec<Claim> {
 }
 
 fn set_used_percent(snapshot: &mut Snapshot, percent: u64) {
-    member_files_mut(snapshot, 1).space = DiskSpace {
-        total: 1000,
-        used: percent * 10,
-        available: 1000 - percent * 10,
+    member_files_mut(snapshot, 1).disk_space = DiskSpace {
+        total_bytes: 1000,
+        used_bytes: percent * 10,
+        available_bytes: 1000 - percent * 10,
     };
 }
 

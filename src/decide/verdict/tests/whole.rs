@@ -171,7 +171,7 @@ fn optional_information_never_changes_the_exit_code() {
 #[test]
 fn servers_that_were_not_queried_are_neither_missing_nor_healthy() {
     let mut snapshot = healthy_galera();
-    (0..3).for_each(|ordinal| make_unknown(&mut snapshot, ordinal, Why::NotAsked));
+    (0..3).for_each(|ordinal| make_unknown(&mut snapshot, ordinal, Why::NotRequested));
     assert_eq!(exit_code_of(&snapshot, Some(Severity::Error)), Exit::Ok);
     assert_eq!(compute_verdict(&snapshot).state, ClusterState::Unknown);
 }

@@ -16,12 +16,12 @@ fn gtid_state(text: &str) -> GtidState {
 #[test]
 fn a_log_lacks_nothing_if_the_primary_has_logged_and_the_replicas_have_reached_it() {
     let mut snapshot = healthy_replication();
-    server_report_mut(&mut snapshot, 0).gtid = GtidVariables {
+    server_report_mut(&mut snapshot, 0).gtid_variables = GtidVariables {
         binlog_state: gtid_state("0-10-3514,0-11-3500"),
         ..gtid_variables("0-10-3514", "0-11-3500")
     };
     // A new replica: its own log has transactions of one server only.
-    server_report_mut(&mut snapshot, 2).gtid = gtid_variables("0-10-3512", "0-10-3512");
+    server_report_mut(&mut snapshot, 2).gtid_variables = gtid_variables("0-10-3512", "0-10-3512");
     let logs = history_of(&snapshot);
     assert!(
         logs.missing_ranges(&gtid_state("0-11-3500,0-10-3501"))
@@ -41,15 +41,15 @@ fn a_log_lacks_nothing_if_the_primary_has_logged_and_the_replicas_have_reached_i
 #[test]
 fn a_primary_without_its_first_binary_logs_cannot_be_compared() {
     let mut snapshot = healthy_replication();
-    server_report_mut(&mut snapshot, 0).gtid = gtid_variables("0-10-4000", "0-12-3599");
+    server_report_mut(&mut snapshot, 0).gtid_variables = gtid_variables("0-10-4000", "0-12-3599");
     assert!(
         BinlogHistory::from_snapshot(&snapshot)
             .unwrap_err()
             .to_string()
             .contains("does not go back far enough")
     );
-    server_report_mut(&mut snapshot, 0).gtid = gtid_variables("0-10-4000", "");
-    server_report_mut(&mut snapshot, 1).gtid = GtidVariables {
+    server_report_mut(&mut snapshot, 0).gtid_variables = gtid_variables("0-10-4000", "");
+    server_report_mut(&mut snapshot, 1).gtid_variables = GtidVariables {
         binlog_state: gtid_state("0-10-4000,0-11-4001"),
         ..gtid_variables("0-11-4001", "0-10-4000")
     };
@@ -60,10 +60,11 @@ fn a_primary_without_its_first_binary_logs_cannot_be_compared() {
             .contains("db-1 has transactions")
     );
     let id = server_report_mut(&mut snapshot, 0).server_id;
-    server_report_mut(&mut snapshot, 0).gtid = gtid_variables(&format!("0-{id}-4000"), "");
-    server_report_mut(&mut snapshot, 1).gtid =
+    server_report_mut(&mut snapshot, 0).gtid_variables =
+        gtid_variables(&format!("0-{id}-4000"), "");
+    server_report_mut(&mut snapshot, 1).gtid_variables =
         gtid_variables(&format!("0-{id}-4003"), &format!("0-{id}-4003"));
-    server_report_mut(&mut snapshot, 2).gtid =
+    server_report_mut(&mut snapshot, 2).gtid_variables =
         gtid_variables(&format!("0-{id}-4001"), &format!("0-{id}-4001"));
     assert!(
         BinlogHistory::from_snapshot(&snapshot).is_ok(),
@@ -72,7 +73,7 @@ fn a_primary_without_its_first_binary_logs_cannot_be_compared() {
     make_unresponsive(&mut snapshot, 1);
     assert!(matches!(
         BinlogHistory::from_snapshot(&snapshot),
-        Err(IncomparableBinlog::ServerUnknown(_))
+        Err(IncomparableBinlog::ServerUnresponsive(_))
     ));
 }
 

@@ -9,7 +9,7 @@ use jiff::SignedDuration;
 
 use crate::decide::data_volume::data_claim_template;
 use crate::decide::finding::NextCommand;
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::testing::NO_OTHER_CONTROLLERS;
 use crate::decide::refusal::Refusal;
 use crate::model::disk::{ServerProcess, StateFile};
@@ -70,7 +70,7 @@ fn labelled_volume(name: &str, key: &str, value: &str) -> PvcDetails {
 #[test]
 fn a_pvc_belongs_to_a_cluster_by_template_by_label_or_only_by_its_name() {
     let mut set = test_stateful_set(3);
-    set.claim_templates = vec!["data".to_owned(), "log-bin".to_owned()];
+    set.claim_template_names = vec!["data".to_owned(), "log-bin".to_owned()];
     let sets = [&set];
     let all: BTreeSet<String> = ["db", "web"].map(str::to_owned).into();
     let ownership_of = |claim: &PvcDetails, all: Option<&BTreeSet<String>>| {
@@ -137,26 +137,26 @@ fn the_data_volume_is_reported_by_the_server_or_the_most_likely_one_in_the_templ
         path: path.to_owned(),
         volume: volume.to_owned(),
         source: VolumeSource::Claim,
-        claim: None,
+        shared_pvc_name: None,
     };
-    set.claim_templates = vec!["galera".to_owned(), "storage".to_owned()];
-    set.layout.mounts = vec![
+    set.claim_template_names = vec!["galera".to_owned(), "storage".to_owned()];
+    set.pod_layout.mounts = vec![
         mount("/etc/mysql/conf.d", "galera"),
         mount("/var/lib/mysql", "storage"),
     ];
 
     assert_eq!(data_claim_template(&snapshot), Some("storage"));
     for member in snapshot.members.values_mut() {
-        member.files = Fact::Unknown(Why::NotAsked);
+        member.data_dir = Fact::Unknown(Why::NotRequested);
     }
     assert_eq!(
         data_claim_template(&snapshot),
         Some("galera"),
         "the first mount is the most likely one"
     );
-    snapshot.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir;
+    snapshot.objects.stateful_set.pod_layout.mounts[0].source = VolumeSource::EmptyDir;
     assert_eq!(data_claim_template(&snapshot), Some("storage"));
-    snapshot.objects.stateful_set.claim_templates.clear();
+    snapshot.objects.stateful_set.claim_template_names.clear();
     assert_eq!(
         data_claim_template(&snapshot),
         None,
@@ -167,9 +167,9 @@ fn the_data_volume_is_reported_by_the_server_or_the_most_likely_one_in_the_templ
 /// A StatefulSet without claim templates: every pod mounts the PVC that the pod template names.
 fn with_named_claim(mut snapshot: Snapshot) -> Snapshot {
     let set = &mut snapshot.objects.stateful_set;
-    set.claim_templates.clear();
-    let volume = set.layout.mounts[0].volume.clone();
-    set.layout.named_claims = BTreeMap::from([(volume, "mysql-pv-claim".to_owned())]);
+    set.claim_template_names.clear();
+    let volume = set.pod_layout.mounts[0].volume.clone();
+    set.pod_layout.shared_pvcs_by_volume = BTreeMap::from([(volume, "mysql-pv-claim".to_owned())]);
     snapshot
 }
 
@@ -182,11 +182,11 @@ fn a_pvc_that_the_pod_template_names_is_listed_and_never_left_over() {
         assert_eq!(find_leftovers(snapshot, &volumes, &mounts), []);
         let sets = Fact::Known(BTreeSet::from(["db".to_owned()]));
         let reclaim = Fact::Known(BTreeMap::new());
-        let clusters = std::slice::from_ref(snapshot);
+        let cluster_snapshots = std::slice::from_ref(snapshot);
         let seen = NamespaceVolumes {
             namespace: "shop",
-            leftover_files: &BTreeMap::new(),
-            clusters,
+            leftover_data_dirs_by_pod: &BTreeMap::new(),
+            cluster_snapshots,
             volumes: &volumes,
             pods_by_pvc: &mounts,
             stateful_set_names: &sets,
@@ -196,8 +196,8 @@ fn a_pvc_that_the_pod_template_names_is_listed_and_never_left_over() {
             panic!("one PVC belongs to db")
         };
         (
-            entry.position.clone(),
-            entry.used_bytes.known().is_ok(),
+            entry.data_position.clone(),
+            entry.used_bytes.as_result().is_ok(),
             entry.verdict.clone(),
         )
     };
@@ -328,7 +328,7 @@ fn every_member_and_the_whole_cluster_must_be_healthy() {
         Ok(DataOnAllMembers::Galera { .. })
     ));
     assert!(
-        matches!(data_on_all_members(&healthy_replication()), Ok(DataOnAllMembers::Replication { logs }) if logs.replica_positions.len() == 2)
+        matches!(data_on_all_members(&healthy_replication()), Ok(DataOnAllMembers::Replication { binlog_history }) if binlog_history.replica_positions.len() == 2)
     );
 
     let mut one_logs_little = healthy_replication();
@@ -513,7 +513,10 @@ fn volumes_of_removed_ordinals_are_left_over_and_read_only_if_no_pod_uses_them()
             &DataOnAllMembers::NotComparable(String::new()),
             &[]
         ),
-        LeftoverDecision::Keep { loss: None, .. }
+        LeftoverDecision::Keep {
+            loss_to_accept: None,
+            ..
+        }
     ));
 
     // Its pod still exists, although the list of mounts is empty.
@@ -528,7 +531,8 @@ fn volumes_of_removed_ordinals_are_left_over_and_read_only_if_no_pod_uses_them()
 #[test]
 fn the_loss_of_an_ordinal_has_the_name_of_its_data_pvc() {
     let mut snapshot = healthy_galera();
-    snapshot.objects.stateful_set.claim_templates = vec!["config".to_owned(), "data".to_owned()];
+    snapshot.objects.stateful_set.claim_template_names =
+        vec!["config".to_owned(), "data".to_owned()];
     let leftover_volumes = find_leftovers(
         &snapshot,
         &[bound_volume("config-db-3"), bound_volume("data-db-3")],
@@ -536,7 +540,8 @@ fn the_loss_of_an_ordinal_has_the_name_of_its_data_pvc() {
     );
     assert_eq!(leftover_volumes[0].claims[0].name, "data-db-3");
     let LeftoverDecision::Keep {
-        loss: Some(loss), ..
+        loss_to_accept: Some(loss),
+        ..
     } = decide_leftover(
         &leftover_volumes[0],
         None,
@@ -548,7 +553,7 @@ fn the_loss_of_an_ordinal_has_the_name_of_its_data_pvc() {
     };
     assert_eq!(
         loss,
-        LossToken("data-db-3:unknown:uid-data-db-3".to_owned())
+        DataLossToken("data-db-3:unknown:uid-data-db-3".to_owned())
     );
 }
 
@@ -647,7 +652,7 @@ fn only_volumes_of_members_are_expanded_and_only_once() {
     let grows = |all: &[PvcDetails]| match decide_with_class(all, Some(true), "2Gi") {
         ExpansionDecision::Expand(growths) => growths
             .iter()
-            .map(|growth| (growth.ordinal.0, growth.is_already_requested))
+            .map(|growth| (growth.ordinal.0, growth.is_new_size_requested))
             .collect::<Vec<_>>(),
         ExpansionDecision::NothingToDo => Vec::new(),
         ExpansionDecision::Refuse(refusal) => panic!("{refusal:?}"),
@@ -745,8 +750,8 @@ fn the_list_shows_what_is_known_of_each_pvc() {
         let clusters = [snapshot.clone()];
         let seen = NamespaceVolumes {
             namespace: "shop",
-            clusters: &clusters,
-            leftover_files: &inspected.borrow(),
+            cluster_snapshots: &clusters,
+            leftover_data_dirs_by_pod: &inspected.borrow(),
             volumes: &all,
             pods_by_pvc: &mounted,
             stateful_set_names: &sets,
@@ -758,12 +763,12 @@ fn the_list_shows_what_is_known_of_each_pvc() {
     let found = list(&snapshot, None);
     let verdicts: Vec<(&str, &VolumeVerdict)> = found
         .iter()
-        .map(|entry| (entry.volume.name.as_str(), &entry.verdict))
+        .map(|entry| (entry.pvc.name.as_str(), &entry.verdict))
         .collect();
     assert_eq!(verdicts[0], ("data-db-0", &VolumeVerdict::InUse));
     assert!(
-        matches!(found[0].position, VolumePosition::Galera { .. })
-            && found[0].used_bytes.known().is_ok()
+        matches!(found[0].data_position, VolumePosition::Galera { .. })
+            && found[0].used_bytes.as_result().is_ok()
     );
     assert!(
         matches!(verdicts[3], ("data-db-3", VolumeVerdict::Keep(why)) if why.contains("--inspect")),
@@ -804,7 +809,7 @@ fn the_list_shows_what_is_known_of_each_pvc() {
     let entry = list(&snapshot, Some("db")).pop().unwrap();
     assert!(
         matches!(entry.verdict, VolumeVerdict::Prunable(_))
-            && entry.position == VolumePosition::Galera { uuid, seqno: 1 },
+            && entry.data_position == VolumePosition::Galera { uuid, seqno: 1 },
         "{entry:?}"
     );
     make_unresponsive(&mut snapshot, 1);
@@ -829,8 +834,8 @@ fn the_data_of_a_pvc_that_is_being_deleted_can_still_be_kept() {
         let volumes = std::slice::from_ref(&terminating);
         let seen = NamespaceVolumes {
             namespace: "shop",
-            leftover_files: &BTreeMap::new(),
-            clusters: &[],
+            leftover_data_dirs_by_pod: &BTreeMap::new(),
+            cluster_snapshots: &[],
             volumes,
             pods_by_pvc: &mounts,
             stateful_set_names: &sets,
@@ -858,7 +863,7 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
         let leftover =
             find_leftovers(&healthy_replication(), &data_volumes(4), &known_mounts(&[])).remove(0);
         LeftoverVolumes {
-            files: Fact::Known(files),
+            data_dir_state: Fact::Known(files),
             ..leftover
         }
     };
@@ -866,8 +871,8 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
     let surviving_logs = |primary: &str, replica: &str| {
         let replica_positions = [("db-1".to_owned(), replica.parse().unwrap())].into();
         DataOnAllMembers::Replication {
-            logs: BinlogHistory {
-                primary_state: primary.parse().unwrap(),
+            binlog_history: BinlogHistory {
+                primary_binlog_state: primary.parse().unwrap(),
                 replica_positions,
                 log_name: "binlog".to_owned(),
             },
@@ -881,10 +886,13 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
         members,
         &[],
     ) {
-        LeftoverDecision::Delete { reason, loss: None } => format!("goes: {reason}"),
+        LeftoverDecision::Delete {
+            reason,
+            accepted_loss: None,
+        } => format!("goes: {reason}"),
         LeftoverDecision::Keep {
             reason,
-            loss: Some(loss),
+            loss_to_accept: Some(loss),
         } => format!("stays: {reason} [{}]", loss.0),
         other => panic!("{other:?}"),
     };
@@ -903,10 +911,10 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
                 && decision.ends_with(expected_loss),
             "{decision}"
         );
-        let accepted: Vec<LossToken> = expected_loss
+        let accepted: Vec<DataLossToken> = expected_loss
             .trim_matches(['[', ']'])
             .split('+')
-            .map(|part| LossToken(part.to_owned()))
+            .map(|part| DataLossToken(part.to_owned()))
             .collect();
         assert!(
             matches!(

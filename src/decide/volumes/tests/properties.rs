@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use uuid::Uuid;
 
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::model::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::grastate::Grastate;
@@ -122,7 +122,7 @@ fn generate_files(
     let Some(truth) = truth else {
         return Fact::Known(DataDirState {
             is_empty: true,
-            is_initialised: false,
+            has_mysql_schema: false,
             process: ServerProcess::NotRunning,
             ..running_server_disk(None)
         });
@@ -148,7 +148,7 @@ fn generate_files(
         view_uuid: Uuid::from_u128(9),
         view_number: 3,
         is_bootstrap_view: false,
-        members: BTreeMap::new().into_iter().collect(),
+        segments_by_member: BTreeMap::new().into_iter().collect(),
     };
     let view = StateFile::Parsed(view);
 
@@ -187,7 +187,7 @@ fn generate_files(
     } else {
         ServerProcess::NotRunning
     };
-    let transfer_markers = if has_transfer_markers {
+    let sst_marker_files = if has_transfer_markers {
         vec!["sst_in_progress".to_owned()]
     } else {
         Vec::new()
@@ -197,7 +197,7 @@ fn generate_files(
         grastate,
         gvwstate,
         process,
-        transfer_markers,
+        sst_marker_files,
         ..running_server_disk(None)
     })
 }
@@ -234,7 +234,7 @@ fn scenario_leftovers(world: &PruneScenario) -> Vec<LeftoverVolumes> {
                 .into_iter()
                 .collect::<BTreeSet<_>>(),
         ),
-        files: generate_files(*truth, *evidence, *has_transfer_markers),
+        data_dir_state: generate_files(*truth, *evidence, *has_transfer_markers),
     };
     world.volumes.iter().enumerate().map(leftover).collect()
 }
@@ -261,18 +261,18 @@ proptest! {
         };
         let parted = world.volumes.iter().any(parted);
         let named = all.iter().filter_map(|left| match decide_leftover(left, apart, &survivors, &[]) {
-            LeftoverDecision::Keep { loss, .. } => loss,
+            LeftoverDecision::Keep { loss_to_accept, .. } => loss_to_accept,
             // Nothing is lost without being accepted.
-            LeftoverDecision::Delete { loss, .. } => { assert_eq!(loss, None); None }
+            LeftoverDecision::Delete { accepted_loss, .. } => { assert_eq!(accepted_loss, None); None }
         });
-        let mut accepted: Vec<LossToken> =
+        let mut accepted: Vec<DataLossToken> =
             named.zip(&world.accepted).filter(|(_, accepted)| **accepted).map(|(loss, _)| loss).collect();
-        accepted.push(LossToken("data-db-0:unknown:uid-0".to_owned()));
+        accepted.push(DataLossToken("data-db-0:unknown:uid-0".to_owned()));
         for (left, (truth, told, mounted, _)) in all.iter().zip(&world.volumes) {
-            let LeftoverDecision::Delete { loss, .. } = decide_leftover(left, apart, &survivors, &accepted) else { continue };
+            let LeftoverDecision::Delete { accepted_loss, .. } = decide_leftover(left, apart, &survivors, &accepted) else { continue };
             prop_assert!(!mounted, "a pod uses it");
             let Some(truth) = truth else { continue };
-            if let Some(loss) = loss {
+            if let Some(loss) = accepted_loss {
                 let of = format!("{}:", left.claims[0].name);
                 prop_assert!(accepted.contains(&loss) && loss.0.starts_with(&of), "{loss:?} was not accepted");
                 continue;
@@ -289,14 +289,14 @@ proptest! {
     fn no_loss_is_accepted_for_another_one(world in any_scenario()) {
         let (all, survivors) = (scenario_leftovers(&world), scenario_survivors(&world));
         let apart = find_possibly_diverged_leftover(&all, &survivors);
-        let losses: Vec<LossToken> = all
+        let losses: Vec<DataLossToken> = all
             .iter()
-            .filter_map(|left| match decide_leftover(left, apart, &survivors, &[]) { LeftoverDecision::Keep { loss, .. } => loss, LeftoverDecision::Delete { .. } => None })
+            .filter_map(|left| match decide_leftover(left, apart, &survivors, &[]) { LeftoverDecision::Keep { loss_to_accept, .. } => loss_to_accept, LeftoverDecision::Delete { .. } => None })
             .collect();
         let different: BTreeSet<&str> = losses.iter().map(|loss| loss.0.as_str()).collect();
         prop_assert_eq!(different.len(), losses.len());
         for loss in &losses {
-            let gone = |left: &&LeftoverVolumes| matches!(decide_leftover(left, apart, &survivors, std::slice::from_ref(loss)), LeftoverDecision::Delete { loss: Some(_), .. });
+            let gone = |left: &&LeftoverVolumes| matches!(decide_leftover(left, apart, &survivors, std::slice::from_ref(loss)), LeftoverDecision::Delete { accepted_loss: Some(_), .. });
             prop_assert_eq!(all.iter().filter(gone).count(), 1);
         }
     }

@@ -64,13 +64,13 @@ fn a_replica_has_caught_up_when_it_has_what_the_primary_had_before() {
     let first = healthy_replication();
     let mut second = queried_later(&first, 9);
     // The primary has more by now; what it had at first has arrived.
-    server_report_mut(&mut second, 0).gtid = gtid_variables("0-10-9000", "");
+    server_report_mut(&mut second, 0).gtid_variables = gtid_variables("0-10-9000", "");
     let mut waiter = ConditionWaiter::new(vec![WaitCondition::Synced]);
     waiter.evaluate(&first);
     assert_eq!(waiter.evaluate(&second), WaitProgress::Done);
 
     let mut ahead = first;
-    server_report_mut(&mut ahead, 0).gtid = gtid_variables("0-10-8000", "");
+    server_report_mut(&mut ahead, 0).gtid_variables = gtid_variables("0-10-8000", "");
     let mut waiter = ConditionWaiter::new(vec![WaitCondition::Synced]);
     waiter.evaluate(&ahead);
     let WaitProgress::NotYet(missing) = waiter.evaluate(&second) else {

@@ -27,10 +27,10 @@ fn nightly_backup(complete: Option<(bool, &str, &str)>, runs: Vec<BackupRun>) ->
         created_at: at_hour(0),
         schedule: Some("0 3 * * *".into()),
         is_suspended: false,
-        storage: None,
+        storage_location: None,
         complete_condition,
-        last_scheduled: None,
-        one_off_succeeded_at: None,
+        last_scheduled_at: None,
+        last_one_off_success_at: None,
         runs: Fact::Known(runs),
     }
 }
@@ -93,7 +93,10 @@ fn the_jobs_are_more_exact_than_the_condition() {
     ] {
         let backup = nightly_backup(complete, runs);
         assert_eq!(
-            (backup.last_success(), backup.last_failure().is_some()),
+            (
+                backup.last_success(),
+                backup.last_failure_time_and_reason().is_some()
+            ),
             (success, fails),
             "{backup:?}"
         );

@@ -22,7 +22,11 @@ fn describe_comparison(sets: &[ServerResultSet]) -> (RowMatching, Vec<(String, b
     };
     let line = |line: &ComparedRow| {
         (
-            line.rows.iter().map(cell).collect::<Vec<_>>().join(" "),
+            line.values_per_server
+                .iter()
+                .map(cell)
+                .collect::<Vec<_>>()
+                .join(" "),
             line.is_identical,
         )
     };

@@ -81,14 +81,17 @@ fn statements_that_may_write_are_refused() {
         ("SET password = ''", NotReadOnlyReason::SetsNonUserVariable),
         ("set names utf8", NotReadOnlyReason::SetsNonUserVariable),
         ("set", NotReadOnlyReason::SetsNonUserVariable),
-        ("/*!50000 DROP TABLE t */", NotReadOnlyReason::CodeInComment),
+        (
+            "/*!50000 DROP TABLE t */",
+            NotReadOnlyReason::ExecutableComment,
+        ),
         (
             "/*!99999 select */ drop table t",
-            NotReadOnlyReason::CodeInComment,
+            NotReadOnlyReason::ExecutableComment,
         ),
         (
             "select 1 /*M!100100 into outfile 'x' */",
-            NotReadOnlyReason::CodeInComment,
+            NotReadOnlyReason::ExecutableComment,
         ),
         (
             "select 1; drop table t",
@@ -108,8 +111,11 @@ fn statements_that_may_write_are_refused() {
         ),
         ("with a as select 1", NotReadOnlyReason::CteWithoutSelect),
         ("with", NotReadOnlyReason::CteWithoutSelect),
-        ("select 'open", NotReadOnlyReason::Unterminated),
-        ("select 1 /* open", NotReadOnlyReason::Unterminated),
+        ("select 'open", NotReadOnlyReason::UnclosedQuoteOrComment),
+        (
+            "select 1 /* open",
+            NotReadOnlyReason::UnclosedQuoteOrComment,
+        ),
     ] {
         assert_eq!(
             ensure_read_only(text, Quoting::default()),

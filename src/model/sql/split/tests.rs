@@ -61,16 +61,16 @@ fn lines_the_vertical_form_and_the_rest_are_returned() {
     let lines: Vec<_> = split
         .statements
         .iter()
-        .map(|statement| (statement.line, statement.is_vertical))
+        .map(|statement| (statement.line, statement.requests_vertical_output))
         .collect();
     assert_eq!(lines, [(2, true), (5, false)]);
     assert_eq!(
-        (split.remainder.as_str(), split.is_unterminated),
+        (split.remainder.as_str(), split.ends_in_quote_or_comment),
         ("select 'open", true)
     );
     let comment = super::split_statements("select 1; -- done\n", Quoting::default(), ";").unwrap();
     assert_eq!(
-        (comment.remainder.as_str(), comment.is_unterminated),
+        (comment.remainder.as_str(), comment.ends_in_quote_or_comment),
         ("", false)
     );
 }

@@ -63,7 +63,7 @@ fn the_primary_after_a_failover_that_left_a_replica_behind() {
         set_state(&mut snapshot, 0, old);
         set_state(&mut snapshot, 1, new);
         point_writer_service_at(&mut snapshot, service);
-        snapshot.objects.recorded_primary = journal.map(Ordinal);
+        snapshot.objects.last_promoted_member = journal.map(Ordinal);
 
         let case = (old, new, is_connected, service, journal);
         assert_eq!(primary_of(&snapshot), expected, "{case:?}");
@@ -75,7 +75,7 @@ fn a_record_or_service_that_a_change_by_hand_has_outdated_is_ignored() {
     for (service, journal) in [(0, Some(Ordinal(2))), (2, None)] {
         let mut snapshot = healthy_replication();
         point_writer_service_at(&mut snapshot, Some(service));
-        snapshot.objects.recorded_primary = journal;
+        snapshot.objects.last_promoted_member = journal;
         assert_eq!(primary_of(&snapshot), Some(0), "db-2 is a replica");
 
         server_report_mut(&mut snapshot, 2).channels.clear();
@@ -104,6 +104,6 @@ fn a_server_is_not_the_primary_only_because_it_is_writable() {
 fn the_journal_is_read_only_if_two_servers_may_be_the_primary() {
     let mut snapshot = healthy_replication();
     make_unresponsive(&mut snapshot, 0);
-    assert!(!needs_recorded_primary(&snapshot));
-    assert!(needs_recorded_primary(&replica_left_behind()));
+    assert!(!needs_journal_to_find_primary(&snapshot));
+    assert!(needs_journal_to_find_primary(&replica_left_behind()));
 }

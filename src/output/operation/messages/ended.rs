@@ -17,9 +17,10 @@ use crate::model::snapshot::Snapshot;
 use super::{OperationMessages, OperationOutput, OperationReport};
 
 impl OperationMessages<'_> {
-    /// The output for an operation that has ended in any way except with an error.
+    /// Builds the output for an operation that has ended. Operations that end with an error are not
+    /// handled here.
     #[must_use]
-    pub fn end_output(
+    pub fn ended_operation_output(
         &self,
         end: OperationEnd,
         operation: &Operation,
@@ -57,7 +58,7 @@ impl OperationMessages<'_> {
                 let images = if self.goal == Goal::Upgrade {
                     Vec::new()
                 } else {
-                    image_change_notes(&operation.memo.pod_images, &snapshot)
+                    image_change_notes(&operation.memo.original_images_by_pod, &snapshot)
                 };
                 let done = self.completion_report(
                     "done",
@@ -83,7 +84,7 @@ impl OperationMessages<'_> {
             OperationEnd::PausedForDataCheck {
                 bootstrap_node,
                 container,
-            } => self.on_hold_report(bootstrap_node, &container),
+            } => self.paused_after_bootstrap_report(bootstrap_node, &container),
             OperationEnd::TimedOut { waiting_for } => {
                 let message = format!(
                     "Time limit exceeded: {waiting_for}. The {verb} of {name} is unfinished."
@@ -97,7 +98,7 @@ impl OperationMessages<'_> {
                 }
             }
             // If nothing was changed, there is nothing to resume.
-            OperationEnd::Refused(mut refusal) if journal.current.is_none() => {
+            OperationEnd::Refused(mut refusal) if journal.current_operation.is_none() => {
                 refusal
                     .suggested_commands
                     .retain(|command| !is_operation_command(command));
@@ -121,12 +122,12 @@ impl OperationMessages<'_> {
                     true,
                 );
             }
-            OperationEnd::TakenOver => {
+            OperationEnd::TakenOverByOtherClient => {
                 let summary = format!(
                     "another run has taken over the {verb} of {name}; this one changes nothing more"
                 );
                 let refusal = Refusal::new(&rules::TAKEN_OVER, summary)
-                    .suggest_plugin(&format!("operation show {name}"));
+                    .suggest_plugin_command(&format!("operation show {name}"));
                 return self.refusal_output(&refusal, true);
             }
             OperationEnd::Failed(failure) => {
@@ -137,10 +138,14 @@ impl OperationMessages<'_> {
         OperationOutput::Ended(report.with_started_steps(started_steps))
     }
 
-    /// The report for an operation that has paused after the bootstrap, so that the user can check
-    /// the data. It suggests commands to check and to resume, but not `operation abort`, which is
-    /// no longer possible.
-    fn on_hold_report(&self, bootstrap_node: Ordinal, container: &str) -> OperationReport {
+    /// Builds the report for an operation that has paused after the bootstrap, so that the user can
+    /// inspect the data. It suggests commands to inspect the data and to resume. It does not
+    /// suggest `operation abort`, which is no longer possible.
+    fn paused_after_bootstrap_report(
+        &self,
+        bootstrap_node: Ordinal,
+        container: &str,
+    ) -> OperationReport {
         let name = &self.target.name;
         let verb = self.goal.command_name();
         let pod = bootstrap_pod_name(name, bootstrap_node);
@@ -171,7 +176,7 @@ impl OperationMessages<'_> {
             return refusal;
         }
 
-        refusal.suggest_plugin(&format!("operation resume {}", self.target.name))
+        refusal.suggest_plugin_command(&format!("operation resume {}", self.target.name))
     }
 
     fn completion_report(&self, outcome: &str, completion: OperationSummary) -> OperationReport {
@@ -191,10 +196,10 @@ fn is_operation_command(command: &NextCommand) -> bool {
     matches!(command, NextCommand::Plugin(words) if words.first().is_some_and(|word| word == "operation"))
 }
 
-/// A note for each pod whose image differs from the one recorded for it in `before`. A new image
-/// under an unchanged name counts too (safety B8).
+/// Returns a note for each pod whose container image differs from the one recorded in `before`. An
+/// image also counts as changed if it is a new one with the same name (safety B8).
 fn image_change_notes(before: &BTreeMap<String, String>, snapshot: &Snapshot) -> Vec<String> {
-    let container = &snapshot.objects.stateful_set.layout.server_container;
+    let container = &snapshot.objects.stateful_set.pod_layout.server_container;
     let pods = snapshot
         .members
         .values()

@@ -12,8 +12,8 @@ use crate::output::command_line::InheritedFlags;
 use super::{OperationMessages, OperationOutput, OperationReport};
 
 impl<'a> OperationMessages<'a> {
-    /// The messages for `operation abort --give-up`. `operation` is `None` if the journal cannot be
-    /// read.
+    /// Creates the message builder for `operation abort --give-up`. `operation` is `None` if the
+    /// journal cannot be read.
     #[must_use]
     pub fn for_give_up(
         target: &'a Target,
@@ -26,7 +26,7 @@ impl<'a> OperationMessages<'a> {
                 target,
                 goal: Goal::Recover,
                 ordinal: None,
-                replicas: None,
+                desired_replicas: None,
                 typed_command: Some(String::new()),
                 flags,
                 task: None,

@@ -34,12 +34,12 @@ pub enum OperationOutput {
     Refused(RefusalOutput),
     Planned(PlanOutput),
     Ended(OperationReport),
-    Volumes(VolumeChange),
+    VolumeChange(VolumeChange),
 }
 
 impl OperationOutput {
-    /// Appends `state` to the output: a sentence, without its full stop, that describes the state
-    /// in which the command leaves the cluster.
+    /// Appends a sentence about the state in which the command leaves the cluster. `state` is that
+    /// sentence, without a full stop.
     #[must_use]
     pub fn with_final_state_note(self, state: Option<&str>) -> Self {
         match (self, state) {
@@ -64,17 +64,17 @@ pub struct OperationMessages<'a> {
     /// The ordinal of the pod, if the command is about one pod.
     pub ordinal: Option<Ordinal>,
     /// The desired number of members, for `scale`.
-    pub replicas: Option<u32>,
+    pub desired_replicas: Option<u32>,
     /// The command as the user typed it. `None` if the operation was started by an earlier run of
     /// the program.
     pub typed_command: Option<String>,
     pub flags: InheritedFlags,
-    /// The task of the operation. `None` if the operation has not started.
+    /// The kind of operation with its saved progress. `None` if the operation has not started.
     task: Option<Task>,
 }
 
 impl<'a> OperationMessages<'a> {
-    /// The messages for a command that starts an operation.
+    /// Creates the message builder for a new operation that the user has requested.
     #[must_use]
     pub fn from_intent(target: &'a Target, intent: &Intent, flags: InheritedFlags) -> Self {
         let typed_command = Some(intent.command_line(&target.name));
@@ -82,7 +82,7 @@ impl<'a> OperationMessages<'a> {
             target,
             goal: intent.goal(),
             ordinal: intent.target_ordinal(),
-            replicas: intent.desired_members(),
+            desired_replicas: intent.desired_members(),
             typed_command,
             flags,
             task: None,
@@ -97,29 +97,28 @@ impl<'a> OperationMessages<'a> {
         }
     }
 
-    /// A copy of these messages that uses the task of `operation`, and so reflects the progress
-    /// saved in the journal.
+    /// Returns a copy that describes `operation` with the progress that is saved in the journal.
     #[must_use]
-    pub fn with_task_of(&self, operation: Option<&Operation>) -> Self {
+    pub fn with_progress_from(&self, operation: Option<&Operation>) -> Self {
         Self {
             task: operation.map(|operation| operation.task.clone()),
             ..self.clone()
         }
     }
 
-    /// The messages for an operation that was started earlier.
+    /// Creates the message builder for an operation that was started earlier.
     #[must_use]
     pub fn from_operation(
         target: &'a Target,
         operation: &Operation,
         flags: InheritedFlags,
     ) -> Self {
-        let replicas = operation.task.desired_members();
+        let desired_replicas = operation.task.desired_member_count();
         Self {
             target,
             goal: operation.goal,
             ordinal: operation.target_ordinal(),
-            replicas,
+            desired_replicas,
             typed_command: None,
             flags,
             task: None,
@@ -135,17 +134,21 @@ impl OperationMessages<'_> {
 
     /// The name of the pod that the operation is about, or else of the cluster.
     #[must_use]
-    pub fn subject(&self) -> String {
+    pub fn pod_or_cluster_name(&self) -> String {
         self.ordinal.map_or_else(
             || self.target.name.clone(),
             |ordinal| ordinal.pod_name(&self.target.name),
         )
     }
 
-    fn command_words(&self) -> String {
-        self.typed_command
-            .clone()
-            .unwrap_or_else(|| format!("{} {}", self.goal.command_name(), self.subject()))
+    fn command_text(&self) -> String {
+        self.typed_command.clone().unwrap_or_else(|| {
+            format!(
+                "{} {}",
+                self.goal.command_name(),
+                self.pod_or_cluster_name()
+            )
+        })
     }
 
     /// Builds the output of `plan`. `responses` has the API server's response to each step.
@@ -171,15 +174,18 @@ impl OperationMessages<'_> {
     }
 
     #[must_use]
-    pub fn nothing_to_do(&self, why: String) -> OperationOutput {
+    pub fn nothing_to_do_output(&self, why: String) -> OperationOutput {
         OperationOutput::Ended(self.new_report("nothingToDo", Exit::Ok, why))
     }
 
     #[must_use]
-    pub fn goal_already_reached(&self) -> OperationOutput {
-        self.volumes_output(PvcOperationOutcome::NothingToDo)
+    pub fn goal_already_reached_output(&self) -> OperationOutput {
+        self.pvc_operation_output(PvcOperationOutcome::NothingToDo)
             .unwrap_or_else(|| {
-                self.nothing_to_do(format!("there is nothing to do for {}", self.target.name))
+                self.nothing_to_do_output(format!(
+                    "there is nothing to do for {}",
+                    self.target.name
+                ))
             })
     }
 
@@ -214,7 +220,7 @@ impl OperationMessages<'_> {
             planned.exit = failure.exit_code();
             // A request that belongs to no step has no line of its own.
             if planned.steps.iter().all(|step| {
-                step.server_response
+                step.api_server_response
                     .as_ref()
                     .is_none_or(|server| server == "accepted")
             }) {
@@ -222,15 +228,15 @@ impl OperationMessages<'_> {
             }
         }
 
-        self.planned_volumes_output(plan, &planned)
+        self.pvc_plan_output(plan, &planned)
             .unwrap_or(OperationOutput::Planned(planned))
     }
 
-    /// The output for a plan that the API server would reject. Only a command that changes PVCs has
-    /// such an output, with a result for each PVC.
+    /// Builds the output for a PVC command whose plan the API server would reject. It has a result
+    /// for each PVC.
     ///
     /// # Errors
-    /// Returns `failure` for any other command, or if a permission is missing.
+    /// Returns `failure` if the command does not change PVCs, or if a permission is missing.
     pub fn rejected_plan_output(
         &self,
         failure: Failure,
@@ -238,7 +244,9 @@ impl OperationMessages<'_> {
         responses: &[Option<Result<(), ChangeFailure>>],
     ) -> Result<OperationOutput, Failure> {
         match self.dry_run_output(plan, Some(responses)) {
-            volumes @ OperationOutput::Volumes(_) if failure.kind != FailureKind::Forbidden => {
+            volumes @ OperationOutput::VolumeChange(_)
+                if failure.kind != FailureKind::Forbidden =>
+            {
                 Ok(volumes)
             }
             _ => Err(failure),
@@ -266,7 +274,7 @@ impl OperationMessages<'_> {
                 "another client changed the objects of this {} during every check; this command changed nothing",
                 self.goal.command_name()
             );
-            return Some(Failure::new(kind, text).hint("run the command again in a minute"));
+            return Some(Failure::new(kind, text).with_hint("run the command again in a minute"));
         }
 
         if let ChangeFailure::NotRun(why) = denied {
@@ -278,16 +286,16 @@ impl OperationMessages<'_> {
             "the API server would not accept a step of this {}: {why}; nothing was changed",
             self.goal.command_name()
         );
-        Some(Failure::new(kind, text).hint(format!(
+        Some(Failure::new(kind, text).with_hint(format!(
             "see which one: {}",
-            self.format_plugin_command(&format!("{} --dry-run=server", self.command_words()))
+            self.format_plugin_command(&format!("{} --dry-run=server", self.command_text()))
         )))
     }
 
     #[must_use]
     pub fn confirmation_question(&self) -> String {
         let to = self
-            .replicas
+            .desired_replicas
             .map_or_else(String::new, |replicas| format!(" to {replicas}"));
         let verb = self.goal.command_name();
         let verb = verb.strip_prefix("pvc ").map_or_else(
@@ -297,7 +305,7 @@ impl OperationMessages<'_> {
 
         format!(
             "{verb} {}{to} in namespace {}?",
-            self.subject(),
+            self.pod_or_cluster_name(),
             self.target.namespace
         )
     }
@@ -309,19 +317,19 @@ impl OperationMessages<'_> {
             Exit::Refused,
             format!("{NO_TERMINAL_MESSAGE} Nothing was changed."),
         );
-        self.volumes_output(PvcOperationOutcome::NoTerminal)
+        self.pvc_operation_output(PvcOperationOutcome::NoTerminalToConfirm)
             .unwrap_or(OperationOutput::Ended(ended))
     }
 
     #[must_use]
     pub fn declined_output(&self) -> OperationOutput {
         let ended = self.new_report("declined", Exit::Declined, "Nothing was changed.");
-        self.volumes_output(PvcOperationOutcome::Declined)
+        self.pvc_operation_output(PvcOperationOutcome::DeclinedByUser)
             .unwrap_or(OperationOutput::Ended(ended))
     }
 
     #[must_use]
-    pub fn nothing_to_resume(target: &Target) -> OperationOutput {
+    pub fn nothing_to_resume_output(target: &Target) -> OperationOutput {
         let message = format!("No operation on {} is unfinished.", target.name);
         OperationOutput::Ended(OperationReport::new(
             target,
@@ -357,24 +365,24 @@ impl OperationMessages<'_> {
         out.push_line(TextStyle::Faint, text);
     }
 
-    pub fn render_plan_changed(&self, out: &mut StyledText) {
+    pub fn render_plan_changed_notice(&self, out: &mut StyledText) {
         out.push_line(
             TextStyle::Warning,
             "The cluster has changed: this is not the plan that was confirmed before.",
         );
     }
 
-    /// The output for a run that could not take the lock: a refusal if another run holds it.
+    /// Builds the refusal that is shown when another client holds the cluster's operation lock.
     ///
     /// # Errors
-    /// If the journal could not be written.
+    /// If `why` is a failure to write the journal.
     pub fn lock_not_acquired_output(
         &self,
         why: JournalWriteError,
     ) -> Result<OperationOutput, Failure> {
         match why {
             JournalWriteError::TakenOver(holder) => self
-                .ended_volumes_output(&OperationEnd::TakenOver)
+                .ended_pvc_operation_output(&OperationEnd::TakenOverByOtherClient)
                 .unwrap_or_else(|| {
                     Ok(self.refusal_output(&lock_held_refusal(self.target, holder.as_ref()), true))
                 }),
@@ -383,7 +391,7 @@ impl OperationMessages<'_> {
     }
 
     #[must_use]
-    pub fn not_running_output(&self) -> OperationOutput {
+    pub fn operation_not_running_output(&self) -> OperationOutput {
         let message = format!(
             "The {} of {} is not running now.",
             self.goal.command_name(),
@@ -423,8 +431,8 @@ impl OperationMessages<'_> {
         self.format_plugin_command(&format!("operation abort {} --give-up", self.target.name))
     }
 
-    /// Extends the failure of an operation with the step that was started last, and with the
-    /// commands to continue or undo it.
+    /// Adds to an operation's failure which step was started last, and the commands that resume the
+    /// operation, and abort it or give it up.
     #[must_use]
     pub fn add_recovery_hint(&self, failure: Failure, operation: Option<&Operation>) -> Failure {
         let Some(operation) = operation else {
@@ -456,7 +464,7 @@ impl OperationMessages<'_> {
             )
         };
 
-        failure.with_detail(&state).hint(hint)
+        failure.with_detail(&state).with_hint(hint)
     }
 
     /// The output for a cluster that did not recover by itself in time.
@@ -473,10 +481,10 @@ impl OperationMessages<'_> {
         )
     }
 
-    /// The output of a dry run in which the command would only wait, because the cluster may
-    /// recover by itself.
+    /// Builds the dry-run output which says that the command would only wait, because the cluster
+    /// may recover by itself.
     #[must_use]
-    pub fn would_wait_output(&self, why: &str, limit: Duration) -> OperationOutput {
+    pub fn dry_run_wait_output(&self, why: &str, limit: Duration) -> OperationOutput {
         let message = format!(
             "The command would only wait, up to {} s: {why}.",
             limit.as_secs()
@@ -484,8 +492,8 @@ impl OperationMessages<'_> {
         OperationOutput::Ended(self.new_report("wouldWait", Exit::Ok, message))
     }
 
-    /// The output for a user who declined a further confirmation in the middle of an operation. The
-    /// operation stays unfinished.
+    /// Builds the output that is shown when the user answers no to a question in the middle of an
+    /// operation. The operation stays unfinished.
     #[must_use]
     pub fn declined_midway_output(&self, started_steps: &[String]) -> OperationOutput {
         let name = &self.target.name;

@@ -23,19 +23,24 @@ impl OperationMessages<'_> {
             .volume_report(&self.target.name, outcome, why)
     }
 
-    fn volume_change(&self, report: &PvcOperationReport) -> VolumeChange {
+    fn volume_change_from_report(&self, report: &PvcOperationReport) -> VolumeChange {
         VolumeChange::new(self.target, self.goal.command_name(), report, &self.flags)
     }
 
-    pub(super) fn volumes_output(&self, outcome: PvcOperationOutcome) -> Option<OperationOutput> {
+    pub(super) fn pvc_operation_output(
+        &self,
+        outcome: PvcOperationOutcome,
+    ) -> Option<OperationOutput> {
         let mut report = self.volume_report(outcome, None)?;
-        if outcome == PvcOperationOutcome::NoTerminal {
+        if outcome == PvcOperationOutcome::NoTerminalToConfirm {
             report.message = format!("{NO_TERMINAL_MESSAGE} {}", report.message);
         }
-        Some(OperationOutput::Volumes(self.volume_change(&report)))
+        Some(OperationOutput::VolumeChange(
+            self.volume_change_from_report(&report),
+        ))
     }
 
-    pub(super) fn planned_volumes_output(
+    pub(super) fn pvc_plan_output(
         &self,
         plan: &Plan,
         planned: &PlanOutput,
@@ -43,24 +48,24 @@ impl OperationMessages<'_> {
         let outcome = if planned.exit == Exit::Ok {
             PvcOperationOutcome::Planned
         } else {
-            PvcOperationOutcome::Denied
+            PvcOperationOutcome::RejectedByApiServer
         };
         let mut change = self
-            .volume_change(&self.volume_report(outcome, None)?)
+            .volume_change_from_report(&self.volume_report(outcome, None)?)
             .with_exit(planned.exit);
 
         for (step, response) in plan
             .steps
             .iter()
             .zip(&planned.steps)
-            .filter_map(|(step, shown)| Some((step, shown.server_response.as_ref()?)))
+            .filter_map(|(step, shown)| Some((step, shown.api_server_response.as_ref()?)))
         {
             if let Some(volume) = change
                 .volumes
                 .iter_mut()
                 .find(|volume| step.action.pvc_name() == Some(&volume.name))
             {
-                volume.server_response = Some(response.clone());
+                volume.api_server_response = Some(response.clone());
             }
             if response != "accepted" {
                 change.message = format!(
@@ -70,13 +75,13 @@ impl OperationMessages<'_> {
             }
         }
 
-        Some(OperationOutput::Volumes(change))
+        Some(OperationOutput::VolumeChange(change))
     }
 
-    /// The output of a finished PVC operation, with a result for each PVC. `None` if the operation
-    /// is not about PVCs, or if the way it ended concerns no particular PVC.
+    /// Builds the output of a finished PVC operation, with a result for each PVC. Returns `None` if
+    /// the operation is not about PVCs, or if `end` has no result for individual PVCs.
     #[must_use]
-    pub fn ended_volumes_output(
+    pub fn ended_pvc_operation_output(
         &self,
         end: &OperationEnd,
     ) -> Option<Result<OperationOutput, Failure>> {
@@ -97,22 +102,22 @@ impl OperationMessages<'_> {
                     FailureKind::Interrupted,
                     format!("interrupted: {}", done.message),
                 );
-                return Some(Err(failure.hint(format!(
+                return Some(Err(failure.with_hint(format!(
                     "continue: {}; end it: {}",
                     self.resume_command(),
                     self.abort_command()
                 ))));
             }
             OperationEnd::Refused(refusal) => {
-                return Some(Ok(self.stopped_volumes_output(refusal)));
+                return Some(Ok(self.refused_pvc_operation_output(refusal)));
             }
-            OperationEnd::TakenOver => {
+            OperationEnd::TakenOverByOtherClient => {
                 let refusal = Refusal::new(
                     &CHANGED_MEANWHILE,
                     format!("another operation on {name} has begun since this command did"),
                 );
-                return Some(Ok(self.stopped_volumes_output(
-                    &refusal.suggest_plugin(&format!("operation show {name}")),
+                return Some(Ok(self.refused_pvc_operation_output(
+                    &refusal.suggest_plugin_command(&format!("operation show {name}")),
                 )));
             }
             OperationEnd::TimedOut { waiting_for } => unfinished(
@@ -129,24 +134,26 @@ impl OperationMessages<'_> {
             }
         };
 
-        Some(Ok(OperationOutput::Volumes(self.volume_change(&report))))
+        Some(Ok(OperationOutput::VolumeChange(
+            self.volume_change_from_report(&report),
+        )))
     }
 
-    fn stopped_volumes_output(&self, refusal: &Refusal) -> OperationOutput {
+    fn refused_pvc_operation_output(&self, refusal: &Refusal) -> OperationOutput {
         let Some(mut report) = self.volume_report(
-            PvcOperationOutcome::Stopped,
+            PvcOperationOutcome::StoppedByRefusal,
             Some(&refusal.summary_with_evidence()),
         ) else {
             return self.refusal_output(refusal, false);
         };
 
-        report.rule = Some(refusal.rule);
+        report.refusal_rule = Some(refusal.rule);
         report
             .next_commands
             .retain(|command| !refusal.suggested_commands.contains(command));
         report
             .next_commands
             .splice(0..0, refusal.suggested_commands.clone());
-        OperationOutput::Volumes(self.volume_change(&report))
+        OperationOutput::VolumeChange(self.volume_change_from_report(&report))
     }
 }

@@ -21,13 +21,13 @@ fn errant_transactions_are_those_that_the_verdict_reports() {
     ] {
         let mut snapshot = healthy_replication();
         let replica = server_report_mut(&mut snapshot, 2);
-        replica.gtid.binlog_state = state.parse().unwrap();
+        replica.gtid_variables.binlog_state = state.parse().unwrap();
         if !is_connected {
             replica.channels[0].io_thread = IoThreadState::No;
         }
 
         let status = ReplicationStatus::new(&snapshot, &ReplicationPrimary::Pod(Ordinal(0)));
-        let listed = status.replicas[1].errant.as_ref().unwrap();
+        let listed = status.replicas[1].errant_transactions.as_ref().unwrap();
         let mut codes = compute_verdict(&snapshot)
             .findings
             .into_iter()

@@ -7,7 +7,7 @@ const STATUS_OUTPUT: &str = "<resultset statement=\"q\">\n  <row>\n\t<field name
 fn an_error_waits_for_the_results_of_earlier_statements() {
     let mut pipeline = Pipeline::new(SessionStatus::default());
     let mut reader = XmlReader::default();
-    pipeline.last_lines.extend([6, 10, 14]);
+    pipeline.statement_end_line_numbers.extend([6, 10, 14]);
     let stderr = b"ERROR 1062 (23000) at line 7: Duplicate entry\n";
     assert_eq!(pipeline.next_output(&mut reader, stderr), None);
 

@@ -121,7 +121,10 @@ impl<'a> AzureStorageAccount<'a> {
                 has_application && has("AZURE_FEDERATED_TOKEN_FILE"),
                 "workload_identity",
             ),
-            (environment.allows_cloud_metadata(), "managed_identity"),
+            (
+                environment.allows_instance_metadata_credentials(),
+                "managed_identity",
+            ),
         ];
 
         types

@@ -44,21 +44,21 @@ struct PrintedCredential {
 pub(super) struct CredentialProcess {
     /// The program and its arguments.
     command: Vec<String>,
-    variables: BTreeMap<String, String>,
+    env_vars: BTreeMap<String, String>,
     /// The last credentials, with their expiry time.
-    cached: Mutex<Option<(Arc<AwsCredential>, Option<Timestamp>)>>,
+    cached_credential_and_expiry: Mutex<Option<(Arc<AwsCredential>, Option<Timestamp>)>>,
 }
 
 impl CredentialProcess {
     pub(super) fn new(command: Vec<String>, environment: &ObjectStoreEnvironment) -> Self {
-        let mut variables = environment.variables.clone();
-        if !environment.allows_cloud_metadata() {
-            variables.insert("AWS_EC2_METADATA_DISABLED".to_owned(), "true".to_owned());
+        let mut env_vars = environment.variables.clone();
+        if !environment.allows_instance_metadata_credentials() {
+            env_vars.insert("AWS_EC2_METADATA_DISABLED".to_owned(), "true".to_owned());
         }
         Self {
             command,
-            variables,
-            cached: Mutex::default(),
+            env_vars,
+            cached_credential_and_expiry: Mutex::default(),
         }
     }
 
@@ -67,7 +67,7 @@ impl CredentialProcess {
         // stdin and stderr are inherited, because the program may ask for a one-time password.
         let child = Command::new(program)
             .args(&self.command[1..])
-            .envs(&self.variables)
+            .envs(&self.env_vars)
             .stdout(Stdio::piped())
             .kill_on_drop(true)
             .spawn();
@@ -93,7 +93,7 @@ impl CredentialProvider for CredentialProcess {
     type Credential = AwsCredential;
 
     async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
-        let mut cached = self.cached.lock().await;
+        let mut cached = self.cached_credential_and_expiry.lock().await;
         if let Some((credential, expiry)) = &*cached
             && expiry.is_none_or(|expiry| Timestamp::now() + RENEWAL_MARGIN < expiry)
         {

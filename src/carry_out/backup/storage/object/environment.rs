@@ -9,7 +9,7 @@ use crate::model::backup::place::Bucket;
 /// The environment variable that allows fetching credentials from the cloud's instance metadata
 /// service. This is off by default, because on a shared host those credentials are not the user's
 /// own.
-const ALLOW_METADATA_VARIABLE: &str = "KUBECTL_MARIADB_CLOUD_METADATA";
+const ALLOW_INSTANCE_METADATA_ENV_VAR: &str = "KUBECTL_MARIADB_CLOUD_METADATA";
 
 /// The source of the settings for an object store: either the user's environment variables and
 /// files, or the same settings taken from a mariadb-operator backup object.
@@ -32,8 +32,11 @@ impl ObjectStoreEnvironment {
         self.first_non_empty(&[name])
     }
 
-    pub(super) fn allows_cloud_metadata(&self) -> bool {
-        matches!(self.get(ALLOW_METADATA_VARIABLE), Some("true" | "1"))
+    pub(super) fn allows_instance_metadata_credentials(&self) -> bool {
+        matches!(
+            self.get(ALLOW_INSTANCE_METADATA_ENV_VAR),
+            Some("true" | "1")
+        )
     }
 
     /// Returns the file that `variable` names, or else `default` in the home folder.
@@ -50,7 +53,9 @@ impl ObjectStoreEnvironment {
 pub(super) fn no_credentials_error(bucket: &Bucket, hint: &str) -> StorageError {
     StorageError::invalid_settings(
         format!("there are no credentials for {bucket}"),
-        format!("{hint}; {ALLOW_METADATA_VARIABLE}=true uses the identity of this cloud machine"),
+        format!(
+            "{hint}; {ALLOW_INSTANCE_METADATA_ENV_VAR}=true uses the identity of this cloud machine"
+        ),
     )
 }
 

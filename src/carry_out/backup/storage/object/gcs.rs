@@ -32,7 +32,7 @@ pub(super) fn build_gcs_client(
         // An emulator gets no real credentials.
         _ if emulator.is_some() => builder.with_bearer_token("").with_skip_signature(true),
         (None, Some(file)) => builder.with_application_credentials(file.to_string_lossy()),
-        (None, None) if environment.allows_cloud_metadata() => builder,
+        (None, None) if environment.allows_instance_metadata_credentials() => builder,
         (None, None) => {
             let hint = "run `gcloud auth application-default login`, or set GOOGLE_APPLICATION_CREDENTIALS";
             return Err(no_credentials_error(bucket, hint));

@@ -39,7 +39,7 @@ pub use environment::ObjectStoreEnvironment;
 
 /// How many descriptions are read, or objects deleted, at the same time.
 const PARALLEL_REQUESTS: usize = 16;
-/// A download that receives nothing for this long is resumed on a new connection.
+/// How long a download may receive no data before it is resumed on a new connection.
 const DOWNLOAD_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit for aborting a multipart upload: the store may hang.
 const ABORT_UPLOAD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,6 +57,8 @@ pub struct BucketStorage {
 }
 
 impl BucketStorage {
+    /// Creates the storage for `bucket`, with a client for its provider: S3, GCS or Azure.
+    ///
     /// # Errors
     /// If `environment` has no credentials, or an unusable setting.
     pub async fn open(
@@ -102,7 +104,7 @@ impl BucketStorage {
 
     /// Converts `objects` to stored files with their descriptions. Description files and folder
     /// markers are omitted.
-    async fn with_descriptions(
+    async fn to_files_with_descriptions(
         &self,
         objects: &[ObjectMeta],
     ) -> Result<Vec<StoredBackupFile>, StorageError> {
@@ -180,7 +182,8 @@ impl BucketStorage {
         {
             let bytes = bytes?;
             hasher.update(&bytes);
-            sink.write_all(&bytes).map_err(StorageError::Destination)?;
+            sink.write_all(&bytes)
+                .map_err(StorageError::DestinationWriteFailed)?;
         }
 
         Ok(())
@@ -196,7 +199,7 @@ impl Storage for BucketStorage {
     async fn list_files(&self, folder: &str) -> Result<Vec<StoredBackupFile>, StorageError> {
         let prefix = folder_prefix(folder);
         let objects = self.list_objects(&prefix, Some("/")).await?;
-        let files = self.with_descriptions(&objects).await?;
+        let files = self.to_files_with_descriptions(&objects).await?;
         let relative = files.into_iter().filter_map(|file| {
             let name = file.name.strip_prefix(&prefix)?.to_owned();
             Some(StoredBackupFile { name, ..file })
@@ -212,7 +215,7 @@ impl Storage for BucketStorage {
             let rest = object.location.as_ref().strip_prefix(path);
             rest.is_some_and(|rest| !rest.contains(".binlogs/"))
         });
-        self.with_descriptions(&objects).await
+        self.to_files_with_descriptions(&objects).await
     }
 
     async fn find_file(&self, path: &str) -> Result<Option<StoredBackupFile>, StorageError> {
@@ -266,7 +269,7 @@ impl Storage for BucketStorage {
         path: &str,
         expected_size: u64,
     ) -> Result<Box<dyn FileWriter + 's>, StorageError> {
-        self.discard_unfinished().await;
+        self.discard_unfinished_file().await;
         let writer = upload::ObjectWriter::new(self, object_path(path)?, expected_size);
         Ok(Box::new(writer))
     }
@@ -289,7 +292,7 @@ impl Storage for BucketStorage {
 
     /// Aborts an unfinished multipart upload. Otherwise the store would keep its parts without
     /// listing them.
-    async fn discard_unfinished(&self) {
+    async fn discard_unfinished_file(&self) {
         if let Some((path, id)) = self.unfinished_upload.take() {
             let _ = timeout(
                 ABORT_UPLOAD_TIMEOUT,

@@ -32,7 +32,7 @@ pub(super) async fn build_s3_client(
     let endpoint = settings.custom_endpoint()?;
     let http_client = ObjectStoreHttpClient::new(
         environment,
-        settings.variable_or_setting("AWS_CA_BUNDLE", "ca_bundle"),
+        settings.env_var_or_profile_setting("AWS_CA_BUNDLE", "ca_bundle"),
     )?;
 
     // The region of a profile is a default for new resources, and often not that of the bucket.
@@ -117,7 +117,7 @@ struct S3Settings<'a> {
 }
 
 impl S3Settings<'_> {
-    fn variable_or_setting(&self, variable: &str, setting: &str) -> Option<&str> {
+    fn env_var_or_profile_setting(&self, variable: &str, setting: &str) -> Option<&str> {
         self.environment.get(variable).or(self.profile.get(setting))
     }
 
@@ -160,7 +160,7 @@ impl S3Settings<'_> {
             ));
         }
 
-        if !self.environment.allows_cloud_metadata() {
+        if !self.environment.allows_instance_metadata_credentials() {
             let hint = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE";
             return Err(no_credentials_error(bucket, hint));
         }
@@ -186,24 +186,27 @@ impl S3Settings<'_> {
         ))
     }
 
-    /// Returns the configured endpoint, or `None` for that of AWS.
+    /// Returns the URL of the configured S3 endpoint, or `None` if the default AWS endpoint is
+    /// used.
     fn custom_endpoint(&self) -> Result<Option<String>, StorageError> {
         let endpoint = self.environment.get("AWS_ENDPOINT_URL_S3");
-        let endpoint = endpoint.or(self.variable_or_setting("AWS_ENDPOINT_URL", "endpoint_url"));
+        let endpoint =
+            endpoint.or(self.env_var_or_profile_setting("AWS_ENDPOINT_URL", "endpoint_url"));
         endpoint.map(parse_endpoint).transpose()
     }
 
     fn sts_endpoint(&self, region: &str) -> Result<String, StorageError> {
         let endpoint = self.environment.get("AWS_ENDPOINT_URL_STS");
-        match endpoint.or(self.variable_or_setting("AWS_ENDPOINT_URL", "endpoint_url")) {
+        match endpoint.or(self.env_var_or_profile_setting("AWS_ENDPOINT_URL", "endpoint_url")) {
             Some(endpoint) => parse_endpoint(endpoint),
             None => Ok(aws_endpoint("sts", region)),
         }
     }
 
-    /// Returns the URL of a bucket. Path-style addressing is used in two cases: for stores other
-    /// than AWS, which often have no host name per bucket, and for bucket names with dots, which
-    /// the AWS certificate does not match.
+    /// Returns the URL of a bucket. Unless the profile sets `addressing_style`, path-style
+    /// addressing is used for stores other than AWS, which often have no host name per bucket. It
+    /// is also used for bucket names that are not a plain DNS label: the AWS certificate does not
+    /// match a name with dots.
     fn bucket_url(
         &self,
         bucket: &str,
@@ -228,7 +231,7 @@ impl S3Settings<'_> {
     /// Whether uploads carry checksums. Object Lock requires them, and Google's S3 interface
     /// rejects them.
     fn should_send_checksums(&self, endpoint: Option<&str>) -> bool {
-        match self.variable_or_setting(
+        match self.env_var_or_profile_setting(
             "AWS_REQUEST_CHECKSUM_CALCULATION",
             "request_checksum_calculation",
         ) {

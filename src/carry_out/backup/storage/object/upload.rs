@@ -19,8 +19,8 @@ const MIN_PART_SIZE: u64 = 8 * MIB;
 const MAX_PART_SIZE: u64 = 4000 * MIB;
 /// How many parts of a multipart upload have the regular size. S3 accepts 10,000 parts. The last
 /// thousand are made larger, in case the file is much bigger than estimated.
-const REGULAR_PART_COUNT: u64 = 9000;
-const RESERVE_PART_SIZE_FACTOR: u64 = 16;
+const MAX_REGULAR_SIZE_PARTS: u64 = 9000;
+const ENLARGED_PART_SIZE_FACTOR: u64 = 16;
 /// The maximum total size of the parts that are uploaded at the same time. A single part may exceed
 /// it.
 const MAX_BYTES_IN_FLIGHT: u64 = 24 * MIB;
@@ -28,13 +28,13 @@ const MAX_BYTES_IN_FLIGHT: u64 = 24 * MIB;
 /// Returns the size of one part of a multipart upload. Cloudflare R2 requires parts of equal size,
 /// so the regular size is generous: the regular parts can hold twice `expected_size`.
 fn part_size(expected_size: u64, index: u64) -> u64 {
-    let size = (expected_size / REGULAR_PART_COUNT * 2)
+    let size = (expected_size / MAX_REGULAR_SIZE_PARTS * 2)
         .next_multiple_of(MIB)
         .max(MIN_PART_SIZE);
-    let factor = if index < REGULAR_PART_COUNT {
+    let factor = if index < MAX_REGULAR_SIZE_PARTS {
         1
     } else {
-        RESERVE_PART_SIZE_FACTOR
+        ENLARGED_PART_SIZE_FACTOR
     };
     (size * factor).min(MAX_PART_SIZE)
 }
@@ -99,7 +99,7 @@ impl<'a> ObjectWriter<'a> {
         Ok(())
     }
 
-    /// Waits until at most `remaining` parts are being sent.
+    /// Waits until at most `remaining` parts of the multipart upload are still being sent.
     async fn wait_for_parts(&mut self, remaining: usize) -> Result<(), StorageError> {
         while self.parts_in_flight.len() > remaining {
             let part = (&mut self.parts_in_flight[0]).await;

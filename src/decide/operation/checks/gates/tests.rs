@@ -7,19 +7,19 @@ fn cluster_with_unresponsive_server(why: Why) -> Snapshot {
     let mut snapshot = healthy_galera();
     let member = snapshot.members.get_mut(&Ordinal(2)).unwrap();
     member.server = Fact::Unknown(why);
-    if let Fact::Known(disk) = &mut member.files {
-        disk.has_yet_to_open_databases = true;
+    if let Fact::Known(disk) = &mut member.data_dir {
+        disk.is_waiting_to_open_databases = true;
     }
     snapshot
 }
 
 #[test]
 fn only_a_server_waiting_for_members_gets_a_short_grace_period_and_counts_as_joining() {
-    let no_socket = Why::NoSql {
+    let no_socket = Why::SqlUnavailable {
         obstacle: SqlObstacle::NoSocket,
         message: String::new(),
     };
-    let unresponsive = Why::NoSql {
+    let unresponsive = Why::SqlUnavailable {
         obstacle: SqlObstacle::Unresponsive,
         message: String::new(),
     };

@@ -7,7 +7,7 @@ use crate::decide::operation::galera::bootstrap_sequence::{
     bootstrap_sequence_steps, cleanup_steps,
 };
 use crate::decide::operation::galera::chosen_bootstrap_node::validate_bootstrap_choice;
-use crate::decide::operation::galera::outside_members::ExternalMembersCheck;
+use crate::decide::operation::galera::outside_members::ExternalMembersComparison;
 use crate::decide::operation::galera::progress::{BootstrapChoice, BootstrapProgress};
 use crate::decide::operation::galera::trial_start;
 use crate::decide::operation::plan::action::Action;
@@ -21,7 +21,7 @@ use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::compare_with_external_members;
-use super::refusals::no_election_refusal;
+use super::refusals::election_impossible_refusal;
 use super::run_election;
 
 /// Plans all steps of a recovery in which the user has chosen the bootstrap node.
@@ -37,16 +37,16 @@ pub(super) fn plan_bootstrap_of_chosen_member(
         compare_with_external_members(snapshot, memo, progress, choice.ordinal, &election);
     if let Some(refusal) = outside
         .as_ref()
-        .and_then(ExternalMembersCheck::refuse_second_primary_component)
+        .and_then(ExternalMembersComparison::refuse_second_primary_component)
     {
         return Decision::Refuse(refusal);
     }
 
     let outside_losses = outside
         .as_ref()
-        .map(ExternalMembersCheck::losses)
+        .map(ExternalMembersComparison::loss_tokens_and_descriptions)
         .unwrap_or_default();
-    let members = progress.recovery.requested_members;
+    let members = progress.recovery.member_count_from_user;
     let (bootstrap_node, loss) =
         match validate_bootstrap_choice(snapshot, choice, members, &election, &outside_losses) {
             Ok(chosen) => chosen,
@@ -69,10 +69,10 @@ pub(super) fn plan_bootstrap_of_chosen_member(
     ));
     Decision::Proceed(Plan {
         steps,
-        losses: loss.into_iter().collect(),
+        possible_data_losses: loss.into_iter().collect(),
         notes: outside
             .as_ref()
-            .map(ExternalMembersCheck::notes)
+            .map(ExternalMembersComparison::notes)
             .unwrap_or_default(),
         ..Plan::default()
     })
@@ -89,7 +89,7 @@ pub(super) fn plan_bootstrap_of_elected_member(
     let ordinal = match &election.outcome {
         ElectionOutcome::Elected { ordinal, .. } => *ordinal,
         ElectionOutcome::Refused(reasons) => {
-            return Ok(Decision::Refuse(no_election_refusal(
+            return Ok(Decision::Refuse(election_impossible_refusal(
                 snapshot,
                 &progress.recovery,
                 &election,
@@ -119,7 +119,7 @@ pub(super) fn plan_bootstrap_of_elected_member(
         snapshot.pod_name(ordinal),
         describe_positions(snapshot, ordinal, &election)
     );
-    for (member, seqno) in &outside.assessment.members_behind {
+    for (member, seqno) in &outside.assessment.seqnos_of_members_behind {
         description += &format!("; {member} is at {seqno}");
     }
     if outside.assessment.former_members.is_empty() {
@@ -162,7 +162,7 @@ fn record_election_step(
     Step::new(
         id,
         description,
-        Action::ElectBootstrapNode { bootstrap_node },
+        Action::RecordBootstrapNode { bootstrap_node },
     )
 }
 
@@ -190,12 +190,14 @@ pub(super) fn steps_after_election(
             < bootstrap_position.map(|at| at.seqno)
     };
     let isolated_members = bootstrap_position
-        .map(|at| possibly_diverged_members(at, election, &memo.volume_reads.data_directories))
+        .map(|at| {
+            possibly_diverged_members(at, election, &memo.volume_read_results.data_directories)
+        })
         .unwrap_or_default();
     let mut grastate_changes: Vec<_> = plan_grastate_changes(
         bootstrap_node.ordinal,
         election,
-        &memo.volume_reads.data_directories,
+        &memo.volume_read_results.data_directories,
     )
     .into_iter()
     .collect();
@@ -234,7 +236,9 @@ pub(super) fn steps_after_election(
             )
         };
 
-        let datadir = memo.volume_reads.data_directories[&ordinal].datadir.clone();
+        let datadir = memo.volume_read_results.data_directories[&ordinal]
+            .datadir
+            .clone();
         let undo_action = Some(Action::WriteGrastate {
             ordinal,
             datadir: datadir.clone(),
@@ -271,7 +275,11 @@ fn describe_positions(snapshot: &Snapshot, bootstrap_node: Ordinal, election: &E
     let describe_position = |candidate: &ElectionCandidate| match candidate.known_position() {
         Some(at) if candidate.electable_position().is_some() => format!("at {}", at.seqno),
         Some(at) => format!("at {}, but its data must not be used", at.seqno),
-        None if matches!(candidate.eligibility, BootstrapEligibility::Unread(_)) => {
+        None if matches!(
+            candidate.eligibility,
+            BootstrapEligibility::FilesUnreadable(_)
+        ) =>
+        {
             "given up, because its files could not be read".to_owned()
         }
         None => "without a position, and its data must not be used".to_owned(),

@@ -5,13 +5,13 @@ use crate::decide::goal::Goal;
 use crate::decide::manager;
 use crate::decide::operation::checks::gates::should_delete_pod;
 use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
-use crate::decide::operation::galera::chosen_bootstrap_node::accepts_unreadable_losses;
+use crate::decide::operation::galera::chosen_bootstrap_node::accepts_loss_of_unreadable_data;
 use crate::decide::operation::galera::progress::{BootstrapProgress, RecoveryProgress};
 use crate::decide::operation::galera::recovery_obstacles::refuse_unsafe_recovery;
 use crate::decide::operation::galera::single_member::is_single_member;
 use crate::decide::operation::galera::{outside_members, trial_start};
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::memo::{Memo, VolumeReads};
+use crate::decide::operation::plan::memo::{Memo, VolumeReadResults};
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::recover::{RecoveryStrategy, choose_recovery_strategy};
@@ -27,7 +27,7 @@ use std::time::Duration;
 use super::after_election::plan_bootstrap_of_chosen_member;
 use super::after_election::plan_bootstrap_of_elected_member;
 use super::decide_after_primary_component_returned;
-use super::refusals::no_recovery_refusal;
+use super::refusals::recovery_impossible_refusal;
 use super::run_election;
 
 /// Decides what to do before a bootstrap node is elected.
@@ -52,7 +52,7 @@ pub(super) fn decide_before_election(
     if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)?.or_else(|| {
         trial_start::refuse_if_startup_test_failed(
             snapshot,
-            progress.trial_result.as_ref(),
+            progress.startup_test_result.as_ref(),
             Goal::Recover,
         )
     }) {
@@ -63,14 +63,14 @@ pub(super) fn decide_before_election(
     if current_range.replicas > 0 {
         match choose_recovery_strategy(snapshot) {
             RecoveryStrategy::Bootstrap { running_members } => {
-                notes.extend(non_primary_stop_note(snapshot, &running_members));
+                notes.extend(note_on_stopping_running_members(snapshot, &running_members));
             }
             RecoveryStrategy::Wait {
                 bootstrap_after_timeout: Some(running_members),
                 timeout,
                 ..
             } if has_waited_for_quorum(snapshot, &progress.recovery, timeout) => {
-                notes.extend(non_primary_stop_note(snapshot, &running_members));
+                notes.extend(note_on_stopping_running_members(snapshot, &running_members));
             }
             // Allow twice the time that the members get to find each other, so that the recovery
             // continues after that time instead of timing out.
@@ -92,7 +92,11 @@ pub(super) fn decide_before_election(
             RecoveryStrategy::Refused(finding) if finding.rule == &PRIMARY_UNCERTAIN => {
                 return Err(Why::Failed(finding.summary));
             }
-            other => return Ok(Decision::Refuse(no_recovery_refusal(snapshot, &other))),
+            other => {
+                return Ok(Decision::Refuse(recovery_impossible_refusal(
+                    snapshot, &other,
+                )));
+            }
         }
     }
 
@@ -119,7 +123,7 @@ pub(super) fn decide_before_election(
     ));
     if !steps.is_empty() {
         let name = &snapshot.target.name;
-        notes.push(match &progress.recovery.choice {
+        notes.push(match &progress.recovery.bootstrap_choice {
             None => format!(
                 "Then the command shows which member of {name} it would bootstrap, and asks again. Until then \
                  `kubectl mariadb operation abort {name}` restores the previous state."
@@ -138,7 +142,7 @@ pub(super) fn decide_before_election(
     }
 
     if let Some(refusal) = refuse_unsafe_recovery(snapshot, memo, &progress.recovery) {
-        return Ok(Decision::Refuse(refusal.suggest_plugin(&format!(
+        return Ok(Decision::Refuse(refusal.suggest_plugin_command(&format!(
             "operation abort {}",
             snapshot.target.name
         ))));
@@ -147,7 +151,7 @@ pub(super) fn decide_before_election(
         return Ok(wait);
     }
 
-    match &progress.recovery.choice {
+    match &progress.recovery.bootstrap_choice {
         Some(choice) => Ok(plan_bootstrap_of_chosen_member(
             snapshot,
             memo,
@@ -172,7 +176,7 @@ pub(super) fn has_waited_for_quorum(
 }
 
 /// The note about servers that still run without quorum, and will be stopped too.
-fn non_primary_stop_note(
+fn note_on_stopping_running_members(
     snapshot: &Snapshot,
     running_members: &BTreeSet<Ordinal>,
 ) -> Option<String> {
@@ -200,12 +204,12 @@ fn steps_before_election(
     let set = &snapshot.objects.stateful_set;
     let mut steps = Vec::new();
     // mariadb-operator bootstraps its clusters itself.
-    if progress.trial_result.is_none()
+    if progress.startup_test_result.is_none()
         && !is_single_member(memo)
         && !manager::operator_handles_bootstrap(snapshot)
-        && memo.volume_reads.data_directories.is_empty()
+        && memo.volume_read_results.data_directories.is_empty()
     {
-        let first = Ordinal(memo.original_range.start);
+        let first = Ordinal(memo.original_ordinal_range.start);
         steps.extend(trial_start::startup_test_step_if_required(
             snapshot,
             memo,
@@ -215,7 +219,7 @@ fn steps_before_election(
     }
 
     if set.deletes_claims_when_scaled {
-        steps.push(Step::retain_pvcs());
+        steps.push(Step::set_pvc_retention_to_retain());
     }
     if current_range.replicas > 0 {
         let description = "set replicas to 0: no member serves clients, and no server may start during the next steps";
@@ -245,16 +249,16 @@ fn steps_before_election(
         ));
     }
 
-    let VolumeReads {
+    let VolumeReadResults {
         data_directories,
         unreadable_directories: unreadable,
         ..
-    } = &memo.volume_reads;
+    } = &memo.volume_read_results;
     let was_read_attempted = |ordinal: &Ordinal| {
         data_directories.contains_key(ordinal) || unreadable.contains_key(ordinal)
     };
     let unread_members: Vec<Ordinal> = memo
-        .original_range
+        .original_ordinal_range
         .ordinals()
         .filter(|ordinal| !was_read_attempted(ordinal))
         .collect();
@@ -265,7 +269,7 @@ fn steps_before_election(
 
     let election = run_election(snapshot, memo);
     let datadirs: BTreeMap<Ordinal, String> = election
-        .members_needing_recovery()
+        .members_needing_position_recovery()
         .into_iter()
         .map(|ordinal| (ordinal, data_directories[&ordinal].datadir.clone()))
         .collect();
@@ -274,9 +278,9 @@ fn steps_before_election(
     let may_recover_positions = election.are_all_files_read()
         || progress
             .recovery
-            .choice
+            .bootstrap_choice
             .as_ref()
-            .is_some_and(|choice| accepts_unreadable_losses(snapshot, choice, &election));
+            .is_some_and(|choice| accepts_loss_of_unreadable_data(snapshot, choice, &election));
     if !datadirs.is_empty() && may_recover_positions {
         let names: Vec<String> = datadirs
             .keys()
@@ -296,7 +300,8 @@ fn steps_before_election(
     steps
 }
 
-/// The steps that read these data directories, and recover positions if necessary.
+/// The steps that read the data directories of `ordinals`, and recover their Galera positions if
+/// necessary.
 pub fn steps_to_read_data_directories(ordinals: Vec<Ordinal>) -> [Step; 2] {
     let read_description =
         "read the state files of every member with helper pods that mount the volumes read-only";

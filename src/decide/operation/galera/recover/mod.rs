@@ -29,14 +29,14 @@ use crate::model::snapshot::Snapshot;
 
 use self::after_election::steps_after_election;
 use self::before_election::decide_before_election;
-use self::refusals::no_recovery_refusal;
+use self::refusals::recovery_impossible_refusal;
 use super::abort::plan_bootstrap_abort;
 use super::bootstrap_sequence::{
     check_changes_during_bootstrap, cleanup_steps, decide_after_bootstrap, running_cluster_summary,
     second_cluster_refusal, steps_to_repeat_election,
 };
 use super::chosen_bootstrap_node::{RecoveryRequest, refuse_unusable_chosen_member};
-use super::outside_members::ExternalMembersCheck;
+use super::outside_members::ExternalMembersComparison;
 use super::progress::{BootstrapProgress, RecoveryProgress};
 use super::recovery_obstacles::refuse_unsafe_recovery;
 use super::{hold_traffic, outside_members, scaled_to_zero};
@@ -62,7 +62,7 @@ pub fn begin_recovery(
     }
 
     let decision = match operator_settings::begin_operator_recovery(snapshot, stop_record)
-        .filter(|_| request.choice.is_none())
+        .filter(|_| request.bootstrap_choice.is_none())
     {
         // The operator cannot be told to keep clients away.
         Some(decision)
@@ -97,7 +97,7 @@ fn begin_recovery_by_plugin(
         return Ok(decision);
     }
 
-    let choice = request.choice.clone();
+    let bootstrap_choice = request.bootstrap_choice.clone();
     Ok(match choose_recovery_strategy(snapshot) {
         RecoveryStrategy::NotNeeded => BeginDecision::NothingToDo(format!(
             "{} is healthy: there is nothing to recover",
@@ -110,7 +110,7 @@ fn begin_recovery_by_plugin(
         } => {
             let recovery = RecoveryProgress {
                 has_waited_for_quorum: true,
-                choice,
+                bootstrap_choice,
                 members_outside_stateful_set: outside_members::external_members_in_last_view(
                     snapshot,
                 ),
@@ -128,11 +128,11 @@ fn begin_recovery_by_plugin(
             }
         }
         RecoveryStrategy::Bootstrap { .. } => {
-            let refusal = choice
+            let refusal = bootstrap_choice
                 .as_ref()
                 .and_then(|choice| refuse_unusable_chosen_member(snapshot, choice));
             let recovery = RecoveryProgress {
-                choice,
+                bootstrap_choice,
                 began_at: Some(snapshot.taken_at),
                 members_outside_stateful_set: outside_members::external_members_in_last_view(
                     snapshot,
@@ -145,7 +145,7 @@ fn begin_recovery_by_plugin(
                 None => BeginDecision::Begin(Box::new(memo), recovery),
             }
         }
-        other => BeginDecision::Refuse(no_recovery_refusal(snapshot, &other)),
+        other => BeginDecision::Refuse(recovery_impossible_refusal(snapshot, &other)),
     })
 }
 
@@ -192,7 +192,7 @@ impl Procedure for RecoverProcedure {
     fn target_ordinal(&self) -> Option<Ordinal> {
         self.progress
             .recovery
-            .choice
+            .bootstrap_choice
             .as_ref()
             .map(|choice| choice.ordinal)
     }
@@ -213,13 +213,13 @@ impl Procedure for RecoverProcedure {
 /// Decides what a recovery does next.
 ///
 /// # Errors
-/// A required fact is not known.
+/// If required information about the cluster could not be read.
 pub fn decide_recovery(
     snapshot: &Snapshot,
     memo: &Memo,
     progress: &BootstrapProgress,
 ) -> Result<Decision, Why> {
-    if let Some(step_id) = &memo.second_cluster_stop_step_id {
+    if let Some(step_id) = &memo.split_brain_stop_step_id {
         return Ok(Decision::Refuse(second_cluster_refusal(snapshot, step_id)));
     }
     if let Some(decision) = check_changes_during_bootstrap(snapshot, memo, progress) {
@@ -245,9 +245,9 @@ pub fn decide_recovery(
 fn run_election(snapshot: &Snapshot, memo: &Memo) -> Election {
     elect_from_files(
         snapshot,
-        &memo.volume_reads.data_directories,
-        &memo.volume_reads.unreadable_directories,
-        &memo.volume_reads.recovered_positions,
+        &memo.volume_read_results.data_directories,
+        &memo.volume_read_results.unreadable_directories,
+        &memo.volume_read_results.recovered_positions,
     )
 }
 
@@ -259,14 +259,14 @@ fn compare_with_external_members<'a>(
     progress: &'a BootstrapProgress,
     ordinal: Ordinal,
     election: &Election,
-) -> Option<ExternalMembersCheck<'a>> {
+) -> Option<ExternalMembersComparison<'a>> {
     let bootstrap_data = BootstrapNodeState::from_candidate(
         ordinal,
         election,
-        &memo.volume_reads.data_directories,
-        progress.recovery.requested_members.is_some(),
+        &memo.volume_read_results.data_directories,
+        progress.recovery.member_count_from_user.is_some(),
     )?;
-    Some(ExternalMembersCheck::new(
+    Some(ExternalMembersComparison::new(
         snapshot,
         memo,
         progress,
@@ -291,7 +291,7 @@ fn decide_after_election(
     let refusal =
         compare_with_external_members(snapshot, memo, progress, bootstrap_node.ordinal, &election)
             .and_then(|check| {
-                if progress.recovery.choice.is_some() || read_step.is_some() {
+                if progress.recovery.bootstrap_choice.is_some() || read_step.is_some() {
                     check.refuse_second_primary_component()
                 } else {
                     check.refuse_any_conflict()
@@ -326,12 +326,12 @@ fn decide_after_election(
 
 /// The `grastate.dat` contents with which each member will start, after the planned changes to
 /// those files.
-pub fn grastates_at_start(
+pub fn grastates_after_planned_changes(
     snapshot: &Snapshot,
     memo: &Memo,
     bootstrap_node: BootstrapNode,
 ) -> BTreeMap<Ordinal, Grastate> {
-    let files = &memo.volume_reads.data_directories;
+    let files = &memo.volume_read_results.data_directories;
     let mut changes =
         plan_grastate_changes(bootstrap_node.ordinal, &run_election(snapshot, memo), files);
     let planned_state = |(ordinal, disk): (&Ordinal, &DataDirState)| {
@@ -353,16 +353,19 @@ fn decide_after_primary_component_returned(
     recovery: &RecoveryProgress,
     current_range: OrdinalRange,
 ) -> Decision {
-    if current_range.replicas == 0 && recovery.requested_members.is_some() {
+    if current_range.replicas == 0 && recovery.member_count_from_user.is_some() {
         // Another client has started the server. This operation began without any server running,
         // and that one may lack data.
-        return Decision::Refuse(no_recovery_refusal(snapshot, &RecoveryStrategy::NotNeeded));
+        return Decision::Refuse(recovery_impossible_refusal(
+            snapshot,
+            &RecoveryStrategy::NotNeeded,
+        ));
     }
 
-    if current_range != memo.original_range {
+    if current_range != memo.original_ordinal_range {
         let description = format!(
             "set replicas back to {}: the members have formed a primary component again",
-            memo.original_range.replicas
+            memo.original_ordinal_range.replicas
         );
         let step = Step {
             skips_confirmation: true,
@@ -370,7 +373,7 @@ fn decide_after_primary_component_returned(
                 "let every pod run",
                 description,
                 current_range,
-                memo.original_range,
+                memo.original_ordinal_range,
             )
         };
         return Decision::Proceed(Plan {
@@ -389,9 +392,12 @@ fn decide_after_primary_component_returned(
         // The chosen member was not bootstrapped, and its rows may be missing, so the operation is
         // not complete.
         RecoveryStrategy::NotNeeded | RecoveryStrategy::Wait { .. }
-            if recovery.choice.is_some() =>
+            if recovery.bootstrap_choice.is_some() =>
         {
-            Decision::Refuse(no_recovery_refusal(snapshot, &RecoveryStrategy::NotNeeded))
+            Decision::Refuse(recovery_impossible_refusal(
+                snapshot,
+                &RecoveryStrategy::NotNeeded,
+            ))
         }
         RecoveryStrategy::NotNeeded => match cleanup_steps(snapshot, memo) {
             steps if steps.is_empty() => Decision::Done,
@@ -412,6 +418,6 @@ fn decide_after_primary_component_returned(
         RecoveryStrategy::Wait {
             reason, timeout, ..
         } => wait_decision(reason, timeout),
-        other => Decision::Refuse(no_recovery_refusal(snapshot, &other)),
+        other => Decision::Refuse(recovery_impossible_refusal(snapshot, &other)),
     }
 }

@@ -26,14 +26,14 @@ fn ran_without_galera(election: &Election) -> bool {
 }
 
 /// The refusal that explains why no member can be elected.
-pub(super) fn no_election_refusal(
+pub(super) fn election_impossible_refusal(
     snapshot: &Snapshot,
     recovery: &RecoveryProgress,
     election: &Election,
     reasons: &[NoElectionReason],
 ) -> Refusal {
     let name = &snapshot.target.name;
-    if let Some(members) = recovery.requested_members
+    if let Some(members) = recovery.member_count_from_user
         && ran_without_galera(election)
     {
         let summary = format!(
@@ -56,13 +56,13 @@ pub(super) fn no_election_refusal(
     };
     let evidence = reasons.iter().map(|reason| match reason {
         NoElectionReason::VolumesUnknown(why) => format!("PVCs: {why}"),
-        NoElectionReason::MayBePrimary(unconfirmed) => {
+        NoElectionReason::UnresponsiveMembersMayBePrimary(unconfirmed) => {
             format!(
                 "servers that may run: {}",
                 join_pod_names(&mut unconfirmed.keys())
             )
         }
-        NoElectionReason::FilesUnread(unread) => {
+        NoElectionReason::DataDirsUnreadable(unread) => {
             let descriptions = unread
                 .iter()
                 .map(|(ordinal, why)| format!("{} ({why})", snapshot.pod_name(*ordinal)));
@@ -87,7 +87,7 @@ pub(super) fn no_election_refusal(
                     // Say why the position recovery failed. It was not tried for the other members.
                     ElectionCandidate {
                         position: ReportedPosition::Unknown(why),
-                        was_recovery_tried: true,
+                        was_position_recovery_tried: true,
                         ..
                     } => {
                         format!("{} ({why})", snapshot.pod_name(*ordinal))
@@ -123,29 +123,33 @@ pub(super) fn no_election_refusal(
     let summary = format!("no member of {name} can be bootstrapped without possible data loss");
     let mut refusal = Refusal::new(&rules::NO_MEMBER_ELECTED, summary)
         .with_evidence(evidence.collect::<Vec<_>>())
-        .suggest_plugin(&format!("galera grastate {name}"))
-        .suggest_plugin(&format!("operation resume {name}"))
-        .suggest_plugin(&format!("operation abort {name}"));
+        .suggest_plugin_command(&format!("galera grastate {name}"))
+        .suggest_plugin_command(&format!("operation resume {name}"))
+        .suggest_plugin_command(&format!("operation abort {name}"));
 
     // For a StatefulSet that is scaled to 0, this refusal ends the operation, so it has to be
     // started again.
-    let members = recovery.requested_members;
+    let members = recovery.member_count_from_user;
     if let Some(members) = members {
-        refusal = refusal.suggest_plugin(&format!("galera recover {name} --replicas {members}"));
+        refusal =
+            refusal.suggest_plugin_command(&format!("galera recover {name} --replicas {members}"));
     }
     // To be run after the abort: it accepts the loss of the data that could not be read.
     if let Some(command) = command_accepting_unreadable_data_loss(snapshot, members, election) {
-        refusal = refusal.suggest_plugin(&command);
+        refusal = refusal.suggest_plugin_command(&command);
     }
     refusal
 }
 
 /// The refusal that explains why no recovery is possible, and what to do instead.
-pub(super) fn no_recovery_refusal(snapshot: &Snapshot, route: &RecoveryStrategy) -> Refusal {
+pub(super) fn recovery_impossible_refusal(
+    snapshot: &Snapshot,
+    route: &RecoveryStrategy,
+) -> Refusal {
     let name = &snapshot.target.name;
     match route {
         RecoveryStrategy::Refused(finding) => Refusal::from_finding(finding),
-        RecoveryStrategy::Rebuild(members) => {
+        RecoveryStrategy::RebuildMembers(members) => {
             let pods: Vec<String> = members
                 .keys()
                 .map(|ordinal| snapshot.pod_name(*ordinal))
@@ -158,7 +162,7 @@ pub(super) fn no_recovery_refusal(snapshot: &Snapshot, route: &RecoveryStrategy)
             let reasons: BTreeSet<String> = members.values().cloned().collect();
             let refusal = Refusal::new(&rules::NEEDS_COPY, summary).with_evidence(reasons);
             pods.iter().fold(refusal, |refusal, pod| {
-                refusal.suggest_plugin(&format!("rebuild {pod}"))
+                refusal.suggest_plugin_command(&format!("rebuild {pod}"))
             })
         }
         RecoveryStrategy::NotNeeded
@@ -166,7 +170,8 @@ pub(super) fn no_recovery_refusal(snapshot: &Snapshot, route: &RecoveryStrategy)
         | RecoveryStrategy::Bootstrap { .. } => {
             let summary =
                 format!("{name} has changed during this operation: a server is Primary again");
-            Refusal::new(&rules::CHANGED_OUTSIDE, summary).suggest_plugin(&format!("status {name}"))
+            Refusal::new(&rules::CHANGED_OUTSIDE, summary)
+                .suggest_plugin_command(&format!("status {name}"))
         }
     }
 }

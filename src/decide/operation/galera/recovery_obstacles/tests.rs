@@ -20,7 +20,7 @@ fn an_unobserved_outside_member_prevents_a_recovery() {
     assert_eq!(refusal_code(|_| {}), None);
     let with_outside_member = |name: &'static str, address: &'static str| {
         refusal_code(move |snapshot| {
-            let view = &mut galera_state_mut(snapshot, 0).view;
+            let view = &mut galera_state_mut(snapshot, 0).last_primary_view_members;
             let row = ViewMember {
                 name: name.to_owned(),
                 address: address.to_owned(),
@@ -45,12 +45,12 @@ fn an_unobserved_outside_member_prevents_a_recovery() {
 fn data_of_a_newer_series_is_not_opened() {
     let with_data_version = |version: &'static str| {
         refusal_code(move |snapshot| {
-            snapshot.objects.stateful_set.layout.image = "mariadb:10.11.18".to_owned();
-            let Fact::Known(disk) = &mut snapshot.members.get_mut(&Ordinal(2)).unwrap().files
+            snapshot.objects.stateful_set.pod_layout.image = "mariadb:10.11.18".to_owned();
+            let Fact::Known(disk) = &mut snapshot.members.get_mut(&Ordinal(2)).unwrap().data_dir
             else {
                 panic!("files")
             };
-            disk.upgrade_info = Some(version.to_owned());
+            disk.upgrade_info_file_text = Some(version.to_owned());
         })
     };
 

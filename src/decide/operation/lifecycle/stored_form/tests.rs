@@ -15,6 +15,6 @@ fn every_task_is_found_in_a_journal() {
         .filter(has_data)
         .collect();
 
-    let listed = [INLINE_TASKS.as_slice(), NESTED_TASKS.as_slice()].concat();
+    let listed = [FLATTENED_TASK_KEYS.as_slice(), NESTED_TASK_KEYS.as_slice()].concat();
     assert_eq!(variants, listed, "{message}");
 }

@@ -6,7 +6,7 @@ fn seconds_spent(checks: &[(u64, u64)]) -> Vec<u64> {
     let seconds = Duration::from_secs;
     checks
         .iter()
-        .map(|(at, limit)| waits.record_check(seconds(*limit), seconds(*at)).as_secs())
+        .map(|(at, limit)| waits.record_wait(seconds(*limit), seconds(*at)).as_secs())
         .collect()
 }
 

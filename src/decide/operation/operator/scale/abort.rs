@@ -22,7 +22,8 @@ use super::{
     suspended_operator_refusal,
 };
 
-/// The next step in the abort of a scale by mariadb-operator.
+/// Decides the next step when the user aborts a scaling operation that mariadb-operator carries
+/// out.
 pub fn plan_operator_scale_abort(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -36,7 +37,7 @@ pub fn plan_operator_scale_abort(
     }
 
     let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
-    let original = memo.original_range;
+    let original = memo.original_ordinal_range;
     let requested = view.spec.replicas;
 
     // Another client has changed `spec.replicas`, so it stays as it is.
@@ -44,7 +45,7 @@ pub fn plan_operator_scale_abort(
         return Decision::Done;
     }
 
-    let is_scale_out = scale.replicas > original.replicas;
+    let is_scale_out = scale.desired_replicas > original.replicas;
     // After a scale-out, a smaller number means that this abort is removing a new replica.
     if current.replicas < requested || (current.replicas > requested && !is_scale_out) {
         return single_step_decision(cancel_scale_step(snapshot, view, current, None));
@@ -76,7 +77,7 @@ fn is_expected_replica_count(
     requested: u32,
     original: OrdinalRange,
 ) -> bool {
-    scale.written_replicas.contains(&requested) || requested == original.replicas
+    scale.written_replica_counts.contains(&requested) || requested == original.replicas
 }
 
 fn single_step_decision(step: Step) -> Decision {
@@ -101,7 +102,7 @@ fn remove_added_replicas(
         checks::operator_scale_in_refusal(snapshot, view, current, current.replicas - 1)
     {
         return Decision::Refuse(
-            refusal.suggest_plugin(&format!("operation abort {}", snapshot.target.name)),
+            refusal.suggest_plugin_command(&format!("operation abort {}", snapshot.target.name)),
         );
     }
 
@@ -115,14 +116,14 @@ fn remove_added_replicas(
         return wait_decision(why, OPERATOR_BUSY_TIMEOUT);
     }
 
-    let steps = (memo.original_range.replicas..current.replicas)
+    let steps = (memo.original_ordinal_range.replicas..current.replicas)
         .rev()
         .map(|remaining| {
             let pod = snapshot.pod_name(Ordinal(current.start + remaining));
-            let action = Action::SetOperatorReplicas {
+            let action = Action::SetOperatorReplicaCount {
                 from: remaining + 1,
                 to: remaining,
-                failure_reason: None,
+                scale_out_failure_reason: None,
             };
             Step::new(
                 format!("remove {pod} again"),
@@ -167,9 +168,9 @@ fn finish_operator_scale_abort(
     }
 }
 
-/// The step that withdraws a change of `spec.replicas` after a timeout, if the operator has not
-/// applied it or the new pod cannot be scheduled. Otherwise the change could take effect later,
-/// when no command is checking the result (safety B7).
+/// Returns the step that withdraws a change of `spec.replicas` after a timeout. It applies if the
+/// operator has not applied the change, or the new pod cannot be scheduled. Without it, the change
+/// could take effect later, when no command is watching the result (safety B7).
 pub fn cancel_unapplied_scale_step(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -177,7 +178,7 @@ pub fn cancel_unapplied_scale_step(
 ) -> Option<Step> {
     let view = manager::mariadb_object(snapshot)?;
     let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
-    if !scale.written_replicas.contains(&view.spec.replicas) {
+    if !scale.written_replica_counts.contains(&view.spec.replicas) {
         return None;
     }
 
@@ -188,7 +189,7 @@ pub fn cancel_unapplied_scale_step(
     let newest = current
         .ordinals()
         .next_back()
-        .filter(|newest| newest.0 >= memo.original_range.end())?;
+        .filter(|newest| newest.0 >= memo.original_ordinal_range.end())?;
     let pod = snapshot.members.get(&newest)?.pod.as_ref()?;
     pod.unscheduled_reason.is_some().then(|| {
         cancel_scale_step(

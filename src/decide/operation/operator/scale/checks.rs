@@ -2,7 +2,7 @@
 //! wait: it lets the StatefulSet grow at once, and the new replica starts on an empty data
 //! directory, or on the data of an earlier replica.
 
-use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
+use crate::decide::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad};
 use crate::decide::manager::conditions::describe_condition;
 use crate::decide::manager::replica_backup::{
     missing_backup_template_refusal, scale_out_backup, scale_out_backup_claim,
@@ -84,7 +84,7 @@ pub fn leftover_backup_refusal(
         )]);
         refusal = refusal.suggest_kubectl(&format!(
             "delete physicalbackups.{} {backup_name}",
-            view.group.name()
+            view.api_group.name()
         ));
     }
     if has_claim {
@@ -107,7 +107,7 @@ fn refuse_if_new_ordinals_have_pvcs(
     let claims = snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .map_err(Clone::clone)?
         .iter();
     let stale_claims = claims.filter(|claim| {
@@ -128,7 +128,7 @@ fn refuse_if_new_ordinals_have_pvcs(
     Ok(Some(
         Refusal::new(&rules::OPERATOR_LEFTOVERS, summary)
             .with_evidence(evidence)
-            .suggest_plugin(&format!("pvc prune {name}")),
+            .suggest_plugin_command(&format!("pvc prune {name}")),
     ))
 }
 
@@ -174,7 +174,7 @@ pub fn operator_scale_in_refusal(
         )]);
         return Some(refusal.suggest_kubectl(&format!(
             "patch mariadbs.{} {} --type=merge -p {patch}",
-            view.group.name(),
+            view.api_group.name(),
             view.name
         )));
     }
@@ -184,16 +184,16 @@ pub fn operator_scale_in_refusal(
             format!("mariadb-operator is configured never to change the StatefulSet {name}, so it would remove no replica");
         Refusal::new(&rules::OPERATOR_BUSY, summary)
             .with_evidence([format!("spec.updateStrategy.type of MariaDB {}: Never", view.name)])
-            .suggest_plugin(&format!("status {name}"))
+            .suggest_plugin_command(&format!("status {name}"))
     })
 }
 
-/// The reasons why `can-stop` would refuse to stop all the replicas that a scale-in removes. They
-/// are checked together, although they leave one at a time, because the remaining servers must be
-/// enough.
+/// Returns the reasons why `can-stop` would refuse to stop all the replicas that a scale-in
+/// removes. The replicas leave one at a time. They are still judged together, because the servers
+/// that remain in the end must be enough.
 ///
 /// # Errors
-/// Required information about the cluster could not be read.
+/// If required information about the cluster could not be read.
 pub fn reasons_against_removal(
     snapshot: &Snapshot,
     current: OrdinalRange,
@@ -202,11 +202,11 @@ pub fn reasons_against_removal(
     let ordinals = current.ordinals().skip(replicas as usize).collect();
     reasons_against_stop(
         snapshot,
-        &StopScope {
+        &PodStopRequest {
             ordinals,
-            includes_nodes: false,
+            stops_nodes_too: false,
             tolerated_load: ToleratedLoad::Any,
-            leave_mode: LeaveMode::PossiblyAbrupt,
+            shutdown_mode: MemberShutdownMode::PossiblyAbrupt,
         },
     )
 }
@@ -223,7 +223,7 @@ pub fn scale_out_failure(snapshot: &Snapshot, view: &MariaDbObject) -> Option<St
     }
 
     let backup = scale_out_backup(snapshot, view).ok().flatten()?;
-    let (_, why) = backup.last_failure()?;
+    let (_, why) = backup.last_failure_time_and_reason()?;
     Some(format!("PhysicalBackup {}: {why}", backup.name))
 }
 
@@ -259,8 +259,8 @@ pub fn describe_scale_out_progress(
             Some(complete) => format!("; PhysicalBackup {}: Complete is {complete}", backup.name),
             None => format!("; PhysicalBackup {}: no status yet", backup.name),
         });
-    let total_suffix = if scale.replicas > current.replicas + 1 {
-        format!(" (of {} in all)", scale.replicas)
+    let total_suffix = if scale.desired_replicas > current.replicas + 1 {
+        format!(" (of {} in all)", scale.desired_replicas)
     } else {
         String::new()
     };

@@ -31,7 +31,7 @@ use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{
-    CONVERGENCE_TIMEOUT, Halt, JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
+    CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, PlanningBlocker, SHUTDOWN_TIMEOUT, wait_decision,
 };
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
@@ -57,15 +57,16 @@ const OPERATOR_BUSY_TIMEOUT: Duration = SHUTDOWN_TIMEOUT;
 #[serde(rename_all = "camelCase")]
 pub struct OperatorScale {
     /// The desired number of replicas.
-    pub replicas: u32,
+    #[serde(rename = "replicas")]
+    pub desired_replicas: u32,
     /// Every value of `spec.replicas` that this operation may have written.
     #[serde(rename = "told")]
-    pub written_replicas: Vec<u32>,
+    pub written_replica_counts: Vec<u32>,
     /// The highest number of replicas that this operation has requested. If it is above the
     /// original number, any leftover backup PVC comes from this operation's scale-out.
     #[serde(rename = "reached")]
     pub highest_requested_replicas: u32,
-    /// Why the last new replica was cancelled.
+    /// The reason why adding the latest replica was cancelled, if it was.
     #[serde(default)]
     #[serde(rename = "failed")]
     pub cancel_reason: Option<String>,
@@ -92,8 +93,8 @@ impl Procedure for OperatorScale {
     ) -> OperationSummary {
         let name = &snapshot.target.name;
         let replicas = snapshot.objects.stateful_set.replicas;
-        let original_replicas = memo.original_range.replicas;
-        if self.replicas < original_replicas && replicas < original_replicas {
+        let original_replicas = memo.original_ordinal_range.replicas;
+        if self.desired_replicas < original_replicas && replicas < original_replicas {
             reverted.message = format!(
                 "The scale of {name} was ended with {replicas} members: a replica that was removed returns only as a new one."
             );
@@ -111,7 +112,7 @@ impl Procedure for OperatorScale {
         abort::plan_operator_scale_abort(snapshot, memo, self)
     }
 
-    fn verify_stable_between(
+    fn verify_stable_between_snapshots(
         &self,
         first: &Snapshot,
         second: &Snapshot,
@@ -135,26 +136,26 @@ impl Procedure for OperatorScale {
             .filter(|_| !started_steps.is_empty())
     }
 
-    fn desired_members(&self) -> Option<u32> {
-        Some(self.replicas)
+    fn desired_member_count(&self) -> Option<u32> {
+        Some(self.desired_replicas)
     }
 
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
-        if let Action::SetOperatorReplicas {
+        if let Action::SetOperatorReplicaCount {
             from,
             to,
-            failure_reason,
+            scale_out_failure_reason,
         } = &step.action
         {
-            self.written_replicas = vec![*from, *to];
+            self.written_replica_counts = vec![*from, *to];
             self.highest_requested_replicas = self.highest_requested_replicas.max(*to);
-            self.cancel_reason.clone_from(failure_reason);
+            self.cancel_reason.clone_from(scale_out_failure_reason);
         }
     }
 
     fn record_result(&mut self, action: &Action, _results: &ActionResults, _aborting: bool) {
-        if let Action::SetOperatorReplicas { to, .. } = action {
-            self.written_replicas = vec![*to];
+        if let Action::SetOperatorReplicaCount { to, .. } = action {
+            self.written_replica_counts = vec![*to];
         }
     }
 
@@ -167,9 +168,9 @@ impl Procedure for OperatorScale {
     ) -> bool {
         self.cancel_reason = None;
         if let Some(view) = manager::mariadb_object(snapshot)
-            .filter(|view| !self.written_replicas.contains(&view.spec.replicas))
+            .filter(|view| !self.written_replica_counts.contains(&view.spec.replicas))
         {
-            self.written_replicas = vec![view.spec.replicas];
+            self.written_replica_counts = vec![view.spec.replicas];
         }
         false
     }
@@ -189,7 +190,7 @@ pub fn begin_operator_scale(
 fn check_and_begin_scale(
     snapshot: &Snapshot,
     view: &MariaDbObject,
-    replicas: u32,
+    desired_replicas: u32,
     current: OrdinalRange,
 ) -> Result<BeginDecision<OperatorScale>, Why> {
     let name = &snapshot.target.name;
@@ -198,10 +199,10 @@ fn check_and_begin_scale(
             snapshot, view, current,
         )));
     }
-    if replicas == current.replicas {
+    if desired_replicas == current.replicas {
         return Ok(BeginDecision::NothingToDo(format!(
             "{name} has {} already: there is nothing to do",
-            format_member_count(replicas)
+            format_member_count(desired_replicas)
         )));
     }
     if view.spec.is_suspended {
@@ -211,14 +212,14 @@ fn check_and_begin_scale(
     }
 
     require_complete_snapshot(snapshot)?;
-    let is_scale_out = replicas > current.replicas;
+    let is_scale_out = desired_replicas > current.replicas;
     let refusal = if is_scale_out {
-        checks::operator_scale_out_refusal(snapshot, view, current, replicas)?.map_or_else(
+        checks::operator_scale_out_refusal(snapshot, view, current, desired_replicas)?.map_or_else(
             || checks::leftover_backup_refusal(snapshot, view),
             |refusal| Ok(Some(refusal)),
         )?
     } else {
-        checks::operator_scale_in_refusal(snapshot, view, current, replicas)
+        checks::operator_scale_in_refusal(snapshot, view, current, desired_replicas)
     };
     if let Some(refusal) = refusal {
         return Ok(BeginDecision::Refuse(refusal));
@@ -227,7 +228,7 @@ fn check_and_begin_scale(
     let mut because = operator_busy_reasons(snapshot, view);
     because.extend(ensure_replicas_healthy(snapshot).err().map(String::from));
     if because.is_empty() && !is_scale_out {
-        because = checks::reasons_against_removal(snapshot, current, replicas)?;
+        because = checks::reasons_against_removal(snapshot, current, desired_replicas)?;
     }
     if !because.is_empty() {
         let summary = format!(
@@ -235,20 +236,21 @@ fn check_and_begin_scale(
         );
         let refusal = Refusal::new(&rules::OPERATOR_BUSY, summary)
             .with_evidence(because)
-            .suggest_plugin(&format!("status {name}"));
+            .suggest_plugin_command(&format!("status {name}"));
         return Ok(BeginDecision::Refuse(refusal));
     }
 
     let scale = OperatorScale {
-        replicas,
-        written_replicas: vec![current.replicas],
+        desired_replicas,
+        written_replica_counts: vec![current.replicas],
         highest_requested_replicas: current.replicas,
         cancel_reason: None,
     };
-    Ok(BeginDecision::from_snapshot(snapshot, scale))
+    Ok(BeginDecision::begin_from_snapshot(snapshot, scale))
 }
 
-/// The refusal while the operator has not completed an earlier change.
+/// Builds the refusal to scale while mariadb-operator has not completed an earlier change of
+/// `spec.replicas`.
 fn pending_scale_refusal(
     snapshot: &Snapshot,
     view: &MariaDbObject,
@@ -275,7 +277,7 @@ fn pending_scale_refusal(
         .with_evidence(condition_evidence)
         .suggest_kubectl(&format!(
             "patch mariadbs.{} {} --type=merge -p {revert_patch}",
-            view.group.name(),
+            view.api_group.name(),
             view.name
         ))
 }
@@ -286,7 +288,7 @@ fn suspended_operator_refusal(snapshot: &Snapshot, view: &MariaDbObject) -> Refu
         format!("mariadb-operator is suspended for {name}: it would scale only after `unsuspend`");
     Refusal::new(&rules::OPERATOR_BUSY, summary)
         .with_evidence([format!("spec.suspend of MariaDB {}: true", view.name)])
-        .suggest_plugin(&format!("unsuspend {name}"))
+        .suggest_plugin_command(&format!("unsuspend {name}"))
 }
 
 /// Checks that every replica replicates from the primary, has caught up, is read-only and is Ready.
@@ -302,7 +304,7 @@ fn decide_operator_scale(
     let Some(view) = manager::mariadb_object(snapshot) else {
         return Ok(operator_settings::wait_for_operator_object());
     };
-    if !scale.written_replicas.contains(&view.spec.replicas) {
+    if !scale.written_replica_counts.contains(&view.spec.replicas) {
         return Ok(Decision::Refuse(replicas_changed_refusal(view, scale)));
     }
     if let Some(wait) = wait_for_controller(snapshot) {
@@ -322,7 +324,7 @@ fn decide_operator_scale(
         let name = &snapshot.target.name;
         return Ok(Decision::Refuse(
             suspended_operator_refusal(snapshot, view)
-                .suggest_plugin(&format!("operation abort {name}")),
+                .suggest_plugin_command(&format!("operation abort {name}")),
         ));
     }
 
@@ -354,10 +356,10 @@ fn replicas_changed_refusal(view: &MariaDbObject, scale: &OperatorScale) -> Refu
         view.name
     );
     let last_written = scale
-        .written_replicas
+        .written_replica_counts
         .last()
         .copied()
-        .unwrap_or(scale.replicas);
+        .unwrap_or(scale.desired_replicas);
     Refusal::new(&rules::CHANGED_OUTSIDE, summary).with_evidence([
         format!("this operation wrote: spec.replicas {last_written}"),
         format!("the object has now: spec.replicas {}", view.spec.replicas),
@@ -371,15 +373,15 @@ fn failed_scale_out_refusal(snapshot: &Snapshot, reason: &str) -> Refusal {
     );
     Refusal::new(&rules::NOT_SEEDED, summary)
         .with_evidence([reason.to_owned()])
-        .suggest_plugin(&format!("operation abort {name}"))
-        .suggest_plugin(&format!("operation resume {name}"))
+        .suggest_plugin_command(&format!("operation abort {name}"))
+        .suggest_plugin_command(&format!("operation resume {name}"))
 }
 
 /// Decides the next step while mariadb-operator prepares a new replica and the StatefulSet has not
 /// grown yet.
 ///
-/// On any failure, the request is cancelled immediately. Otherwise the operator would retry
-/// forever, or could add the pod without a copy of the data.
+/// On any failure, the request is cancelled immediately, without a second snapshot. Otherwise the
+/// operator would retry forever, or could add the pod without a copy of the data.
 fn decide_while_adding_replica(
     snapshot: &Snapshot,
     view: &MariaDbObject,
@@ -390,7 +392,7 @@ fn decide_while_adding_replica(
     let Some(reason) = checks::scale_out_failure(snapshot, view).or_else(first_obstacle) else {
         return wait_decision(
             checks::describe_scale_out_progress(snapshot, view, scale, current),
-            JOIN_TIMEOUT,
+            MEMBER_JOIN_TIMEOUT,
         );
     };
 
@@ -410,12 +412,12 @@ fn cancel_scale_step(
     snapshot: &Snapshot,
     view: &MariaDbObject,
     current: OrdinalRange,
-    failure_reason: Option<String>,
+    scale_out_failure_reason: Option<String>,
 ) -> Step {
-    let action = Action::SetOperatorReplicas {
+    let action = Action::SetOperatorReplicaCount {
         from: view.spec.replicas,
         to: current.replicas,
-        failure_reason,
+        scale_out_failure_reason,
     };
     let description = format!(
         "cancel the change in mariadb-operator: {} keeps {}",
@@ -427,10 +429,11 @@ fn cancel_scale_step(
         description,
         action,
     )
-    .into_reversal()
+    .into_undo_step()
 }
 
-/// Decides once the StatefulSet has as many pods as the `MariaDB` object requests.
+/// Decides the next step of a scaling operation once the StatefulSet has as many pods as the
+/// `MariaDB` object requests.
 fn decide_when_replica_counts_match(
     snapshot: &Snapshot,
     memo: &Memo,
@@ -441,8 +444,9 @@ fn decide_when_replica_counts_match(
     let pending_changes = operator_busy_reasons(snapshot, view);
     if pending_changes.is_empty()
         && let Ok(formation) = checks::current_replication_topology(snapshot)
-        && let Some(step) = formation
-            .make_replica_read_only_step(snapshot, |ordinal| ordinal.0 >= memo.original_range.end())
+        && let Some(step) = formation.make_replica_read_only_step(snapshot, |ordinal| {
+            ordinal.0 >= memo.original_ordinal_range.end()
+        })
     {
         return Ok(Decision::Proceed(Plan {
             steps: vec![step],
@@ -457,7 +461,7 @@ fn decide_when_replica_counts_match(
         return Ok(wait_decision(why, OPERATOR_BUSY_TIMEOUT));
     }
 
-    let cleanup = if scale.highest_requested_replicas > memo.original_range.replicas {
+    let cleanup = if scale.highest_requested_replicas > memo.original_ordinal_range.replicas {
         delete_backup_claim_step(snapshot, view)
     } else {
         Ok(None)
@@ -473,7 +477,7 @@ fn decide_when_replica_counts_match(
         return Ok(Decision::Refuse(refusal));
     }
 
-    let decision = match current.replicas.cmp(&scale.replicas) {
+    let decision = match current.replicas.cmp(&scale.desired_replicas) {
         Ordering::Less => plan_operator_scale_out(snapshot, view, scale, current)?,
         Ordering::Greater => plan_operator_scale_in(snapshot, view, scale, current)?,
         Ordering::Equal => Decision::Done,
@@ -500,7 +504,7 @@ fn wait_for_healthy_replicas(
     let newest = current
         .ordinals()
         .next_back()
-        .filter(|newest| newest.0 >= memo.original_range.end());
+        .filter(|newest| newest.0 >= memo.original_ordinal_range.end());
     let Some(newest) = newest else {
         return wait_decision(why, CONVERGENCE_TIMEOUT);
     };
@@ -509,7 +513,7 @@ fn wait_for_healthy_replicas(
         Some(failure) => format!("{} does not start: {failure}", snapshot.pod_name(newest)),
         None => why.into(),
     };
-    wait_decision(why, JOIN_TIMEOUT)
+    wait_decision(why, MEMBER_JOIN_TIMEOUT)
 }
 
 /// The step that deletes the PVC left over from the operator's backup. No such PVC existed when the
@@ -517,9 +521,9 @@ fn wait_for_healthy_replicas(
 fn delete_backup_claim_step(
     snapshot: &Snapshot,
     view: &MariaDbObject,
-) -> Result<Option<Step>, Halt> {
+) -> Result<Option<Step>, PlanningBlocker> {
     if let Some(backup) = scale_out_backup(snapshot, view)? {
-        return Err(Halt::wait(
+        return Err(PlanningBlocker::wait(
             format!(
                 "mariadb-operator has not removed PhysicalBackup {} yet",
                 backup.name
@@ -532,7 +536,7 @@ fn delete_backup_claim_step(
         return Ok(None);
     };
     if claim.deletion_timestamp.is_some() {
-        return Err(Halt::wait(
+        return Err(PlanningBlocker::wait(
             format!("PVC {} is being deleted", claim.name),
             CONVERGENCE_TIMEOUT,
         ));
@@ -559,14 +563,14 @@ fn plan_operator_scale_out(
     current: OrdinalRange,
 ) -> Result<Decision, Why> {
     if let Some(refusal) =
-        checks::operator_scale_out_refusal(snapshot, view, current, scale.replicas)?
+        checks::operator_scale_out_refusal(snapshot, view, current, scale.desired_replicas)?
     {
         return Ok(Decision::Refuse(with_resume_or_abort_command(
             snapshot, refusal,
         )));
     }
 
-    let steps = (current.replicas..scale.replicas).map(|replicas| {
+    let steps = (current.replicas..scale.desired_replicas).map(|replicas| {
         let pod = snapshot.pod_name(Ordinal(current.start + replicas));
         let description = format!(
             "let mariadb-operator copy the data for {pod} and start it, and wait until it replicates from the primary, has caught up \
@@ -582,18 +586,18 @@ fn plan_operator_scale_out(
     }))
 }
 
-/// Adds the next commands to a refusal that occurs in the middle of a scale. This is `operation
-/// resume`, or `operation abort` if the user has to run `pvc prune`, which needs the operation to
-/// have ended.
+/// Adds the command to run next to a refusal that interrupts a scaling operation. That is normally
+/// `operation resume`. It is `operation abort` if the user has to run `pvc prune`, which requires
+/// the operation to have ended.
 fn with_resume_or_abort_command(snapshot: &Snapshot, refusal: Refusal) -> Refusal {
     let name = &snapshot.target.name;
     if refusal.rule != &rules::OPERATOR_LEFTOVERS {
-        return refusal.suggest_plugin(&format!("operation resume {name}"));
+        return refusal.suggest_plugin_command(&format!("operation resume {name}"));
     }
 
     let with_abort = Refusal::new(refusal.rule, refusal.summary)
         .with_evidence(refusal.evidence)
-        .suggest_plugin(&format!("operation abort {name}"));
+        .suggest_plugin_command(&format!("operation abort {name}"));
     Refusal {
         suggested_commands: [with_abort.suggested_commands, refusal.suggested_commands].concat(),
         ..with_abort
@@ -607,18 +611,18 @@ fn plan_operator_scale_in(
     current: OrdinalRange,
 ) -> Result<Decision, Why> {
     if let Some(refusal) =
-        checks::operator_scale_in_refusal(snapshot, view, current, scale.replicas)
+        checks::operator_scale_in_refusal(snapshot, view, current, scale.desired_replicas)
     {
         return Ok(Decision::Refuse(with_resume_or_abort_command(
             snapshot, refusal,
         )));
     }
-    let reasons = checks::reasons_against_removal(snapshot, current, scale.replicas)?;
+    let reasons = checks::reasons_against_removal(snapshot, current, scale.desired_replicas)?;
     if !reasons.is_empty() {
         return Ok(wait_decision(reasons.join("; "), CONVERGENCE_TIMEOUT));
     }
 
-    let steps = (scale.replicas..current.replicas).rev().map(|remaining| {
+    let steps = (scale.desired_replicas..current.replicas).rev().map(|remaining| {
         let pod = snapshot.pod_name(Ordinal(current.start + remaining));
         let description = format!("let mariadb-operator remove {pod}, and wait until it is gone and the others are healthy");
         set_replicas_step(format!("remove {pod}"), description, remaining + 1, remaining)
@@ -633,20 +637,20 @@ fn plan_operator_scale_in(
 
 /// A reversible step that changes `spec.replicas` by one.
 fn set_replicas_step(id: String, description: String, from: u32, to: u32) -> Step {
-    let undo_action = Some(Action::SetOperatorReplicas {
+    let undo_action = Some(Action::SetOperatorReplicaCount {
         from: to,
         to: from,
-        failure_reason: None,
+        scale_out_failure_reason: None,
     });
     Step {
         undo_action,
         ..Step::new(
             id,
             description,
-            Action::SetOperatorReplicas {
+            Action::SetOperatorReplicaCount {
                 from,
                 to,
-                failure_reason: None,
+                scale_out_failure_reason: None,
             },
         )
     }
@@ -663,7 +667,7 @@ fn operator_scale_out_notes(
     let new_pods = format_pod_names(
         snapshot,
         current
-            .with_replicas(scale.replicas)
+            .with_replicas(scale.desired_replicas)
             .ordinals()
             .skip(current.replicas as usize),
     );
@@ -692,7 +696,10 @@ fn operator_scale_in_notes(
     current: OrdinalRange,
 ) -> Vec<String> {
     let name = &snapshot.target.name;
-    let removed = format_pod_names(snapshot, current.ordinals().skip(scale.replicas as usize));
+    let removed = format_pod_names(
+        snapshot,
+        current.ordinals().skip(scale.desired_replicas as usize),
+    );
     let volumes = if snapshot.objects.stateful_set.deletes_claims_when_scaled {
         format!(
             "whenScaled is Delete: Kubernetes deletes the volumes of {removed} with their pods."

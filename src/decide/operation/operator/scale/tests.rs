@@ -36,7 +36,7 @@ fn backups_mut(snapshot: &mut Snapshot) -> &mut Vec<OperatorBackup> {
 
 fn scale_out_backup_with(reason: &str) -> OperatorBackup {
     OperatorBackup {
-        storage: None,
+        storage_location: None,
         kind: BackupKind::Physical,
         name: "db-pb-scaleout".to_owned(),
         uid: "b".to_owned(),
@@ -48,8 +48,8 @@ fn scale_out_backup_with(reason: &str) -> OperatorBackup {
             reason != "JobRunning",
             reason,
         )),
-        last_scheduled: None,
-        one_off_succeeded_at: None,
+        last_scheduled_at: None,
+        last_one_off_success_at: None,
         runs: Fact::Known(Vec::new()),
     }
 }
@@ -77,8 +77,8 @@ fn set_replicas(snapshot: &mut Snapshot, requested: u32, replicas: u32) {
 fn try_begin_scale(snapshot: &Snapshot, replicas: u32) -> Result<NewOperation, String> {
     let intent = Intent::Scale(ScaleRequest {
         replicas,
-        expected_replicas: None,
-        existing_volumes: ExistingVolumePolicy::Refuse,
+        expected_current_replicas: None,
+        existing_volume_policy: ExistingVolumePolicy::Refuse,
         accepted_loss: None,
     });
     testing::try_begin_operation(&intent, snapshot)
@@ -137,7 +137,7 @@ fn scale_with_first_step_begun(snapshot: &mut Snapshot, replicas: u32) -> Operat
         .into_operation();
     let step = next_steps(snapshot, &operation).unwrap().remove(0);
     operation.begin_step(&step, noon());
-    let Action::SetOperatorReplicas { to, .. } = step.action else {
+    let Action::SetOperatorReplicaCount { to, .. } = step.action else {
         panic!("{step:?}")
     };
     operator_view_mut(snapshot).spec.replicas = to;
@@ -161,7 +161,9 @@ fn replicas_are_added_one_at_a_time_and_the_backup_pvc_is_deleted() {
     );
 
     set_condition(&mut snapshot, "ScaledOut", false, "ScalingOut");
-    operator_view_mut(&mut snapshot).status.scale_out_from = Some(Ordinal(3));
+    operator_view_mut(&mut snapshot)
+        .status
+        .scale_out_initial_index = Some(Ordinal(3));
     backups_mut(&mut snapshot).push(scale_out_backup_with("JobRunning"));
     let wait_reason = next_steps(&snapshot, &operation).unwrap_err();
     assert!(
@@ -185,7 +187,9 @@ fn replicas_are_added_one_at_a_time_and_the_backup_pvc_is_deleted() {
             .contains("scaleOutInitialIndex")
     );
 
-    operator_view_mut(&mut snapshot).status.scale_out_from = None;
+    operator_view_mut(&mut snapshot)
+        .status
+        .scale_out_initial_index = None;
     assert!(
         next_steps(&snapshot, &operation)
             .unwrap_err()
@@ -206,7 +210,7 @@ fn replicas_are_added_one_at_a_time_and_the_backup_pvc_is_deleted() {
         ["add db-4"]
     );
 
-    scale_state(&mut operation).replicas = 4;
+    scale_state(&mut operation).desired_replicas = 4;
     assert_eq!(next_steps(&snapshot, &operation).unwrap_err(), "done");
 }
 
@@ -397,10 +401,10 @@ fn a_failed_scale_out_is_cancelled_at_once_and_reported() {
         assert!(
             step.is_emergency
                 && step.action
-                    == Action::SetOperatorReplicas {
+                    == Action::SetOperatorReplicaCount {
                         from: 4,
                         to: 3,
-                        failure_reason: Some(cancel_reason_of(&step))
+                        scale_out_failure_reason: Some(cancel_reason_of(&step))
                     },
             "{step:?}"
         );
@@ -423,8 +427,8 @@ fn a_failed_scale_out_is_cancelled_at_once_and_reported() {
 }
 
 fn cancel_reason_of(step: &Step) -> String {
-    let Action::SetOperatorReplicas {
-        failure_reason: Some(failed),
+    let Action::SetOperatorReplicaCount {
+        scale_out_failure_reason: Some(failed),
         ..
     } = &step.action
     else {
@@ -476,7 +480,7 @@ fn the_conditions_are_checked_again_before_each_replica() {
     );
 
     let mut unreadable = snapshot;
-    managing_operator_mut(&mut unreadable).view =
+    managing_operator_mut(&mut unreadable).mariadb_object =
         Fact::Unknown(Why::TimedOut(Duration::from_secs(3)));
     assert!(
         next_steps(&unreadable, &operation)
@@ -538,10 +542,10 @@ fn an_aborted_scale_out_is_reverted_completely() {
         (step_ids(&cancel_steps), &cancel_steps[0].action),
         (
             vec!["settle at 3 replicas"],
-            &Action::SetOperatorReplicas {
+            &Action::SetOperatorReplicaCount {
                 from: 4,
                 to: 3,
-                failure_reason: None
+                scale_out_failure_reason: None
             }
         )
     );
@@ -615,10 +619,10 @@ fn a_timeout_cancels_what_the_operator_has_not_applied() {
     let step = operation.revert_after_timeout(&snapshot).unwrap();
     assert_eq!(
         step.action,
-        Action::SetOperatorReplicas {
+        Action::SetOperatorReplicaCount {
             from: 4,
             to: 3,
-            failure_reason: None
+            scale_out_failure_reason: None
         }
     );
 
@@ -636,10 +640,10 @@ fn a_timeout_cancels_what_the_operator_has_not_applied() {
     let step = operation.revert_after_timeout(&snapshot).unwrap();
     assert_eq!(
         step.action,
-        Action::SetOperatorReplicas {
+        Action::SetOperatorReplicaCount {
             from: 4,
             to: 3,
-            failure_reason: None
+            scale_out_failure_reason: None
         },
         "it may find a node hours later"
     );

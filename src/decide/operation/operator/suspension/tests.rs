@@ -25,15 +25,15 @@ fn suspended_galera_cluster(galera_ready: Option<bool>) -> Snapshot {
         });
     }
 
-    let group = view.group;
+    let api_group = view.api_group;
     let name = view.name.clone();
-    let not_asked = || Fact::Unknown(Why::NotAsked);
-    let backups = Fact::Unknown(Why::NotAsked);
+    let not_asked = || Fact::Unknown(Why::NotRequested);
+    let backups = Fact::Unknown(Why::NotRequested);
     let operator = OperatorObjects {
-        group,
+        api_group,
         name,
         owns_stateful_set: true,
-        view: Fact::Known(view),
+        mariadb_object: Fact::Known(view),
         backups,
         deployments: not_asked(),
     };
@@ -106,7 +106,7 @@ fn an_operator_that_keeps_clients_out_on_purpose_is_not_waited_for() {
     let ClusterManager::Operator(operator) = &mut snapshot.objects.manager else {
         panic!("no operator")
     };
-    let Fact::Known(view) = &mut operator.view else {
+    let Fact::Known(view) = &mut operator.mariadb_object else {
         panic!("unknown")
     };
     view.spec.is_suspended = false;

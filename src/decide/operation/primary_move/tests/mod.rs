@@ -46,7 +46,7 @@ pub(super) fn move_to_db1(snapshot: &Snapshot) -> Result<PrimaryMove, PromotionO
 pub(super) fn remaining_step_ids(
     primary_move: &PrimaryMove,
     snapshot: &Snapshot,
-) -> Result<Vec<String>, PrimaryMoveWait> {
+) -> Result<Vec<String>, PrimaryMoveWaitReason> {
     primary_move
         .remaining_steps(snapshot)
         .map(|steps| steps.into_iter().map(|step| step.id).collect())
@@ -67,11 +67,11 @@ fn simulate_step(snapshot: &mut Snapshot, step: &Step) {
                     1,
                 );
                 let position = server_report_mut(snapshot, ordinal.0)
-                    .gtid
+                    .gtid_variables
                     .current_pos
                     .clone();
                 let server = server_report_mut(snapshot, ordinal.0);
-                server.gtid.slave_pos = position;
+                server.gtid_variables.slave_pos = position;
                 server.channels = vec![ReplicationChannel {
                     source_host,
                     ..channel.clone()
@@ -102,7 +102,7 @@ fn each_step_leads_to_the_next_and_can_be_reverted_until_the_promotion() {
     ];
     let mut snapshot = cluster_with_primary_service();
     let mut primary_move = move_to_db1(&snapshot).unwrap();
-    assert_eq!(primary_move.services, ["db-sql"]);
+    assert_eq!(primary_move.primary_service_names, ["db-sql"]);
 
     let mut begun_steps: Vec<StartedStep> = Vec::new();
     for number in 0..ALL_STEP_IDS.len() {
@@ -122,7 +122,9 @@ fn each_step_leads_to_the_next_and_can_be_reverted_until_the_promotion() {
             _ => {
                 // The others need not respond.
                 let mut reverting = snapshot.clone();
-                server_report_mut(&mut reverting, 1).gtid.slave_pos = "".parse().unwrap();
+                server_report_mut(&mut reverting, 1)
+                    .gtid_variables
+                    .slave_pos = "".parse().unwrap();
                 let restore_writes = primary_move.steps_to_restore_writes(&reverting, &begun_steps);
                 assert!(
                     restore_writes.iter().any(|step| step.id == "promote db-0"),
@@ -194,7 +196,10 @@ fn services_that_every_pod_has_are_left_alone() {
         services.push(per_pod_service);
     }
 
-    assert_eq!(move_to_db1(&snapshot).unwrap().services, ["db-sql"]);
+    assert_eq!(
+        move_to_db1(&snapshot).unwrap().primary_service_names,
+        ["db-sql"]
+    );
     let Fact::Known(services) = &mut snapshot.objects.services else {
         panic!("services")
     };
@@ -213,7 +218,7 @@ fn no_promotion_while_an_account_writes_or_the_old_primary_has_more() {
     let mut snapshot = cluster_with_primary_service();
     let primary_move = move_to_db1(&snapshot).unwrap();
     let mut later = snapshot.clone();
-    server_report_mut(&mut later, 0).gtid.binlog_state = "0-10-3515".parse().unwrap();
+    server_report_mut(&mut later, 0).gtid_variables.binlog_state = "0-10-3515".parse().unwrap();
     assert_eq!(
         primary_move.ensure_no_new_writes(&snapshot, &later),
         Ok(()),
@@ -241,7 +246,9 @@ fn no_promotion_while_an_account_writes_or_the_old_primary_has_more() {
         simulate_step(&mut snapshot, step);
     }
 
-    server_report_mut(&mut snapshot, 0).gtid.binlog_state = "0-10-3515".parse().unwrap();
+    server_report_mut(&mut snapshot, 0)
+        .gtid_variables
+        .binlog_state = "0-10-3515".parse().unwrap();
     assert!(
         remaining_step_ids(&primary_move, &snapshot)
             .unwrap_err()
@@ -259,8 +266,10 @@ fn a_replica_that_lacks_anything_is_not_promoted() {
         for ordinal in [1, 2] {
             let mut snapshot = snapshot.clone();
             let server = server_report_mut(&mut snapshot, ordinal);
-            (server.gtid.slave_pos, server.gtid.binlog_pos) =
-                (position.parse().unwrap(), position.parse().unwrap());
+            (
+                server.gtid_variables.slave_pos,
+                server.gtid_variables.binlog_pos,
+            ) = (position.parse().unwrap(), position.parse().unwrap());
             let why = remaining_step_ids(&primary_move, &snapshot)
                 .unwrap_err()
                 .to_string();
@@ -271,7 +280,9 @@ fn a_replica_that_lacks_anything_is_not_promoted() {
         }
     }
 
-    server_report_mut(&mut snapshot, 0).gtid.binlog_pos = "".parse().unwrap();
+    server_report_mut(&mut snapshot, 0)
+        .gtid_variables
+        .binlog_pos = "".parse().unwrap();
     assert!(
         remaining_step_ids(&primary_move, &snapshot)
             .unwrap_err()
@@ -279,7 +290,9 @@ fn a_replica_that_lacks_anything_is_not_promoted() {
             .contains("is not known"),
         "an empty position proves nothing"
     );
-    server_report_mut(&mut snapshot, 0).gtid.current_pos = "".parse().unwrap();
+    server_report_mut(&mut snapshot, 0)
+        .gtid_variables
+        .current_pos = "".parse().unwrap();
     assert!(
         remaining_step_ids(&primary_move, &snapshot).is_ok(),
         "nothing was ever written"
@@ -358,7 +371,7 @@ fn what_cannot_be_moved_is_refused_before_anything_is_done() {
 
     let add_errant_transaction = |snapshot: &mut Snapshot| {
         let id = server_report_mut(snapshot, 1).server_id;
-        server_report_mut(snapshot, 1).gtid.binlog_state =
+        server_report_mut(snapshot, 1).gtid_variables.binlog_state =
             format!("0-10-3514,0-{id}-3513").parse().unwrap();
     };
     assert!(
@@ -393,7 +406,9 @@ fn what_cannot_be_moved_is_refused_before_anything_is_done() {
 
     let with_current_pos = |position: &str| {
         let mut snapshot = cluster_with_primary_service();
-        server_report_mut(&mut snapshot, 0).gtid.current_pos = position.parse().unwrap();
+        server_report_mut(&mut snapshot, 0)
+            .gtid_variables
+            .current_pos = position.parse().unwrap();
         snapshot
     };
     for wrong in ["0-11-9", ""] {
@@ -573,7 +588,9 @@ fn a_promotion_that_has_begun_waits_for_no_other_server() {
 
     let promote = primary_move.remaining_steps(&snapshot).unwrap().remove(0);
     simulate_step(&mut snapshot, &promote);
-    server_report_mut(&mut snapshot, 0).gtid.binlog_state = "0-10-3515".parse().unwrap();
+    server_report_mut(&mut snapshot, 0)
+        .gtid_variables
+        .binlog_state = "0-10-3515".parse().unwrap();
     assert!(
         remaining_step_ids(&primary_move, &snapshot)
             .unwrap_err()

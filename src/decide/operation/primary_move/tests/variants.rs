@@ -38,8 +38,10 @@ fn a_delayed_replica_is_not_waited_for_if_the_new_primary_has_what_it_needs() {
     let mut snapshot = cluster_with_primary_service();
     let delayed = server_report_mut(&mut snapshot, 2);
     delayed.channels[0].delay_seconds = 3600;
-    (delayed.gtid.slave_pos, delayed.gtid.binlog_pos) =
-        ("0-10-100".parse().unwrap(), "0-10-100".parse().unwrap());
+    (
+        delayed.gtid_variables.slave_pos,
+        delayed.gtid_variables.binlog_pos,
+    ) = ("0-10-100".parse().unwrap(), "0-10-100".parse().unwrap());
     assert!(
         needs_binlog_start_position(&snapshot)
             && !needs_binlog_start_position(&cluster_with_primary_service())
@@ -122,7 +124,7 @@ fn the_change_to_gtids_is_offered_only_where_it_is_safe() {
     );
 
     server_report_mut(&mut snapshot, 2).channels[0].is_relay_log_applied = true;
-    server_report_mut(&mut snapshot, 2).gtid.slave_pos = "".parse().unwrap();
+    server_report_mut(&mut snapshot, 2).gtid_variables.slave_pos = "".parse().unwrap();
     assert_eq!(
         replica_repair_commands(&snapshot, Ordinal(0)),
         [],
@@ -139,17 +141,17 @@ fn semi_sync_moves_unless_the_new_primary_has_it() {
         old.semi_sync_timeout_ms,
     ) = (true, Some(700));
     assert_eq!(
-        move_to_db1(&snapshot).unwrap().semi_sync,
+        move_to_db1(&snapshot).unwrap().semi_sync_to_copy,
         Some(SemiSyncWaitSettings {
             timeout_ms: 700,
-            waits_after_sync: false
+            is_wait_point_after_sync: false
         })
     );
 
     server_report_mut(&mut snapshot, 1)
         .semi_sync
         .is_enabled_as_primary = true;
-    assert_eq!(move_to_db1(&snapshot).unwrap().semi_sync, None);
+    assert_eq!(move_to_db1(&snapshot).unwrap().semi_sync_to_copy, None);
 }
 
 #[test]
@@ -157,12 +159,12 @@ fn a_service_may_select_the_ordinal() {
     assert_eq!(
         move_to_db1(&cluster_with_selector(POD_INDEX_LABEL, "0"))
             .unwrap()
-            .services,
+            .primary_service_names,
         ["db-sql"]
     );
     assert!(matches!(
         move_to_db1(&cluster_with_selector(POD_INDEX_LABEL, "2")),
-        Err(PromotionObstacle::NoService(_))
+        Err(PromotionObstacle::NoPrimaryService(_))
     ));
 }
 
@@ -242,7 +244,7 @@ fn labels_of_other_clusters_and_of_the_whole_set_are_not_moved() {
     for snapshot in [other_cluster, label_of_whole_set] {
         assert!(matches!(
             move_to_db1(&snapshot),
-            Err(PromotionObstacle::NoService(_))
+            Err(PromotionObstacle::NoPrimaryService(_))
         ));
     }
 }

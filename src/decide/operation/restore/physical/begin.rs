@@ -2,10 +2,10 @@
 
 use uuid::Uuid;
 
-use crate::decide::backup::logs::ReplayBase;
+use crate::decide::backup::logs::ReplayStartPoint;
 use crate::decide::manager;
 use crate::decide::operation::checks::standby::refuse_restore_into_standby;
-use crate::decide::refusal::{CheckFailure, Refusal};
+use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::route::MemberTrafficEncryption;
 use crate::decide::rules::restore as rules;
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
@@ -13,7 +13,7 @@ use crate::decide::stop_record::ClusterStopRecord;
 use crate::model::backup::{BackupCreationMethod, BackupDescription};
 use crate::model::fact::{SqlObstacle, Why};
 use crate::model::folders::is_same_path;
-use crate::model::galera::{GaleraComponents, OtherMemberKind};
+use crate::model::galera::{GaleraComponents, UnconfirmedMemberKind};
 use crate::model::kubernetes::NodeReady;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
@@ -31,23 +31,23 @@ use crate::decide::operation::plan::physical_restore::{RestorePoint, RestoreVolu
 /// What the user requests with `restore --method physical`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PhysicalRestoreRequest {
-    pub point: RestorePoint,
+    pub restore_point: RestorePoint,
     /// The backup, as the user has named it.
     pub backup_argument: String,
-    /// The number of members of a StatefulSet that is scaled to 0.
-    pub members: Option<u32>,
+    /// The number of members to restore (`--replicas`). Needed if the StatefulSet is scaled to 0.
+    pub member_count: Option<u32>,
     /// A random state UUID, which a Galera cluster gets after the restore.
-    pub state_uuid: Uuid,
+    pub new_state_uuid: Uuid,
 }
 
 impl PhysicalRestoreRequest {
     pub(in crate::decide::operation) fn command_line_flags(&self) -> String {
         let until = self
-            .point
-            .until
+            .restore_point
+            .replay_binlogs_until
             .map_or_else(String::new, |until| format!(" --to-time {until}"));
         let members = self
-            .members
+            .member_count
             .map_or_else(String::new, |members| format!(" --replicas {members}"));
         format!(
             " --method physical --from {}{until}{members}",
@@ -60,19 +60,19 @@ pub(super) struct PhysicalRestoreTarget {
     pub range: OrdinalRange,
     pub volumes: RestoreVolumes,
     pub roles: RolesBeforeRestore,
-    pub accounts_source: Option<Ordinal>,
+    pub server_to_copy_accounts_from: Option<Ordinal>,
 }
 
 pub(super) fn examine_restore_target(
     request: &PhysicalRestoreRequest,
     snapshot: &Snapshot,
     stop_record: Option<&ClusterStopRecord>,
-) -> Result<PhysicalRestoreTarget, CheckFailure> {
+) -> Result<PhysicalRestoreTarget, PreconditionFailure> {
     let name = &snapshot.target.name;
     let claims: Vec<&str> = snapshot
         .objects
         .claims
-        .known()
+        .as_result()
         .map_err(Why::clone)?
         .iter()
         .map(|claim| claim.name.as_str())
@@ -81,7 +81,7 @@ pub(super) fn examine_restore_target(
     let mut unknown_reasons = snapshot
         .members
         .values()
-        .filter_map(|member| member.server.known().err());
+        .filter_map(|member| member.server.as_result().err());
     if let Some(why) = unknown_reasons.find(|why| matches!(why, Why::Forbidden(_))) {
         return Err(why.clone().into());
     }
@@ -90,7 +90,7 @@ pub(super) fn examine_restore_target(
     }
 
     let summary = format!("the files of {name} cannot be replaced by those of this backup");
-    describe_target(request, snapshot, stop_record, &claims).map_err(|why| {
+    collect_restore_target(request, snapshot, stop_record, &claims).map_err(|why| {
         Refusal::new(&rules::NOT_REPLACEABLE, summary)
             .with_evidence([why.to_string()])
             .into()
@@ -99,7 +99,7 @@ pub(super) fn examine_restore_target(
 
 /// Collects the members, volumes and roles that the restore replaces. `claims` are the names of the
 /// existing PVCs.
-fn describe_target(
+fn collect_restore_target(
     request: &PhysicalRestoreRequest,
     snapshot: &Snapshot,
     stopped: Option<&ClusterStopRecord>,
@@ -117,10 +117,10 @@ fn describe_target(
             .into_iter()
             .flatten()
             .find(|members| *members > 0),
-        request.members,
+        request.member_count,
     ) {
-        (Some(known), Some(given)) if known != given => {
-            return Err(PhysicalRestoreObstacle::OtherMemberCount { known });
+        (Some(actual_count), Some(given)) if actual_count != given => {
+            return Err(PhysicalRestoreObstacle::MemberCountMismatch { actual_count });
         }
         (known, given) => current.with_replicas(
             known
@@ -130,12 +130,16 @@ fn describe_target(
     };
 
     ensure_reachable_or_down(snapshot)?;
-    let RestorePoint { backup, until, .. } = &request.point;
-    until
-        .map(|until| ReplayBase::for_target_time(backup, until, snapshot.taken_at))
+    let RestorePoint {
+        backup,
+        replay_binlogs_until,
+        ..
+    } = &request.restore_point;
+    replay_binlogs_until
+        .map(|until| ReplayStartPoint::for_target_time(backup, until, snapshot.taken_at))
         .transpose()?;
 
-    let data_claims = range
+    let data_pvc_names = range
         .ordinals()
         .map(|ordinal| Ok((ordinal, replaceable_data_claim(snapshot, ordinal, claims)?)))
         .collect::<Result<_, PhysicalRestoreObstacle>>()?;
@@ -151,7 +155,7 @@ fn describe_target(
     let (is_galera, primary) = if stopped.is_some() {
         (true, None)
     } else {
-        detect_galera_or_primary(snapshot, range)?
+        detect_is_galera_and_primary(snapshot, range)?
     };
     let writable_servers = servers()
         .filter(|(_, server)| !server.read_only)
@@ -171,16 +175,16 @@ fn describe_target(
             stateful_set: snapshot.target.name.clone(),
             restore_id: snapshot.taken_at.strftime("%Y%m%dt%H%M%S").to_string(),
             datadir,
-            data_claims,
+            data_pvc_names,
             member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
         },
         roles: RolesBeforeRestore {
             is_galera,
-            state_uuid: request.state_uuid,
+            new_state_uuid: request.new_state_uuid,
             primary,
             writable_servers,
         },
-        accounts_source: serving_primary.or_else(|| {
+        server_to_copy_accounts_from: serving_primary.or_else(|| {
             servers()
                 .find(|(_, server)| server.galera.is_none())
                 .map(|(ordinal, _)| ordinal)
@@ -188,11 +192,11 @@ fn describe_target(
     })
 }
 
-/// Fails if no server responds but at least one may be running. Treating that cluster as down would
-/// ignore the running server's accounts and role.
+/// Fails if no server responds but at least one may be running. If that cluster were treated as
+/// down, the restore would ignore the running server's accounts and role.
 fn ensure_reachable_or_down(snapshot: &Snapshot) -> Result<(), PhysicalRestoreObstacle> {
     let may_be_running = |why: &&Why| match why {
-        Why::NoSql { obstacle, .. } => {
+        Why::SqlUnavailable { obstacle, .. } => {
             !matches!(obstacle, SqlObstacle::NoSocket | SqlObstacle::Starting)
         }
         why => matches!(why, Why::TimedOut(_)),
@@ -200,7 +204,7 @@ fn ensure_reachable_or_down(snapshot: &Snapshot) -> Result<(), PhysicalRestoreOb
     let unreachable = snapshot.members.iter().find_map(|(ordinal, member)| {
         Some((
             *ordinal,
-            member.server.known().err().filter(may_be_running)?,
+            member.server.as_result().err().filter(may_be_running)?,
         ))
     });
 
@@ -208,7 +212,7 @@ fn ensure_reachable_or_down(snapshot: &Snapshot) -> Result<(), PhysicalRestoreOb
         snapshot
             .members
             .values()
-            .all(|member| member.server.known().is_err())
+            .all(|member| member.server.as_result().is_err())
     }) {
         Some((ordinal, why)) => Err(PhysicalRestoreObstacle::UnreachableServer {
             pod: snapshot.pod_name(ordinal),
@@ -231,11 +235,12 @@ pub(super) fn wrong_datadir_refusal(
     let used_datadir = snapshot.server_folders(*ordinal).swap_remove(0).path;
     (!is_same_path(&used_datadir, replaced_datadir)).then(|| {
         let summary = format!("the servers use {used_datadir}, but the backup was restored to {replaced_datadir}: give up, and restore it again");
-        Refusal::new(&rules::NOT_REPLACEABLE, summary).suggest_plugin(&format!("operation abort {} --give-up", snapshot.target.name))
+        Refusal::new(&rules::NOT_REPLACEABLE, summary).suggest_plugin_command(&format!("operation abort {} --give-up", snapshot.target.name))
     })
 }
 
-/// The PVC that holds all files of an ordinal, or why its files cannot be replaced.
+/// Returns the name of the PVC that holds all of a server's files, or the reason why a physical
+/// restore cannot replace them.
 fn replaceable_data_claim(
     snapshot: &Snapshot,
     ordinal: Ordinal,
@@ -254,7 +259,7 @@ fn replaceable_data_claim(
     if let Some((contents, path)) =
         folders.find(|(_, path)| !is_same_path(path, &datadir) && !is_same_path(path, "."))
     {
-        return Err(PhysicalRestoreObstacle::SeparateFolder {
+        return Err(PhysicalRestoreObstacle::FilesOutsideDatadir {
             pod,
             contents: *contents,
             path: path.clone(),
@@ -265,8 +270,8 @@ fn replaceable_data_claim(
         .members
         .get(&ordinal)
         .and_then(|member| member.pod.as_ref()?.node.as_ref());
-    let mut nodes = snapshot.objects.nodes.known().into_iter().flatten();
-    match nodes.find(|node| Some(&node.name) == pod_node && node.ready != NodeReady::Yes) {
+    let mut nodes = snapshot.objects.nodes.as_result().into_iter().flatten();
+    match nodes.find(|node| Some(&node.name) == pod_node && node.readiness != NodeReady::Yes) {
         Some(node) => Err(PhysicalRestoreObstacle::NodeNotReady {
             pod,
             node: node.name.clone(),
@@ -296,7 +301,7 @@ fn ensure_backup_fits_server(
         .ok()
         .filter(|backup_version| backup_version.series() != server.version.series())
     {
-        return Err(PhysicalRestoreObstacle::OtherSeries {
+        return Err(PhysicalRestoreObstacle::ReleaseSeriesMismatch {
             pod,
             backup_version,
             server_version: server.version.clone(),
@@ -305,7 +310,7 @@ fn ensure_backup_fits_server(
     if backup.method != BackupCreationMethod::Offline
         && server.has_case_insensitive_names != (backup.contents.lower_case_table_names != 0)
     {
-        return Err(PhysicalRestoreObstacle::OtherNameCase { pod });
+        return Err(PhysicalRestoreObstacle::LowerCaseTableNamesMismatch { pod });
     }
 
     Ok(())
@@ -313,7 +318,7 @@ fn ensure_backup_fits_server(
 
 /// Detects the kind of cluster. Returns whether it is a Galera cluster, and the ordinal of its
 /// primary if it has a known one.
-fn detect_galera_or_primary(
+fn detect_is_galera_and_primary(
     snapshot: &Snapshot,
     range: OrdinalRange,
 ) -> Result<(bool, Option<Ordinal>), PhysicalRestoreObstacle> {
@@ -323,14 +328,14 @@ fn detect_galera_or_primary(
             let groups = GaleraComponents::from_snapshot(snapshot);
             let mut others = groups
                 .primary_components()
-                .flat_map(|group| &group.other_members);
+                .flat_map(|group| &group.unconfirmed_members);
             match others.find(|other| {
                 matches!(
                     other.kind,
-                    OtherMemberKind::External | OtherMemberKind::Arbitrator
+                    UnconfirmedMemberKind::External | UnconfirmedMemberKind::Arbitrator
                 )
             }) {
-                Some(other) => Err(PhysicalRestoreObstacle::OutsideMember {
+                Some(other) => Err(PhysicalRestoreObstacle::MemberOutsideStatefulSet {
                     name: other.name.clone(),
                 }),
                 None => Ok((true, None)),
@@ -339,7 +344,7 @@ fn detect_galera_or_primary(
         Topology::Replication {
             primary: ReplicationPrimary::Pod(primary),
         } => Ok((false, Some(primary))),
-        Topology::Single => Ok((false, only_member)),
+        Topology::SingleServer => Ok((false, only_member)),
         Topology::Unknown { .. }
         | Topology::Replication {
             primary: ReplicationPrimary::Unidentified,
@@ -348,16 +353,16 @@ fn detect_galera_or_primary(
                 && !snapshot
                     .objects
                     .stateful_set
-                    .layout
+                    .pod_layout
                     .galera_indicators
                     .is_empty();
             Ok((
-                manager::declared_mode(snapshot)
+                manager::declared_cluster_mode(snapshot)
                     .map_or(has_galera_signs, |mode| mode == ClusterMode::Galera),
                 only_member,
             ))
         }
-        Topology::Replication { .. } | Topology::Independent => {
+        Topology::Replication { .. } | Topology::IndependentServers => {
             Err(PhysicalRestoreObstacle::NoSinglePrimary)
         }
     }

@@ -68,33 +68,37 @@ enum PhysicalRestorePhase {
     /// Servers may have started on the new data.
     #[serde(rename = "starting")]
     ServersStarting,
-    EventsEnabled,
+    #[serde(rename = "eventsEnabled")]
+    ScheduledEventsEnabled,
     #[serde(rename = "released")]
-    ClaimsDeleted,
+    TemporaryPvcsDeleted,
 }
 
 /// What the journal stores about a physical restore.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PhysicalRestore {
-    pub point: RestorePoint,
+    #[serde(rename = "point")]
+    pub restore_point: RestorePoint,
     volumes: RestoreVolumes,
     roles: RolesBeforeRestore,
-    /// The server whose current user accounts are carried over into the restored data. `None` if no
-    /// server responded, in which case only the data files can show the kind of cluster.
+    /// The server whose current user accounts are copied into the restored data. `None` if no
+    /// server responded. The data files are then the only way to tell whether the cluster uses
+    /// Galera.
     #[serde(rename = "accounts")]
-    accounts_source: Option<Ordinal>,
+    server_to_copy_accounts_from: Option<Ordinal>,
     #[serde(rename = "reached")]
     phase: PhysicalRestorePhase,
     /// How many times the old data has been archived. It is archived anew whenever servers may have
     /// changed it after the last time.
     #[serde(rename = "archives")]
-    archive_count: u32,
+    old_data_archive_count: u32,
     /// The server that had every transaction before the restore, if that is known.
     #[serde(rename = "newest")]
     most_advanced_server: Option<Ordinal>,
-    /// How far the start of a Galera cluster on the new data has come.
-    pub bootstrap: BootstrapProgress,
+    /// The progress of bootstrapping the Galera cluster on the restored data.
+    #[serde(rename = "bootstrap")]
+    pub bootstrap_progress: BootstrapProgress,
 }
 
 impl PhysicalRestore {
@@ -108,43 +112,45 @@ impl PhysicalRestore {
         stop_record: Option<&ClusterStopRecord>,
     ) -> Result<BeginDecision<Self>, Why> {
         let begin::PhysicalRestoreTarget {
-            range: original_range,
+            range: original_ordinal_range,
             volumes,
             roles,
-            accounts_source,
+            server_to_copy_accounts_from,
         } = match begin::examine_restore_target(request, snapshot, stop_record) {
             Ok(found) => found,
             Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
         };
 
-        let point = request.point.clone();
+        let restore_point = request.restore_point.clone();
         let most_advanced_server = roles.primary;
         let restore = Self {
-            point,
+            restore_point,
             volumes,
             roles,
-            accounts_source,
+            server_to_copy_accounts_from,
             phase: PhysicalRestorePhase::NotStarted,
-            archive_count: 0,
+            old_data_archive_count: 0,
             most_advanced_server,
-            bootstrap: BootstrapProgress::default(),
+            bootstrap_progress: BootstrapProgress::default(),
         };
 
         Ok(
-            BeginDecision::from_snapshot(snapshot, restore).map_memo(|memo| match stop_record {
-                Some(stopped) => Memo {
-                    original_range,
-                    is_stop_record_current: false,
-                    was_when_scaled_delete: memo.was_when_scaled_delete
-                        || stopped.had_delete_on_scale_policy,
-                    original_operator_settings: stopped.original_operator_settings.clone(),
-                    ..memo
+            BeginDecision::begin_from_snapshot(snapshot, restore).map_memo(
+                |memo| match stop_record {
+                    Some(stopped) => Memo {
+                        original_ordinal_range,
+                        is_stop_record_current: false,
+                        was_pvc_retention_delete: memo.was_pvc_retention_delete
+                            || stopped.had_delete_on_scale_policy,
+                        original_operator_settings: stopped.original_operator_settings.clone(),
+                        ..memo
+                    },
+                    None => Memo {
+                        original_ordinal_range,
+                        ..memo
+                    },
                 },
-                None => Memo {
-                    original_range,
-                    ..memo
-                },
-            }),
+            ),
         )
     }
 
@@ -155,8 +161,8 @@ impl PhysicalRestore {
 
     /// Whether the data directories may be partly replaced.
     #[must_use]
-    pub fn is_incomplete(&self) -> bool {
-        self.archive_count > 0 && self.phase < PhysicalRestorePhase::DataReplaced
+    pub fn may_be_partly_replaced(&self) -> bool {
+        self.old_data_archive_count > 0 && self.phase < PhysicalRestorePhase::DataReplaced
     }
 
     /// The commands with which the user can restore the old data, or delete it.
@@ -189,13 +195,13 @@ impl PhysicalRestore {
 
     fn old_data_pvc_names(&self) -> Vec<String> {
         self.volumes
-            .data_claims
+            .data_pvc_names
             .keys()
             .map(|ordinal| self.volumes.old_data_pvc_name(*ordinal))
             .collect()
     }
 
-    fn restore_action_step(
+    fn step_for_action(
         &self,
         id: &str,
         description: impl Into<String>,
@@ -211,47 +217,48 @@ impl PhysicalRestore {
         )
     }
 
-    /// The steps before the servers are stopped. An abort reverts them.
+    /// Returns the steps of a physical restore that run before the servers are stopped. An abort
+    /// undoes them.
     fn preparation_steps(&self, snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
         let mut steps = Vec::new();
         if self.phase < PhysicalRestorePhase::BackupStaged {
             if self.roles.is_galera
-                && memo.original_range.replicas > 1
-                && self.bootstrap.trial_result.is_none()
+                && memo.original_ordinal_range.replicas > 1
+                && self.bootstrap_progress.startup_test_result.is_none()
                 && !manager::operator_handles_bootstrap(snapshot)
             {
                 steps.extend(trial_start::startup_test_step_if_required(
                     snapshot,
                     memo,
-                    Ordinal(memo.original_range.start),
+                    Ordinal(memo.original_ordinal_range.start),
                     std::iter::empty(),
                 ));
             }
 
             let RestorePoint {
-                location,
+                backup_location,
                 backup,
-                until,
-            } = &self.point;
-            let binlog_clause = until.map_or_else(String::new, |until| {
+                replay_binlogs_until,
+            } = &self.restore_point;
+            let binlog_clause = replay_binlogs_until.map_or_else(String::new, |until| {
                 format!(", apply the binary logs from {} to {until}", backup.as_of())
             });
             let description = format!(
-                "restore {location} to the new PVC {}{binlog_clause}, and check that a server starts on it",
+                "restore {backup_location} to the new PVC {}{binlog_clause}, and check that a server starts on it",
                 self.volumes.staging_pvc_name()
             );
-            steps.push(self.restore_action_step(
+            steps.push(self.step_for_action(
                 "stage the backup",
                 description,
                 PhysicalRestoreAction::StageBackup {
-                    point: Box::new(self.point.clone()),
-                    accounts_source: self.accounts_source,
+                    restore_point: Box::new(self.restore_point.clone()),
+                    server_to_copy_accounts_from: self.server_to_copy_accounts_from,
                 },
             ));
         }
 
         if self.phase < PhysicalRestorePhase::OldDataPvcsCreated {
-            steps.push(self.restore_action_step(
+            steps.push(self.step_for_action(
                 "create PVCs",
                 format!(
                     "create a PVC for the old data of each server: {}",
@@ -264,7 +271,7 @@ impl PhysicalRestore {
         }
 
         if snapshot.objects.stateful_set.deletes_claims_when_scaled {
-            steps.push(Step::retain_pvcs());
+            steps.push(Step::set_pvc_retention_to_retain());
         }
 
         steps
@@ -272,9 +279,9 @@ impl PhysicalRestore {
 
     /// The steps that read the data directories, save a copy of them, and replace them with the
     /// backup.
-    fn replacement_steps(&self, snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
+    fn data_replacement_steps(&self, snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
         // After a change of the StatefulSet, servers may have run, and clients may have written.
-        let is_current = memo.volume_reads.generation_when_read
+        let is_current = memo.volume_read_results.generation_when_read
             == Some(snapshot.objects.stateful_set.generation);
         let phase = if is_current {
             self.phase
@@ -283,19 +290,19 @@ impl PhysicalRestore {
         };
 
         let file = old_data_file_name(
-            self.archive_count + u32::from(phase < PhysicalRestorePhase::OldDataArchived),
+            self.old_data_archive_count + u32::from(phase < PhysicalRestorePhase::OldDataArchived),
         );
         let read = Action::ReadDataDirectories {
-            ordinals: memo.original_range.ordinals().collect(),
+            ordinals: memo.original_ordinal_range.ordinals().collect(),
         };
         let replace = PhysicalRestoreAction::ReplaceData {
             file: file.clone(),
-            state_uuid: self.roles.is_galera.then_some(self.roles.state_uuid),
+            state_uuid: self.roles.is_galera.then_some(self.roles.new_state_uuid),
         };
         let description = format!(
             "replace all databases on every server by those of {} as of {}",
-            self.point.backup.describe_cluster(),
-            self.point.data_timestamp()
+            self.restore_point.backup.describe_cluster(),
+            self.restore_point.restored_data_timestamp()
         );
 
         let steps = [
@@ -309,7 +316,7 @@ impl PhysicalRestore {
             ),
             (
                 PhysicalRestorePhase::OldDataArchived,
-                self.restore_action_step(
+                self.step_for_action(
                     "archive the data",
                     "archive each data directory on its new PVC",
                     PhysicalRestoreAction::ArchiveOldData { file },
@@ -317,7 +324,7 @@ impl PhysicalRestore {
             ),
             (
                 PhysicalRestorePhase::DataReplaced,
-                self.restore_action_step("replace the data", description, replace)
+                self.step_for_action("replace the data", description, replace)
                     .into_irreversible(),
             ),
         ];
@@ -331,43 +338,53 @@ impl PhysicalRestore {
 
     /// The steps that start the cluster on the restored data. `current` is the StatefulSet's
     /// present range of ordinals.
-    fn start_steps(&self, snapshot: &Snapshot, memo: &Memo, current: OrdinalRange) -> Vec<Step> {
+    fn cluster_start_steps(
+        &self,
+        snapshot: &Snapshot,
+        memo: &Memo,
+        current: OrdinalRange,
+    ) -> Vec<Step> {
         let is_kind_known = self.roles.is_galera
-            || self.accounts_source.is_some()
+            || self.server_to_copy_accounts_from.is_some()
             || self.phase >= PhysicalRestorePhase::StateFilesRead
-            || manager::declared_mode(snapshot).is_some();
+            || manager::declared_cluster_mode(snapshot).is_some();
         if is_kind_known {
             self.roles
-                .forecast_start_steps(snapshot, memo, &self.bootstrap, current)
+                .forecast_start_steps(snapshot, memo, &self.bootstrap_progress, current)
         } else {
-            self.roles
-                .forecast_for_any_topology(snapshot, memo, &self.bootstrap, current)
+            self.roles.start_steps_for_unknown_topology(
+                snapshot,
+                memo,
+                &self.bootstrap_progress,
+                current,
+            )
         }
     }
 
-    /// The steps after the servers have started.
+    /// Returns the last steps of a physical restore, which run after the servers have started on
+    /// the restored data.
     fn final_steps(&self, snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
         let ordinal = self
             .roles
             .resolve_primary(snapshot)
-            .unwrap_or(Ordinal(memo.original_range.start));
-        let events = self.restore_action_step(
+            .unwrap_or(Ordinal(memo.original_ordinal_range.start));
+        let events = self.step_for_action(
             "enable events",
             "enable the scheduled events of the backup on one server",
-            PhysicalRestoreAction::EnableEvents { ordinal },
+            PhysicalRestoreAction::EnableScheduledEvents { ordinal },
         );
         let description = format!("delete the PVC {}", self.volumes.staging_pvc_name());
-        let release = self.restore_action_step(
+        let release = self.step_for_action(
             "delete the staging PVC",
             description,
-            PhysicalRestoreAction::DeleteClaims {
+            PhysicalRestoreAction::DeleteTemporaryPvcs {
                 includes_old_data_pvcs: false,
             },
         );
 
         let steps = [
-            (PhysicalRestorePhase::EventsEnabled, events),
-            (PhysicalRestorePhase::ClaimsDeleted, release),
+            (PhysicalRestorePhase::ScheduledEventsEnabled, events),
+            (PhysicalRestorePhase::TemporaryPvcsDeleted, release),
         ];
         steps
             .into_iter()
@@ -376,8 +393,8 @@ impl PhysicalRestore {
             .collect()
     }
 
-    fn notes(&self, snapshot: &Snapshot) -> Vec<String> {
-        let accounts_note = match self.accounts_source {
+    fn plan_notes(&self, snapshot: &Snapshot) -> Vec<String> {
+        let accounts_note = match self.server_to_copy_accounts_from {
             Some(_) => {
                 "Existing accounts keep their passwords. Accounts and privileges that were removed since the backup return."
             }
@@ -394,17 +411,17 @@ impl PhysicalRestore {
 
     fn record_state_files(&mut self, files: &BTreeMap<Ordinal, DataDirState>) {
         self.phase = PhysicalRestorePhase::StateFilesRead;
-        if self.archive_count > 0 {
+        if self.old_data_archive_count > 0 {
             return;
         }
 
-        if self.accounts_source.is_none() {
+        if self.server_to_copy_accounts_from.is_none() {
             self.roles.is_galera |= files
                 .values()
                 .any(|disk| disk.grastate != StateFile::Absent);
             if let Some(disk) = files
                 .values()
-                .max_by_key(|disk| (disk.is_initialised, disk.datadir.len()))
+                .max_by_key(|disk| (disk.has_mysql_schema, disk.datadir.len()))
             {
                 self.volumes.datadir.clone_from(&disk.datadir);
             }
@@ -453,8 +470,9 @@ fn old_data_file_name(number: u32) -> String {
     }
 }
 
-/// The steps that stop all servers. Remaining pods are deleted, because under OrderedReady the
-/// controller stops at the first pod that is not Ready (safety B1).
+/// Returns the steps that stop all servers. They also delete any remaining pods directly, because
+/// with `OrderedReady` the StatefulSet controller does not scale down past a pod that is not Ready
+/// (safety B1).
 fn stop_all_servers_steps(
     snapshot: &Snapshot,
     current: OrdinalRange,
@@ -497,7 +515,9 @@ fn stop_all_servers_steps(
 
 impl Procedure for PhysicalRestore {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-        if let Some(decision) = check_changes_during_bootstrap(snapshot, memo, &self.bootstrap) {
+        if let Some(decision) =
+            check_changes_during_bootstrap(snapshot, memo, &self.bootstrap_progress)
+        {
             return Ok(decision);
         }
 
@@ -507,14 +527,14 @@ impl Procedure for PhysicalRestore {
             }
             return Ok(self
                 .roles
-                .decide_start(snapshot, memo, &self.bootstrap)?
+                .decide_cluster_start(snapshot, memo, &self.bootstrap_progress)?
                 .with_steps_appended(self.final_steps(snapshot, memo)));
         }
 
         if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)?.or_else(|| {
             trial_start::refuse_if_startup_test_failed(
                 snapshot,
-                self.bootstrap.trial_result.as_ref(),
+                self.bootstrap_progress.startup_test_result.as_ref(),
                 Goal::Stop,
             )
         }) {
@@ -524,7 +544,7 @@ impl Procedure for PhysicalRestore {
         if let Some(refusal) = self
             .roles
             .primary_changed_refusal(snapshot)
-            .filter(|_| current.replicas > 0 && self.archive_count == 0)
+            .filter(|_| current.replicas > 0 && self.old_data_archive_count == 0)
         {
             return Ok(Decision::Refuse(refusal));
         }
@@ -535,7 +555,7 @@ impl Procedure for PhysicalRestore {
             stop_all_servers_steps(
                 snapshot,
                 current,
-                self.roles.is_galera && self.accounts_source.is_some(),
+                self.roles.is_galera && self.server_to_copy_accounts_from.is_some(),
             ),
         ]
         .concat();
@@ -553,14 +573,14 @@ impl Procedure for PhysicalRestore {
 
         let steps = [
             steps_until_stopped,
-            self.replacement_steps(snapshot, memo),
-            self.start_steps(snapshot, memo, current.with_replicas(0)),
+            self.data_replacement_steps(snapshot, memo),
+            self.cluster_start_steps(snapshot, memo, current.with_replicas(0)),
             self.final_steps(snapshot, memo),
         ]
         .concat();
         Ok(Decision::Proceed(Plan {
             steps,
-            notes: self.notes(snapshot),
+            notes: self.plan_notes(snapshot),
             ..Plan::default()
         }))
     }
@@ -573,7 +593,7 @@ impl Procedure for PhysicalRestore {
         let message = format!(
             "{} is running with the data of {}.",
             snapshot.target.name,
-            self.point.data_timestamp()
+            self.restore_point.restored_data_timestamp()
         );
         OperationSummary {
             message,
@@ -591,9 +611,9 @@ impl Procedure for PhysicalRestore {
     ) -> Decision {
         let is_restarting = started_steps
             .iter()
-            .any(|step| step.action.ordinal_range_change().is_some())
+            .any(|step| step.action.old_and_new_ordinal_range().is_some())
             && OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set)
-                == memo.original_range;
+                == memo.original_ordinal_range;
         if let Some(decision) = self
             .roles
             .decide_restart_during_abort(snapshot)
@@ -602,21 +622,22 @@ impl Procedure for PhysicalRestore {
             return decision;
         }
 
-        let release = self.restore_action_step(
+        let release = self.step_for_action(
             "delete the new PVCs",
             "delete the PVCs that this restore has created",
-            PhysicalRestoreAction::DeleteClaims {
+            PhysicalRestoreAction::DeleteTemporaryPvcs {
                 includes_old_data_pvcs: true,
             },
         );
-        plan_bootstrap_abort(snapshot, memo, &self.bootstrap, started_steps).with_steps_appended(
-            (self.phase < PhysicalRestorePhase::ClaimsDeleted).then_some(release),
-        )
+        plan_bootstrap_abort(snapshot, memo, &self.bootstrap_progress, started_steps)
+            .with_steps_appended(
+                (self.phase < PhysicalRestorePhase::TemporaryPvcsDeleted).then_some(release),
+            )
     }
 
     /// Tells the user where the old data is.
     fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
-        if self.archive_count == 0 {
+        if self.old_data_archive_count == 0 {
             return vec![format!(
                 "This restore may have created the PVCs {}, {}.",
                 self.volumes.staging_pvc_name(),
@@ -626,7 +647,7 @@ impl Procedure for PhysicalRestore {
 
         let places: Vec<String> = self
             .volumes
-            .data_claims
+            .data_pvc_names
             .keys()
             .map(|ordinal| self.old_data_location(*ordinal))
             .collect();
@@ -644,10 +665,10 @@ impl Procedure for PhysicalRestore {
         };
 
         let mut lines = vec![old_data_remark];
-        if self.archive_count > 1 {
+        if self.old_data_archive_count > 1 {
             lines.push(format!(
         "Servers may have run during the restore: that state is in the files up to {} there.",
-        old_data_file_name(self.archive_count)
+        old_data_file_name(self.old_data_archive_count)
     ));
         }
         if self.phase >= PhysicalRestorePhase::DataReplaced {
@@ -657,20 +678,21 @@ impl Procedure for PhysicalRestore {
     }
 
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
-        self.bootstrap.record_step_start(step);
+        self.bootstrap_progress.record_step_start(step);
         if self.phase == PhysicalRestorePhase::DataReplaced
-            && RolesBeforeRestore::is_start_step(step)
+            && RolesBeforeRestore::is_start_servers_step(step)
         {
             self.phase = PhysicalRestorePhase::ServersStarting;
         }
     }
 
     fn forget_failures(&mut self) {
-        self.bootstrap.forget_failures();
+        self.bootstrap_progress.forget_failures();
     }
 
     fn record_result(&mut self, action: &Action, results: &ActionResults, is_aborting: bool) {
-        self.bootstrap.record_result(action, results, is_aborting);
+        self.bootstrap_progress
+            .record_result(action, results, is_aborting);
 
         match action {
             Action::ReadDataDirectories { .. }
@@ -679,7 +701,7 @@ impl Procedure for PhysicalRestore {
                 self.record_state_files(&results.data_directories);
             }
             Action::PhysicalRestoreStep { action, .. } => {
-                self.archive_count += u32::from(matches!(
+                self.old_data_archive_count += u32::from(matches!(
                     action,
                     PhysicalRestoreAction::ArchiveOldData { .. }
                 ));
@@ -692,11 +714,11 @@ impl Procedure for PhysicalRestore {
                         PhysicalRestorePhase::OldDataArchived
                     }
                     PhysicalRestoreAction::ReplaceData { .. } => PhysicalRestorePhase::DataReplaced,
-                    PhysicalRestoreAction::EnableEvents { .. } => {
-                        PhysicalRestorePhase::EventsEnabled
+                    PhysicalRestoreAction::EnableScheduledEvents { .. } => {
+                        PhysicalRestorePhase::ScheduledEventsEnabled
                     }
-                    PhysicalRestoreAction::DeleteClaims { .. } => {
-                        PhysicalRestorePhase::ClaimsDeleted
+                    PhysicalRestoreAction::DeleteTemporaryPvcs { .. } => {
+                        PhysicalRestorePhase::TemporaryPvcsDeleted
                     }
                 };
             }

@@ -8,8 +8,8 @@ use crate::model::version::Version;
 /// Why the files of a cluster cannot be replaced by those of a backup.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PhysicalRestoreObstacle {
-    #[error("it has {known} members: leave out --replicas")]
-    OtherMemberCount { known: u32 },
+    #[error("it has {actual_count} members: leave out --replicas")]
+    MemberCountMismatch { actual_count: u32 },
     #[error("it is scaled to 0: give its number of members with --replicas")]
     UnknownMemberCount,
     #[error(
@@ -24,7 +24,7 @@ pub(super) enum PhysicalRestoreObstacle {
     #[error("{pod} has no PVC {claim} yet")]
     MissingPvc { pod: String, claim: String },
     #[error("{pod} keeps its {contents} in {path}, and not in its data directory")]
-    SeparateFolder {
+    FilesOutsideDatadir {
         pod: String,
         contents: FolderContents,
         path: String,
@@ -39,17 +39,17 @@ pub(super) enum PhysicalRestoreObstacle {
     )]
     BinlogInInnodb { pod: String },
     #[error("the backup was made by MariaDB {backup_version}, and {pod} runs {server_version}")]
-    OtherSeries {
+    ReleaseSeriesMismatch {
         pod: String,
         backup_version: Version,
         server_version: Version,
     },
     #[error("lower_case_table_names differs between the backup and {pod}")]
-    OtherNameCase { pod: String },
+    LowerCaseTableNamesMismatch { pod: String },
     #[error(
         "the member {name} is outside of the StatefulSet, and would keep the old cluster alive"
     )]
-    OutsideMember { name: String },
+    MemberOutsideStatefulSet { name: String },
     #[error("its servers do not all replicate from one primary in the StatefulSet")]
     NoSinglePrimary,
 }

@@ -17,8 +17,8 @@ use crate::decide::operation::galera::progress::BootstrapProgress;
 use crate::decide::operation::galera::recover;
 use crate::decide::operation::galera::single_member::is_single_member;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::memo::{Memo, VolumeReads};
-use crate::decide::operation::plan::waiting::{JOIN_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::memo::{Memo, VolumeReadResults};
+use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Step};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::CHANGED_OUTSIDE;
@@ -32,15 +32,17 @@ use crate::model::snapshot::Snapshot;
 use crate::model::topology::{ReplicationPrimary, Topology};
 
 /// The id of the first step that starts servers on the new data.
-const START_STEP_ID: &str = "start on the new data";
+const START_SERVERS_STEP_ID: &str = "start on the new data";
 
 /// The roles that the servers had before a physical restore, and get again afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct RolesBeforeRestore {
     pub is_galera: bool,
-    /// A new state UUID, so that no volume with old data can join by IST.
-    pub state_uuid: Uuid,
+    /// The state UUID that a Galera cluster gets after the restore. It is new, so that a member
+    /// with old data cannot join by IST.
+    #[serde(rename = "stateUuid")]
+    pub new_state_uuid: Uuid,
     /// The former primary. `None`: it is unknown until the replicas run again.
     pub primary: Option<Ordinal>,
     /// The servers that were writable before the restore.
@@ -49,8 +51,8 @@ pub(super) struct RolesBeforeRestore {
 }
 
 impl RolesBeforeRestore {
-    pub(super) fn is_start_step(step: &Step) -> bool {
-        step.id == START_STEP_ID
+    pub(super) fn is_start_servers_step(step: &Step) -> bool {
+        step.id == START_SERVERS_STEP_ID
     }
 
     pub(super) fn resolve_primary(&self, snapshot: &Snapshot) -> Option<Ordinal> {
@@ -76,13 +78,13 @@ impl RolesBeforeRestore {
         } else {
             vec![start_all_servers_step(memo, current)]
         };
-        [steps, restore_stateful_set_settings_steps(snapshot, memo)].concat()
+        [steps, revert_stateful_set_settings_steps(snapshot, memo)].concat()
     }
 
     /// The expected steps that start the cluster, when it is not known yet whether it uses Galera.
     /// The steps for both cases are listed, so that the restore does not stop halfway to ask for
     /// another confirmation.
-    pub(super) fn forecast_for_any_topology(
+    pub(super) fn start_steps_for_unknown_topology(
         &self,
         snapshot: &Snapshot,
         memo: &Memo,
@@ -91,7 +93,7 @@ impl RolesBeforeRestore {
     ) -> Vec<Step> {
         let mut steps = self.bootstrap_steps(snapshot, memo, progress, current);
         for step in &mut steps {
-            step.description = if Self::is_start_step(step) {
+            step.description = if Self::is_start_servers_step(step) {
                 format!(
                     "{}; or, if the state files are those of Galera, {}",
                     start_all_servers_step(memo, current).description,
@@ -102,7 +104,7 @@ impl RolesBeforeRestore {
             };
         }
 
-        [steps, restore_stateful_set_settings_steps(snapshot, memo)].concat()
+        [steps, revert_stateful_set_settings_steps(snapshot, memo)].concat()
     }
 
     fn bootstrap_steps(
@@ -113,8 +115,8 @@ impl RolesBeforeRestore {
         current: OrdinalRange,
     ) -> Vec<Step> {
         let bootstrap_node = BootstrapNode {
-            ordinal: Ordinal(memo.original_range.start),
-            state_uuid: self.state_uuid,
+            ordinal: Ordinal(memo.original_ordinal_range.start),
+            state_uuid: self.new_state_uuid,
         };
         let description = format!(
             "use {} as the bootstrap node, with a new state UUID: other members take an SST",
@@ -124,9 +126,9 @@ impl RolesBeforeRestore {
         let mut steps = Vec::new();
         if progress.bootstrap_node.is_none() {
             steps.push(Step::new(
-                START_STEP_ID,
+                START_SERVERS_STEP_ID,
                 description,
-                Action::ElectBootstrapNode { bootstrap_node },
+                Action::RecordBootstrapNode { bootstrap_node },
             ));
         }
         steps.extend(bootstrap_sequence_steps(
@@ -140,7 +142,7 @@ impl RolesBeforeRestore {
     }
 
     /// Decides the next step while the servers are being started on the restored data.
-    pub(super) fn decide_start(
+    pub(super) fn decide_cluster_start(
         &self,
         snapshot: &Snapshot,
         memo: &Memo,
@@ -153,7 +155,7 @@ impl RolesBeforeRestore {
         };
 
         if !self.is_galera {
-            return Ok(if current == memo.original_range {
+            return Ok(if current == memo.original_ordinal_range {
                 self.decide_replication_start(snapshot)
                     .with_steps_appended(cleanup_steps(snapshot, memo))
             } else {
@@ -166,7 +168,7 @@ impl RolesBeforeRestore {
         if progress.recovery.has_begun() {
             return recover::decide_recovery(snapshot, memo, progress);
         }
-        if let Some(stray) = &memo.second_cluster_stop_step_id {
+        if let Some(stray) = &memo.split_brain_stop_step_id {
             return Ok(Decision::Refuse(second_cluster_refusal(snapshot, stray)));
         }
 
@@ -189,7 +191,8 @@ impl RolesBeforeRestore {
         )
     }
 
-    /// The refusal if another server has become the primary while the backup was staged.
+    /// Returns a refusal if the primary has changed while the backup was being restored to the
+    /// staging PVC.
     pub(super) fn primary_changed_refusal(&self, snapshot: &Snapshot) -> Option<Refusal> {
         let Topology::Replication {
             primary: ReplicationPrimary::Pod(current_primary),
@@ -204,7 +207,7 @@ impl RolesBeforeRestore {
         );
         (self.primary? != current_primary).then(|| {
             Refusal::new(&CHANGED_OUTSIDE, summary)
-                .suggest_plugin(&format!("operation abort {}", snapshot.target.name))
+                .suggest_plugin_command(&format!("operation abort {}", snapshot.target.name))
         })
     }
 
@@ -217,18 +220,20 @@ impl RolesBeforeRestore {
         let must_wait = responding_server(snapshot, primary).is_none_or(|server| server.read_only)
             || snapshot
                 .expected_members()
-                .any(|(_, member)| member.server.known().is_err());
+                .any(|(_, member)| member.server.as_result().is_err());
 
         self.role_correction_step(snapshot, primary)
             .map(|step| Decision::Done.with_steps_appended([step]))
-            .or_else(|| must_wait.then(|| wait_decision("the servers are starting", JOIN_TIMEOUT)))
+            .or_else(|| {
+                must_wait.then(|| wait_decision("the servers are starting", MEMBER_JOIN_TIMEOUT))
+            })
     }
 
     fn decide_replication_start(&self, snapshot: &Snapshot) -> Decision {
         let Some(primary) = self.resolve_primary(snapshot) else {
             return wait_decision(
                 "no replica shows yet which server is the primary",
-                JOIN_TIMEOUT,
+                MEMBER_JOIN_TIMEOUT,
             );
         };
         if let Some(step) = self.role_correction_step(snapshot, primary) {
@@ -246,7 +251,7 @@ impl RolesBeforeRestore {
         .verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX)
         {
             Ok(()) => Decision::Done,
-            Err(why) => wait_decision(why, JOIN_TIMEOUT),
+            Err(why) => wait_decision(why, MEMBER_JOIN_TIMEOUT),
         }
     }
 
@@ -310,13 +315,18 @@ fn start_all_servers_step(memo: &Memo, current: OrdinalRange) -> Step {
         "start all servers, and make the primary writable when all replicas follow it";
     Step {
         undo_action: None,
-        ..Step::change_ordinal_range(START_STEP_ID, description, current, memo.original_range)
+        ..Step::change_ordinal_range(
+            START_SERVERS_STEP_ID,
+            description,
+            current,
+            memo.original_ordinal_range,
+        )
     }
 }
 
 /// The final steps that restore the StatefulSet's original settings. They are planned as if
 /// `whenScaled` had already been changed to `Retain`.
-fn restore_stateful_set_settings_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
+fn revert_stateful_set_settings_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
     if snapshot.objects.stateful_set.deletes_claims_when_scaled {
         vec![Step::restore_pvc_retention_policy()]
     } else {
@@ -324,15 +334,15 @@ fn restore_stateful_set_settings_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<
     }
 }
 
-/// A copy of the operation's state without the state files that were read, which the restore has
-/// made obsolete. For a single member they are kept, because the path of its data directory is
-/// still needed.
+/// Returns a copy of `memo` without the saved contents of the Galera state files, which are
+/// obsolete after the restore. A single-member cluster keeps them, because the path of its data
+/// directory is still needed.
 fn without_state_files(memo: &Memo) -> Memo {
     if is_single_member(memo) {
         memo.clone()
     } else {
         Memo {
-            volume_reads: VolumeReads::default(),
+            volume_read_results: VolumeReadResults::default(),
             ..memo.clone()
         }
     }

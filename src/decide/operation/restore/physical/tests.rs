@@ -9,16 +9,16 @@ use crate::model::testing::{
 };
 
 fn try_begin_restore(snapshot: &Snapshot) -> Result<(Memo, PhysicalRestore), Refusal> {
-    let point = RestorePoint {
-        location: "pvc/backups/monday".to_owned(),
+    let restore_point = RestorePoint {
+        backup_location: "pvc/backups/monday".to_owned(),
         backup: physical_backup_of_db_1(),
-        until: None,
+        replay_binlogs_until: None,
     };
     let request = PhysicalRestoreRequest {
-        backup_argument: point.location.clone(),
-        point,
-        members: None,
-        state_uuid: Uuid::from_u128(99),
+        backup_argument: restore_point.backup_location.clone(),
+        restore_point,
+        member_count: None,
+        new_state_uuid: Uuid::from_u128(99),
     };
 
     match PhysicalRestore::begin(&request, snapshot, None).unwrap() {
@@ -82,17 +82,17 @@ fn without_a_server_the_confirmed_plan_covers_the_kind_that_the_files_show() {
         let files = snapshot
             .members
             .iter()
-            .map(|(ordinal, member)| (*ordinal, member.files.known().unwrap().clone()))
+            .map(|(ordinal, member)| (*ordinal, member.data_dir.as_result().unwrap().clone()))
             .collect();
         let down = Why::NotRunning("CrashLoopBackOff".to_owned());
         for member in snapshot.members.values_mut() {
-            (member.server, member.files) =
+            (member.server, member.data_dir) =
                 (Fact::Unknown(down.clone()), Fact::Unknown(down.clone()));
         }
         snapshot
             .objects
             .stateful_set
-            .layout
+            .pod_layout
             .galera_indicators
             .clear();
 
@@ -105,8 +105,11 @@ fn without_a_server_the_confirmed_plan_covers_the_kind_that_the_files_show() {
 
         snapshot.members.clear();
         snapshot.objects.stateful_set.replicas = 0;
-        (memo.expected_ranges, memo.volume_reads.generation_when_read) = (
-            vec![memo.original_range.with_replicas(0)],
+        (
+            memo.expected_ordinal_ranges,
+            memo.volume_read_results.generation_when_read,
+        ) = (
+            vec![memo.original_ordinal_range.with_replicas(0)],
             Some(snapshot.objects.stateful_set.generation),
         );
         restore.record_state_files(&files);
@@ -117,7 +120,7 @@ fn without_a_server_the_confirmed_plan_covers_the_kind_that_the_files_show() {
         };
         assert_eq!(plan_after_reading.steps[0].id, "archive the data");
         assert!(
-            plan_after_reading.is_covered_by(&confirmed),
+            plan_after_reading.is_covered_by_confirmed_plan(&confirmed),
             "{plan_after_reading:#?}"
         );
         assert!(
@@ -135,11 +138,11 @@ fn data_on_which_servers_may_have_run_since_is_archived_again_under_another_name
     let mut snapshot = healthy_replication();
     let (mut memo, mut restore) = try_begin_restore(&snapshot).unwrap();
     snapshot.objects.stateful_set.replicas = 0;
-    memo.expected_ranges = vec![memo.original_range.with_replicas(0)];
+    memo.expected_ordinal_ranges = vec![memo.original_ordinal_range.with_replicas(0)];
     (
         restore.phase,
-        restore.archive_count,
-        memo.volume_reads.generation_when_read,
+        restore.old_data_archive_count,
+        memo.volume_read_results.generation_when_read,
     ) = (
         PhysicalRestorePhase::OldDataArchived,
         1,
@@ -233,12 +236,14 @@ fn the_plan_warns_that_the_operator_stops_archiving_binary_logs() {
         try_begin_restore(snapshot)
             .unwrap()
             .1
-            .notes(snapshot)
+            .plan_notes(snapshot)
             .iter()
             .any(|note| note.contains("PointInTimeRecovery pitr"))
     };
     assert!(!warns(&snapshot));
 
-    operator_view_mut(&mut snapshot).spec.binary_log_archive = Some("pitr".to_owned());
+    operator_view_mut(&mut snapshot)
+        .spec
+        .point_in_time_recovery_ref = Some("pitr".to_owned());
     assert!(warns(&snapshot));
 }

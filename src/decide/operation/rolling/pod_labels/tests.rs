@@ -41,18 +41,18 @@ fn a_new_pod_gets_the_labels_that_were_added_to_the_old_one() {
         (1, "", "role=primary", "", ""),
     ] {
         let mut snapshot = healthy_replication();
-        snapshot.objects.stateful_set.layout.pod_labels = parse_labels(template);
+        snapshot.objects.stateful_set.pod_layout.pod_labels = parse_labels(template);
         snapshot.objects.services = Fact::Known(vec![Service {
             selector: parse_labels("writer=yes"),
             ..Service::default()
         }]);
         pod_mut(&mut snapshot, ordinal).labels = parse_labels(old_pod);
-        let mut stored_labels = AddedPodLabels::from_snapshot(&snapshot);
+        let mut stored_labels = PodLabelsToRestore::from_snapshot(&snapshot);
         assert_eq!(stored_labels.steps_to_restore_labels(&snapshot), []);
 
         let pod = pod_mut(&mut snapshot, ordinal);
         (pod.uid, pod.labels) = ("new".to_owned(), parse_labels(new_pod));
-        stored_labels.update(&snapshot);
+        stored_labels.refresh_from_current_pods(&snapshot);
         assert_eq!(
             stored_labels.missing_labels(&snapshot, Ordinal(ordinal)),
             parse_labels(expected),

@@ -66,18 +66,18 @@ pub fn record_terminations(
     *terminations != before
 }
 
-/// Marks the pods that exceeded their grace period as known to the user. Called on resume, when the
-/// user has either seen the refusal about them or sees them in the new plan.
+/// Records that the user knows which pods were killed at the end of their grace period. Called on
+/// resume: the user has either seen the refusal about those pods, or will see them in the new plan.
 pub fn acknowledge_killed_pods(memo: &mut Memo) {
     for termination in memo.pod_terminations.values_mut() {
-        termination.is_acknowledged |= termination.has_exceeded_grace_period();
+        termination.is_grace_overrun_acknowledged |= termination.has_exceeded_grace_period();
     }
 }
 
 /// Replaces `decision` with a refusal if it would stop another pod after an earlier pod was killed
 /// at the end of its grace period. Once the user has acknowledged that kill, only a note is added
 /// to the plan. `pending_pods` are the pods still to be stopped, in order.
-pub fn apply_grace_period_check(
+pub fn refuse_if_pod_was_killed(
     snapshot: &Snapshot,
     memo: &Memo,
     decision: Decision,
@@ -88,7 +88,7 @@ pub fn apply_grace_period_check(
     };
 
     let unacknowledged = memo.pod_terminations.values().find(|termination| {
-        termination.has_exceeded_grace_period() && !termination.is_acknowledged
+        termination.has_exceeded_grace_period() && !termination.is_grace_overrun_acknowledged
     });
     if let (Some(termination), Some(next)) = (unacknowledged, pending_pods.first())
         && plan
@@ -96,7 +96,7 @@ pub fn apply_grace_period_check(
             .first()
             .is_some_and(|step| leads_to_pod_stop(&step.action))
     {
-        return Decision::Refuse(exceeded_grace_refusal(snapshot, termination, *next));
+        return Decision::Refuse(grace_period_exceeded_refusal(snapshot, termination, *next));
     }
 
     plan.notes
@@ -107,15 +107,15 @@ pub fn apply_grace_period_check(
 /// Whether an action stops a pod, or moves clients because a pod is about to be stopped.
 const fn leads_to_pod_stop(action: &Action) -> bool {
     match action {
-        Action::SetRollout { from, to, .. } => to.partition < from.partition,
-        Action::EvictPod { .. } | Action::DeletePods { .. } | Action::OperatorSwitchover { .. } => {
-            true
-        }
+        Action::SetImageAndPartition { from, to, .. } => to.partition < from.partition,
+        Action::EvictPod { .. }
+        | Action::DeletePods { .. }
+        | Action::RequestOperatorSwitchover { .. } => true,
         _ => false,
     }
 }
 
-fn exceeded_grace_refusal(
+fn grace_period_exceeded_refusal(
     snapshot: &Snapshot,
     termination: &PodTermination,
     next: Ordinal,
@@ -147,7 +147,7 @@ fn exceeded_grace_refusal(
         ])
         .with_evidence(duration_evidence)
         .with_evidence([exit_evidence])
-        .suggest_plugin(&format!("operation resume {name}"))
+        .suggest_plugin_command(&format!("operation resume {name}"))
 }
 
 /// A note for the plan about how long the remaining pods may take to stop, and how long the pods
@@ -179,7 +179,7 @@ fn grace_period_note(snapshot: &Snapshot, memo: &Memo, pending_pods: &[Ordinal])
     } else {
         format!("{shortest} to {longest_grace} s")
     };
-    let measured = match slowest_termination(memo) {
+    let measured = match slowest_termination_and_seconds(memo) {
         Some((termination, seconds)) => {
             format!(
                 "; the longest took {seconds} s so far ({})",
@@ -196,12 +196,12 @@ fn grace_period_note(snapshot: &Snapshot, memo: &Memo, pending_pods: &[Ordinal])
     ))
 }
 
-fn slowest_termination(memo: &Memo) -> Option<(&PodTermination, i64)> {
+fn slowest_termination_and_seconds(memo: &Memo) -> Option<(&PodTermination, i64)> {
     let duration_of = |termination: &PodTermination| {
         termination
             .timing
             .map(|gone| gone.duration_seconds)
-            .filter(|_| !termination.is_unrepresentative)
+            .filter(|_| !termination.is_excluded_from_estimates)
     };
     let measured = memo
         .pod_terminations
@@ -216,7 +216,7 @@ fn slowest_termination(memo: &Memo) -> Option<(&PodTermination, i64)> {
 
 /// The remark on termination times that is printed when the operation is complete.
 #[must_use]
-pub fn termination_remark(memo: &Memo) -> Option<String> {
+pub fn pod_shutdown_time_remark(memo: &Memo) -> Option<String> {
     if let Some(termination) = memo
         .pod_terminations
         .values()
@@ -230,7 +230,7 @@ pub fn termination_remark(memo: &Memo) -> Option<String> {
         ));
     }
 
-    let (termination, seconds) = slowest_termination(memo)?;
+    let (termination, seconds) = slowest_termination_and_seconds(memo)?;
     Some(format!(
         "The slowest pod took {seconds} s to stop; its grace period is {} s ({}).",
         termination.grace_seconds, termination.pod

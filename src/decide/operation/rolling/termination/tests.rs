@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use jiff::{Timestamp, ToSpan as _};
 
 use super::{
-    acknowledge_killed_pods, apply_grace_period_check, record_terminations, termination_remark,
+    acknowledge_killed_pods, pod_shutdown_time_remark, record_terminations,
+    refuse_if_pod_was_killed,
 };
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
@@ -93,8 +94,11 @@ fn only_a_server_that_still_ran_at_the_end_of_its_grace_period_was_killed() {
         let Fact::Known(nodes) = &mut snapshot.objects.nodes else {
             panic!("no nodes")
         };
-        nodes.iter_mut().find(|own| own.name == node).unwrap().ready =
-            NodeReady::Unresponsive { since: None };
+        nodes
+            .iter_mut()
+            .find(|own| own.name == node)
+            .unwrap()
+            .readiness = NodeReady::Unresponsive { since: None };
     };
     let removed = |snapshot: &mut Snapshot| {
         (
@@ -278,7 +282,7 @@ fn after_a_kill_no_other_pod_is_stopped_before_the_user_knows() {
     ]);
 
     let Decision::Refuse(refusal) =
-        apply_grace_period_check(&snapshot, &killed, evict(), &pending_pods)
+        refuse_if_pod_was_killed(&snapshot, &killed, evict(), &pending_pods)
     else {
         panic!("db-1 is stopped")
     };
@@ -296,7 +300,7 @@ fn after_a_kill_no_other_pod_is_stopped_before_the_user_knows() {
     );
 
     // Steps that complete the replaced pod are not refused.
-    let Decision::Proceed(_) = apply_grace_period_check(
+    let Decision::Proceed(_) = refuse_if_pod_was_killed(
         &snapshot,
         &killed,
         plan_of(Action::UpgradeSystemTables {
@@ -306,14 +310,14 @@ fn after_a_kill_no_other_pod_is_stopped_before_the_user_knows() {
     ) else {
         panic!("not done")
     };
-    let Decision::Proceed(_) = apply_grace_period_check(&snapshot, &killed, evict(), &[]) else {
+    let Decision::Proceed(_) = refuse_if_pod_was_killed(&snapshot, &killed, evict(), &[]) else {
         panic!("no other pod would be stopped")
     };
-    assert!(termination_remark(&killed).is_some_and(|text| text.contains("MDB743")));
+    assert!(pod_shutdown_time_remark(&killed).is_some_and(|text| text.contains("MDB743")));
 
     acknowledge_killed_pods(&mut killed);
     let Decision::Proceed(plan) =
-        apply_grace_period_check(&snapshot, &killed, evict(), &pending_pods)
+        refuse_if_pod_was_killed(&snapshot, &killed, evict(), &pending_pods)
     else {
         panic!("the user knows it")
     };
@@ -333,7 +337,7 @@ fn after_a_kill_no_other_pod_is_stopped_before_the_user_knows() {
         },
     );
     let Decision::Refuse(refusal) =
-        apply_grace_period_check(&snapshot, &killed, evict(), &[Ordinal(0)])
+        refuse_if_pod_was_killed(&snapshot, &killed, evict(), &[Ordinal(0)])
     else {
         panic!("db-0 is stopped")
     };
@@ -351,7 +355,7 @@ fn an_acknowledgement_before_the_pod_was_killed_does_not_count() {
     let mut memo = memo_after(&[while_stopping(1)]);
     acknowledge_killed_pods(&mut memo);
     record_terminations(&mut memo.pod_terminations, &after_replacement(31));
-    let decision = apply_grace_period_check(
+    let decision = refuse_if_pod_was_killed(
         &healthy_galera(),
         &memo,
         plan_of(Action::EvictPod {
@@ -370,7 +374,7 @@ fn a_plan_says_how_long_a_server_may_take() {
             ordinal: Ordinal(1),
         })
     };
-    let notes = |snapshot: &Snapshot, memo: &Memo| match apply_grace_period_check(
+    let notes = |snapshot: &Snapshot, memo: &Memo| match refuse_if_pod_was_killed(
         snapshot,
         memo,
         evict(),
@@ -392,7 +396,7 @@ fn a_plan_says_how_long_a_server_may_take() {
         "{text}"
     );
     assert_eq!(
-        termination_remark(&measured).unwrap(),
+        pod_shutdown_time_remark(&measured).unwrap(),
         "The slowest pod took 4 s to stop; its grace period is 30 s (db-2)."
     );
 

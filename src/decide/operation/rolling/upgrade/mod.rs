@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::manager::is_operator_unreadable;
+use crate::decide::manager::is_mariadb_object_unreadable;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -27,9 +27,11 @@ use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 use crate::model::version::{Version, version_from_image_tag};
 
-use super::pod_labels::AddedPodLabels;
-use super::restarted_primary::{RestartedPrimary, single_writable_server, still_read_only_note};
-use super::termination::apply_grace_period_check;
+use super::pod_labels::PodLabelsToRestore;
+use super::restarted_primary::{
+    RestartedPrimary, still_read_only_note, writable_standalone_ordinal,
+};
+use super::termination::refuse_if_pod_was_killed;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::decide::operation::checks::gates::{refuse_if_bootstrapped_alone, wait_for_controller};
 use crate::decide::operation::operator_settings::{
@@ -50,10 +52,12 @@ use crate::decide::manager::rollout::{
 use crate::decide::wait_reason::WaitReason;
 use planner::UpgradePlanner;
 use pods::{
-    has_update_revision, outdated_pods, pods_failing_to_start, pods_with_new_image, template_image,
+    has_newest_pod_template, outdated_pods, pods_failing_to_start, pods_with_new_image,
+    template_image,
 };
 
-/// The state of an upgrade that the cluster does not show, as the journal stores it.
+/// The state of a rolling upgrade, as the journal stores it. Holds only what cannot be read from
+/// the cluster later.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Upgrade {
@@ -66,7 +70,7 @@ pub struct Upgrade {
     /// The update strategy that mariadb-operator had before the upgrade.
     #[serde(default)]
     #[serde(rename = "strategy")]
-    pub original_strategy: Option<String>,
+    pub original_operator_update_strategy: Option<String>,
     /// Whether the user accepts that a long-term series is skipped.
     #[serde(rename = "skipsLts")]
     pub allows_lts_skip: bool,
@@ -84,54 +88,59 @@ pub struct Upgrade {
     /// The StatefulSet's `status.updateRevision` for the pod template with the new image. `None`
     /// until it has been observed.
     #[serde(default)]
-    pub revision: Option<String>,
+    #[serde(rename = "revision")]
+    pub target_template_revision: Option<String>,
     /// The switchover in progress, if any. `topology` keeps naming the old primary until the
     /// switchover is complete.
     #[serde(default, rename = "handover")]
     pub primary_move: Option<PrimaryMove>,
     /// Every combination of image and partition that this operation may have written.
     #[serde(rename = "rollouts")]
-    pub written_rollouts: Vec<RolloutSettings>,
+    pub possibly_applied_rollout_settings: Vec<RolloutSettings>,
     /// Members whose system tables were converted.
     #[serde(default)]
     #[serde(rename = "converted")]
     pub members_with_upgraded_tables: BTreeSet<Ordinal>,
-    /// The only server, if it accepted writes when the operation began.
+    /// The ordinal of a standalone server that was writable when the upgrade began. `None` in any
+    /// other case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "singleWriter")]
     pub writable_standalone_server: Option<Ordinal>,
-    #[serde(default, skip_serializing_if = "AddedPodLabels::is_empty")]
-    pub labels: AddedPodLabels,
+    #[serde(default, skip_serializing_if = "PodLabelsToRestore::is_empty")]
+    #[serde(rename = "labels")]
+    pub pod_labels_to_restore: PodLabelsToRestore,
 }
 
 impl Upgrade {
-    fn primary_to_restore(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
+    fn originally_writable_primary(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
         RestartedPrimary::from_topology(snapshot, self.topology, self.writable_standalone_server)
     }
 
-    /// The primary to make writable again, returned only once the replacement of its pod has begun.
-    /// Returns `None` during a switchover, when the primary is read-only on purpose.
-    fn restarted_primary(
+    /// Returns the primary that must be made writable again after its pod is replaced. Returns
+    /// `None` until the replacement has begun. Also returns `None` during a switchover, when the
+    /// primary is read-only on purpose.
+    fn primary_to_make_writable(
         &self,
         snapshot: &Snapshot,
         begun_steps: &[StartedStep],
     ) -> Option<RestartedPrimary> {
         let primary = self
-            .primary_to_restore(snapshot)
+            .originally_writable_primary(snapshot)
             .filter(|_| self.primary_move.is_none())?;
         let is_released = begun_steps
             .iter()
-            .any(|step| step.id == planner::replace_step_id(snapshot, primary.0));
+            .any(|step| step.id == planner::replace_pod_step_id(snapshot, primary.0));
         let is_replaced = self.pods_to_replace.contains(&primary.0)
             && !outdated_pods(snapshot, &self.to).contains(&primary.0);
 
         (is_released || is_replaced).then_some(primary)
     }
 
-    /// The version of the image, as its server reports it, or else from its tag.
+    /// Returns the MariaDB version of the new image. Uses the version that the image's server
+    /// reported, and falls back to the image tag.
     fn target_version(&self) -> Option<Version> {
         match &self.image_test_result {
-            Some(ImageTestResult::Version(version)) => Some(version.clone()),
+            Some(ImageTestResult::ReportedVersion(version)) => Some(version.clone()),
             _ => version_from_image_tag(&self.to.image),
         }
     }
@@ -153,7 +162,7 @@ impl Upgrade {
 /// What the user requests with `upgrade`.
 #[derive(Clone, Debug, Default)]
 pub struct UpgradeRequest {
-    /// The new image. `None`: the one in the pod template.
+    /// The image to upgrade to. `None` uses the image in the pod template.
     pub image: Option<String>,
     /// The lowest ordinal that gets the new image. `None`: all pods get it.
     pub partition: Option<u32>,
@@ -224,13 +233,13 @@ pub fn begin_upgrade(
     if let Err(why) = topology.verify_healthy(snapshot, &broken) {
         let summary = format!("{} is not healthy, so no pod of it is replaced", set.name);
         let refusal = Refusal::new(&rules::UNHEALTHY_FOR_RESTART, summary)
-            .into_transient()
+            .mark_as_transient()
             .with_evidence([why.into()])
-            .suggest_plugin(&format!("status {}", set.name));
+            .suggest_plugin_command(&format!("status {}", set.name));
         return Ok(BeginDecision::Refuse(refusal));
     }
     if let Some(refusal) =
-        pods::pod_replacement_refusal(snapshot, &topology, &outdated, &broken, &to)
+        pods::unsafe_pod_replacement_refusal(snapshot, &topology, &outdated, &broken, &to)
     {
         return Ok(BeginDecision::Refuse(refusal));
     }
@@ -248,8 +257,8 @@ pub fn begin_upgrade(
         })
         .collect();
     let upgrade = Upgrade {
-        written_rollouts: vec![from.clone()],
-        original_strategy: from.operator_strategy.clone(),
+        possibly_applied_rollout_settings: vec![from.clone()],
+        original_operator_update_strategy: from.operator_update_strategy.clone(),
         from,
         to,
         topology,
@@ -257,11 +266,11 @@ pub fn begin_upgrade(
         pods_to_replace: outdated.into_iter().collect(),
         original_versions,
         image_test_result: None,
-        revision: None,
+        target_template_revision: None,
         primary_move: None,
         members_with_upgraded_tables: BTreeSet::new(),
-        writable_standalone_server: single_writable_server(snapshot, topology),
-        labels: AddedPodLabels::from_snapshot(snapshot),
+        writable_standalone_server: writable_standalone_ordinal(snapshot, topology),
+        pod_labels_to_restore: PodLabelsToRestore::from_snapshot(snapshot),
     };
 
     // The version in the tag suffices for a refusal. The server in the image is asked for its
@@ -270,7 +279,7 @@ pub fn begin_upgrade(
         return Ok(BeginDecision::Refuse(refusal));
     }
 
-    Ok(BeginDecision::from_snapshot(snapshot, upgrade))
+    Ok(BeginDecision::begin_from_snapshot(snapshot, upgrade))
 }
 
 /// The image and partition that the request asks for.
@@ -283,7 +292,7 @@ fn desired_rollout(
     let name = &set.name;
     let has_unfinished_rollout = snapshot
         .expected_members()
-        .any(|(ordinal, _)| !has_update_revision(snapshot, ordinal));
+        .any(|(ordinal, _)| !has_newest_pod_template(snapshot, ordinal));
     let image = match &request.image {
         Some(image) => image.clone(),
         None if has_unfinished_rollout => from.image.clone(),
@@ -294,14 +303,14 @@ fn desired_rollout(
                     "image of the pod template, and of every pod: {}",
                     from.image
                 )])
-                .suggest_plugin(&format!("upgrade {name} --image IMAGE")));
+                .suggest_plugin_command(&format!("upgrade {name} --image IMAGE")));
         }
     };
 
     if image.is_empty() || image.contains(char::is_whitespace) {
         let summary = format!("`{image}` is not a valid image name");
         return Err(Refusal::new(&rules::IMAGE_OR_PARTITION_INVALID, summary)
-            .suggest_plugin(&format!("upgrade {name} --image IMAGE")));
+            .suggest_plugin_command(&format!("upgrade {name} --image IMAGE")));
     }
 
     let lowest = request.partition.unwrap_or(set.start_ordinal);
@@ -320,15 +329,15 @@ fn desired_rollout(
 
     let partition = lowest - set.start_ordinal;
     // The operator gets back its own update strategy only when no pod has to be held back.
-    let operator_strategy = if partition == 0 {
-        from.operator_strategy.clone()
+    let operator_update_strategy = if partition == 0 {
+        from.operator_update_strategy.clone()
     } else {
-        from.with_partition(0).operator_strategy
+        from.with_partition(0).operator_update_strategy
     };
     Ok(RolloutSettings {
         image,
         partition,
-        operator_strategy,
+        operator_update_strategy,
     })
 }
 
@@ -346,7 +355,7 @@ impl Procedure for Upgrade {
         let set = &snapshot.objects.stateful_set;
         match self.to.partition.checked_sub(1) {
             None => completion,
-            Some(below) => completion.suggest_plugin(&format!(
+            Some(below) => completion.suggest_plugin_command(&format!(
                 "upgrade {} --partition {}",
                 set.name,
                 set.start_ordinal + below
@@ -364,10 +373,10 @@ impl Procedure for Upgrade {
         // reverted.
         match plan_upgrade_abort(snapshot, memo, self, begun_steps) {
             Decision::Done => self
-                .labels
+                .pod_labels_to_restore
                 .plan_abort(snapshot)
                 .or_else(|| {
-                    self.restarted_primary(snapshot, begun_steps)?
+                    self.primary_to_make_writable(snapshot, begun_steps)?
                         .plan_abort(snapshot)
                 })
                 .unwrap_or(Decision::Done),
@@ -384,8 +393,8 @@ impl Procedure for Upgrade {
             return primary_move.steps_to_restore_writes(snapshot, begun_steps);
         }
 
-        let primary = self.restarted_primary(snapshot, begun_steps);
-        let mut steps = self.labels.steps_to_restore_labels(snapshot);
+        let primary = self.primary_to_make_writable(snapshot, begun_steps);
+        let mut steps = self.pod_labels_to_restore.steps_to_restore_labels(snapshot);
         steps.extend(primary.and_then(|primary| primary.make_writable_step_if_needed(snapshot)));
         steps
     }
@@ -399,20 +408,21 @@ impl Procedure for Upgrade {
             return primary_move.no_writable_server_warning(snapshot, begun_steps);
         }
 
-        let primary = self.restarted_primary(snapshot, begun_steps);
+        let primary = self.primary_to_make_writable(snapshot, begun_steps);
         primary
             .and_then(|primary| primary.read_only_warning(snapshot))
-            .or_else(|| self.labels.missing_labels_warning(snapshot))
+            .or_else(|| self.pod_labels_to_restore.missing_labels_warning(snapshot))
     }
 
     fn interrupts_writes(&self) -> bool {
         self.topology.primary().is_some()
             || self.writable_standalone_server.is_some()
-            || !self.labels.is_empty()
+            || !self.pod_labels_to_restore.is_empty()
     }
 
     fn record_observations(&mut self, snapshot: &Snapshot) {
-        self.labels.update(snapshot);
+        self.pod_labels_to_restore
+            .refresh_from_current_pods(snapshot);
     }
 
     fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
@@ -421,7 +431,7 @@ impl Procedure for Upgrade {
             .collect()
     }
 
-    fn verify_stable_between(
+    fn verify_stable_between_snapshots(
         &self,
         first: &Snapshot,
         second: &Snapshot,
@@ -434,9 +444,15 @@ impl Procedure for Upgrade {
             Some(primary_move) if primary_move.has_promotion_begun(second) => return Ok(()),
             Some(primary_move) => primary_move.ensure_no_new_writes(first, second)?,
             // Replicas may be unable to catch up until the primary has its label.
-            None if !self.labels.steps_to_restore_labels(second).is_empty() => return Ok(()),
+            None if !self
+                .pod_labels_to_restore
+                .steps_to_restore_labels(second)
+                .is_empty() =>
+            {
+                return Ok(());
+            }
             None if self
-                .primary_to_restore(second)
+                .originally_writable_primary(second)
                 .and_then(|primary| primary.make_writable_step_if_needed(second))
                 .is_some() =>
             {
@@ -456,14 +472,18 @@ impl Procedure for Upgrade {
         let (from, to) = partition_change_after_timeout(snapshot, self)?;
         let description =
             "set the partition back, so that pods that were not replaced are not replaced later";
-        let revision = self.revision.clone();
+        let template_revision = self.target_template_revision.clone();
         Some(
             Step::new(
                 format!("settle at partition {}", to.partition),
                 description,
-                Action::SetRollout { from, to, revision },
+                Action::SetImageAndPartition {
+                    from,
+                    to,
+                    template_revision,
+                },
             )
-            .into_reversal(),
+            .into_undo_step(),
         )
     }
 
@@ -489,9 +509,13 @@ impl Procedure for Upgrade {
                     primary_move.record_promotion_start(*ordinal);
                 }
             }
-            Action::SetRollout { from, to, revision } => {
-                self.written_rollouts = vec![from.clone(), to.clone()];
-                self.revision.clone_from(revision);
+            Action::SetImageAndPartition {
+                from,
+                to,
+                template_revision,
+            } => {
+                self.possibly_applied_rollout_settings = vec![from.clone(), to.clone()];
+                self.target_template_revision.clone_from(template_revision);
             }
             _ => {}
         }
@@ -499,12 +523,16 @@ impl Procedure for Upgrade {
 
     fn record_result(&mut self, action: &Action, results: &ActionResults, _aborting: bool) {
         match action {
-            Action::SetRollout { to, .. } => self.written_rollouts = vec![to.clone()],
-            Action::TestImage { .. } => self.image_test_result.clone_from(&results.image_test),
+            Action::SetImageAndPartition { to, .. } => {
+                self.possibly_applied_rollout_settings = vec![to.clone()];
+            }
+            Action::TestImage { .. } => self
+                .image_test_result
+                .clone_from(&results.image_test_result),
             Action::BeginPrimaryMove { primary_move } => {
                 self.primary_move = Some(primary_move.clone());
             }
-            Action::OperatorSwitchover { to: primary } => {
+            Action::RequestOperatorSwitchover { to: primary } => {
                 self.topology = ExpectedTopology::Replication {
                     primary: *primary,
                     was_writable: true,
@@ -536,24 +564,24 @@ impl Procedure for Upgrade {
         if let Some(current) = RolloutSettings::from_snapshot(snapshot)
             .filter(|current| current.image == self.to.image || current.image == self.from.image)
         {
-            if !self.written_rollouts.contains(&current) {
-                self.written_rollouts = vec![current];
+            if !self.possibly_applied_rollout_settings.contains(&current) {
+                self.possibly_applied_rollout_settings = vec![current];
             }
-            self.revision = None;
+            self.target_template_revision = None;
         }
         false
     }
 }
 
 fn decide_upgrade(snapshot: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result<Decision, Why> {
-    if is_operator_unreadable(snapshot) {
+    if is_mariadb_object_unreadable(snapshot) {
         return Ok(wait_for_operator_object());
     }
-    if let Some(decision) = check_stateful_set_unchanged(snapshot, memo, upgrade) {
+    if let Some(decision) = halt_if_stateful_set_changed(snapshot, memo, upgrade) {
         return Ok(decision);
     }
     if let Some(refusal) = versions::unsuitable_image_refusal(snapshot, upgrade)
-        .or_else(|| pods::replaced_pod_refusal(snapshot, upgrade))
+        .or_else(|| pods::faulty_upgraded_pod_refusal(snapshot, upgrade))
     {
         return Ok(Decision::Refuse(refusal));
     }
@@ -570,7 +598,7 @@ fn decide_upgrade(snapshot: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result
             description,
             Action::TestImage {
                 image: upgrade.to.image.clone(),
-                provider_path: pods::galera_provider_in_image(snapshot),
+                galera_library_path: pods::galera_provider_in_image(snapshot),
             },
         ));
     }
@@ -594,11 +622,11 @@ fn decide_upgrade(snapshot: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result
         target: &upgrade.to,
         outdated_pods: outdated.clone(),
         replaced_pods,
-        is_forward: true,
+        is_upgrade_not_rollback: true,
         primary_move,
     };
     let decision = planner.plan_remaining_steps(steps);
-    Ok(apply_grace_period_check(
+    Ok(refuse_if_pod_was_killed(
         snapshot, memo, decision, &outdated,
     ))
 }
@@ -611,7 +639,7 @@ fn plan_upgrade_abort(
     upgrade: &Upgrade,
     begun_steps: &[StartedStep],
 ) -> Decision {
-    if is_operator_unreadable(snapshot) {
+    if is_mariadb_object_unreadable(snapshot) {
         return wait_for_operator_object();
     }
 
@@ -632,7 +660,7 @@ fn plan_upgrade_abort(
     let current = RolloutSettings::from_snapshot(snapshot);
     // What another client has changed stays as it is.
     if current.is_none_or(|current| {
-        current != upgrade.from && !upgrade.written_rollouts.contains(&current)
+        current != upgrade.from && !upgrade.possibly_applied_rollout_settings.contains(&current)
     }) {
         return Decision::Done;
     }
@@ -648,20 +676,20 @@ fn plan_upgrade_abort(
     // Nothing was changed, so there is nothing to revert.
     if !begun_steps
         .iter()
-        .any(|step| step.action.rollout_change().is_some())
+        .any(|step| step.action.old_and_new_rollout().is_some())
     {
         return Decision::Done;
     }
 
     // Pods that still have the new image, and those that have the old one again.
     let was_reverted = |ordinal: &Ordinal| {
-        begun_steps
-            .iter()
-            .any(|step| step.is_reversal && step.id == planner::replace_step_id(snapshot, *ordinal))
+        begun_steps.iter().any(|step| {
+            step.undoes_earlier_step && step.id == planner::replace_pod_step_id(snapshot, *ordinal)
+        })
     };
     // A primary that was stopping when the abort began returns with the old image at once.
     let primary = upgrade
-        .restarted_primary(snapshot, begun_steps)
+        .primary_to_make_writable(snapshot, begun_steps)
         .map(|primary| primary.0);
     let replaced_pods = set
         .desired_ordinals()
@@ -676,16 +704,17 @@ fn plan_upgrade_abort(
         target: &upgrade.from,
         outdated_pods: outdated.clone(),
         replaced_pods,
-        is_forward: false,
+        is_upgrade_not_rollback: false,
         primary_move: None,
     };
     let decision = planner.plan_remaining_steps(Vec::new());
-    apply_grace_period_check(snapshot, memo, decision, &outdated)
+    refuse_if_pod_was_killed(snapshot, memo, decision, &outdated)
 }
 
-/// Refuses if another client has changed what the plan is based on, and waits if the controller has
-/// not seen the last change. `None`: the upgrade may continue.
-fn check_stateful_set_unchanged(
+/// Checks that the StatefulSet is as the upgrade expects, and returns `None` if so. Returns a
+/// refusal if another client has changed it. Returns a wait if the controller has not processed the
+/// last change yet.
+fn halt_if_stateful_set_changed(
     snapshot: &Snapshot,
     memo: &Memo,
     upgrade: &Upgrade,
@@ -700,14 +729,14 @@ fn check_stateful_set_unchanged(
     };
 
     let current = OrdinalRange::from_stateful_set(set);
-    if !memo.expected_ranges.contains(&current) {
+    if !memo.expected_ordinal_ranges.contains(&current) {
         let summary = format!(
             "another client scaled {} during this operation; nothing was overwritten",
             set.name
         );
         return refuse(
             summary,
-            format!("replicas {}", memo.original_range.replicas),
+            format!("replicas {}", memo.original_ordinal_range.replicas),
             format!("replicas {}", current.replicas),
         );
     }
@@ -715,14 +744,14 @@ fn check_stateful_set_unchanged(
     let rollout = RolloutSettings::from_snapshot(snapshot);
     if rollout
         .as_ref()
-        .is_none_or(|rollout| !upgrade.written_rollouts.contains(rollout))
+        .is_none_or(|rollout| !upgrade.possibly_applied_rollout_settings.contains(rollout))
     {
         let summary = format!(
             "another client changed the image or the partition of {} during this operation; nothing was overwritten",
             set.name
         );
         let written = upgrade
-            .written_rollouts
+            .possibly_applied_rollout_settings
             .last()
             .map_or_else(String::new, RolloutSettings::describe);
         return refuse(
@@ -743,7 +772,7 @@ fn check_stateful_set_unchanged(
     }
 
     let revision = upgrade
-        .revision
+        .target_template_revision
         .as_ref()
         .filter(|revision| **revision != set.update_revision)?;
     let summary = format!(
@@ -757,22 +786,22 @@ fn check_stateful_set_unchanged(
     )
 }
 
-/// The change, as `(from, to)`, that raises the partition after a timeout so that no more pods are
-/// replaced. Otherwise Kubernetes might replace them later, when no command is checking the cluster
-/// (safety B7). Returns `None` if the partition is already high enough.
+/// Returns the old and new rollout settings that pause a timed-out upgrade by raising the
+/// partition. Without this, Kubernetes might replace more pods later, when no command is watching
+/// the cluster (safety B7). Returns `None` if the partition is already high enough.
 fn partition_change_after_timeout(
     snapshot: &Snapshot,
     upgrade: &Upgrade,
 ) -> Option<(RolloutSettings, RolloutSettings)> {
     let set = &snapshot.objects.stateful_set;
     let current = RolloutSettings::from_snapshot(snapshot)
-        .filter(|current| upgrade.written_rollouts.contains(current))?;
+        .filter(|current| upgrade.possibly_applied_rollout_settings.contains(current))?;
     let replaced_ordinals = set.desired_ordinals().filter(|ordinal| {
         snapshot
             .members
             .get(ordinal)
             .is_none_or(|member| member.pod.is_none())
-            || has_update_revision(snapshot, *ordinal)
+            || has_newest_pod_template(snapshot, *ordinal)
     });
 
     let lowest = replaced_ordinals

@@ -21,7 +21,7 @@ use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;
 
 use super::Upgrade;
-use super::pods::{self, has_update_revision, pods_failing_to_start, runs_image};
+use super::pods::{self, has_newest_pod_template, pods_failing_to_start, runs_image};
 
 /// Plans the steps from the current image and partition to `target`: one pod at a time, from the
 /// highest ordinal down.
@@ -29,13 +29,14 @@ pub struct UpgradePlanner<'a> {
     pub snapshot: &'a Snapshot,
     pub upgrade: &'a Upgrade,
     pub target: &'a RolloutSettings,
-    /// The pods that do not match `target` yet.
+    /// The pods that still have to be replaced to reach the target image and partition.
     pub outdated_pods: Vec<Ordinal>,
     /// The pods that have been replaced so far. If the primary is one of them, its `read_only`
     /// setting has been reset to the configured value.
     pub replaced_pods: BTreeSet<Ordinal>,
-    /// `true` in an upgrade, and `false` in its abort.
-    pub is_forward: bool,
+    /// Whether the planner plans the upgrade itself (`true`) or the rollback during its abort
+    /// (`false`).
+    pub is_upgrade_not_rollback: bool,
     /// The switchover in progress.
     pub primary_move: Option<PrimaryMove>,
 }
@@ -58,10 +59,10 @@ impl UpgradePlanner<'_> {
         let broken = pods_failing_to_start(snapshot, &self.outdated_pods);
         let was_restarted = |ordinal: &Ordinal| self.replaced_pods.contains(ordinal);
         let restarted_primary = upgrade
-            .primary_to_restore(snapshot)
+            .originally_writable_primary(snapshot)
             .filter(|primary| was_restarted(&primary.0));
         let correction = (upgrade
-            .labels
+            .pod_labels_to_restore
             .steps_to_restore_labels(snapshot)
             .into_iter()
             .next())
@@ -82,10 +83,13 @@ impl UpgradePlanner<'_> {
             return wait_decision(why, POD_STARTUP_TIMEOUT);
         }
 
-        let primary = upgrade.topology.primary().filter(|_| self.is_forward);
-        let Some((from, to)) = primary
-            .and_then(|primary| pods::required_switchover(snapshot, primary, &self.outdated_pods))
-        else {
+        let primary = upgrade
+            .topology
+            .primary()
+            .filter(|_| self.is_upgrade_not_rollback);
+        let Some((from, to)) = primary.and_then(|primary| {
+            pods::required_switchover_from_and_to(snapshot, primary, &self.outdated_pods)
+        }) else {
             return self.plan_pod_replacements(steps);
         };
         if let Some(broken) = broken.first() {
@@ -96,13 +100,13 @@ impl UpgradePlanner<'_> {
             Err(PrimaryMoveError::ServicesUnknown(why)) => {
                 wait_decision(why.to_string(), CONVERGENCE_TIMEOUT)
             }
-            Err(PrimaryMoveError::Obstacle(obstacle)) => {
-                Decision::Refuse(primary_not_last_refusal(snapshot, from, to, &obstacle))
-            }
+            Err(PrimaryMoveError::Obstacle(obstacle)) => Decision::Refuse(
+                primary_before_replicas_refusal(snapshot, from, to, &obstacle),
+            ),
             Ok(primary_move) => match primary_move.remaining_steps(snapshot) {
                 Err(why) => wait_decision(why, CONVERGENCE_TIMEOUT),
                 Ok(switchover_steps) => {
-                    steps.push(primary_move.begin_step(snapshot));
+                    steps.push(primary_move.record_move_start_step(snapshot));
                     steps.extend(switchover_steps);
                     self.plan_after_switchover(&primary_move, steps)
                 }
@@ -110,8 +114,8 @@ impl UpgradePlanner<'_> {
         }
     }
 
-    /// The refusal because the upgrade needs a switchover, but the replica `broken` cannot start.
-    /// The switchover requires every server to replicate from the new primary.
+    /// Builds the refusal for an upgrade that needs a switchover while the replica `broken` cannot
+    /// start. A switchover requires every server to replicate from the new primary.
     pub(super) fn broken_replica_refusal(&self, broken: Ordinal, from: Ordinal) -> Refusal {
         let snapshot = self.snapshot;
         let name = &self.snapshot.target.name;
@@ -127,7 +131,7 @@ impl UpgradePlanner<'_> {
             return refusal.suggest_kubectl(&format!("describe pod {pod}"));
         }
         let partition = broken.0;
-        refusal.suggest_plugin(&format!(
+        refusal.suggest_plugin_command(&format!(
             "upgrade {name} --image {} --partition {partition}",
             self.target.image
         ))
@@ -175,7 +179,7 @@ impl UpgradePlanner<'_> {
         let broken = pods_failing_to_start(snapshot, &self.outdated_pods);
         let mut partition = current.partition;
         if current.image != target.image {
-            partition = if self.is_forward {
+            partition = if self.is_upgrade_not_rollback {
                 pods::initial_partition(snapshot, &broken, target)
             } else {
                 set.replicas
@@ -216,7 +220,11 @@ impl UpgradePlanner<'_> {
             target.with_partition(partition)
         };
         if last_written != *target {
-            steps.push(final_partition_step(snapshot, last_written, target.clone()));
+            steps.push(set_final_partition_step(
+                snapshot,
+                last_written,
+                target.clone(),
+            ));
         }
 
         let first = self
@@ -227,7 +235,7 @@ impl UpgradePlanner<'_> {
             Some(why)
                 if matches!(
                     steps.first().map(|step| &step.action),
-                    Some(Action::SetRollout { .. })
+                    Some(Action::SetImageAndPartition { .. })
                 ) =>
             {
                 wait_decision(why, POD_STARTUP_TIMEOUT)
@@ -278,7 +286,7 @@ impl UpgradePlanner<'_> {
             snapshot,
             upgrade,
             target,
-            is_forward,
+            is_upgrade_not_rollback,
             ..
         } = *self;
         let index = ordinal.0 - snapshot.objects.stateful_set.start_ordinal;
@@ -291,7 +299,7 @@ impl UpgradePlanner<'_> {
                 target.with_partition(partition),
                 target.with_partition(index),
             );
-            steps.push(if is_forward && upgrade.is_irreversible() {
+            steps.push(if is_upgrade_not_rollback && upgrade.is_irreversible() {
                 step.into_irreversible()
             } else {
                 step
@@ -301,15 +309,19 @@ impl UpgradePlanner<'_> {
             steps.push(delete_broken_pod_step(snapshot, ordinal));
         }
 
-        steps.extend(upgrade.labels.planned_label_step(snapshot, ordinal));
-        if is_forward {
+        steps.extend(
+            upgrade
+                .pod_labels_to_restore
+                .forecast_relabel_step(snapshot, ordinal),
+        );
+        if is_upgrade_not_rollback {
             steps.extend(forecast_table_upgrade_step(snapshot, upgrade, ordinal));
         }
         if let Some(primary) = upgrade
-            .primary_to_restore(snapshot)
+            .originally_writable_primary(snapshot)
             .filter(|primary| primary.0 == ordinal)
         {
-            steps.push(primary.planned_make_writable_step(snapshot));
+            steps.push(primary.forecast_make_writable_step(snapshot));
         }
 
         partition.min(index)
@@ -319,13 +331,14 @@ impl UpgradePlanner<'_> {
     fn servers_needing_table_upgrade(&self) -> impl Iterator<Item = Ordinal> {
         let set = &self.snapshot.objects.stateful_set;
         set.desired_ordinals().filter(|ordinal| {
-            self.is_forward && needs_system_table_upgrade(self.snapshot, self.upgrade, *ordinal)
+            self.is_upgrade_not_rollback
+                && needs_system_table_upgrade(self.snapshot, self.upgrade, *ordinal)
         })
     }
 }
 
 /// The refusal if the primary would be replaced before a replica, and a switchover is not possible.
-fn primary_not_last_refusal(
+fn primary_before_replicas_refusal(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Ordinal,
@@ -345,28 +358,36 @@ fn primary_not_last_refusal(
                 "the primary {old} would be newer than {new}, and {new} cannot be promoted first"
             );
             Refusal::new(&rules::PRIMARY_NOT_LAST, summary)
-                .suggest_plugin(&format!("status {name}"))
+                .suggest_plugin_command(&format!("status {name}"))
         }
     };
 
     refusal.with_evidence([obstacle.reason().to_owned()])
 }
 
-fn rollout_step(
+fn set_image_and_partition_step(
     id: String,
     description: String,
     from: RolloutSettings,
     to: RolloutSettings,
-    revision: Option<String>,
+    template_revision: Option<String>,
 ) -> Step {
-    let undo_action = Some(Action::SetRollout {
+    let undo_action = Some(Action::SetImageAndPartition {
         from: to.clone(),
         to: from.clone(),
-        revision: None,
+        template_revision: None,
     });
     Step {
         undo_action,
-        ..Step::new(id, description, Action::SetRollout { from, to, revision })
+        ..Step::new(
+            id,
+            description,
+            Action::SetImageAndPartition {
+                from,
+                to,
+                template_revision,
+            },
+        )
     }
 }
 
@@ -386,9 +407,9 @@ fn set_image_step(snapshot: &Snapshot, from: &RolloutSettings, to: &RolloutSetti
 
     // mariadb-operator gives its own containers their images.
     let others: Vec<&str> = set
-        .layout
+        .pod_layout
         .containers_with_server_image()
-        .filter(|_| to.operator_strategy.is_none())
+        .filter(|_| to.operator_update_strategy.is_none())
         .collect();
     let others_clause = match &others[..] {
         [] => String::new(),
@@ -399,7 +420,7 @@ fn set_image_step(snapshot: &Snapshot, from: &RolloutSettings, to: &RolloutSetti
         ),
     };
 
-    rollout_step(
+    set_image_and_partition_step(
         format!("set the image {}", to.image),
         format!(
             "set the image {} in the pod template{others_clause}, {partition_clause}",
@@ -439,9 +460,9 @@ fn replace_pod_step(
         to.partition
     );
     let revision = Some(snapshot.objects.stateful_set.update_revision.clone())
-        .filter(|_| snapshot.objects.stateful_set.layout.image == to.image);
-    rollout_step(
-        replace_step_id(snapshot, ordinal),
+        .filter(|_| snapshot.objects.stateful_set.pod_layout.image == to.image);
+    set_image_and_partition_step(
+        replace_pod_step_id(snapshot, ordinal),
         description,
         from,
         to,
@@ -450,7 +471,7 @@ fn replace_pod_step(
 }
 
 /// The id of the step that replaces a pod.
-pub fn replace_step_id(snapshot: &Snapshot, ordinal: Ordinal) -> String {
+pub fn replace_pod_step_id(snapshot: &Snapshot, ordinal: Ordinal) -> String {
     format!("replace {}", snapshot.pod_name(ordinal))
 }
 
@@ -470,12 +491,16 @@ fn delete_broken_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
     )
 }
 
-fn final_partition_step(snapshot: &Snapshot, from: RolloutSettings, to: RolloutSettings) -> Step {
+fn set_final_partition_step(
+    snapshot: &Snapshot,
+    from: RolloutSettings,
+    to: RolloutSettings,
+) -> Step {
     let description = if to.partition == 0 {
         let strategy = to
-            .operator_strategy
+            .operator_update_strategy
             .as_ref()
-            .filter(|strategy| from.operator_strategy.as_ref() != Some(*strategy));
+            .filter(|strategy| from.operator_update_strategy.as_ref() != Some(*strategy));
         let strategy = strategy.map_or_else(String::new, |strategy| {
             format!(" and the update strategy back to {strategy}")
         });
@@ -491,7 +516,7 @@ fn final_partition_step(snapshot: &Snapshot, from: RolloutSettings, to: RolloutS
     };
 
     let revision = Some(snapshot.objects.stateful_set.update_revision.clone());
-    rollout_step(
+    set_image_and_partition_step(
         "set the partition".to_owned(),
         description,
         from,
@@ -512,13 +537,13 @@ fn needs_system_table_upgrade(snapshot: &Snapshot, upgrade: &Upgrade, ordinal: O
     let files = snapshot
         .members
         .get(&ordinal)
-        .and_then(|member| member.files.known().ok());
+        .and_then(|member| member.data_dir.as_result().ok());
     let tables_version = files
-        .and_then(|disk| disk.upgrade_info.as_ref())
+        .and_then(|disk| disk.upgrade_info_file_text.as_ref())
         .and_then(|info| info.parse::<Version>().ok());
     let original_version = || upgrade.original_versions.get(&ordinal).cloned();
 
-    has_update_revision(snapshot, ordinal)
+    has_newest_pod_template(snapshot, ordinal)
         && runs_image(snapshot, ordinal, &upgrade.to.image)
         && tables_version
             .or_else(original_version)

@@ -26,7 +26,7 @@ use crate::decide::operation::checks::writable_replicas;
 use crate::decide::operation::plan::action_results::ImageTestResult;
 
 /// Whether the pod of this ordinal was created from the newest template.
-pub fn has_update_revision(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+pub fn has_newest_pod_template(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     let pod = snapshot
         .members
         .get(&ordinal)
@@ -45,7 +45,7 @@ pub fn runs_image(snapshot: &Snapshot, ordinal: Ordinal, image: &str) -> bool {
 }
 
 pub fn template_image(snapshot: &Snapshot) -> &str {
-    &snapshot.objects.stateful_set.layout.image
+    &snapshot.objects.stateful_set.pod_layout.image
 }
 
 /// The pods at or above the partition of `target` that still have to be replaced, the highest
@@ -64,10 +64,13 @@ pub fn outdated_pods(snapshot: &Snapshot, target: &RolloutSettings) -> Vec<Ordin
         // The pod will be created again: from the new template, or from the old one if the
         // partition holds it back.
         None => {
-            set.layout.image == target.image && ordinal.0 >= set.start_ordinal + current_partition
+            set.pod_layout.image == target.image
+                && ordinal.0 >= set.start_ordinal + current_partition
         }
         // The revision that the template gets with another image is not known yet.
-        Some(_) if set.layout.image == target.image => has_update_revision(snapshot, ordinal),
+        Some(_) if set.pod_layout.image == target.image => {
+            has_newest_pod_template(snapshot, ordinal)
+        }
         Some(_) => runs_image(snapshot, ordinal, &target.image),
     };
 
@@ -81,8 +84,8 @@ pub fn outdated_pods(snapshot: &Snapshot, target: &RolloutSettings) -> Vec<Ordin
     outdated
 }
 
-/// The pods in `outdated` that already have a newer pod template than the rest and cannot start. An
-/// upgrade to another image may fix them.
+/// Returns the pods in `outdated` that cannot start after an earlier rollout gave them a newer pod
+/// template. An upgrade to another image may fix them.
 pub fn pods_failing_to_start(snapshot: &Snapshot, outdated: &[Ordinal]) -> BTreeSet<Ordinal> {
     let has_newer_revision = |ordinal: &Ordinal| {
         let pod = snapshot
@@ -103,14 +106,15 @@ pub fn pods_failing_to_start(snapshot: &Snapshot, outdated: &[Ordinal]) -> BTree
         .collect()
 }
 
-/// The Galera library that the servers load from their image.
+/// Returns the path of the Galera library that the servers load, if the library comes from their
+/// image and not from a mounted volume.
 pub fn galera_provider_in_image(snapshot: &Snapshot) -> Option<String> {
     let mut galera = snapshot
         .expected_members()
         .filter_map(|(ordinal, _)| responding_server(snapshot, ordinal)?.galera.as_ref());
-    let provider = galera.find_map(|galera| galera.provider.clone())?;
+    let provider = galera.find_map(|galera| galera.provider_path.clone())?;
 
-    let mounts = &snapshot.objects.stateful_set.layout.mounts;
+    let mounts = &snapshot.objects.stateful_set.pod_layout.mounts;
     let is_mounted = mounts
         .iter()
         .any(|mount| std::path::Path::new(&provider).starts_with(&mount.path));
@@ -132,9 +136,11 @@ pub fn pods_with_new_image(snapshot: &Snapshot, upgrade: &Upgrade) -> Vec<Ordina
     replaced
 }
 
-/// The partition with which an upgrade starts. Normally it holds back all pods. If one pod already
-/// has a newer template and cannot start, that pod is not held back: it would otherwise be
-/// recreated with the old image, on data that a newer server may have opened.
+/// Returns the rollout partition with which an upgrade starts. Normally it is high enough that no
+/// pod is replaced yet.
+///
+/// The exception is a pod that already has a newer template and cannot start. Below the partition,
+/// that pod would be recreated with the old image, on data that a newer server may have opened.
 pub fn initial_partition(
     snapshot: &Snapshot,
     broken: &BTreeSet<Ordinal>,
@@ -143,7 +149,7 @@ pub fn initial_partition(
     let set = &snapshot.objects.stateful_set;
     let updated: Vec<Ordinal> = set
         .desired_ordinals()
-        .filter(|ordinal| has_update_revision(snapshot, *ordinal))
+        .filter(|ordinal| has_newest_pod_template(snapshot, *ordinal))
         .collect();
     let has_mixed_revisions = set.current_revision != set.update_revision;
 
@@ -151,7 +157,7 @@ pub fn initial_partition(
         ([only], Some(ordinal))
             if only == ordinal
                 && has_mixed_revisions
-                && !returns_to_old_image(snapshot, target) =>
+                && !is_rollback_to_old_image(snapshot, target) =>
         {
             ordinal.0 - set.start_ordinal
         }
@@ -159,16 +165,17 @@ pub fn initial_partition(
     }
 }
 
-/// Whether the image of `target` is the one that the pods not yet updated still run, so that the
-/// rollout is a rollback.
-fn returns_to_old_image(snapshot: &Snapshot, target: &RolloutSettings) -> bool {
+/// Whether rolling out `target` is a rollback: its image is the one that the pods from before the
+/// last rollout still run.
+fn is_rollback_to_old_image(snapshot: &Snapshot, target: &RolloutSettings) -> bool {
     snapshot.expected_members().any(|(ordinal, _)| {
-        !has_update_revision(snapshot, ordinal) && runs_image(snapshot, ordinal, &target.image)
+        !has_newest_pod_template(snapshot, ordinal) && runs_image(snapshot, ordinal, &target.image)
     })
 }
 
-/// Refuses an upgrade if `status` reports any error, such as a full volume or a setting that forces
-/// a bootstrap, even though all members are healthy (safety D4).
+/// Refuses an upgrade if the `status` command would report an error (safety D4). This includes
+/// errors that leave all members healthy, such as a full volume or a setting that forces a
+/// bootstrap. Errors about missing facts do not count.
 pub fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     let verdict = compute_verdict(snapshot);
     let mut errors = verdict.findings.iter().filter(|finding| {
@@ -186,16 +193,16 @@ pub fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
         .map(|finding| format!("{}: {}", finding.rule.code, finding.summary));
     Some(
         Refusal::new(&rules::UNHEALTHY_FOR_RESTART, summary)
-            .into_transient()
+            .mark_as_transient()
             .with_evidence(because)
-            .suggest_plugin(&format!("status {name}")),
+            .suggest_plugin_command(&format!("status {name}")),
     )
 }
 
 /// The switchover needed before the first pod is upgraded in a cluster without an operator, as
 /// `(current primary, lowest ordinal)`. A primary must not be newer than its replicas, and
 /// Kubernetes replaces the lowest ordinal last (safety D3).
-pub fn required_switchover(
+pub fn required_switchover_from_and_to(
     snapshot: &Snapshot,
     primary: Ordinal,
     outdated: &[Ordinal],
@@ -208,9 +215,9 @@ pub fn required_switchover(
         .filter(|lowest| *lowest != primary)?;
     let stays_older = |ordinal: Ordinal| {
         ordinal < primary
-            && (outdated.contains(&ordinal) || !has_update_revision(snapshot, ordinal))
+            && (outdated.contains(&ordinal) || !has_newest_pod_template(snapshot, ordinal))
     };
-    let is_required = !manager::operator_manages_roles(snapshot)
+    let is_required = !manager::operator_manages_replication_roles(snapshot)
         && outdated.contains(&primary)
         && snapshot
             .objects
@@ -222,7 +229,7 @@ pub fn required_switchover(
 
 /// Refuses if the `outdated` pods must not be replaced, for example because they could not start
 /// again.
-pub fn pod_replacement_refusal(
+pub fn unsafe_pod_replacement_refusal(
     snapshot: &Snapshot,
     topology: &ExpectedTopology,
     outdated: &[Ordinal],
@@ -241,14 +248,16 @@ pub fn pod_replacement_refusal(
     // time.
     let other_updated_count = snapshot
         .expected_members()
-        .filter(|(ordinal, _)| has_update_revision(snapshot, *ordinal) && !broken.contains(ordinal))
+        .filter(|(ordinal, _)| {
+            has_newest_pod_template(snapshot, *ordinal) && !broken.contains(ordinal)
+        })
         .count();
     let changes_image_mid_rollout =
-        set.layout.image != target.image && set.current_revision != set.update_revision;
+        set.pod_layout.image != target.image && set.current_revision != set.update_revision;
     if !broken.is_empty()
         && changes_image_mid_rollout
         && other_updated_count > 0
-        && !returns_to_old_image(snapshot, target)
+        && !is_rollback_to_old_image(snapshot, target)
     {
         let pods: Vec<String> = broken
             .iter()
@@ -260,7 +269,7 @@ pub fn pod_replacement_refusal(
         );
         let old_member = snapshot
             .expected_members()
-            .find(|(ordinal, _)| !has_update_revision(snapshot, *ordinal));
+            .find(|(ordinal, _)| !has_newest_pod_template(snapshot, *ordinal));
         let old_image = old_member
             .and_then(|(_, member)| database_container(snapshot, member))
             .map(|container| container.image.clone());
@@ -270,12 +279,14 @@ pub fn pod_replacement_refusal(
                 .filter_map(|ordinal| permanent_start_failure(snapshot, *ordinal)),
         );
         return Some(match old_image {
-            Some(image) => refusal.suggest_plugin(&format!("upgrade {name} --image {image}")),
+            Some(image) => {
+                refusal.suggest_plugin_command(&format!("upgrade {name} --image {image}"))
+            }
             None => refusal,
         });
     }
 
-    let nodes = snapshot.objects.nodes.known().ok();
+    let nodes = snapshot.objects.nodes.as_result().ok();
     outdated
         .iter()
         .filter(|ordinal| !broken.contains(ordinal))
@@ -284,10 +295,16 @@ pub fn pod_replacement_refusal(
             let node = nodes?
                 .iter()
                 .find(|node| Some(&node.name) == pod.node.as_ref() && node.is_cordoned)?;
-            let pinned_claim = snapshot.objects.claims.known().ok()?.iter().find(|claim| {
-                pod.claim_names.contains(&claim.name)
-                    && node_holding_data(snapshot, claim).is_some()
-            })?;
+            let pinned_claim = snapshot
+                .objects
+                .claims
+                .as_result()
+                .ok()?
+                .iter()
+                .find(|claim| {
+                    pod.claim_names.contains(&claim.name)
+                        && node_holding_data(snapshot, claim).is_some()
+                })?;
             let summary = format!(
                 "{} could not start again: its node {} is cordoned, and its volume may be there",
                 pod.name, node.name
@@ -305,13 +322,13 @@ pub fn pod_replacement_refusal(
 
 /// Refuses to continue if an upgraded pod cannot start, or runs a different version than the new
 /// image reported in its test before the upgrade.
-pub fn replaced_pod_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
+pub fn faulty_upgraded_pod_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
     let set = &snapshot.objects.stateful_set;
     let name = &set.name;
     let old_image = &upgrade.from.image;
     let replaced = || {
         set.desired_ordinals().filter(|ordinal| {
-            has_update_revision(snapshot, *ordinal) && set.layout.image == upgrade.to.image
+            has_newest_pod_template(snapshot, *ordinal) && set.pod_layout.image == upgrade.to.image
         })
     };
 
@@ -328,14 +345,14 @@ pub fn replaced_pod_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Re
             .suggest_kubectl(&format!("logs {pod} --previous"));
         let can_abort = *old_image != upgrade.to.image && !upgrade.is_irreversible();
         let refusal = if can_abort {
-            refusal.suggest_plugin(&format!("operation abort {name}"))
+            refusal.suggest_plugin_command(&format!("operation abort {name}"))
         } else {
             refusal
         };
-        return Some(refusal.suggest_plugin(&format!("upgrade {name} --image ANOTHER")));
+        return Some(refusal.suggest_plugin_command(&format!("upgrade {name} --image ANOTHER")));
     }
 
-    let Some(ImageTestResult::Version(version)) = &upgrade.image_test_result else {
+    let Some(ImageTestResult::ReportedVersion(version)) = &upgrade.image_test_result else {
         return None;
     };
     let with_other_version = |ordinal: Ordinal| {
@@ -358,7 +375,7 @@ pub fn replaced_pod_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Re
     )
 }
 
-/// What the user should know before confirming.
+/// Returns the notes that are shown to the user before they confirm an upgrade.
 pub fn upgrade_notes(snapshot: &Snapshot, upgrade: &Upgrade, outdated: &[Ordinal]) -> Vec<String> {
     let set = &snapshot.objects.stateful_set;
     let mut notes = Vec::new();
@@ -410,9 +427,9 @@ pub fn upgrade_notes(snapshot: &Snapshot, upgrade: &Upgrade, outdated: &[Ordinal
         snapshot,
         upgrade.topology,
     ));
-    notes.extend(rejoin_note(snapshot, outdated, crosses_series));
-    if let Some(probe) = &set.layout.liveness_probe
-        && set.layout.startup_probe.is_none()
+    notes.extend(ist_or_sst_note(snapshot, outdated, crosses_series));
+    if let Some(probe) = &set.pod_layout.liveness_probe
+        && set.pod_layout.startup_probe.is_none()
     {
         notes.push(format!(
             "The liveness probe ends a start after {} s: an SST that takes longer never completes.",
@@ -447,7 +464,11 @@ fn external_replicas_note(
 
 /// A note on whether Galera members rejoin by IST or SST, according to the write set cache of the
 /// donors.
-fn rejoin_note(snapshot: &Snapshot, outdated: &[Ordinal], crosses_series: bool) -> Option<String> {
+fn ist_or_sst_note(
+    snapshot: &Snapshot,
+    outdated: &[Ordinal],
+    crosses_series: bool,
+) -> Option<String> {
     let groups = GaleraComponents::from_snapshot(snapshot);
     let component = groups.primary_components().next()?;
     let status = |ordinal: &Ordinal| {

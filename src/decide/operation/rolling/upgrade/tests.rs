@@ -22,7 +22,8 @@ use crate::model::testing::{
 use crate::model::version::{Version, version_from_image_tag};
 
 use super::pods::{
-    galera_provider_in_image, has_update_revision, initial_partition, outdated_pods, upgrade_notes,
+    galera_provider_in_image, has_newest_pod_template, initial_partition, outdated_pods,
+    upgrade_notes,
 };
 use super::versions::gtid_reset_note;
 use super::{Upgrade, partition_change_after_timeout, versions};
@@ -35,7 +36,7 @@ fn rollout_of(image: &str, partition: u32) -> RolloutSettings {
     RolloutSettings {
         image: image.to_owned(),
         partition,
-        operator_strategy: None,
+        operator_update_strategy: None,
     }
 }
 
@@ -49,17 +50,17 @@ fn upgrade_between(before: [&str; 3], to: &str) -> Upgrade {
         topology: ExpectedTopology::Galera {
             state_uuid: Uuid::nil(),
         },
-        original_strategy: None,
+        original_operator_update_strategy: None,
         allows_lts_skip: false,
         pods_to_replace: BTreeSet::new(),
         original_versions,
-        image_test_result: Some(ImageTestResult::Version(parse_version(to))),
-        revision: None,
+        image_test_result: Some(ImageTestResult::ReportedVersion(parse_version(to))),
+        target_template_revision: None,
         primary_move: None,
-        written_rollouts: vec![rollout_of("db:old", 0)],
+        possibly_applied_rollout_settings: vec![rollout_of("db:old", 0)],
         members_with_upgraded_tables: BTreeSet::new(),
         writable_standalone_server: None,
-        labels: super::AddedPodLabels::default(),
+        pod_labels_to_restore: super::PodLabelsToRestore::default(),
     }
 }
 
@@ -144,7 +145,7 @@ fn the_library_is_looked_for_in_the_image_unless_a_volume_holds_it() {
     let mut snapshot = healthy_galera();
     let path = "/usr/lib/galera/libgalera_smm.so";
     assert_eq!(galera_provider_in_image(&snapshot).as_deref(), Some(path));
-    snapshot.objects.stateful_set.layout.mounts[0].path = "/usr/lib/galera".to_owned();
+    snapshot.objects.stateful_set.pod_layout.mounts[0].path = "/usr/lib/galera".to_owned();
     assert_eq!(galera_provider_in_image(&snapshot), None);
     assert_eq!(galera_provider_in_image(&healthy_replication()), None);
 }
@@ -152,14 +153,14 @@ fn the_library_is_looked_for_in_the_image_unless_a_volume_holds_it() {
 #[test]
 fn other_containers_of_the_pods_are_named() {
     let mut snapshot = healthy_galera();
-    let image = snapshot.objects.stateful_set.layout.image.clone();
+    let image = snapshot.objects.stateful_set.pod_layout.image.clone();
     let older = format!("{}:10.6", image.split(':').next().unwrap());
     let others = [
         ("backup", image.as_str()),
         ("dump", older.as_str()),
         ("proxy", "haproxy:3"),
     ];
-    snapshot.objects.stateful_set.layout.other_images = others
+    snapshot.objects.stateful_set.pod_layout.other_images = others
         .into_iter()
         .map(|(name, image)| (name.to_owned(), image.to_owned()))
         .collect();
@@ -169,7 +170,7 @@ fn other_containers_of_the_pods_are_named() {
     let subject = Upgrade {
         topology,
         from: now.clone(),
-        written_rollouts: vec![now],
+        possibly_applied_rollout_settings: vec![now],
         ..upgrade_between(["11.8.5"; 3], "11.8.6")
     };
 
@@ -247,7 +248,7 @@ fn half_upgraded(updated: &[u32], partition: u32) -> Snapshot {
 
 #[test]
 fn the_highest_ordinal_comes_first_down_to_the_partition() {
-    let image = healthy_galera().objects.stateful_set.layout.image;
+    let image = healthy_galera().objects.stateful_set.pod_layout.image;
     for (updated, partition, expected) in [
         (&[][..], 0, &[2, 1, 0][..]),
         (&[2], 1, &[1]),
@@ -263,8 +264,8 @@ fn the_highest_ordinal_comes_first_down_to_the_partition() {
     }
 
     assert!(
-        has_update_revision(&half_upgraded(&[2], 2), Ordinal(2))
-            && !has_update_revision(&half_upgraded(&[2], 2), Ordinal(1))
+        has_newest_pod_template(&half_upgraded(&[2], 2), Ordinal(2))
+            && !has_newest_pod_template(&half_upgraded(&[2], 2), Ordinal(1))
     );
 }
 
@@ -272,7 +273,7 @@ fn the_highest_ordinal_comes_first_down_to_the_partition() {
 /// back. In that case it still has to be replaced.
 #[test]
 fn a_pod_that_is_gone_or_about_to_go_is_due_if_it_comes_back_as_it_was() {
-    let image = healthy_galera().objects.stateful_set.layout.image;
+    let image = healthy_galera().objects.stateful_set.pod_layout.image;
     for (partition, expected) in [(3, &[2][..]), (2, &[])] {
         for gone in [true, false] {
             let mut snapshot = half_upgraded(&[], partition);
@@ -294,7 +295,7 @@ fn a_pod_that_is_gone_or_about_to_go_is_due_if_it_comes_back_as_it_was() {
 /// A pod that was released but not replaced is held back again. A replaced pod stays released.
 #[test]
 fn a_timeout_sets_the_partition_to_the_lowest_replaced_pod() {
-    let image = healthy_galera().objects.stateful_set.layout.image;
+    let image = healthy_galera().objects.stateful_set.pod_layout.image;
     for (updated, partition, expected) in [
         (&[2][..], 1, Some(2)),
         (&[2, 1], 1, None),
@@ -303,7 +304,7 @@ fn a_timeout_sets_the_partition_to_the_lowest_replaced_pod() {
     ] {
         let snapshot = half_upgraded(updated, partition);
         let subject = Upgrade {
-            written_rollouts: vec![rollout_of(&image, partition)],
+            possibly_applied_rollout_settings: vec![rollout_of(&image, partition)],
             ..upgrade_between(["11.8.5"; 3], "11.8.6")
         };
         assert_eq!(
@@ -313,7 +314,7 @@ fn a_timeout_sets_the_partition_to_the_lowest_replaced_pod() {
         );
 
         let changed_outside = Upgrade {
-            written_rollouts: vec![rollout_of(&image, 9)],
+            possibly_applied_rollout_settings: vec![rollout_of(&image, 9)],
             ..subject
         };
         assert_eq!(
@@ -428,7 +429,7 @@ fn the_plan_notes_what_an_upgrade_means_for_replicas() {
         "{usual}"
     );
 
-    server_report_mut(&mut snapshot, 0).replicas_connected = 4;
+    server_report_mut(&mut snapshot, 0).connected_replica_count = 4;
     assert!(
         notes_for(&snapshot, "12.3.3")
             .contains("Replicas outside of this StatefulSet replicate from db-0 (2 connected)")
@@ -446,7 +447,7 @@ fn the_partition_of_a_suggested_upgrade_is_an_ordinal() {
         target: &upgrade.to,
         outdated_pods: Vec::new(),
         replaced_pods: BTreeSet::new(),
-        is_forward: true,
+        is_upgrade_not_rollback: true,
         primary_move: None,
     };
 

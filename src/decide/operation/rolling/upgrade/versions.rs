@@ -51,7 +51,7 @@ pub fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Optio
     }
 
     let (ordinal, original) = members.min_by(|(_, one), (_, other)| one.cmp(other))?;
-    let skipped = Version::lts_between(original, &version);
+    let skipped = Version::lts_series_between(original, &version);
     // In a Galera cluster, members of both versions run side by side meanwhile. A single server or
     // a replica may skip a series.
     if skipped.is_empty()
@@ -81,7 +81,7 @@ pub fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Optio
                 format!("version of {pod}: {original}"),
                 format!("version of {image}: {version}"),
             ])
-            .suggest_plugin(&format!(
+            .suggest_plugin_command(&format!(
                 "upgrade {name} --image {image}{partition} --allow-lts-skip"
             )),
     )
@@ -90,7 +90,7 @@ pub fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Optio
 /// A note about other containers in the pod template that use a different tag of the server's
 /// image. The upgrade does not change them, so their tools may not match the new server version.
 pub fn other_containers_note(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<String> {
-    let layout = &snapshot.objects.stateful_set.layout;
+    let layout = &snapshot.objects.stateful_set.pod_layout;
     let is_other_tag = |image: &String| {
         *image != layout.image
             && *image != upgrade.to.image
@@ -99,7 +99,7 @@ pub fn other_containers_note(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<S
     let others = layout
         .other_images
         .iter()
-        .filter(|(_, image)| is_other_tag(image) && upgrade.to.operator_strategy.is_none());
+        .filter(|(_, image)| is_other_tag(image) && upgrade.to.operator_update_strategy.is_none());
     let others: Vec<String> = others
         .map(|(name, image)| format!("{name} ({image})"))
         .collect();
@@ -122,14 +122,16 @@ fn image_repository(image: &str) -> &str {
     }
 }
 
-/// A warning that the target version resets `MASTER_USE_GTID` on upgraded replicas (MDEV-39788), if
-/// it does.
+/// Returns a warning if the target version is affected by MDEV-39788, which resets
+/// `MASTER_USE_GTID` on upgraded replicas.
 pub fn gtid_reset_note(
     snapshot: &Snapshot,
     upgrade: &Upgrade,
     outdated: &[Ordinal],
 ) -> Option<String> {
-    let version = upgrade.target_version().filter(Version::resets_use_gtid)?;
+    let version = upgrade
+        .target_version()
+        .filter(Version::upgrade_resets_master_use_gtid)?;
     let is_affected = |ordinal: &&Ordinal| {
         responding_server(snapshot, **ordinal)
             .is_some_and(|server| !server.channels.is_empty() && server.version < version)

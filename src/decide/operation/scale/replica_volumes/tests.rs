@@ -20,7 +20,7 @@ fn only_data_that_every_server_has_is_deleted_or_reused_by_a_replica() {
     };
     let replica_positions = [("db-1".to_owned(), "0-1-110".parse().unwrap())].into();
     let binlog_history = Ok(BinlogHistory {
-        primary_state: "0-1-120".parse().unwrap(),
+        primary_binlog_state: "0-1-120".parse().unwrap(),
         replica_positions,
         log_name: "binlog".to_owned(),
     });
@@ -47,7 +47,8 @@ fn only_data_that_every_server_has_is_deleted_or_reused_by_a_replica() {
             (ExistingVolumePolicy::Reuse, reused),
             (ExistingVolumePolicy::Prune, pruned),
         ] {
-            let result = check_replica_volume("db-3", "uid-3", &files, &binlog_history, volumes);
+            let result =
+                ensure_no_volume_data_loss("db-3", "uid-3", &files, &binlog_history, volumes);
             let matches = result.as_ref().map_or_else(
                 |objection| objection.why.contains(expected),
                 |()| expected.is_empty(),
@@ -56,7 +57,7 @@ fn only_data_that_every_server_has_is_deleted_or_reused_by_a_replica() {
                 matches && (expected.is_empty() == result.is_ok()),
                 "{volumes:?}, {expected:?} was expected: {result:?}"
             );
-            let named_loss = result.err().and_then(|objection| objection.loss);
+            let named_loss = result.err().and_then(|objection| objection.loss_token);
             assert_eq!(
                 named_loss.is_some(),
                 volumes == ExistingVolumePolicy::Prune && !expected.is_empty(),
@@ -66,7 +67,7 @@ fn only_data_that_every_server_has_is_deleted_or_reused_by_a_replica() {
     }
 
     let no_history = Err(IncomparableBinlog::ReplicatedChangesNotLogged);
-    let objection = check_replica_volume(
+    let objection = ensure_no_volume_data_loss(
         "db-3",
         "uid-3",
         &stopped_replica(Some("0-1-1"), true),
@@ -79,12 +80,12 @@ fn only_data_that_every_server_has_is_deleted_or_reused_by_a_replica() {
         "{objection:?}"
     );
     assert_eq!(
-        objection.loss,
-        Some(LossToken("db-3:unknown:uid-3".to_owned())),
+        objection.loss_token,
+        Some(DataLossToken("db-3:unknown:uid-3".to_owned())),
         "unknown contents are named by the volume"
     );
 
-    let objection = check_replica_volume(
+    let objection = ensure_no_volume_data_loss(
         "db-3",
         "uid-3",
         &stopped_replica(Some("0-1-115"), true),
@@ -93,15 +94,15 @@ fn only_data_that_every_server_has_is_deleted_or_reused_by_a_replica() {
     )
     .unwrap_err();
     assert_eq!(
-        objection.loss,
-        Some(LossToken("db-3:0-1-111..115".to_owned()))
+        objection.loss_token,
+        Some(DataLossToken("db-3:0-1-111..115".to_owned()))
     );
 
     // A log that was renamed: what the server logged afterwards is unknown.
     let mut renamed_log = stopped_replica(None, true);
     renamed_log.binlog_states = [("old".to_owned(), "0-1-1".parse().unwrap())].into();
     assert!(
-        check_replica_volume(
+        ensure_no_volume_data_loss(
             "db-3",
             "uid-3",
             &renamed_log,

@@ -8,7 +8,7 @@ use crate::model::testing::running_member;
 
 fn with_liveness_probe(command: &str) -> Snapshot {
     let mut snapshot = healthy_galera();
-    snapshot.objects.stateful_set.layout.liveness_probe = Some(Probe {
+    snapshot.objects.stateful_set.pod_layout.liveness_probe = Some(Probe {
         initial_delay_seconds: 25,
         period_seconds: 5,
         failure_threshold: 3,
@@ -24,7 +24,7 @@ fn during_sst(mut snapshot: Snapshot, members: u32) -> (Snapshot, Operation) {
     claims_mut(&mut snapshot).truncate(members as usize);
     for ordinal in 0..members {
         galera_state_mut(&mut snapshot, ordinal)
-            .view
+            .last_primary_view_members
             .truncate(members as usize);
     }
     let new = try_begin_scale(&scale_to(members + 1), &snapshot).unwrap();
@@ -38,14 +38,14 @@ fn during_sst(mut snapshot: Snapshot, members: u32) -> (Snapshot, Operation) {
     snapshot.members.insert(Ordinal(members), joiner);
     snapshot.objects.stateful_set.replicas += 1;
 
-    let mut row = galera_state_mut(&mut snapshot, 0).view[0].clone();
+    let mut row = galera_state_mut(&mut snapshot, 0).last_primary_view_members[0].clone();
     (row.uuid, row.name) = (Uuid::from_u128(77), format!("db-{members}"));
     for ordinal in 0..members {
         let galera = galera_state_mut(&mut snapshot, ordinal);
-        galera.view.push(row.clone());
+        galera.last_primary_view_members.push(row.clone());
         galera.status.cluster_weight = Some(members + 1);
         galera
-            .options
+            .provider_options
             .insert("pc.weight".to_owned(), "1".to_owned());
     }
     galera_state_mut(&mut snapshot, 0).status.local_state = LocalState::DonorDesynced;
@@ -91,11 +91,11 @@ fn a_kill_by_the_probe_ends_the_wait() {
     let container = snapshot
         .objects
         .stateful_set
-        .layout
+        .pod_layout
         .server_container
         .clone();
     snapshot.objects.events = Fact::Known(vec![Event {
-        object: "Pod/db-3".to_owned(),
+        involved_object: "Pod/db-3".to_owned(),
         reason: "Killing".to_owned(),
         message: format!("Container {container} failed liveness probe, will be restarted"),
         count: 1,
@@ -133,7 +133,9 @@ fn an_abort_removes_the_joiner_without_waiting_for_its_sst() {
 
     let action = begin_abort_step(&snapshot, &mut operation);
     assert_eq!(
-        action.ordinal_range_change().map(|(_, to)| to.replicas),
+        action
+            .old_and_new_ordinal_range()
+            .map(|(_, to)| to.replicas),
         Some(2)
     );
 
@@ -168,19 +170,19 @@ fn a_single_member_outweighs_the_joiner_while_that_is_removed() {
 
     let galera = galera_state_mut(&mut snapshot, 0);
     galera
-        .options
+        .provider_options
         .insert("pc.weight".to_owned(), "3".to_owned());
     galera.status.cluster_weight = Some(4);
     assert!(
         begin_abort_step(&snapshot, &mut operation)
-            .ordinal_range_change()
+            .old_and_new_ordinal_range()
             .is_some()
     );
 
     snapshot.objects.stateful_set.replicas = 1;
     snapshot.members.remove(&Ordinal(1));
     let galera = galera_state_mut(&mut snapshot, 0);
-    galera.view.truncate(1);
+    galera.last_primary_view_members.truncate(1);
     galera.status.local_state = LocalState::Synced;
     assert_eq!(begin_abort_step(&snapshot, &mut operation), set_weight(1));
 }

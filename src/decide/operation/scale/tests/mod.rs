@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::ScaleRequest;
 use super::abort::range_without_unscheduled_pod;
 use super::steps::fault_tolerance_note;
-use crate::decide::can_stop::{LeaveMode, StopScope, ToleratedLoad};
+use crate::decide::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad};
 use crate::decide::operation::checks::gates::reasons_against_stop;
 use crate::decide::operation::lifecycle::abort::plan_operation_abort;
 use crate::decide::operation::lifecycle::intent::Intent;
@@ -35,17 +35,17 @@ use crate::model::wsrep::LocalState;
 fn scale_to(replicas: u32) -> Intent {
     Intent::Scale(ScaleRequest {
         replicas,
-        expected_replicas: None,
-        existing_volumes: ExistingVolumePolicy::Refuse,
+        expected_current_replicas: None,
+        existing_volume_policy: ExistingVolumePolicy::Refuse,
         accepted_loss: None,
     })
 }
 
-fn scale_to_five_with(existing_volumes: ExistingVolumePolicy) -> Intent {
+fn scale_to_five_with(existing_volume_policy: ExistingVolumePolicy) -> Intent {
     Intent::Scale(ScaleRequest {
         replicas: 5,
-        expected_replicas: None,
-        existing_volumes,
+        expected_current_replicas: None,
+        existing_volume_policy,
         accepted_loss: None,
     })
 }
@@ -178,11 +178,11 @@ fn fault_tolerance_counts_weights_and_members_without_data() {
 #[test]
 fn one_of_two_members_is_removed_only_by_a_graceful_shutdown() {
     let snapshot = two_members();
-    let stop = |leave_mode| StopScope {
+    let stop = |shutdown_mode| PodStopRequest {
         ordinals: BTreeSet::from([Ordinal(1)]),
-        includes_nodes: false,
+        stops_nodes_too: false,
         tolerated_load: ToleratedLoad::Any,
-        leave_mode,
+        shutdown_mode,
     };
 
     let mut weighted = snapshot.clone();
@@ -192,12 +192,12 @@ fn one_of_two_members_is_removed_only_by_a_graceful_shutdown() {
             .cluster_weight = Some(2);
     }
     assert!(
-        !reasons_against_stop(&weighted, &stop(LeaveMode::PossiblyAbrupt))
+        !reasons_against_stop(&weighted, &stop(MemberShutdownMode::PossiblyAbrupt))
             .unwrap()
             .is_empty()
     );
     assert_eq!(
-        reasons_against_stop(&weighted, &stop(LeaveMode::Graceful)),
+        reasons_against_stop(&weighted, &stop(MemberShutdownMode::Graceful)),
         Ok(Vec::new())
     );
 }
@@ -221,7 +221,7 @@ fn a_set_that_deletes_volumes_keeps_them_meanwhile() {
     // db-2 has been removed, but its pod has not ended yet. With Delete, its volume would be
     // deleted with it.
     let mut new_scale = new_scale;
-    new_scale.expected_ranges = vec![OrdinalRange {
+    new_scale.expected_ordinal_ranges = vec![OrdinalRange {
         start: 0,
         replicas: 2,
     }];
@@ -254,7 +254,7 @@ fn a_set_that_deletes_volumes_keeps_them_meanwhile() {
     );
 
     // Another client sets it to Delete again in the middle.
-    new_scale.scale().replicas = 1;
+    new_scale.scale().desired_replicas = 1;
     assert!(
         next_plan(&after_removal, &new_scale)
             .unwrap_err()
@@ -270,7 +270,7 @@ fn two_members() -> Snapshot {
     snapshot.objects.stateful_set.replicas = 2;
     for ordinal in 0..2 {
         galera_state_mut(&mut snapshot, ordinal)
-            .view
+            .last_primary_view_members
             .retain(|row| Some(row.uuid) != gone);
     }
     snapshot
@@ -361,8 +361,8 @@ fn each_refusal_to_scale_has_its_reason() {
 fn scale_expecting(replicas: u32, current: u32) -> Intent {
     Intent::Scale(ScaleRequest {
         replicas,
-        expected_replicas: Some(current),
-        existing_volumes: ExistingVolumePolicy::Refuse,
+        expected_current_replicas: Some(current),
+        existing_volume_policy: ExistingVolumePolicy::Refuse,
         accepted_loss: None,
     })
 }
@@ -470,7 +470,7 @@ fn an_operator_cluster_is_scaled_by_patching_its_mariadb_object() {
         let mut snapshot = healthy_galera();
         let mut view = healthy_operator_view();
         view.spec.mode = mode;
-        let group = view.group;
+        let api_group = view.api_group;
         let name = view.name.clone();
         snapshot.objects.stateful_set.owner = Some(crate::model::kubernetes::ControllerRef {
             api_version: "k8s.mariadb.com/v1alpha1".to_owned(),
@@ -478,14 +478,14 @@ fn an_operator_cluster_is_scaled_by_patching_its_mariadb_object() {
             name: name.clone(),
             uid: view.uid.clone(),
         });
-        let not_asked = || Fact::Unknown(Why::NotAsked);
+        let not_asked = || Fact::Unknown(Why::NotRequested);
         let backups = not_asked();
-        let deployments = Fact::Unknown(Why::NotAsked);
+        let deployments = Fact::Unknown(Why::NotRequested);
         let operator = OperatorObjects {
-            group,
+            api_group,
             name,
             owns_stateful_set: true,
-            view: Fact::Known(view),
+            mariadb_object: Fact::Known(view),
             backups,
             deployments,
         };
@@ -551,16 +551,16 @@ fn members_come_one_by_one() {
         start: 0,
         replicas: 4,
     };
-    new_scale.expected_ranges = vec![longer];
+    new_scale.expected_ordinal_ranges = vec![longer];
     snapshot.objects.stateful_set.replicas = 4;
     let server = Fact::Unknown(Why::NotRunning("no pod".to_owned()));
-    let files = Fact::Unknown(Why::NotRunning("no pod".to_owned()));
+    let data_dir = Fact::Unknown(Why::NotRunning("no pod".to_owned()));
     snapshot.members.insert(
         Ordinal(3),
         crate::model::snapshot::Member {
             pod: None,
             server,
-            files,
+            data_dir,
         },
     );
     assert_eq!(

@@ -57,7 +57,7 @@ fn a_scale_in_of_replicas_adds_none() {
 
     // Another client has removed one more, and the user has resumed the operation.
     snapshot.objects.stateful_set.replicas = 1;
-    new_scale.expected_ranges = vec![OrdinalRange::from_stateful_set(
+    new_scale.expected_ordinal_ranges = vec![OrdinalRange::from_stateful_set(
         &snapshot.objects.stateful_set,
     )];
     snapshot.members.retain(|ordinal, _| ordinal.0 == 0);
@@ -88,7 +88,7 @@ fn each_new_replica_gets_a_volume_a_copy_and_a_pod_in_this_order() {
     claims_mut(&mut with_claim).push(created_claim);
     let seeding = new_scale.scale().seeding.as_mut().unwrap();
     seeding
-        .created_claims
+        .created_pvc_uids_by_name
         .insert("data-db-3".to_owned(), "new".to_owned());
     assert_eq!(
         step_ids(&next_plan(&with_claim, &new_scale).unwrap())[..2],
@@ -118,8 +118,8 @@ fn each_new_replica_gets_a_volume_a_copy_and_a_pod_in_this_order() {
     // As soon as its pod exists, the PVC is the volume of a member.
     let scale = new_scale.scale();
     (
-        scale.highest_ordinal_range_end,
-        scale.seeding.as_mut().unwrap().created_claims,
+        scale.first_unreached_ordinal,
+        scale.seeding.as_mut().unwrap().created_pvc_uids_by_name,
     ) = (4, [("data-db-3".to_owned(), "another".to_owned())].into());
     assert!(delete_unused_claims_steps(&with_claim, scale).is_empty());
 }

@@ -6,16 +6,16 @@ use super::{
     aborting_after, claims_mut, next_plan, scale_to, scale_to_five_with, step_ids, try_begin_scale,
     with_leftover_volumes,
 };
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::decide_operation;
 use crate::decide::operation::lifecycle::abort::drop_unavailable_commands;
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{Decision, Step};
 use crate::decide::operation::scale::ExistingVolumePolicy;
-use crate::decide::operation::scale::Scale;
+use crate::decide::operation::scale::ScaleProcedure;
 use crate::decide::operation::scale::galera_volumes::{
-    MemberStates, VolumeComparison, compare_volume, delete_claim_step,
+    RunningGaleraMembers, VolumeComparison, compare_volume, delete_claim_step,
 };
 use crate::decide::recover::elect_among_stopped_members;
 use crate::model::disk::{DataDirState, StateFile};
@@ -44,17 +44,17 @@ fn leftover_volumes_are_read_before_anything_starts_on_them() {
 
     let mut partial = with_leftover_volumes(healthy_galera());
     let set = &mut partial.objects.stateful_set;
-    set.claim_templates.push("binlog".to_owned());
+    set.claim_template_names.push("binlog".to_owned());
     assert!(
         try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Reuse), &partial).is_ok(),
         "the server does not use it"
     );
 
     let set = &mut partial.objects.stateful_set;
-    set.layout.mounts.push(Mount {
+    set.pod_layout.mounts.push(Mount {
         volume: "binlog".to_owned(),
         path: "/logs".to_owned(),
-        ..set.layout.mounts[0].clone()
+        ..set.pod_layout.mounts[0].clone()
     });
     assert!(
         try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Reuse), &partial)
@@ -90,7 +90,7 @@ fn leftover_volumes_are_read_before_anything_starts_on_them() {
         .cluster_state_uuid;
     for ordinal in [3, 4] {
         new_scale
-            .volume_reads
+            .volume_read_results
             .data_directories
             .insert(Ordinal(ordinal), disk_stopped_at(state_uuid, Some(1)));
     }
@@ -110,7 +110,7 @@ fn leftover_volumes_are_read_before_anything_starts_on_them() {
 
     // The position of a server that was killed is known only after a recovery.
     new_scale
-        .volume_reads
+        .volume_read_results
         .data_directories
         .insert(Ordinal(4), disk_stopped_at(state_uuid, None));
     assert_eq!(
@@ -127,7 +127,7 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
         .cluster_state_uuid;
     let mut new_scale =
         try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Prune), &snapshot).unwrap();
-    new_scale.volume_reads.data_directories = [3, 4]
+    new_scale.volume_read_results.data_directories = [3, 4]
         .map(|ordinal| (Ordinal(ordinal), disk_stopped_at(state_uuid, Some(1))))
         .into_iter()
         .collect::<BTreeMap<_, _>>();
@@ -155,7 +155,7 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
 
     let foreign = Uuid::from_u128(9);
     new_scale
-        .volume_reads
+        .volume_read_results
         .data_directories
         .insert(Ordinal(4), disk_stopped_at(foreign, Some(7)));
     let accepted_text = format!("db-4:{foreign}:7");
@@ -164,18 +164,20 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
             .unwrap_err()
             .starts_with("MDB752")
     );
-    new_scale.scale().accepted_loss = Some(LossToken("db-4:of-another-time".to_owned()));
+    new_scale.scale().accepted_loss = Some(DataLossToken("db-4:of-another-time".to_owned()));
     assert!(
         next_plan(&snapshot, &new_scale)
             .unwrap_err()
             .starts_with("MDB752")
     );
-    new_scale.scale().accepted_loss = Some(LossToken(accepted_text.clone()));
+    new_scale.scale().accepted_loss = Some(DataLossToken(accepted_text.clone()));
     assert_eq!(
-        next_plan(&snapshot, &new_scale).unwrap().losses,
-        [LossToken(accepted_text)]
+        next_plan(&snapshot, &new_scale)
+            .unwrap()
+            .possible_data_losses,
+        [DataLossToken(accepted_text)]
     );
-    new_scale.scale().existing_volumes = ExistingVolumePolicy::Reuse;
+    new_scale.scale().existing_volume_policy = ExistingVolumePolicy::Reuse;
     assert!(
         next_plan(&snapshot, &new_scale)
             .unwrap_err()
@@ -193,7 +195,7 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
         safe_to_bootstrap: Some(true),
     });
     new_scale
-        .volume_reads
+        .volume_read_results
         .data_directories
         .insert(Ordinal(4), last_of_component);
     let refused = next_plan(&snapshot, &new_scale).unwrap_err();
@@ -207,14 +209,14 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
         "{refused}"
     );
 
-    new_scale.scale().existing_volumes = ExistingVolumePolicy::Prune;
+    new_scale.scale().existing_volume_policy = ExistingVolumePolicy::Prune;
     assert!(
         next_plan(&snapshot, &new_scale)
             .unwrap_err()
             .starts_with("MDB752"),
         "another loss was accepted"
     );
-    new_scale.scale().accepted_loss = Some(LossToken(format!("db-4:{state_uuid}:1")));
+    new_scale.scale().accepted_loss = Some(DataLossToken(format!("db-4:{state_uuid}:1")));
     assert!(
         next_plan(&snapshot, &new_scale)
             .unwrap_err()
@@ -222,19 +224,24 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
         "that of its companion was not"
     );
     let accepted_text = format!("db-3:{state_uuid}:1,db-4:{state_uuid}:1");
-    new_scale.scale().accepted_loss = Some(LossToken(accepted_text.clone()));
+    new_scale.scale().accepted_loss = Some(DataLossToken(accepted_text.clone()));
     let losses = accepted_text
         .split(',')
-        .map(|accepted_text| LossToken(accepted_text.to_owned()))
+        .map(|accepted_text| DataLossToken(accepted_text.to_owned()))
         .collect::<Vec<_>>();
-    assert_eq!(next_plan(&snapshot, &new_scale).unwrap().losses, losses);
+    assert_eq!(
+        next_plan(&snapshot, &new_scale)
+            .unwrap()
+            .possible_data_losses,
+        losses
+    );
 
     new_scale
-        .volume_reads
+        .volume_read_results
         .data_directories
         .insert(Ordinal(4), disk_stopped_at(state_uuid, Some(u64::MAX - 1)));
     for volumes in [ExistingVolumePolicy::Reuse, ExistingVolumePolicy::Prune] {
-        new_scale.scale().existing_volumes = volumes;
+        new_scale.scale().existing_volume_policy = volumes;
         let refused = next_plan(&snapshot, &new_scale).unwrap_err();
         assert!(
             refused.starts_with("MDB753") && refused.contains("only on the volume of db-4"),
@@ -259,20 +266,20 @@ fn a_resumed_operation_reads_the_volumes_that_are_new_since_it_began() {
 
         let scale = new_scale.scale();
         assert!(
-            !scale.adopt_new_claims(&other, &[Ordinal(4)].into()),
+            !scale.record_newly_appeared_pvcs(&other, &[Ordinal(4)].into()),
             "this operation has made it"
         );
-        let mut already_used = Scale {
-            highest_ordinal_range_end: 5,
+        let mut already_used = ScaleProcedure {
+            first_unreached_ordinal: 5,
             ..scale.clone()
         };
         assert!(
-            !already_used.adopt_new_claims(&other, &BTreeSet::new()),
+            !already_used.record_newly_appeared_pvcs(&other, &BTreeSet::new()),
             "its servers have run there"
         );
         assert!(
-            scale.adopt_new_claims(&other, &BTreeSet::new())
-                && !scale.adopt_new_claims(&other, &BTreeSet::new())
+            scale.record_newly_appeared_pvcs(&other, &BTreeSet::new())
+                && !scale.record_newly_appeared_pvcs(&other, &BTreeSet::new())
         );
         assert_eq!(
             step_ids(&next_plan(&other, &new_scale).unwrap())[..2],
@@ -285,7 +292,7 @@ fn a_resumed_operation_reads_the_volumes_that_are_new_since_it_began() {
     assert!(
         !new_scale
             .scale()
-            .adopt_new_claims(&snapshot, &BTreeSet::new())
+            .record_newly_appeared_pvcs(&snapshot, &BTreeSet::new())
     );
     assert!(
         next_plan(&snapshot, &new_scale)
@@ -301,7 +308,7 @@ fn after_an_irreversible_step_a_refusal_names_resume_and_not_abort() {
     let mut new_scale =
         try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Prune), &snapshot).unwrap();
     for ordinal in [3, 4] {
-        new_scale.volume_reads.data_directories.insert(
+        new_scale.volume_read_results.data_directories.insert(
             Ordinal(ordinal),
             disk_stopped_at(Uuid::from_u128(9), Some(7)),
         );
@@ -310,7 +317,7 @@ fn after_an_irreversible_step_a_refusal_names_resume_and_not_abort() {
     let keep = Step::new(
         "keep the volumes",
         "",
-        Action::SetWhenScaled {
+        Action::SetPvcRetentionWhenScaled {
             deletes_pvcs: false,
         },
     );
@@ -381,14 +388,14 @@ fn a_data_directory_is_judged_by_history_and_position() {
         donor.last_committed,
         donor.cached_downto,
     ) = (state_uuid, Some(90), Some(50));
-    let members = MemberStates {
+    let members = RunningGaleraMembers {
         state_uuid,
         highest_seqno: 90,
-        donors: vec![&donor],
+        possible_donor_statuses: vec![&donor],
     };
 
     let recovered = |uuid, seqno| RecoveredPosition {
-        recovered_by: RecoveredBy::Helper,
+        recovered_by: RecoveredBy::HelperPod,
         position: Fact::Known(GaleraPosition {
             uuid,
             seqno,
@@ -397,11 +404,11 @@ fn a_data_directory_is_judged_by_history_and_position() {
     };
     let foreign = Uuid::from_u128(2);
     let incomplete_sst = || DataDirState {
-        transfer_markers: vec!["sst_in_progress".to_owned()],
+        sst_marker_files: vec!["sst_in_progress".to_owned()],
         ..disk_stopped_at(foreign, Some(3))
     };
     let empty = || DataDirState {
-        is_initialised: false,
+        has_mysql_schema: false,
         grastate: StateFile::Absent,
         ..running_server_disk(None)
     };
@@ -430,7 +437,7 @@ fn a_data_directory_is_judged_by_history_and_position() {
         view_uuid: Uuid::from_u128(7),
         view_number: 3,
         is_bootstrap_view: true,
-        members: (0..members)
+        segments_by_member: (0..members)
             .map(|member| (Uuid::from_u128(7 + u128::from(member)), 0))
             .collect(),
     };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::primary_move::{
     own_errant_transactions, replica_repair_commands, why_cannot_replicate_from, why_not_promotable,
 };
@@ -22,13 +22,13 @@ use super::fencing::must_be_fenced;
 pub struct FailoverElection {
     pub new_primary: Ordinal,
     pub replicas_with_lost_transactions: BTreeSet<Ordinal>,
-    pub losses: Vec<LossToken>,
+    pub data_loss_tokens: Vec<DataLossToken>,
 }
 
 /// The GTID position up to which a replica has received transactions from the old primary, whether
 /// or not it has applied them. The replica's own writes are not included.
-fn received_position(snapshot: &Snapshot, ordinal: Ordinal, replica: &Server) -> GtidList {
-    let applied = &replica.gtid.slave_pos;
+fn received_gtid_position(snapshot: &Snapshot, ordinal: Ordinal, replica: &Server) -> GtidList {
+    let applied = &replica.gtid_variables.slave_pos;
     upstream_channel(snapshot, ordinal).map_or_else(
         || applied.clone(),
         |channel| applied.max_per_domain(&channel.gtid_io_pos),
@@ -45,16 +45,16 @@ pub fn position_after_relay_log(
     let loses_relay_log =
         upstream_channel(snapshot, ordinal).is_some_and(|channel| channel.is_stopped());
     if loses_relay_log {
-        replica.gtid.slave_pos.clone()
+        replica.gtid_variables.slave_pos.clone()
     } else {
-        received_position(snapshot, ordinal, replica)
+        received_gtid_position(snapshot, ordinal, replica)
     }
 }
 
 /// The transactions in `received` that come after `position`. If `replica` has several sources,
 /// only the GTID domains in `position` are considered, because the others belong to other clusters.
 #[must_use]
-pub fn transactions_beyond(
+pub fn transactions_received_after_position(
     replica: &Server,
     received: &GtidList,
     position: &GtidList,
@@ -69,20 +69,22 @@ pub fn transactions_beyond(
             .filter(is_from_cluster)
             .collect(),
     )
-    .errant_after(position)
+    .errant_ranges_after_position(position)
 }
 
-/// The GTID of the last transaction that was written directly on this replica, if one can be
-/// detected while the primary is down. A GTID with the replica's server id counts if the replica
-/// never received it from its source, or if another replica is past it and lacks it.
+/// Returns the GTID of the last transaction that a client wrote directly on this replica, if one
+/// can be detected while the primary is down.
+///
+/// Such a GTID has the replica's own server id. In addition, either the replica never received it
+/// from its source, or another replica has passed that position without it.
 #[must_use]
 pub fn last_direct_write_on_replica(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Gtid> {
     let replica = responding_server(snapshot, ordinal)?;
-    let received = received_position(snapshot, ordinal, replica);
+    let received = received_gtid_position(snapshot, ordinal, replica);
 
     let is_missing_on = |gtid: &Gtid, other: &Server| {
         other
-            .gtid
+            .gtid_variables
             .slave_pos
             .0
             .get(&gtid.domain)
@@ -92,14 +94,16 @@ pub fn last_direct_write_on_replica(snapshot: &Snapshot, ordinal: Ordinal) -> Op
     };
 
     let mut own_gtids = replica
-        .gtid
+        .gtid_variables
         .binlog_state
         .0
         .iter()
         .copied()
         .filter(|gtid| gtid.server == replica.server_id);
     own_gtids.find(|gtid| {
-        !GtidState(vec![*gtid]).errant_after(&received).is_empty()
+        !GtidState(vec![*gtid])
+            .errant_ranges_after_position(&received)
+            .is_empty()
             || responding_servers_except(snapshot, ordinal)
                 .any(|(_, other)| is_missing_on(gtid, other))
     })
@@ -138,9 +142,9 @@ pub fn transactions_lost_by_promoting(
     };
 
     let surplus_of = |(ordinal, replica)| {
-        transactions_beyond(
+        transactions_received_after_position(
             replica,
-            &received_position(snapshot, ordinal, replica),
+            &received_gtid_position(snapshot, ordinal, replica),
             &position,
         )
         .into_iter()
@@ -167,7 +171,7 @@ pub fn unattachable_replicas(
             snapshot.pod_name(to)
         )),
         None => describe_sql_thread_error(snapshot, ordinal)
-            .or_else(|| why_diverged(snapshot, ordinal, to))
+            .or_else(|| why_diverged_from_new_primary(snapshot, ordinal, to))
             .or_else(|| why_cannot_replicate_from(snapshot, ordinal, to)),
     };
 
@@ -177,10 +181,14 @@ pub fn unattachable_replicas(
         .collect()
 }
 
-/// The reason why a server that has no replication source must not become a replica of `to`: it has
-/// its own transactions that `to` lacks, and would silently keep them. Returns `None` if it has
-/// none.
-fn why_diverged(snapshot: &Snapshot, ordinal: Ordinal, to: Ordinal) -> Option<String> {
+/// Returns a reason if the server `ordinal`, which has no replication source, has transactions of
+/// its own that `to` lacks. Such a server must not become a replica of `to`, because it would
+/// silently keep them.
+fn why_diverged_from_new_primary(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    to: Ordinal,
+) -> Option<String> {
     let replica =
         responding_server(snapshot, ordinal).filter(|replica| replica.channels.is_empty())?;
     let errant = own_errant_transactions(replica, responding_server(snapshot, to)?)?;
@@ -198,16 +206,17 @@ pub fn rank_candidates(snapshot: &Snapshot, from: Ordinal) -> Vec<Ordinal> {
         .filter(|(ordinal, _)| why_unfit_for_failover(snapshot, *ordinal, from).is_none())
         .collect();
 
-    let count_transactions = |gtids: &ErrantRange| u128::from(gtids.to - gtids.from) + 1;
+    let count_transactions =
+        |gtids: &ErrantRange| u128::from(gtids.last_sequence - gtids.first_sequence) + 1;
     eligible.sort_by_cached_key(|(ordinal, replica)| {
         let lost: u128 = transactions_lost_by_promoting(snapshot, from, *ordinal)
             .iter()
             .map(|(_, gtids)| count_transactions(gtids))
             .sum();
-        let backlog: u128 = transactions_beyond(
+        let backlog: u128 = transactions_received_after_position(
             replica,
-            &received_position(snapshot, *ordinal, replica),
-            &replica.gtid.slave_pos,
+            &received_gtid_position(snapshot, *ordinal, replica),
+            &replica.gtid_variables.slave_pos,
         )
         .iter()
         .map(count_transactions)
@@ -229,7 +238,7 @@ pub fn elect_new_primary(
     snapshot: &Snapshot,
     from: Ordinal,
     requested: Option<Ordinal>,
-    accepted_loss: Option<&LossToken>,
+    accepted_loss: Option<&DataLossToken>,
 ) -> Result<FailoverElection, Refusal> {
     let name = &snapshot.target.name;
     let ranking = rank_candidates(snapshot, from);
@@ -250,17 +259,17 @@ pub fn elect_new_primary(
     else {
         let mut refusal = no_candidate_refusal(snapshot, from, requested);
         if let Some(best) = ranking.first() {
-            refusal = refusal.suggest_plugin(&failover_command(*best));
+            refusal = refusal.suggest_plugin_command(&failover_command(*best));
         }
         return Err(refusal);
     };
 
-    let (losses, reasons): (Vec<LossToken>, Vec<String>) =
+    let (data_loss_tokens, reasons): (Vec<DataLossToken>, Vec<String>) =
         failover_losses(snapshot, from, new_primary)
             .into_iter()
             .unzip();
-    let loss = LossToken::join(&losses);
-    if !losses.is_empty()
+    let loss = DataLossToken::join(&data_loss_tokens);
+    if !data_loss_tokens.is_empty()
         && !accepted_loss.is_some_and(|accepted_loss| accepted_loss.is_same_loss(&loss))
     {
         let summary = format!(
@@ -269,9 +278,9 @@ pub fn elect_new_primary(
         );
         let mut refusal = Refusal::new(&rules::PROMOTION_MAY_LOSE, summary).with_evidence(reasons);
         if let Some(best) = ranking.first().filter(|best| **best != new_primary) {
-            refusal = refusal.suggest_plugin(&failover_command(*best));
+            refusal = refusal.suggest_plugin_command(&failover_command(*best));
         }
-        return Err(refusal.suggest_plugin(&format!(
+        return Err(refusal.suggest_plugin_command(&format!(
             "{} --accept-data-loss={}",
             failover_command(new_primary),
             loss.0
@@ -283,7 +292,7 @@ pub fn elect_new_primary(
         .map(|(ordinal, _)| ordinal);
     Ok(FailoverElection {
         new_primary,
-        losses,
+        data_loss_tokens,
         replicas_with_lost_transactions: ahead
             .chain(unresponsive_replicas(snapshot, from))
             .collect(),
@@ -329,14 +338,18 @@ fn describe_sql_thread_error(snapshot: &Snapshot, ordinal: Ordinal) -> Option<St
 /// The data losses that the user must accept to promote `to`, each as an `--accept-data-loss` value
 /// and a description. Transactions that only the failed primary has are not listed as long as its
 /// volume exists, because they are missing whichever replica is promoted.
-fn failover_losses(snapshot: &Snapshot, from: Ordinal, to: Ordinal) -> Vec<(LossToken, String)> {
+fn failover_losses(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+) -> Vec<(DataLossToken, String)> {
     let old = snapshot.pod_name(from);
     let new = snapshot.pod_name(to);
     let mut losses = Vec::new();
 
     for pod in unresponsive_replicas(snapshot, from).map(|ordinal| snapshot.pod_name(ordinal)) {
         losses.push((
-            LossToken(format!("{pod}:unread")),
+            DataLossToken(format!("{pod}:unread")),
             format!("{pod} does not respond, and may have received more than {new}"),
         ));
     }
@@ -351,9 +364,9 @@ fn failover_losses(snapshot: &Snapshot, from: Ordinal, to: Ordinal) -> Vec<(Loss
             format!("{pod} has received {gtids}, which {new} would lack")
         };
         losses.push((
-            LossToken(format!(
+            DataLossToken(format!(
                 "{pod}:{}-{}-{}..{}",
-                gtids.domain, gtids.server, gtids.from, gtids.to
+                gtids.domain, gtids.server, gtids.first_sequence, gtids.last_sequence
             )),
             why,
         ));
@@ -364,18 +377,18 @@ fn failover_losses(snapshot: &Snapshot, from: Ordinal, to: Ordinal) -> Vec<(Loss
     {
         // Clients may still write there, so only the beginning of the loss is fixed.
         let position = position_after_relay_log(snapshot, to, replica);
-        let logged = &primary.gtid.binlog_pos;
+        let logged = &primary.gtid_variables.binlog_pos;
         let why = format!(
             "{old} still runs and is at {logged}, but no replica can connect to it; {new} has received {position}"
         );
-        losses.push((LossToken(format!("{old}:after:{position}")), why));
+        losses.push((DataLossToken(format!("{old}:after:{position}")), why));
     }
 
     if snapshot.folder_lost_with_pod(from).is_some() && must_be_fenced(snapshot, from) {
         let why = format!(
             "the data of {old} is deleted together with its pod, and may hold transactions that no replica has"
         );
-        losses.push((LossToken(format!("{old}:unread")), why));
+        losses.push((DataLossToken(format!("{old}:unread")), why));
     }
 
     losses

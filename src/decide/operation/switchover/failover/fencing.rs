@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::decide::exit::{ServerAvailability, database_container, server_availability};
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::recover::find_death_proof;
+use crate::decide::recover::find_server_down_proof;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary as rules;
 use crate::model::fact::Why;
@@ -21,12 +21,12 @@ use crate::model::snapshot::Snapshot;
 ///
 /// # Errors
 /// Required information about the cluster could not be read.
-pub fn primary_may_run_refusal(
+pub fn refuse_if_primary_maybe_running(
     snapshot: &Snapshot,
     from: Ordinal,
     next_command: &str,
 ) -> Result<Option<Refusal>, Why> {
-    if let ServerAvailability::Unknown(why @ (Why::Forbidden(_) | Why::NotAsked)) =
+    if let ServerAvailability::Unknown(why @ (Why::Forbidden(_) | Why::NotRequested)) =
         server_availability(snapshot, from)
     {
         return Err(why.clone());
@@ -43,7 +43,8 @@ pub fn primary_may_run_refusal(
     )
 }
 
-/// Refuses while the named node does not respond, so that the old primary may still run there.
+/// Refuses a promotion if the Kubernetes node `node_name` does not respond, because the old primary
+/// may still be running there.
 ///
 /// # Errors
 /// The nodes could not be read.
@@ -56,7 +57,7 @@ pub fn refuse_if_primary_node_unresponsive(
     let Some(node_name) = node_name else {
         return Ok(None);
     };
-    let nodes = snapshot.objects.nodes.known().map_err(Clone::clone)?;
+    let nodes = snapshot.objects.nodes.as_result().map_err(Clone::clone)?;
     Ok(nodes
         .iter()
         .find(|node| node.name == *node_name && is_node_unresponsive(node))
@@ -79,7 +80,7 @@ pub fn refuse_if_any_node_unresponsive(
 }
 
 fn is_node_unresponsive(node: &Node) -> bool {
-    node.ready != NodeReady::Yes && !node.is_out_of_service()
+    node.readiness != NodeReady::Yes && !node.is_out_of_service()
 }
 
 fn unresponsive_node_refusal(
@@ -99,7 +100,7 @@ fn unresponsive_node_refusal(
         .suggest_kubectl(&format!(
             "taint node {node} {OUT_OF_SERVICE_TAINT}=nodeshutdown:NoExecute"
         ))
-        .suggest_plugin(&format!("{next_command} {}", snapshot.target.name))
+        .suggest_plugin_command(&format!("{next_command} {}", snapshot.target.name))
 }
 
 /// Whether the primary responds, but a network partition keeps all replicas from connecting to it:
@@ -151,7 +152,7 @@ pub fn has_run_in_current_pod(snapshot: &Snapshot, from: Ordinal) -> bool {
 /// Whether the old primary's pod has to be deleted before another server is promoted: its container
 /// runs, and may accept writes at any moment.
 pub fn must_be_fenced(snapshot: &Snapshot, from: Ordinal) -> bool {
-    find_death_proof(snapshot, from).is_none()
+    find_server_down_proof(snapshot, from).is_none()
         && !matches!(
             server_availability(snapshot, from),
             ServerAvailability::Down

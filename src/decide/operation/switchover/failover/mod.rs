@@ -16,7 +16,7 @@ use std::time::Duration;
 use crate::decide::exit::{ServerAvailability, server_availability};
 use crate::decide::finding::Rule;
 use crate::decide::goal::Goal;
-use crate::decide::loss_token::LossToken;
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::permanent_start_failure;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
@@ -24,7 +24,7 @@ use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::primary_move::{
-    PrimaryMoveError, PrimaryMoveWait, WRITE_OUTAGE_TIMEOUT,
+    PrimaryMoveError, PrimaryMoveWaitReason, WRITE_OUTAGE_TIMEOUT,
 };
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::UNSUPPORTED_TOPOLOGY;
@@ -43,30 +43,31 @@ use election::{
     FailoverElection, elect_new_primary, position_after_relay_log, rank_candidates,
     transactions_lost_by_promoting, unattachable_replicas, unresponsive_replicas,
 };
-pub use election::{last_direct_write_on_replica, transactions_beyond};
+pub use election::{last_direct_write_on_replica, transactions_received_after_position};
 use fencing::{fence_old_primary_step, is_primary_isolated, refuse_if_primary_node_unresponsive};
 pub use fencing::{
-    has_run_in_current_pod, must_be_fenced, primary_may_run_refusal,
-    refuse_if_any_node_unresponsive,
+    has_run_in_current_pod, must_be_fenced, refuse_if_any_node_unresponsive,
+    refuse_if_primary_maybe_running,
 };
 use notes::failover_notes;
 pub use notes::failover_remarks;
 
 /// How long the replicas may take to reconnect to an old primary that has come back, and to apply
 /// its remaining transactions.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
+const REPLICA_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long to wait for the old primary once the new one accepts writes.
 const OLD_PRIMARY_RETURN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What the user requests with `failover`.
 #[derive(Clone, Debug, Default)]
 pub struct FailoverRequest {
-    /// The pod that becomes the primary; `None`: the best one.
+    /// The name of the pod to promote. `None` lets the plugin choose the best replica.
     pub to: Option<String>,
-    /// Whether the user moves the clients, so that no Service is changed (`--routing external`).
+    /// Whether the user redirects clients to the new primary, so that the plugin changes no Service
+    /// (`--routing external`).
     pub has_external_routing: bool,
     /// The value of `--accept-data-loss`, if the user gave one.
-    pub accepted_loss: Option<LossToken>,
+    pub accepted_loss: Option<DataLossToken>,
 }
 
 impl FailoverRequest {
@@ -95,7 +96,7 @@ pub fn begin_failover(
             );
             return Ok(BeginDecision::Refuse(
                 Refusal::new(&UNSUPPORTED_TOPOLOGY, summary)
-                    .suggest_plugin(&format!("status {name}")),
+                    .suggest_plugin_command(&format!("status {name}")),
             ));
         }
         Topology::Unknown { .. }
@@ -115,11 +116,11 @@ pub fn begin_failover(
 
     let is_cut_off = is_primary_isolated(snapshot, from);
     if let Some(refusal) = manager::refusals::operator_failover_refusal(snapshot, from)
-        .or_else(|| primary_responds_refusal(snapshot, from).filter(|_| !is_cut_off))
+        .or_else(|| refuse_if_primary_responds(snapshot, from).filter(|_| !is_cut_off))
     {
         return Ok(BeginDecision::Refuse(refusal));
     }
-    if let Some(refusal) = primary_may_run_refusal(snapshot, from, "failover")? {
+    if let Some(refusal) = refuse_if_primary_maybe_running(snapshot, from, "failover")? {
         return Ok(BeginDecision::Refuse(refusal));
     }
 
@@ -128,7 +129,7 @@ pub fn begin_failover(
     let FailoverElection {
         new_primary,
         replicas_with_lost_transactions: replicas_with_accepted_loss,
-        losses,
+        data_loss_tokens,
     } = match elected {
         Ok(elected) => elected,
         Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
@@ -141,7 +142,7 @@ pub fn begin_failover(
         request.has_external_routing,
     ) {
         Ok(primary_move) => PrimaryMove {
-            detached_replicas: unattachable_replicas(snapshot, from, new_primary),
+            unattachable_replicas_with_reasons: unattachable_replicas(snapshot, from, new_primary),
             replicas_with_accepted_loss,
             ..primary_move
         },
@@ -162,9 +163,9 @@ pub fn begin_failover(
             .members
             .get(&from)
             .and_then(|member| member.pod.as_ref()?.node.clone()),
-        is_isolated: is_cut_off,
-        losses,
-        detached_replicas: primary_move.detached_replicas.clone(),
+        is_unreachable_from_replicas: is_cut_off,
+        accepted_losses: data_loss_tokens,
+        unattachable_replicas_with_reasons: primary_move.unattachable_replicas_with_reasons.clone(),
         ..FailedPrimary::default()
     });
 
@@ -176,27 +177,27 @@ pub fn begin_failover(
         failed_primary,
         ..Switchover::new(from, new_primary, method)
     };
-    Ok(BeginDecision::from_snapshot(snapshot, switchover))
+    Ok(BeginDecision::begin_from_snapshot(snapshot, switchover))
 }
 
 fn pod_uid(snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
     Some(snapshot.members.get(&ordinal)?.pod.as_ref()?.uid.clone())
 }
 
-fn primary_responds_refusal(snapshot: &Snapshot, from: Ordinal) -> Option<Refusal> {
+fn refuse_if_primary_responds(snapshot: &Snapshot, from: Ordinal) -> Option<Refusal> {
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(from);
     if responding_server(snapshot, from).is_some() {
         let refusal = Refusal::new(&PRIMARY_RESPONDS, format!("the primary {pod} responds"));
         return Some(
             refusal
-                .suggest_plugin(&format!("switchover {name}"))
-                .suggest_plugin(&format!("status {name}")),
+                .suggest_plugin_command(&format!("switchover {name}"))
+                .suggest_plugin_command(&format!("status {name}")),
         );
     }
 
     // A server that rejects this login still serves the clients that are connected.
-    let ServerAvailability::Unknown(Why::NoSql { obstacle, message }) =
+    let ServerAvailability::Unknown(Why::SqlUnavailable { obstacle, message }) =
         server_availability(snapshot, from)
     else {
         return None;
@@ -214,7 +215,7 @@ fn primary_responds_refusal(snapshot: &Snapshot, from: Ordinal) -> Option<Refusa
             format!("the primary {pod} runs, although it rejects the connection of this command");
         Refusal::new(&PRIMARY_RESPONDS, summary)
             .with_evidence([message.clone()])
-            .suggest_plugin(&format!("status {name}"))
+            .suggest_plugin_command(&format!("status {name}"))
     })
 }
 
@@ -235,29 +236,30 @@ pub fn decide_failover(
         ));
     };
 
-    if primary_move.has_begun_promotion || primary_move.is_promoted(snapshot) {
-        return Ok(run_without_confirmation(
-            primary_move.steps_to_keep_new_primary(snapshot),
+    if primary_move.has_begun_promotion || primary_move.is_new_primary_writable(snapshot) {
+        return Ok(decide_to_run_without_confirmation(
+            primary_move.steps_to_finish_without_waiting(snapshot),
         ));
     }
 
     let mut steps = primary_move.forecast_failover_steps(snapshot);
     let is_same_pod = pod_uid(snapshot, from) == failed_primary.pod_uid;
     if is_same_pod {
-        if let Some(refusal) = primary_responds_refusal(snapshot, from)
-            .filter(|_| !(failed_primary.is_isolated && is_primary_isolated(snapshot, from)))
-        {
+        if let Some(refusal) = refuse_if_primary_responds(snapshot, from).filter(|_| {
+            !(failed_primary.is_unreachable_from_replicas && is_primary_isolated(snapshot, from))
+        }) {
             return Ok(Decision::Refuse(refusal));
         }
-        if let Some(refusal) = primary_may_run_refusal(snapshot, from, "operation resume")? {
+        if let Some(refusal) = refuse_if_primary_maybe_running(snapshot, from, "operation resume")?
+        {
             return Ok(Decision::Refuse(refusal));
         }
     } else if responding_server(snapshot, from).is_some() {
         // The old primary is back with all its data before another server was promoted, so the
         // failover continues as a lossless switchover.
         return Ok(primary_move.remaining_steps(snapshot).map_or_else(
-            |why| wait_decision(why, CATCH_UP_TIMEOUT),
-            |steps| run_without_confirmation(Ok(steps)),
+            |why| wait_decision(why, REPLICA_CATCH_UP_TIMEOUT),
+            |steps| decide_to_run_without_confirmation(Ok(steps)),
         ));
     } else if let Some(refusal) = refuse_if_primary_node_unresponsive(
         snapshot,
@@ -284,7 +286,7 @@ pub fn decide_failover(
         steps.insert(0, fence_old_primary_step(snapshot, from));
     } else if let Some(decision) = reelect_if_behind(snapshot, primary_move) {
         return Ok(decision);
-    } else if !new_primary.gtid.slave_pos.covers(&position) {
+    } else if !new_primary.gtid_variables.slave_pos.covers(&position) {
         // A step of its own: once the promotion is in the journal, nothing is waited for.
         let pod = snapshot.pod_name(to);
         let step = Step::new(
@@ -320,13 +322,13 @@ pub fn decide_failover(
     }
 
     let notes = failover_notes(snapshot, primary_move, &position);
-    Ok(if failed_primary.was_reelected {
-        run_without_confirmation(Ok(steps))
+    Ok(if failed_primary.was_new_primary_reelected {
+        decide_to_run_without_confirmation(Ok(steps))
     } else {
         Decision::Proceed(Plan {
             steps,
             notes,
-            losses: failed_primary.losses.clone(),
+            possible_data_losses: failed_primary.accepted_losses.clone(),
             ..Plan::default()
         })
     })
@@ -362,7 +364,7 @@ fn reelect_if_behind(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Option<
     let pod = snapshot.pod_name(to);
     let elected = PrimaryMove {
         to,
-        detached_replicas: unattachable_replicas(snapshot, from, to),
+        unattachable_replicas_with_reasons: unattachable_replicas(snapshot, from, to),
         ..primary_move.clone()
     };
     let step = Step::new(
@@ -377,14 +379,14 @@ fn reelect_if_behind(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Option<
     // moved to the new one.
     let has_moved = primary_move
         .services_to_repoint(snapshot)
-        .is_ok_and(|remaining| remaining != primary_move.services);
+        .is_ok_and(|remaining| remaining != primary_move.primary_service_names);
     let revert_services = if has_moved {
         primary_move.reversed().repoint_services_step(snapshot)
     } else {
         Ok(None)
     };
 
-    Some(run_without_confirmation(revert_services.map(
+    Some(decide_to_run_without_confirmation(revert_services.map(
         |revert_step| revert_step.into_iter().chain([step]).collect(),
     )))
 }
@@ -393,13 +395,14 @@ fn reelect_if_behind(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Option<
 /// starting a new failover.
 fn stale_election_refusal(snapshot: &Snapshot, rule: &'static Rule, why: String) -> Decision {
     Decision::Refuse(
-        Refusal::new(rule, why).suggest_plugin(&format!("failover {}", snapshot.target.name)),
+        Refusal::new(rule, why)
+            .suggest_plugin_command(&format!("failover {}", snapshot.target.name)),
     )
 }
 
 /// Turns `steps` into a plan that runs without asking the user, because the earlier confirmation
 /// covers it. If `steps` is an error, the decision is to wait for that reason.
-fn run_without_confirmation(steps: Result<Vec<Step>, PrimaryMoveWait>) -> Decision {
+fn decide_to_run_without_confirmation(steps: Result<Vec<Step>, PrimaryMoveWaitReason>) -> Decision {
     match steps {
         Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
         Ok(steps) => {
@@ -429,12 +432,12 @@ fn decide_after_promotion(
     let to = switchover.to;
     if responding_server(snapshot, from).is_none() {
         let since_promotion = switchover
-            .promoted_at
+            .promotion_started_at
             .and_then(|at| Duration::try_from(snapshot.taken_at.duration_since(at)).ok());
         let is_coming_back = matches!(
             server_availability(snapshot, from),
             ServerAvailability::NotAcceptingSql
-        ) || is_starting(snapshot, from);
+        ) || is_pod_starting(snapshot, from);
         let should_wait = is_coming_back
             && since_promotion
                 .is_some_and(|since_promotion| since_promotion < OLD_PRIMARY_RETURN_TIMEOUT);
@@ -454,23 +457,26 @@ fn decide_after_promotion(
     let mut servers = snapshot
         .members
         .values()
-        .filter_map(|member| member.server.known().ok());
+        .filter_map(|member| member.server.as_result().ok());
     let knows_account = failed_primary.new_primary_kept_replica_settings
         || servers.any(|server| !server.channels.is_empty());
-    let steps = attach::steps_to_attach_replicas(snapshot, to, &failed_primary.detached_replicas)
-        .map(|mut steps| {
-            steps.retain(|step| {
-                knows_account || !matches!(step.action, Action::RepointReplicas { .. })
-            });
-            if switchover.method
-                == (SwitchoverMethod::ReconfigureServers {
-                    has_external_routing: true,
-                })
-            {
-                steps.retain(|step| !matches!(step.action, Action::RepointServices { .. }));
-            }
-            steps
-        });
+    let steps = attach::steps_to_attach_replicas(
+        snapshot,
+        to,
+        &failed_primary.unattachable_replicas_with_reasons,
+    )
+    .map(|mut steps| {
+        steps
+            .retain(|step| knows_account || !matches!(step.action, Action::RepointReplicas { .. }));
+        if switchover.method
+            == (SwitchoverMethod::ReconfigureServers {
+                has_external_routing: true,
+            })
+        {
+            steps.retain(|step| !matches!(step.action, Action::RepointServices { .. }));
+        }
+        steps
+    });
 
     match steps {
         Ok(steps) if steps.is_empty() => attach::ensure_repointed_servers_replicate(snapshot, to)
@@ -478,12 +484,12 @@ fn decide_after_promotion(
                 |why| wait_decision(why, 2 * OLD_PRIMARY_RETURN_TIMEOUT),
                 |()| Decision::Done,
             ),
-        steps => run_without_confirmation(steps),
+        steps => decide_to_run_without_confirmation(steps),
     }
 }
 
 /// Whether Kubernetes has a pod for this ordinal that has not started its server yet.
-fn is_starting(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+fn is_pod_starting(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     let pod = snapshot
         .members
         .get(&ordinal)

@@ -23,7 +23,7 @@ pub fn failover_notes(
             "{new} has everything up to {position}. What {old} has committed after that is lost for clients; it can be saved to a file \
              when {old} is back. If another replica receives more before {old} has stopped, that replica is promoted instead."
         ),
-        primary_move.clients_note(snapshot),
+        primary_move.client_routing_note(snapshot),
         format!(
             "Scheduled events (`CREATE EVENT`) stay disabled on {new}: which of them ran on {old} cannot be seen now. Enable them there, and \
              disable them on {old} when it is back."
@@ -34,7 +34,7 @@ pub fn failover_notes(
     all_notes.extend(semi_sync_note(snapshot, primary_move));
     all_notes.extend(detached_replica_notes(
         snapshot,
-        &primary_move.detached_replicas,
+        &primary_move.unattachable_replicas_with_reasons,
         primary_move.to,
     ));
     all_notes
@@ -125,16 +125,17 @@ pub fn failover_remarks(
     absent_remarks
         .chain(detached_replica_notes(
             snapshot,
-            &failed_primary.detached_replicas,
+            &failed_primary.unattachable_replicas_with_reasons,
             switchover.to,
         ))
         .chain(writable_remark)
-        .chain(old_primary_remark(snapshot, switchover))
+        .chain(unattached_old_primary_remark(snapshot, switchover))
         .collect()
 }
 
-/// Why an old primary that is back does not replicate from the new one.
-fn old_primary_remark(snapshot: &Snapshot, switchover: &Switchover) -> Option<String> {
+/// Returns a remark that explains why the old primary, which is running again after a failover,
+/// does not replicate from the new one.
+fn unattached_old_primary_remark(snapshot: &Snapshot, switchover: &Switchover) -> Option<String> {
     let old = snapshot.pod_name(switchover.from);
     let new = snapshot.pod_name(switchover.to);
     let old_primary = responding_server(snapshot, switchover.from)?;
@@ -143,7 +144,7 @@ fn old_primary_remark(snapshot: &Snapshot, switchover: &Switchover) -> Option<St
         .filter(|primary| own_errant_transactions(old_primary, primary).is_some())
     {
         let errant: Vec<String> = old_primary
-            .errant_against_primary(primary)
+            .errant_ranges_missing_from_primary(primary)
             .iter()
             .map(ToString::to_string)
             .collect();

@@ -32,12 +32,12 @@ fn a_pod_whose_server_never_started_does_not_say_where_an_earlier_one_runs() {
     snapshot.members.get_mut(&Ordinal(0)).unwrap().pod = None;
     assert!(!has_run_in_current_pod(&snapshot, Ordinal(0)));
 
-    let mut nodes = snapshot.objects.nodes.known().unwrap().clone();
+    let mut nodes = snapshot.objects.nodes.as_result().unwrap().clone();
     assert_eq!(
         refuse_if_any_node_unresponsive(&snapshot, Ordinal(0), &nodes),
         None
     );
-    nodes[2].ready = NodeReady::No("KubeletNotReady".to_owned());
+    nodes[2].readiness = NodeReady::No("KubeletNotReady".to_owned());
     let refusal = refuse_if_any_node_unresponsive(&snapshot, Ordinal(0), &nodes).unwrap();
     assert!(
         refusal.summary.contains(&nodes[2].name),
@@ -60,7 +60,7 @@ fn election_outcome(
         snapshot,
         Ordinal(0),
         requested.map(Ordinal),
-        Some(&LossToken(accepted.to_owned())),
+        Some(&DataLossToken(accepted.to_owned())),
     );
     elected.map(|elected| elected.new_primary.0)
 }
@@ -109,7 +109,10 @@ fn writes_on_a_replica_do_not_make_it_the_best_one() {
     let mut snapshot = unresponsive_primary();
     let replica = server_report_mut(&mut snapshot, 1);
     let own_gtid = format!("0-{}-3515", replica.server_id);
-    (replica.gtid.binlog_pos, replica.gtid.binlog_state) = (
+    (
+        replica.gtid_variables.binlog_pos,
+        replica.gtid_variables.binlog_state,
+    ) = (
         own_gtid.parse().unwrap(),
         format!("0-10-3514,{own_gtid}").parse().unwrap(),
     );
@@ -123,7 +126,7 @@ fn a_replica_is_not_attached_to_a_log_that_begins_too_late() {
         Some(Fact::Known(BinlogStart::after_gtids(["0-10-3510"
             .parse()
             .unwrap()])));
-    let slow = &mut server_report_mut(&mut snapshot, 2).gtid;
+    let slow = &mut server_report_mut(&mut snapshot, 2).gtid_variables;
     (slow.slave_pos, slow.binlog_pos) =
         ("0-10-3500".parse().unwrap(), "0-10-3500".parse().unwrap());
     assert!(
@@ -160,7 +163,7 @@ fn failover_after_fencing(mut snapshot: Snapshot, accepted: &str) -> (Switchover
     let request = FailoverRequest {
         to: None,
         has_external_routing: true,
-        accepted_loss: Some(LossToken(accepted.to_owned())),
+        accepted_loss: Some(DataLossToken(accepted.to_owned())),
     };
     let Ok(BeginDecision::Begin(_, failover)) = begin_failover(&request, &snapshot) else {
         panic!("it does not begin")
@@ -206,7 +209,7 @@ fn a_pod_that_is_deleted_by_force_meanwhile_proves_nothing() {
     let Fact::Known(nodes) = &mut snapshot.objects.nodes else {
         panic!("nodes")
     };
-    nodes[0].ready = NodeReady::Unresponsive { since: None };
+    nodes[0].readiness = NodeReady::Unresponsive { since: None };
     assert_eq!(describe_next(&failover, &snapshot), "MDB798");
 }
 
@@ -245,7 +248,7 @@ fn a_server_without_a_source_is_attached_only_without_transactions_of_its_own() 
 
     let stray = server_report_mut(&mut snapshot, 2);
     let own_gtid = format!("0-{}-9000", stray.server_id).parse().unwrap();
-    stray.gtid.binlog_state.0.push(own_gtid);
+    stray.gtid_variables.binlog_state.0.push(own_gtid);
     let unattachable = unattachable_replicas(&snapshot, Ordinal(0), Ordinal(1));
     assert!(
         unattachable[0]

@@ -284,11 +284,11 @@ pub(super) fn galera_cases() -> Vec<RuleCase> {
             rule: &rule::BOOTSTRAP_SWITCH,
             base: healthy_galera,
             trigger: |snapshot| {
-                member_files_mut(snapshot, 0).bootstrap_switches =
+                member_files_mut(snapshot, 0).bootstrap_settings =
                     vec!["file /etc/mysql/conf.d/1-bootstrap.cnf".to_owned()];
             },
             near_miss: |snapshot| {
-                member_files_mut(snapshot, 0).bootstrap_switches =
+                member_files_mut(snapshot, 0).bootstrap_settings =
                     vec!["flag --wsrep-new-cluster of the running server".to_owned()];
             },
         },
@@ -296,7 +296,7 @@ pub(super) fn galera_cases() -> Vec<RuleCase> {
             rule: &rule::BOOTSTRAP_IN_TEMPLATE,
             base: healthy_galera,
             trigger: |snapshot| {
-                snapshot.objects.stateful_set.layout.bootstrap_switches =
+                snapshot.objects.stateful_set.pod_layout.bootstrap_settings =
                     vec!["args: --wsrep-new-cluster".to_owned()];
             },
             near_miss: no_change,
@@ -340,7 +340,7 @@ pub(super) fn galera_cases() -> Vec<RuleCase> {
             near_miss: |snapshot| {
                 crash_all_members(snapshot);
                 grastate_of(snapshot, 2).uuid = uuid::Uuid::nil();
-                member_files_mut(snapshot, 2).transfer_markers = vec!["sst_in_progress".to_owned()];
+                member_files_mut(snapshot, 2).sst_marker_files = vec!["sst_in_progress".to_owned()];
             },
         },
         RuleCase {
@@ -455,7 +455,7 @@ pub(in crate::decide) fn remove_from_views(snapshot: &mut Snapshot, ordinal: u32
         };
         let galera = server.galera.as_mut().unwrap();
         galera
-            .view
+            .last_primary_view_members
             .retain(|row| row.name != Ordinal(ordinal).pod_name("db"));
         galera.status.cluster_weight = Some(2);
     }
@@ -467,7 +467,7 @@ pub(in crate::decide) fn restart_after_kill(snapshot: &mut Snapshot, ordinal: u3
     remove_from_views(snapshot, ordinal);
     member_files_mut(snapshot, ordinal).process = ServerProcess::Running {
         pid: 1,
-        state: 'S',
+        proc_stat_state: 'S',
         listening_ports: vec![4567],
     };
     container_of(snapshot, ordinal).restart_count = 1;
@@ -502,7 +502,7 @@ pub(in crate::decide) fn start_sst(snapshot: &mut Snapshot, ordinal: u32) {
     close_sql_socket(snapshot, ordinal);
     let files = member_files_mut(snapshot, ordinal);
     files.grastate = StateFile::Empty;
-    files.transfer_markers = vec!["sst_in_progress".to_owned()];
+    files.sst_marker_files = vec!["sst_in_progress".to_owned()];
 }
 
 /// Lets db-0 copy 2000 MiB to db-2, whose startup probe ends the transfer in 40 s. `percent` is
@@ -511,21 +511,21 @@ fn set_sst_progress(snapshot: &mut Snapshot, percent: u64) {
     start_sst(snapshot, 2);
     let copying = |side, peer: Option<&str>, mib: u64| {
         let method = "rsync".to_owned();
-        let peer = peer.map(str::to_owned);
-        let bytes = Some(mib << 20);
+        let joiner_host = peer.map(str::to_owned);
+        let data_size_bytes = Some(mib << 20);
         Some(SstProcess {
             side,
             method,
             elapsed_seconds: 20,
-            peer,
-            bytes,
+            joiner_host,
+            data_size_bytes,
         })
     };
 
     member_files_mut(snapshot, 0).sst_process = copying(TransferSide::Donor, Some("db-2.db"), 2000);
     member_files_mut(snapshot, 2).sst_process = copying(TransferSide::Joiner, None, 20 * percent);
     container_of(snapshot, 2).has_started = Some(false);
-    snapshot.objects.stateful_set.layout.startup_probe = Some(sql_probe(60));
+    snapshot.objects.stateful_set.pod_layout.startup_probe = Some(sql_probe(60));
 }
 
 /// A probe that runs SQL once a second, and allows this many failures.

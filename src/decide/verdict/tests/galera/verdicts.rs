@@ -95,7 +95,7 @@ fn a_crashing_member_that_is_ahead_of_the_cluster_is_found_by_its_log() {
         .status
         .cluster_state_uuid;
     let started_from = |uuid: uuid::Uuid, seqno: u64| {
-        LastStartOutcome::NothingApplied(GaleraPosition {
+        LastStartOutcome::NoWriteSetsApplied(GaleraPosition {
             uuid,
             seqno: Some(seqno),
             gtid: None,
@@ -114,7 +114,7 @@ fn a_crashing_member_that_is_ahead_of_the_cluster_is_found_by_its_log() {
         );
         remove_from_views(&mut snapshot, 2);
         snapshot
-            .last_starts
+            .last_start_outcomes
             .insert(Ordinal(2), Fact::Known(Some(start)));
         compute_verdict(&snapshot)
             .findings
@@ -146,7 +146,7 @@ fn a_crashing_member_that_is_ahead_of_the_cluster_is_found_by_its_log() {
             },
         );
         remove_from_views(snapshot, 2);
-        snapshot.last_starts.insert(
+        snapshot.last_start_outcomes.insert(
             Ordinal(2),
             Fact::Known(Some(started_from(history, committed + 20))),
         );
@@ -215,10 +215,10 @@ fn a_member_in_sst_is_a_warning_and_no_more() {
     pod_of(&mut snapshot, 2).is_ready = false;
     let files = member_files_mut(&mut snapshot, 2);
     files.grastate = StateFile::Empty;
-    files.transfer_markers = vec!["sst_in_progress".to_owned()];
+    files.sst_marker_files = vec!["sst_in_progress".to_owned()];
     files.process = ServerProcess::Running {
         pid: 1,
-        state: 'S',
+        proc_stat_state: 'S',
         listening_ports: vec![4444, 4567],
     };
     assert_eq!(
@@ -288,14 +288,14 @@ fn without_a_startup_probe_a_failing_liveness_probe_counts() {
 
     let mut snapshot = healthy_galera();
     set_sst_progress(&mut snapshot, 10);
-    let layout = &mut snapshot.objects.stateful_set.layout;
+    let layout = &mut snapshot.objects.stateful_set.pod_layout;
     layout.liveness_probe = layout.startup_probe.take();
     container_of(&mut snapshot, 2).has_started = Some(true);
     assert!(!is_reported(&snapshot));
 
     for (ago, expected) in [(5, true), (25, false)] {
         snapshot.objects.events = Fact::Known(vec![Event {
-            object: "Pod/db-2".to_owned(),
+            involved_object: "Pod/db-2".to_owned(),
             reason: "Unhealthy".to_owned(),
             message: "Liveness probe failed: ERROR 2002".to_owned(),
             count: 3,
@@ -350,7 +350,7 @@ fn a_cluster_that_starts_for_the_first_time_needs_no_recovery() {
     container_of(&mut snapshot, 0).restart_count = 0;
     container_of(&mut snapshot, 0).last_termination = None;
     member_files_mut(&mut snapshot, 0).grastate = StateFile::Absent;
-    member_files_mut(&mut snapshot, 0).is_initialised = false;
+    member_files_mut(&mut snapshot, 0).has_mysql_schema = false;
     assert!(
         !warning_codes(&snapshot).contains(&"MDB202")
             && !warning_codes(&snapshot).contains(&"MDB215"),
@@ -408,7 +408,7 @@ fn a_member_that_cannot_be_queried_but_is_in_the_view_makes_the_verdict_unknown(
     make_unknown(
         &mut snapshot,
         1,
-        Why::NoSql {
+        Why::SqlUnavailable {
             obstacle: SqlObstacle::WrongPassword,
             message: "ERROR 1045".to_owned(),
         },

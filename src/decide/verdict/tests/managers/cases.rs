@@ -342,9 +342,9 @@ fn leftover_cases() -> Vec<RuleCase> {
 
 /// Makes the operator's archive end `ahead` transactions after the primary's newest one.
 fn archive_logs(snapshot: &mut Snapshot, ahead: u64) {
-    let mut archived = server_report_mut(snapshot, 0).gtid.binlog_pos.0[&0];
+    let mut archived = server_report_mut(snapshot, 0).gtid_variables.binlog_pos.0[&0];
     archived.sequence += ahead;
-    operator_view_mut(snapshot).spec.binary_log_archive = Some("pitr".to_owned());
+    operator_view_mut(snapshot).spec.point_in_time_recovery_ref = Some("pitr".to_owned());
     operator_view_mut(snapshot).status.last_archived_gtid = Some(archived);
 }
 

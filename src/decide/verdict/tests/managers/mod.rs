@@ -83,7 +83,7 @@ fn new_condition(name: &str, holds: bool, reason: &str, message: &str, age: i64)
 fn nightly_backup() -> OperatorBackup {
     let done = time_at(-9 * 3600);
     OperatorBackup {
-        storage: None,
+        storage_location: None,
         kind: BackupKind::Physical,
         name: "nightly".into(),
         uid: "1".into(),
@@ -97,8 +97,8 @@ fn nightly_backup() -> OperatorBackup {
             "Success",
             9 * 3600,
         )),
-        last_scheduled: Some(done),
-        one_off_succeeded_at: None,
+        last_scheduled_at: Some(done),
+        last_one_off_success_at: None,
         runs: Fact::Known(vec![BackupRun {
             job: "nightly-1".into(),
             started_at: Some(done),
@@ -285,7 +285,7 @@ fn what_the_operator_does_after_each_start_is_no_error() {
 #[test]
 fn the_bootstrap_file_is_the_operators_own_while_it_recovers() {
     let mut snapshot = managed_galera();
-    member_files_mut(&mut snapshot, 0).bootstrap_switches =
+    member_files_mut(&mut snapshot, 0).bootstrap_settings =
         vec!["file /etc/mysql/mariadb.conf.d/1-bootstrap.cnf".into()];
     assert!(finding_codes(&snapshot).contains("MDB243"));
     set_galera_not_ready(&mut snapshot);
@@ -295,7 +295,7 @@ fn the_bootstrap_file_is_the_operators_own_while_it_recovers() {
 #[test]
 fn an_unreadable_object_is_optional_information() {
     let mut snapshot = managed_replication();
-    managing_operator_mut(&mut snapshot).view = Fact::Unknown(Why::Forbidden(
+    managing_operator_mut(&mut snapshot).mariadb_object = Fact::Unknown(Why::Forbidden(
         "get mariadbs.k8s.mariadb.com in namespace shop".into(),
     ));
     assert_eq!(warning_codes(&snapshot), Vec::<&str>::new());
@@ -307,7 +307,7 @@ fn a_stateful_set_configured_for_galera_is_galera_if_no_server_responds() {
     let mut snapshot = healthy_galera();
     (0..3).for_each(|ordinal| crash_loop(&mut snapshot, ordinal, "Error", 1));
     assert!(!finding_codes(&snapshot).contains("MDB202"));
-    snapshot.objects.stateful_set.layout.galera_indicators = vec!["port: 4567".into()];
+    snapshot.objects.stateful_set.pod_layout.galera_indicators = vec!["port: 4567".into()];
     assert!(
         finding_codes(&snapshot).contains("MDB202"),
         "{:#?}",

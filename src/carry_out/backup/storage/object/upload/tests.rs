@@ -5,8 +5,8 @@ fn equal_parts_hold_twice_the_expected_size() {
     for gib in [0, 1, 20, 100, 1000, 5000] {
         let expected = gib << 30;
         let size = part_size(expected, 0);
-        assert_eq!(size, part_size(expected, REGULAR_PART_COUNT - 1));
-        assert!(size * REGULAR_PART_COUNT >= 2 * expected, "{gib} GiB");
+        assert_eq!(size, part_size(expected, MAX_REGULAR_SIZE_PARTS - 1));
+        assert!(size * MAX_REGULAR_SIZE_PARTS >= 2 * expected, "{gib} GiB");
     }
     assert_eq!(part_size(10 << 30, 0), 8 * MIB);
 }
