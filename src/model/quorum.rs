@@ -15,9 +15,9 @@ pub struct Quorum {
 
 impl Quorum {
     /// Creates the quorum of a Galera view from its weights. `total_weight` is
-    /// `wsrep_cluster_weight`, which counts every member. `votes` has the `pc.weight` of each
-    /// member that responds. The difference belongs to arbitrators, joiners and members that do not
-    /// respond.
+    /// `wsrep_cluster_weight`, which counts every member. `weights_by_member` has the `pc.weight`
+    /// of each member that responds. The difference belongs to arbitrators, joiners and members
+    /// that do not respond.
     #[must_use]
     pub fn new(total_weight: u32, weights_by_member: BTreeMap<Ordinal, u32>) -> Self {
         let known_weight: u32 = weights_by_member.values().sum();

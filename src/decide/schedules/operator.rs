@@ -97,7 +97,8 @@ pub fn build_backup_object(
     object
 }
 
-/// Returns the spec fields that all operator objects with a Job for `mariadb` share.
+/// Returns the spec fields that the Backup, PhysicalBackup and Restore objects for `mariadb` have
+/// in common.
 #[must_use]
 pub fn common_job_spec(mariadb: &Value) -> Value {
     const INHERITED_FIELDS: [&str; 4] = [

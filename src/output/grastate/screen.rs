@@ -43,7 +43,7 @@ pub(super) fn render_grastate(output: &GrastateOutput, wide: bool, out: &mut Sty
     }
     render_member_notes(output, out);
     render_warnings(output, out);
-    render_helpers(output, out);
+    render_helper_pods(output, out);
 
     for command in &output.next_commands {
         out.end_line();
@@ -243,7 +243,7 @@ fn render_warnings(output: &GrastateOutput, out: &mut StyledText) {
     }
 }
 
-fn render_helpers(output: &GrastateOutput, out: &mut StyledText) {
+fn render_helper_pods(output: &GrastateOutput, out: &mut StyledText) {
     // Why files could not be read is shown with their member.
     let is_reported_elsewhere = |helper: &HelperStatus| {
         helper.state == "used" || (helper.state == "denied" && helper.kind == "inspect")

@@ -60,7 +60,7 @@ pub fn to_stored_form(mut operation: Value) -> Value {
 }
 
 /// Converts the JSON of an operation back from the layout that the journal stores. The inverse of
-/// [`to_stored_form`]. Each type whose fields are stored in `memo` gets a full copy of it, and
+/// [`to_stored_form`]. Each type whose fields are stored in `memo` gets its own copy of it, and
 /// ignores the other fields.
 #[must_use]
 pub fn from_stored_form(mut operation: Value) -> Value {

@@ -586,9 +586,9 @@ fn plan_operator_scale_out(
     }))
 }
 
-/// Adds the command to run next to a refusal that interrupts a scaling operation. That is normally
-/// `operation resume`. It is `operation abort` if the user has to run `pvc prune`, which requires
-/// the operation to have ended.
+/// Suggests how to continue after a refusal has interrupted a scaling operation. That is normally
+/// `operation resume`. If the refusal requires `pvc prune`, it is `operation abort`, because `pvc
+/// prune` cannot run during an operation.
 fn with_resume_or_abort_command(snapshot: &Snapshot, refusal: Refusal) -> Refusal {
     let name = &snapshot.target.name;
     if refusal.rule != &rules::OPERATOR_LEFTOVERS {
