@@ -204,6 +204,8 @@ pub fn parts_of_a_backup(stage: &TestStage) -> Result<()> {
         "{}",
         describe_output(&ended)
     );
+    // A replica grants a new routine to its definer, and DROP DATABASE would leave that grant.
+    cluster.sql(primary, "DROP PROCEDURE copy.order_count")?;
     let copied = cluster.sql(
         primary,
         "GRANT SELECT ON copy.* TO app; INSERT INTO copy.queue (note) VALUES ('x'); SELECT COUNT(*) FROM copy.big_orders; DROP DATABASE copy",
