@@ -442,17 +442,7 @@ impl StepExecutor<'_> {
         ordinal: Ordinal,
     ) -> Result<(), ChangeFailure> {
         let set = &snapshot.objects.stateful_set;
-        let files = snapshot
-            .members
-            .get(&ordinal)
-            .and_then(|member| member.data_dir.as_result().ok());
-        let datadir = files.map(|disk| disk.datadir.as_str());
-        let datadir = datadir.ok_or_else(|| {
-            ChangeFailure::OutcomeUnknown(format!(
-                "the data directory of {} is unknown now",
-                ordinal.pod_name(&set.name)
-            ))
-        })?;
+        let datadir = super::require_datadir(snapshot, ordinal)?;
 
         run_mariadb_upgrade(self.api, &PodRef::for_member(set, ordinal), datadir).await
     }

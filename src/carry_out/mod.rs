@@ -26,6 +26,10 @@ mod spec;
 mod sst_account;
 pub mod volumes;
 
+use crate::api::writes::ChangeFailure;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
 /// Whether a command that changes something is a dry run, and of which kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunMode {
@@ -44,4 +48,16 @@ pub enum Consent {
     Declined,
     /// `--yes` is not set, and there is no terminal to ask at.
     NoTerminal,
+}
+
+/// The path of a member's data directory, for a step that runs a script in it.
+fn require_datadir(snapshot: &Snapshot, ordinal: Ordinal) -> Result<&str, ChangeFailure> {
+    let member = snapshot.members.get(&ordinal);
+    match member.and_then(|member| member.data_dir.as_result().ok()) {
+        Some(data_dir) => Ok(&data_dir.datadir),
+        None => Err(ChangeFailure::OutcomeUnknown(format!(
+            "the data directory of {} is unknown now",
+            snapshot.pod_name(ordinal)
+        ))),
+    }
 }

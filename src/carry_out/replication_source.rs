@@ -519,17 +519,7 @@ fn master_info_script(
     ordinal: Ordinal,
     function: &str,
 ) -> Result<String, ChangeFailure> {
-    let files = snapshot
-        .members
-        .get(&ordinal)
-        .and_then(|member| member.data_dir.as_result().ok());
-    let datadir = files.map(|disk| disk.datadir.as_str());
-    let datadir = datadir.ok_or_else(|| {
-        ChangeFailure::OutcomeUnknown(format!(
-            "the data directory of {} is unknown now",
-            snapshot.pod_name(ordinal)
-        ))
-    })?;
+    let datadir = super::require_datadir(snapshot, ordinal)?;
 
     Ok(in_pod::build_sql_script(
         api,

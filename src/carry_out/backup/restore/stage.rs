@@ -230,11 +230,13 @@ impl Restorer<'_> {
     ) -> Result<(), ChangeFailure> {
         let scope = &self.job.scope;
 
-        // The last statement of an interrupted load runs on, and keeps its table locked.
+        // The last statement of an interrupted load runs on, and keeps its table locked. Sessions
+        // of other accounts, such as the application's, are never ended here.
         let prefix = quote_string(&scope.control_database);
         let loaders = format!(
             "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() \
-             AND USER <> 'system user' AND (LOCATE({prefix}, DB) = 1 OR LOCATE({prefix}, INFO))"
+             AND USER = SUBSTRING_INDEX(USER(), '@', 1) \
+             AND (LOCATE({prefix}, DB) = 1 OR LOCATE({prefix}, INFO))"
         );
         session.kill_sessions(&loaders).await?;
 
