@@ -45,14 +45,14 @@ async fn look_at(world: &SharedWorld) -> Snapshot {
 }
 
 fn server(snapshot: &Snapshot, ordinal: u32) -> &Server {
-    snapshot.members[&Ordinal(ordinal)]
+    snapshot.members[&Ordinal::new(ordinal)]
         .server
         .as_result()
         .unwrap()
 }
 
 fn why(snapshot: &Snapshot, ordinal: u32) -> &Why {
-    snapshot.members[&Ordinal(ordinal)]
+    snapshot.members[&Ordinal::new(ordinal)]
         .server
         .as_result()
         .unwrap_err()
@@ -80,7 +80,7 @@ async fn a_healthy_galera_cluster_is_seen_whole() {
             (LocalState::Synced, 3)
         );
         assert!(
-            snapshot.members[&Ordinal(ordinal)]
+            snapshot.members[&Ordinal::new(ordinal)]
                 .data_dir
                 .as_result()
                 .is_ok()
@@ -170,7 +170,7 @@ async fn quorum_follows_kills_clean_stops_and_returns() {
     let files = look_at(&world)
         .await
         .members
-        .remove(&Ordinal(0))
+        .remove(&Ordinal::new(0))
         .unwrap()
         .data_dir;
     let grastate = format!("{:?}", files.as_result().unwrap().grastate);
@@ -235,7 +235,7 @@ async fn replication_is_seen_with_threads_and_positions() {
     assert_eq!(channel.sql_error.as_ref().unwrap().code, 1062);
     assert_eq!(
         snapshot.ordinal_for_host(&channel.source_host),
-        Some(Ordinal(0))
+        Some(Ordinal::new(0))
     );
 
     // A replica of a replica.
@@ -286,7 +286,12 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
         cluster.member(10).sql = SqlBehavior::NoClient;
     }
     let snapshot = look_at(&world).await;
-    assert!(snapshot.members[&Ordinal(0)].server.as_result().is_ok());
+    assert!(
+        snapshot.members[&Ordinal::new(0)]
+            .server
+            .as_result()
+            .is_ok()
+    );
     assert!(
         matches!(why(&snapshot, 1), Why::Failed(text) if text.contains("the connection broke")),
         "{:?}",
@@ -320,7 +325,12 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
         "{:?}",
         why(&snapshot, 7)
     );
-    assert!(snapshot.members[&Ordinal(8)].server.as_result().is_ok());
+    assert!(
+        snapshot.members[&Ordinal::new(8)]
+            .server
+            .as_result()
+            .is_ok()
+    );
     assert!(
         matches!(
             why(&snapshot, 9),
@@ -339,7 +349,12 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
             ..
         }
     ));
-    assert!(snapshot.members[&Ordinal(5)].data_dir.as_result().is_ok());
+    assert!(
+        snapshot.members[&Ordinal::new(5)]
+            .data_dir
+            .as_result()
+            .is_ok()
+    );
 }
 
 #[tokio::test]

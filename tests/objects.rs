@@ -195,9 +195,9 @@ async fn the_operators_sets_and_pods_are_understood() {
         .collect();
     assert_eq!(
         pods.keys().copied().collect::<Vec<_>>(),
-        [Ordinal(0), Ordinal(1), Ordinal(2)]
+        [Ordinal::new(0), Ordinal::new(1), Ordinal::new(2)]
     );
-    let pod = &pods[&Ordinal(0)];
+    let pod = &pods[&Ordinal::new(0)];
     assert_eq!(
         (pod.phase.as_str(), pod.is_ready, pod.node.as_deref()),
         ("Running", true, Some("n3"))
@@ -249,10 +249,10 @@ async fn pods_in_trouble_keep_the_words_of_kubernetes_and_foreign_pods_are_left_
         .collect();
     assert_eq!(
         pods.keys().copied().collect::<Vec<_>>(),
-        [Ordinal(1), Ordinal(2)]
+        [Ordinal::new(1), Ordinal::new(2)]
     );
 
-    let crashing = &pods[&Ordinal(1)];
+    let crashing = &pods[&Ordinal::new(1)];
     assert!(crashing.deletion_timestamp.is_some() && !crashing.is_ready);
     assert_eq!(
         (crashing.ip.as_deref(), crashing.claim_names.as_slice()),
@@ -281,7 +281,7 @@ async fn pods_in_trouble_keep_the_words_of_kubernetes_and_foreign_pods_are_left_
         matches!(&crashing.init_containers[0].state, ContainerState::Terminated(end) if end.exit_code == 0)
     );
 
-    let pending = &pods[&Ordinal(2)];
+    let pending = &pods[&Ordinal::new(2)];
     assert_eq!(
         pending.unscheduled_reason.as_deref(),
         Some("Unschedulable: 0/3 nodes are available")

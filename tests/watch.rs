@@ -36,7 +36,9 @@ async fn watch(server: &FakeApiServer, every: Duration) -> ClusterWatch {
     let set = get_stateful_set(&api, "shop", "db").await.unwrap();
     ClusterWatch::start(
         &api,
-        &WatchSelection::from_stateful_set(&set),
+        &WatchSelection::for_cluster_of(&api, &set, depth())
+            .await
+            .unwrap(),
         depth(),
         every,
     )
@@ -68,7 +70,7 @@ fn only(view: &ClustersView) -> &Snapshot {
 }
 
 fn committed(snapshot: &Snapshot, ordinal: u32) -> Option<u64> {
-    snapshot.members[&Ordinal(ordinal)]
+    snapshot.members[&Ordinal::new(ordinal)]
         .server
         .as_result()
         .ok()?
@@ -79,7 +81,10 @@ fn committed(snapshot: &Snapshot, ordinal: u32) -> Option<u64> {
 }
 
 fn why(snapshot: &Snapshot, ordinal: u32) -> Option<&Why> {
-    snapshot.members[&Ordinal(ordinal)].server.as_result().err()
+    snapshot.members[&Ordinal::new(ordinal)]
+        .server
+        .as_result()
+        .err()
 }
 
 fn lists(server: &FakeApiServer) -> usize {
@@ -121,7 +126,7 @@ async fn every_kind_of_change_is_a_new_view() {
     .await;
     world.lock().cluster("db").member(2).pod = PodState::Running { ready: false };
     until(&mut watching, "a pod", |view| {
-        !only(view).members[&Ordinal(2)]
+        !only(view).members[&Ordinal::new(2)]
             .pod
             .as_ref()
             .unwrap()
@@ -208,7 +213,7 @@ async fn a_version_that_was_forgotten_is_listed_anew() {
         world.cluster("db").member(2).pod = PodState::Running { ready: false };
     }
     until(&mut watching, "the pod", |view| {
-        !only(view).members[&Ordinal(2)]
+        !only(view).members[&Ordinal::new(2)]
             .pod
             .as_ref()
             .unwrap()
@@ -233,7 +238,11 @@ async fn broken_connections_are_made_again() {
     let back = |view: &ClustersView| {
         let snapshot = only(view);
         committed(snapshot, 0) == Some(15)
-            && !snapshot.members[&Ordinal(2)].pod.as_ref().unwrap().is_ready
+            && !snapshot.members[&Ordinal::new(2)]
+                .pod
+                .as_ref()
+                .unwrap()
+                .is_ready
     };
     until(&mut watching, "both again", back).await;
 }

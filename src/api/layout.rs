@@ -297,9 +297,21 @@ pub(super) fn detect_layout(
         // A native sidecar is an init container.
         has_sql_proxy: program::has_sql_proxy_container(&spec.containers)
             || program::has_sql_proxy_container(&spec.init_containers),
+        declared_source_host: find_declared_source_host(container),
         pinned_node: spec.pinned_node(),
         pod_labels: template.metadata.labels.clone(),
     })
+}
+
+/// The value of a variable that names the replication source, such as `MARIADB_MASTER_HOST`.
+fn find_declared_source_host(container: &TemplateContainer) -> Option<String> {
+    const NAME_ENDINGS: [&str; 3] = ["MASTER_HOST", "PRIMARY_HOST", "SOURCE_HOST"];
+
+    let mut variables = container.env.iter();
+    variables
+        .find(|variable| NAME_ENDINGS.iter().any(|end| variable.name.ends_with(end)))?
+        .value
+        .clone()
 }
 
 /// Detects whether a container comes from a Bitnami chart. Its paths and environment variables

@@ -127,7 +127,7 @@ impl PodFilter<'_> {
             Self::Ordinals { set, ordinals } => {
                 let names: Vec<String> = ordinals
                     .clone()
-                    .map(|ordinal| Ordinal(ordinal).pod_name(set))
+                    .map(|ordinal| Ordinal::new(ordinal).pod_name(set))
                     .collect();
                 format!("{POD_NAME_LABEL} in ({})", names.join(","))
             }

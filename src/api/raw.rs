@@ -218,6 +218,7 @@ impl RawStatefulSet {
             selector: spec.selector.match_labels,
             claim_template_names,
             pod_layout,
+            is_peer: false,
         })
     }
 }

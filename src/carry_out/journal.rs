@@ -97,6 +97,15 @@ impl<'a> JournalHandle<'a> {
         })
     }
 
+    /// Reads the journal of another StatefulSet, for the same client.
+    pub async fn read_other<'b>(&self, target: &'b Target) -> Result<JournalHandle<'b>, Failure>
+    where
+        'a: 'b,
+    {
+        let holder = self.holder.clone();
+        JournalHandle::read(self.api, target, holder, self.clock, self.retry_timeout).await
+    }
+
     /// Reloads the journal from the API server.
     pub async fn refresh(&mut self) -> Result<(), Failure> {
         (self.resource_version, self.journal) = load_journal(self.api, self.target)
@@ -318,8 +327,14 @@ impl<'a> JournalHandle<'a> {
             "current": part_or_null(journal.current_operation.is_some(), current)?,
             "stopped": part_or_null(journal.stop_record.is_some(), serde_json::to_string(&journal.stop_record))?,
             "history": part_or_null(!journal.history.is_empty(), serde_json::to_string(&journal.history))?,
-            "primary": journal.last_promotion_target.map(|ordinal| ordinal.0.to_string()),
+            "primary": journal.last_promotion_target.map(|ordinal| json!(ordinal).to_string()),
         });
+        if !journal.peer_set_names.is_empty() || !self.journal.peer_set_names.is_empty() {
+            data["peers"] = json!(json!(journal.peer_set_names).to_string());
+        }
+        if let Some(promoted_at) = journal.last_promotion_at {
+            data["promoted"] = json!(json!(promoted_at).to_string());
+        }
 
         match &self.resource_version {
             Some(resource_version) => {
@@ -543,6 +558,11 @@ pub fn parse_journal(config_map: &Value) -> Result<Journal, JournalParseError> {
         history: parse_journal_key(data, history)?.unwrap_or_default(),
         // Only one piece of evidence among others: if it is damaged, no command has to fail.
         last_promotion_target: parse_journal_key(data, "primary").unwrap_or_default(),
+        last_promotion_at: parse_journal_key(data, "promoted").unwrap_or_default(),
+        peer_set_names: parse_journal_key(data, "peers")
+            .ok()
+            .flatten()
+            .unwrap_or_default(),
     })
 }
 

@@ -12,6 +12,7 @@ pub mod journal;
 pub mod operation;
 mod operator_switchover;
 mod outside;
+pub mod peer_locks;
 mod pods;
 pub mod prepare;
 mod relay;

@@ -57,7 +57,7 @@ impl StepExecutor<'_> {
         let request_move = || {
             self.edit_mariadb_spec(
                 snapshot,
-                |spec| spec::set_field(spec, field, json!(to.0)),
+                |spec| spec::set_field(spec, field, json!(to.number())),
                 dry_run,
             )
         };
@@ -120,7 +120,8 @@ impl StepExecutor<'_> {
                 &view.name,
             )
             .await;
-            if object.is_ok_and(|object| object["status"]["currentPrimaryPodIndex"] == to.0) {
+            if object.is_ok_and(|object| object["status"]["currentPrimaryPodIndex"] == to.number())
+            {
                 return true;
             }
             tokio::time::sleep(STATUS_POLL_INTERVAL).await;

@@ -133,7 +133,12 @@ impl StepExecutor<'_> {
             &snapshot.pod_name(ordinal),
         )
         .await?;
-        if current.is_parked(&snapshot.objects.stateful_set.pod_layout.server_container) {
+        if current.is_parked(
+            &snapshot
+                .stateful_set_of(ordinal)
+                .pod_layout
+                .server_container,
+        ) {
             Ok(())
         } else {
             Err(ChangeFailure::Conflict)
@@ -239,7 +244,7 @@ impl StepExecutor<'_> {
                     .into(),
             );
         let deadline = Instant::now() + limit;
-        let container = &snapshot.objects.stateful_set.pod_layout.server_container;
+        let container = &snapshot.layout_of_pod(&pod.name).server_container;
         loop {
             match read_pod(self.api, namespace, &pod.name).await {
                 Ok(current) if current.uid != pod.uid || current.has_ended(container) => {

@@ -11,7 +11,7 @@ use crate::api::{Api, PodRef};
 use crate::decide::goal::GoalEffect;
 use crate::decide::operation::lifecycle::events::JournalWriteError;
 use crate::decide::operation::lifecycle::intent::Intent;
-use crate::decide::operation::lifecycle::journal::{Journal, Operation};
+use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::preview::{
     OperationPreview, PreparedOperation, concurrent_eviction_note,
 };
@@ -27,6 +27,7 @@ use crate::decide::refusal::Refusal;
 use crate::failure::{Failure, FailureKind};
 use crate::model::activity::PrimaryClientActivity;
 use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::StatefulSet;
 use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::Snapshot;
 use crate::observe::activity::read_activity;
@@ -36,6 +37,7 @@ use crate::process::Pace;
 use super::executor::StepExecutor;
 use super::journal::JournalHandle;
 use super::operation::take_snapshot_for_goal;
+use super::peer_locks::{ReplaceableOperation, refuse_if_peer_is_locked};
 use super::replication_source::find_failed_logins;
 use super::sst_account;
 
@@ -66,8 +68,9 @@ impl OperationPreparer<'_> {
     pub async fn prepare(
         &self,
         set: &Value,
-        journal: &Journal,
+        handle: &JournalHandle<'_>,
     ) -> Result<OperationPreview, Failure> {
+        let journal = &handle.journal;
         let uid = set["metadata"]["uid"].as_str().unwrap_or_default();
         if let Some(operation) = journal
             .current_operation
@@ -102,6 +105,13 @@ impl OperationPreparer<'_> {
 
         let mut snapshot =
             take_snapshot_for_goal(goal, self.api, self.target, self.observe_options, None).await?;
+        let peers = &snapshot.objects.peer_sets;
+        let peer_lock =
+            refuse_if_peer_is_locked(handle, peers, self.intent, ReplaceableOperation::Keep);
+        if let Some(refusal) = Box::pin(peer_lock).await? {
+            return Ok(OperationPreview::Refused(refusal));
+        }
+
         let mut beginning = begin(&snapshot)?;
         if matches!(beginning, BeginDecision::Begin(..)) {
             if goal.needs_delayed_second_observation(&snapshot) {
@@ -278,6 +288,7 @@ impl OperationPreparer<'_> {
 pub async fn acquire_lock(
     handle: &mut JournalHandle<'_>,
     set: &Value,
+    peers: &[StatefulSet],
     operation: &Operation,
 ) -> Result<(), JournalWriteError> {
     let uid = set["metadata"]["uid"].as_str().unwrap_or_default();
@@ -285,7 +296,12 @@ pub async fn acquire_lock(
 
     loop {
         let written = handle
-            .write(|journal| journal.begin_operation(uid, operation.clone()))
+            .write(|journal| {
+                journal.begin_operation(uid, operation.clone());
+                if operation.goal.spans_stateful_sets() {
+                    journal.peer_set_names = peers.iter().map(|peer| peer.name.clone()).collect();
+                }
+            })
             .await;
         if !matches!(written, Err(JournalWriteError::TakenOver(_)))
             || handle.refresh().await.is_err()

@@ -5,6 +5,7 @@ use crate::api::deployments::explain_unsupported_deployment;
 use crate::api::objects::{NamespaceScope, list_stateful_sets};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::names::{Ordinal, Target};
+use crate::model::peer_sets::without_declared_peers;
 use crate::model::target_name::TargetName;
 use crate::output::Printer;
 use crate::output::prompt::{can_prompt_choice, prompt_choice};
@@ -26,11 +27,9 @@ pub async fn select_target(
     }
 
     let scope = NamespaceScope::Namespace(&namespace);
-    let mut names: Vec<String> = list_stateful_sets(api, scope, None)
-        .await?
-        .into_iter()
-        .map(|set| set.name)
-        .collect();
+    let sets = list_stateful_sets(api, scope, None).await?;
+    let clusters = without_declared_peers(&sets);
+    let mut names: Vec<String> = clusters.iter().map(|set| set.name.clone()).collect();
     let index = match names.len() {
         0 => {
             let text = format!("no StatefulSet in namespace {namespace} runs MariaDB");

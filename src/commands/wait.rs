@@ -14,6 +14,7 @@ use crate::decide::verdict::compute_verdict;
 use crate::decide::wait_condition::{ConditionWaiter, WaitProgress};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::kubernetes::StatefulSet;
+use crate::model::peer_sets::without_declared_peers;
 use crate::model::snapshot::Snapshot;
 use crate::observe::ObserveOptions;
 use crate::observe::watch::{ClusterWatch, ClustersView, WatchSelection};
@@ -59,7 +60,7 @@ pub fn run_wait(
 
         let mut watching = ClusterWatch::start(
             &api,
-            &WatchSelection::from_stateful_set(&set),
+            &WatchSelection::for_cluster_of(&api, &set, observe_options).await?,
             observe_options,
             SERVER_POLL_INTERVAL,
         );
@@ -165,14 +166,15 @@ async fn find_stateful_set(api: &Api, args: &cli::WaitArgs) -> Result<StatefulSe
         return get_stateful_set(api, namespace, target.name()).await;
     }
 
-    let mut sets = list_stateful_sets(api, NamespaceScope::Namespace(namespace), None).await?;
+    let sets = list_stateful_sets(api, NamespaceScope::Namespace(namespace), None).await?;
+    let sets = without_declared_peers(&sets);
     match sets.len() {
         0 => Err(no_cluster_failure(
             NamespaceScope::Namespace(namespace),
             None,
             None,
         )),
-        1 => Ok(sets.remove(0)),
+        1 => Ok(sets[0].clone()),
         count => {
             let names: Vec<&str> = sets.iter().map(|set| set.name.as_str()).collect();
             Err(Failure::new(

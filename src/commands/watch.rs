@@ -10,6 +10,7 @@ use crate::cli::global::OutputFormat;
 use crate::cli::{self, CommandLine};
 use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::peer_sets::without_declared_peers;
 use crate::model::snapshot::Snapshot;
 use crate::observe::watch::{ClusterWatch, ClustersView, WatchSelection};
 use crate::observe::{self, ObserveOptions};
@@ -87,7 +88,7 @@ pub fn run_status_watch(
             clock: process.clock,
         };
 
-        let watched = select_clusters_to_watch(&api, args).await?;
+        let watched = select_clusters_to_watch(&api, args, observe_options).await?;
         let mut signals = ScreenSignalListener::new(terminal);
         let mut watching =
             ClusterWatch::start(&api, &watched, observe_options, SERVER_POLL_INTERVAL);
@@ -159,8 +160,8 @@ fn prompt_for_password_once(
             process.home.as_deref(),
         )
         .await?;
-        let target = match select_clusters_to_watch(&api, args).await? {
-            WatchSelection::One { target, .. } => target,
+        let target = match select_clusters_to_watch(&api, args, observe_options).await? {
+            WatchSelection::One { target, .. } | WatchSelection::WithPeers { target, .. } => target,
             WatchSelection::Many { .. } => return Ok(None),
         };
         observe::observe_cluster(&api, &target, observe_options)
@@ -204,11 +205,11 @@ pub(super) fn watch_forbidden_failure(permission: &str) -> Failure {
 async fn select_clusters_to_watch(
     api: &crate::api::Api,
     args: &cli::StatusArgs,
+    observe_options: ObserveOptions,
 ) -> Result<WatchSelection, Failure> {
     if let Some(target) = &args.target {
-        return Ok(WatchSelection::from_stateful_set(
-            &get_stateful_set(api, api.namespace(), target.name()).await?,
-        ));
+        let set = get_stateful_set(api, api.namespace(), target.name()).await?;
+        return WatchSelection::for_cluster_of(api, &set, observe_options).await;
     }
 
     let scope = if args.all_namespaces {
@@ -217,9 +218,11 @@ async fn select_clusters_to_watch(
         NamespaceScope::Namespace(api.namespace())
     };
     let sets = list_stateful_sets(api, scope, args.selector.as_deref()).await?;
-    match &sets[..] {
+    match without_declared_peers(&sets)[..] {
         [] => Err(no_cluster_failure(scope, args.selector.as_deref(), None)),
-        [only] if !args.all_namespaces => Ok(WatchSelection::from_stateful_set(only)),
+        [only] if !args.all_namespaces => {
+            WatchSelection::for_cluster_of(api, only, observe_options).await
+        }
         _ => Ok(WatchSelection::Many {
             namespace: (!args.all_namespaces).then(|| api.namespace().to_owned()),
             labels: args.selector.clone(),

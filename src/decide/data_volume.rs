@@ -52,7 +52,7 @@ pub fn member_count_from_claims(snapshot: &Snapshot) -> Option<u32> {
         (data_claim_in_pod_template(snapshot).is_some() && !set.pod_layout.has_subpath_per_pod)
             .then_some(1)
     };
-    last.map(|last| (last.0 + 1).saturating_sub(set.start_ordinal))
+    last.map(|last| (last.number() + 1).saturating_sub(set.start_ordinal))
         .or_else(single_server)
 }
 

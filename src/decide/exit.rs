@@ -207,11 +207,9 @@ pub(super) fn database_container<'a>(
     snapshot: &Snapshot,
     member: &'a Member,
 ) -> Option<&'a Container> {
-    let name = &snapshot.objects.stateful_set.pod_layout.server_container;
-    member
-        .pod
-        .as_ref()?
-        .containers
+    let pod = member.pod.as_ref()?;
+    let name = &snapshot.layout_of_pod(&pod.name).server_container;
+    pod.containers
         .iter()
         .find(|container| container.name == *name)
 }

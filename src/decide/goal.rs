@@ -156,6 +156,19 @@ impl Goal {
         matches!(self.effect(), GoalEffect::ChangesPvcs)
     }
 
+    /// Whether the operation's snapshots include the members of peer StatefulSets. The others change
+    /// the PVCs or the ordinal range of their target alone. Those that bootstrap look up members
+    /// elsewhere by themselves, also in other namespaces.
+    #[must_use]
+    pub const fn spans_stateful_sets(self) -> bool {
+        matches!(
+            self.effect(),
+            GoalEffect::StopsOrStartsPods
+                | GoalEffect::MovesPrimary
+                | GoalEffect::ReplacesDatabases
+        )
+    }
+
     /// Whether the operation bootstraps the cluster.
     #[must_use]
     pub const fn bootstraps_cluster(self) -> bool {

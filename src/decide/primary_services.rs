@@ -89,14 +89,14 @@ pub fn services_in_snapshot(snapshot: &Snapshot) -> impl Iterator<Item = &Servic
 /// The pod that a Service selects by its name label or its index label.
 pub fn ordinal_selected_by_service(snapshot: &Snapshot, service: &Service) -> Option<Ordinal> {
     match service.selector.get(POD_NAME_LABEL) {
-        Some(pod) => Ordinal::from_pod_name(&snapshot.target.name, pod),
+        Some(pod) => snapshot.ordinal_of_pod(pod),
         None => service
             .selector
             .get(POD_INDEX_LABEL)
             .filter(|_| is_service_of_cluster(snapshot, service))?
             .parse()
             .ok()
-            .map(Ordinal),
+            .map(Ordinal::new),
     }
 }
 

@@ -220,7 +220,8 @@ fn choose_named_pod(
     changes_data: bool,
 ) -> Result<ServerChoice, Failure> {
     let set_name = &snapshot.target.name;
-    let ordinal = Ordinal::from_pod_name(set_name, name)
+    let ordinal = snapshot
+        .ordinal_of_pod(name)
         .filter(|ordinal| snapshot.members.contains_key(ordinal));
     let Some(ordinal) = ordinal else {
         let pods: Vec<String> = snapshot

@@ -138,7 +138,7 @@ impl Snapshot {
             .filter(|disk| is_same_path(&disk.datadir, datadir))
             .and_then(|disk| disk.mount_path.as_deref());
         let folder = |contents, path: &str, observed_mount| {
-            let mount = self.mount_containing(path, observed_mount);
+            let mount = self.mount_containing(ordinal, path, observed_mount);
             ServerFolder {
                 contents,
                 path: path.to_owned(),
@@ -199,8 +199,7 @@ impl Snapshot {
 
     fn guess_data_folder(&self, ordinal: Ordinal) -> ServerFolder {
         let mount = self
-            .objects
-            .stateful_set
+            .stateful_set_of(ordinal)
             .pod_layout
             .mounts
             .iter()
@@ -219,8 +218,13 @@ impl Snapshot {
     /// The volume mount that contains `path`. If the mount point was observed in the container
     /// (`observed_path`), that mount is returned. Otherwise it is the mount with the longest
     /// matching path.
-    fn mount_containing(&self, path: &str, observed_path: Option<&str>) -> Option<&Mount> {
-        let mut mounts = self.objects.stateful_set.pod_layout.mounts.iter();
+    fn mount_containing(
+        &self,
+        ordinal: Ordinal,
+        path: &str,
+        observed_path: Option<&str>,
+    ) -> Option<&Mount> {
+        let mut mounts = self.stateful_set_of(ordinal).pod_layout.mounts.iter();
         match observed_path {
             Some("/") => None,
             Some(observed_path) => mounts.find(|mount| mount.path == observed_path),
@@ -231,7 +235,7 @@ impl Snapshot {
     }
 
     fn storage_medium(&self, ordinal: Ordinal, mount: Option<&Mount>) -> StorageMedium {
-        let set = &self.objects.stateful_set;
+        let set = &self.stateful_set_of(ordinal);
         let Some(mount) = mount else {
             return StorageMedium::ContainerLayer;
         };

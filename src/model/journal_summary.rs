@@ -23,6 +23,19 @@ pub struct JournalSummary {
     pub last_backup: Option<LastBackup>,
 }
 
+impl JournalSummary {
+    /// Adds what the journal of a peer StatefulSet says about the whole cluster.
+    #[must_use]
+    pub fn join_peer(self, peer: Self) -> Self {
+        let backups = self.last_backup.into_iter().chain(peer.last_backup);
+        Self {
+            unfinished_operation: self.unfinished_operation.or(peer.unfinished_operation),
+            stop_record: self.stop_record,
+            last_backup: backups.max_by_key(|backup| backup.as_of),
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UnfinishedOperation {

@@ -31,6 +31,7 @@ pub mod operator_version;
 pub mod ordinal_range;
 pub mod other_controllers;
 pub mod outside;
+pub mod peer_sets;
 pub mod position;
 pub mod quantity;
 pub mod quorum;

@@ -23,7 +23,7 @@ impl OrdinalRange {
     }
 
     pub fn ordinals(self) -> impl DoubleEndedIterator<Item = Ordinal> {
-        (self.start..self.start.saturating_add(self.replicas)).map(Ordinal)
+        (self.start..self.start.saturating_add(self.replicas)).map(Ordinal::new)
     }
 
     /// The first ordinal above the range.

@@ -218,7 +218,8 @@ impl HostResolution {
         }
 
         let member_ordinal = |pod: &String| {
-            Ordinal::from_pod_name(&snapshot.target.name, pod)
+            snapshot
+                .ordinal_of_pod(pod)
                 .filter(|ordinal| snapshot.members.contains_key(ordinal))
         };
         if let Some(pod) = service.selector.get(POD_NAME_LABEL) {

@@ -9,11 +9,14 @@ use super::backup::{BackupCreationMethod, LastBackup};
 use super::disk::DataDirState;
 use super::fact::{Fact, Why};
 use super::journal_summary::JournalSummary;
-use super::kubernetes::{Claim, EndpointSlice, Event, Node, NodeReady, Pod, Service, StatefulSet};
+use super::kubernetes::{
+    Claim, EndpointSlice, Event, Node, NodeReady, Pod, PodLayout, Service, StatefulSet,
+};
 use super::manager::ClusterManager;
 use super::names::{Ordinal, Target};
 use super::operator::BackupKind;
 use super::outside::MembersOutsideStatefulSet;
+use super::peer_sets::RecordedPeers;
 use super::recovered::LastStartOutcome;
 use super::replication_source::ip_in_dns_name;
 use super::server::Server;
@@ -21,7 +24,7 @@ use super::start_failure::FailingContainer;
 use super::volumes::StorageDetails;
 
 /// The observed state of one cluster at one time: its Kubernetes objects, servers and data
-/// directories. Test fixtures, bundles and replays store this value.
+/// directories. A cluster may have several StatefulSets: the target, and its peers. Test fixtures, bundles and replays store this value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Snapshot {
@@ -56,7 +59,15 @@ pub struct Snapshot {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterObjects {
+    /// The target StatefulSet.
     pub stateful_set: StatefulSet,
+    /// The other StatefulSets of the cluster, by name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peer_sets: Vec<StatefulSet>,
+    /// What the target's journal records about its peers. It is read only if the namespace has
+    /// other MariaDB StatefulSets.
+    #[serde(skip)]
+    pub recorded_peers: RecordedPeers,
     pub claims: Fact<Vec<Claim>>,
     pub services: Fact<Vec<Service>>,
     pub endpoint_slices: Fact<Vec<EndpointSlice>>,
@@ -143,6 +154,52 @@ impl Snapshot {
         ordinal.pod_name(&self.target.name)
     }
 
+    /// All StatefulSets of the cluster, the target first.
+    pub fn stateful_sets(&self) -> impl Iterator<Item = &StatefulSet> + Clone {
+        std::iter::once(&self.objects.stateful_set).chain(&self.objects.peer_sets)
+    }
+
+    /// The StatefulSet that a member belongs to.
+    #[must_use]
+    pub fn stateful_set_of(&self, ordinal: Ordinal) -> &StatefulSet {
+        self.stateful_sets()
+            .find(|set| set.owns_member(ordinal))
+            .unwrap_or(&self.objects.stateful_set)
+    }
+
+    /// The member that a pod name stands for, whether that pod exists or not.
+    #[must_use]
+    pub fn ordinal_of_pod(&self, pod: &str) -> Option<Ordinal> {
+        self.stateful_sets().find_map(|set| set.ordinal_of_pod(pod))
+    }
+
+    /// The layout of the StatefulSet that the pod of this name belongs to.
+    #[must_use]
+    pub fn layout_of_pod(&self, pod: &str) -> &PodLayout {
+        let owner = self
+            .stateful_sets()
+            .find(|set| set.ordinal_of_pod(pod).is_some());
+        &owner.unwrap_or(&self.objects.stateful_set).pod_layout
+    }
+
+    /// The members that the StatefulSets should run now, with or without a pod.
+    pub fn desired_ordinals(&self) -> impl Iterator<Item = Ordinal> {
+        self.stateful_sets().flat_map(StatefulSet::desired_ordinals)
+    }
+
+    /// Whether the member's StatefulSet should run a pod for it.
+    #[must_use]
+    pub fn is_desired(&self, ordinal: Ordinal) -> bool {
+        self.stateful_set_of(ordinal).includes_ordinal(ordinal)
+    }
+
+    /// The sum of `spec.replicas` of all StatefulSets of the cluster.
+    #[must_use]
+    pub fn desired_member_count(&self) -> u32 {
+        self.stateful_sets()
+            .fold(0, |count, set| count.saturating_add(set.replicas))
+    }
+
     /// The ordinal that a host name or IP address belongs to: `db-0`, `db-0.SERVICE`,
     /// `db-0.SERVICE.NAMESPACE.svc…`, or the name that cluster DNS gives to the pod's address. A
     /// pod of the same name in another namespace does not match.
@@ -150,15 +207,12 @@ impl Snapshot {
     pub fn ordinal_for_host(&self, host: &str) -> Option<Ordinal> {
         let host = host.trim_end_matches('.').to_ascii_lowercase();
         let mut labels = host.split('.');
-        let pod = labels
+        let pod = labels.next().and_then(|name| self.ordinal_of_pod(name));
+        let is_in_this_set = labels.next().is_none_or(|service| {
+            pod.is_some_and(|pod| service == self.stateful_set_of(pod).service_name)
+        }) && labels
             .next()
-            .and_then(|name| Ordinal::from_pod_name(&self.target.name, name));
-        let is_in_this_set = labels
-            .next()
-            .is_none_or(|service| service == self.objects.stateful_set.service_name)
-            && labels
-                .next()
-                .is_none_or(|namespace| namespace == self.target.namespace)
+            .is_none_or(|namespace| namespace == self.target.namespace)
             && labels.next().is_none_or(|kind| kind == "svc");
 
         let address =
@@ -198,23 +252,23 @@ impl Snapshot {
                 .is_ok_and(|nodes| !nodes.iter().any(is_healthy_claim_node))
     }
 
-    /// Whether the StatefulSet has no pods and will create none. No server can change any data in
+    /// Whether the StatefulSets have no pods and will create none. No server can change any data in
     /// this state.
     #[must_use]
     pub fn is_scaled_to_zero(&self) -> bool {
-        let set = &self.objects.stateful_set;
         let has_no_pods = self.members.values().all(|member| member.pod.is_none());
-        set.replicas == 0 && set.observed_generation >= set.generation && has_no_pods
+        let stays_empty =
+            |set: &StatefulSet| set.replicas == 0 && set.observed_generation >= set.generation;
+        has_no_pods && self.stateful_sets().all(stays_empty)
     }
 
-    /// The members that the StatefulSet should run now: the ordinals `[start_ordinal, start_ordinal
-    /// + replicas)`.
+    /// The members that the StatefulSets should run now: of each, the ordinals `[start_ordinal,
+    /// start_ordinal + replicas)`.
     pub fn expected_members(&self) -> impl Iterator<Item = (Ordinal, &Member)> {
-        let set = &self.objects.stateful_set;
         self.members
             .iter()
             .map(|(ordinal, member)| (*ordinal, member))
-            .filter(|(ordinal, _)| set.includes_ordinal(*ordinal))
+            .filter(|(ordinal, _)| self.is_desired(*ordinal))
     }
 }
 

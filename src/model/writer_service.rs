@@ -41,10 +41,10 @@ pub fn writer_services(snapshot: &Snapshot) -> Vec<&Service> {
 pub fn selected_pod(snapshot: &Snapshot, service: &Service) -> Option<Ordinal> {
     // The selector comes first: EndpointSlices follow it with a delay.
     if let Some(pod) = service.selector.get(POD_NAME_LABEL) {
-        return Ordinal::from_pod_name(&snapshot.target.name, pod);
+        return snapshot.ordinal_of_pod(pod);
     }
     if let Some(index) = service.selector.get(POD_INDEX_LABEL) {
-        return index.parse().ok().map(Ordinal);
+        return index.parse().ok().map(Ordinal::new);
     }
 
     let slices = snapshot.objects.endpoint_slices.as_result().ok()?;
@@ -54,7 +54,7 @@ pub fn selected_pod(snapshot: &Snapshot, service: &Service) -> Option<Ordinal> {
         .flat_map(|slice| slice.is_ready_by_pod.keys())
         .collect();
     let only = pods.first().filter(|_| pods.len() == 1)?;
-    Ordinal::from_pod_name(&snapshot.target.name, only)
+    snapshot.ordinal_of_pod(only)
 }
 
 fn selects_one_pod(service: &Service) -> bool {

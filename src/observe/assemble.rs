@@ -8,6 +8,7 @@ use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{ContainerState, Pod, StatefulSet};
 use crate::model::manager::ClusterManager;
 use crate::model::names::{Ordinal, Target};
+use crate::model::peer_sets::RecordedPeers;
 use crate::model::snapshot::{ClusterObjects, Member, Snapshot};
 
 /// Builds a cluster's snapshot from its StatefulSet and pods, without querying any server. Each
@@ -55,6 +56,8 @@ pub fn initial_snapshot(set: StatefulSet, pods: Vec<Pod>, taken_at: Timestamp) -
             journal_summary: Fact::Unknown(Why::NotRequested),
             last_promoted_member: None,
             last_scheduled_backup: None,
+            peer_sets: Vec::new(),
+            recorded_peers: RecordedPeers::default(),
             stateful_set: set,
         },
         members,

@@ -40,8 +40,11 @@ pub async fn observe_datadirs(
     observe_options: ObserveOptions,
 ) -> Result<Snapshot, Failure> {
     let claims = list_claims(api, NamespaceScope::Namespace(&target.namespace));
-    let (snapshot, claims) =
-        join(super::observe_cluster(api, target, observe_options), claims).await;
+    let (snapshot, claims) = join(
+        super::observe_stateful_set(api, target, observe_options),
+        claims,
+    )
+    .await;
     let mut snapshot = snapshot?;
 
     let set = &snapshot.objects.stateful_set;
@@ -78,7 +81,9 @@ fn fill_ordinal_gaps(ordinals: &BTreeSet<Ordinal>, start: u32) -> BTreeSet<Ordin
     let Some(last) = ordinals.last() else {
         return BTreeSet::new();
     };
-    let gaps = (start..last.0).take(MAX_INFERRED_MEMBERS).map(Ordinal);
+    let gaps = (start..last.number())
+        .take(MAX_INFERRED_MEMBERS)
+        .map(Ordinal::new);
     gaps.chain(ordinals.iter().copied()).collect()
 }
 
@@ -169,7 +174,7 @@ pub async fn sample_crash_looping_members(
         sleep(CRASH_LOOP_POLL_INTERVAL).await;
         let filter = PodFilter::Ordinals {
             set: &snapshot.target.name,
-            ordinals: first.0..last.0.saturating_add(1),
+            ordinals: first.number()..last.number().saturating_add(1),
         };
         // If they cannot be listed now, the next attempt may succeed.
         let Ok(listed) = list_pods(

@@ -11,12 +11,15 @@ use super::extras::{self, OptionalObjectRequests};
 use super::journals::ListedJournals;
 use super::members::{apply_samples, is_owned_by, member_node_names, observe_members, owned_pods};
 use super::options::ObserveOptions;
+use super::peer_sets::Extent;
 use super::{ObservedTarget, assemble, jobs, logs, manager};
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, PodFilter, list_pods, list_stateful_sets};
 use crate::failure::Failure;
 use crate::model::fact::Why;
+use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Target;
+use crate::model::peer_sets::{SpecRelation, group_into_clusters, may_be_incomplete};
 use crate::model::snapshot::Snapshot;
 use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 
@@ -63,6 +66,7 @@ struct ClusterFilter<'a> {
     include_without_stateful_set: bool,
     /// Whether to include the journals of operations.
     include_journals: bool,
+    extent: Extent,
 }
 
 /// Observes every cluster of a namespace, or of all. The number of list requests does not depend on
@@ -85,6 +89,7 @@ pub async fn observe_fleet(
             selector,
             include_without_stateful_set: selector.is_none(),
             include_journals: true,
+            extent: Extent::WholeCluster,
         },
         observe_options,
         |_| true,
@@ -104,11 +109,38 @@ pub async fn observe_clusters(
     observe_options: ObserveOptions,
     is_selected: impl Fn(&Snapshot) -> bool,
 ) -> Result<Vec<Snapshot>, Failure> {
+    observe_selected(
+        api,
+        scope,
+        Extent::WholeCluster,
+        observe_options,
+        is_selected,
+    )
+    .await
+}
+
+/// Observes every StatefulSet as if it had no peers. Fails like [`observe_clusters`].
+pub async fn observe_stateful_sets(
+    api: &Api,
+    scope: NamespaceScope<'_>,
+    observe_options: ObserveOptions,
+) -> Result<Vec<Snapshot>, Failure> {
+    observe_selected(api, scope, Extent::TargetOnly, observe_options, |_| true).await
+}
+
+async fn observe_selected(
+    api: &Api,
+    scope: NamespaceScope<'_>,
+    extent: Extent,
+    observe_options: ObserveOptions,
+    is_selected: impl Fn(&Snapshot) -> bool,
+) -> Result<Vec<Snapshot>, Failure> {
     let filter = ClusterFilter {
         scope,
         selector: None,
         include_without_stateful_set: false,
         include_journals: false,
+        extent,
     };
     Ok(Box::pin(observe_matching_clusters(
         api,
@@ -135,6 +167,7 @@ async fn observe_matching_clusters(
         selector,
         include_without_stateful_set,
         include_journals,
+        extent,
     } = filter;
 
     let extras = OptionalObjectRequests::spawn(api, scope);
@@ -148,7 +181,7 @@ async fn observe_matching_clusters(
     let has_several = sets.len() > 1;
     let owners = manager::owner_groups(&sets);
     let mut snapshots: Vec<Snapshot> = Vec::with_capacity(sets.len());
-    for set in sets {
+    for set in sets.iter().cloned() {
         let (own, others) = listed
             .remove(&set.namespace)
             .unwrap_or_default()
@@ -167,7 +200,15 @@ async fn observe_matching_clusters(
         .iter()
         .map(|snapshot| snapshot.target.clone())
         .collect();
-    snapshots.retain(is_selected);
+    let selected: Vec<StatefulSet> = snapshots
+        .iter()
+        .filter(|snapshot| is_selected(snapshot))
+        .map(|snapshot| snapshot.objects.stateful_set.clone())
+        .collect();
+    snapshots.retain(|snapshot| {
+        let is_related = |set| SpecRelation::between(set, &snapshot.objects.stateful_set).is_some();
+        is_selected(snapshot) || selected.iter().any(is_related)
+    });
     let nodes: Vec<String> = if has_several {
         Vec::new()
     } else {
@@ -235,9 +276,20 @@ async fn observe_matching_clusters(
         .collect();
 
     let mut clusters = Vec::new();
+    let mut possible_peers = Vec::new();
     while let Some(snapshot) = checks.next().await {
-        on_cluster(&snapshot);
-        clusters.push(snapshot);
+        if extent == Extent::WholeCluster && may_be_incomplete(&snapshot, &sets) {
+            possible_peers.push(snapshot);
+        } else {
+            on_cluster(&snapshot);
+            clusters.push(snapshot);
+        }
+    }
+    for snapshot in group_into_clusters(possible_peers) {
+        if is_selected(&snapshot) {
+            on_cluster(&snapshot);
+            clusters.push(snapshot);
+        }
     }
     clusters.sort_by(|a, b| a.target.cmp(&b.target));
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 use super::options::unknown_on_timeout;
@@ -11,8 +11,13 @@ use crate::api::Api;
 use crate::api::objects::{NamespaceScope, list_journals};
 use crate::model::fact::{Fact, Why};
 use crate::model::journal_summary::JournalSummary;
-use crate::model::names::Ordinal;
+use crate::model::kubernetes::StatefulSet;
+use crate::model::names::Target;
+use crate::model::peer_sets::RecordedPeers;
 use crate::model::snapshot::Snapshot;
+
+/// The label with the name of a journal's StatefulSet.
+const SET_LABEL: &str = "kubectl-mariadb/set";
 
 /// The journal ConfigMaps of one namespace or of all; unknown if they cannot be listed.
 pub struct ListedJournals(Fact<Vec<Value>>);
@@ -22,38 +27,80 @@ impl ListedJournals {
         Self(unknown_on_timeout(limit, list_journals(api, scope)).await)
     }
 
-    /// Adds the cluster's journal to a snapshot. If the journal belongs to a deleted StatefulSet of
+    /// Adds the cluster's journals to a snapshot. If a journal belongs to a deleted StatefulSet of
     /// the same name, only its last backup is used.
     pub fn add_to_snapshot(&self, snapshot: &mut Snapshot) {
-        snapshot.objects.last_promoted_member = self.recorded_primary(snapshot);
-        let set_uid = snapshot.objects.stateful_set.uid.as_str();
-        snapshot.objects.journal_summary = match &self.0 {
-            Fact::Known(_) => self
-                .find_config_map(snapshot)
-                .map_or(Ok(JournalSummary::default()), |config_map| {
-                    parse_summary(config_map, config_map["data"]["setUid"] == set_uid)
-                })
-                .into(),
-            Fact::Unknown(why) => Fact::Unknown(why.clone()),
-        };
+        if snapshot.objects.peer_sets.is_empty() {
+            self.add_records_to_snapshot(snapshot);
+        }
+
+        let summaries = snapshot.stateful_sets().map(|set| self.summary(set));
+        let summaries: Result<Vec<JournalSummary>, Why> = summaries.collect();
+        let joined = summaries.map(|all| all.into_iter().reduce(JournalSummary::join_peer));
+        snapshot.objects.journal_summary = joined.map(Option::unwrap_or_default).into();
     }
 
-    /// Returns the member that was last promoted to primary, according to the cluster's journal.
-    pub fn recorded_primary(&self, snapshot: &Snapshot) -> Option<Ordinal> {
-        let config_map = self.find_config_map(snapshot)?;
-        let is_of_this_set =
-            config_map["data"]["setUid"] == snapshot.objects.stateful_set.uid.as_str();
-        parse_journal_key(config_map, "primary")
-            .ok()?
-            .filter(|_| is_of_this_set)
+    /// Adds the last promotion and the recorded peers to the snapshot of a single StatefulSet.
+    pub fn add_records_to_snapshot(&self, snapshot: &mut Snapshot) {
+        let objects = &mut snapshot.objects;
+        objects.last_promoted_member = self.record(&objects.stateful_set, "primary");
+        objects.recorded_peers = self.recorded_peers(&objects.stateful_set);
     }
 
-    fn find_config_map(&self, snapshot: &Snapshot) -> Option<&Value> {
-        let set = &snapshot.objects.stateful_set;
+    pub fn recorded_peers(&self, set: &StatefulSet) -> RecordedPeers {
+        let has_key = |key| self.record::<IgnoredAny>(set, key).is_some();
+        let names = self.record(set, "peers");
+        RecordedPeers {
+            names: names
+                .filter(|_| has_key("current") || has_key("primary"))
+                .unwrap_or_default(),
+            promoted_at: self.record(set, "promoted"),
+        }
+    }
+
+    fn summary(&self, set: &StatefulSet) -> Result<JournalSummary, Why> {
+        self.0.as_result().map_err(Clone::clone)?;
+        self.find_config_map(set)
+            .map_or(Ok(JournalSummary::default()), |config_map| {
+                parse_summary(config_map, config_map["data"]["setUid"] == set.uid.as_str())
+            })
+    }
+
+    /// The value of one key in the journal of `set`, if it can be parsed.
+    fn record<T: DeserializeOwned>(&self, set: &StatefulSet, key: &str) -> Option<T> {
+        let config_map = self
+            .find_config_map(set)
+            .filter(|config_map| config_map["data"]["setUid"] == set.uid.as_str())?;
+        parse_journal_key(config_map, key).ok()?
+    }
+
+    fn find_config_map(&self, set: &StatefulSet) -> Option<&Value> {
         self.0.as_result().ok()?.iter().find(|config_map| {
             config_map["metadata"]["namespace"] == set.namespace.as_str()
-                && config_map["metadata"]["labels"]["kubectl-mariadb/set"] == set.name.as_str()
+                && config_map["metadata"]["labels"][SET_LABEL] == set.name.as_str()
         })
+    }
+}
+
+/// The StatefulSet whose journal has the unfinished operation of `named`'s cluster: a peer, if the
+/// operation was begun there, and otherwise `named` itself.
+pub async fn find_operation_target(api: &Api, named: &Target) -> Target {
+    let journals = list_journals(api, NamespaceScope::Namespace(&named.namespace)).await;
+    let unfinished = journals.as_result().into_iter().flatten().filter_map(|it| {
+        it["data"].get("current")?;
+        let peers: Option<Vec<String>> = parse_journal_key(it, "peers").ok()?;
+        Some((
+            it["metadata"]["labels"][SET_LABEL].as_str()?,
+            peers.unwrap_or_default(),
+        ))
+    });
+
+    let owner = unfinished
+        .filter(|(set, peers)| *set == named.name || peers.contains(&named.name))
+        .min_by_key(|(set, _)| *set != named.name);
+    Target {
+        namespace: named.namespace.clone(),
+        name: owner.map_or(named.name.as_str(), |(set, _)| set).to_owned(),
     }
 }
 

@@ -23,10 +23,11 @@ mod manager;
 mod members;
 mod options;
 mod outside;
+mod peer_sets;
 mod server;
 mod without_stateful_set;
 
-use futures::future::{join, join3, join4, try_join};
+use futures::future::{join, join3, join5, try_join};
 
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, PodFilter, get_stateful_set, list_pods};
@@ -46,13 +47,15 @@ pub use datadirs::{
     find_volume_nodes, observe_datadirs, recovered_positions_in_logs, sample_crash_looping_members,
 };
 pub use extras::add_node;
-pub use fleet::{Fleet, observe_clusters, observe_fleet};
+pub use fleet::{Fleet, observe_clusters, observe_fleet, observe_stateful_sets};
+pub use journals::find_operation_target;
 pub use options::{ObserveOptions, unknown_on_timeout};
 pub use outside::observe_members_outside_stateful_set;
 
 use extras::OptionalObjectRequests;
 use journals::ListedJournals;
 use members::{apply_samples, member_node_names, observe_members, owned_pods};
+use peer_sets::{Extent, Neighbours};
 
 /// The ordinals whose pods are requested in advance, while the StatefulSet's size is still unknown.
 /// This covers nearly every cluster.
@@ -65,12 +68,12 @@ pub enum ObservedTarget {
     WithoutStatefulSet(Box<ClusterWithoutStatefulSet>),
 }
 
-/// Observes the cluster that the user named, in the current namespace.
+/// Observes the StatefulSet that the user named, in the current namespace, without its peers.
 ///
 /// # Errors
 /// The StatefulSet or its pods cannot be read, or the user wrote `mariadb/NAME` for a StatefulSet
 /// that has no `MariaDB` object.
-pub async fn observe_named_cluster(
+pub async fn observe_named_stateful_set(
     api: &Api,
     name: &TargetName,
     observe_options: ObserveOptions,
@@ -79,7 +82,7 @@ pub async fn observe_named_cluster(
         namespace: api.namespace().to_owned(),
         name: name.name().to_owned(),
     };
-    let snapshot = observe_cluster(api, &target, observe_options).await?;
+    let snapshot = observe_stateful_set(api, &target, observe_options).await?;
     ensure_kind_matches(name, &snapshot)?;
     Ok(snapshot)
 }
@@ -104,7 +107,12 @@ pub async fn observe_named_target(
     );
     let scheduled =
         cron_jobs::read_last_scheduled_backup(api, &target, observe_options.pod_timeout);
-    let observed = Box::pin(observe_target(api, &target, observe_options));
+    let observed = Box::pin(observe_target(
+        api,
+        &target,
+        Extent::WholeCluster,
+        observe_options,
+    ));
     let (found, journals, scheduled) = join3(observed, journals, scheduled).await;
     let mut found = found?;
 
@@ -146,7 +154,7 @@ pub fn ensure_kind_matches(name: &TargetName, snapshot: &Snapshot) -> Result<(),
     }
 }
 
-/// Observes one cluster, in two rounds of parallel requests.
+/// Observes one cluster with all its StatefulSets. Each takes two rounds of parallel requests.
 ///
 /// # Errors
 /// The StatefulSet or its pods cannot be read. Anything else that cannot be read is marked as
@@ -156,8 +164,27 @@ pub async fn observe_cluster(
     target: &Target,
     observe_options: ObserveOptions,
 ) -> Result<Snapshot, Failure> {
-    let mut snapshot = observe_without_journal(api, target, observe_options).await?;
-    if needs_journal_to_find_primary(&snapshot) {
+    observe_with_primary_record(api, target, Extent::WholeCluster, observe_options).await
+}
+
+/// Observes one StatefulSet as if it had no peers. Fails like [`observe_cluster`].
+pub async fn observe_stateful_set(
+    api: &Api,
+    target: &Target,
+    observe_options: ObserveOptions,
+) -> Result<Snapshot, Failure> {
+    observe_with_primary_record(api, target, Extent::TargetOnly, observe_options).await
+}
+
+async fn observe_with_primary_record(
+    api: &Api,
+    target: &Target,
+    extent: Extent,
+    observe_options: ObserveOptions,
+) -> Result<Snapshot, Failure> {
+    let mut snapshot = observe_without_journal(api, target, extent, observe_options).await?;
+    // The journals of a cluster with peers have been read already.
+    if snapshot.objects.peer_sets.is_empty() && needs_journal_to_find_primary(&snapshot) {
         let scope = NamespaceScope::Namespace(&target.namespace);
         let journals = Box::pin(ListedJournals::list(
             api,
@@ -165,7 +192,7 @@ pub async fn observe_cluster(
             observe_options.pod_timeout,
         ))
         .await;
-        snapshot.objects.last_promoted_member = journals.recorded_primary(&snapshot);
+        journals.add_records_to_snapshot(&mut snapshot);
     }
     Ok(snapshot)
 }
@@ -173,9 +200,10 @@ pub async fn observe_cluster(
 async fn observe_without_journal(
     api: &Api,
     target: &Target,
+    extent: Extent,
     observe_options: ObserveOptions,
 ) -> Result<Snapshot, Failure> {
-    match Box::pin(observe_target(api, target, observe_options)).await? {
+    match Box::pin(observe_target(api, target, extent, observe_options)).await? {
         ObservedTarget::Cluster(snapshot) => Ok(*snapshot),
         ObservedTarget::WithoutStatefulSet(unmade) => {
             Err(without_stateful_set::missing_stateful_set_failure(&unmade))
@@ -196,7 +224,7 @@ pub async fn observe_with_journal(
         observe_options.pod_timeout,
     );
     let (snapshot, journals) = join(
-        observe_without_journal(api, target, observe_options),
+        observe_without_journal(api, target, Extent::WholeCluster, observe_options),
         journals,
     )
     .await;
@@ -210,6 +238,7 @@ pub async fn observe_with_journal(
 async fn observe_target(
     api: &Api,
     target: &Target,
+    extent: Extent,
     observe_options: ObserveOptions,
 ) -> Result<ObservedTarget, Failure> {
     let scope = NamespaceScope::Namespace(&target.namespace);
@@ -245,7 +274,7 @@ async fn observe_target(
     let mut pods = owned_pods(&set, listed.into_values().flatten());
     if set
         .desired_ordinals()
-        .any(|ordinal| !PREFETCHED_POD_ORDINALS.contains(&ordinal.0))
+        .any(|ordinal| !PREFETCHED_POD_ORDINALS.contains(&ordinal.number()))
     {
         let wanted = PodFilter::Ordinals {
             set: &target.name,
@@ -259,7 +288,7 @@ async fn observe_target(
     // The execs come first: they reuse the connections of the first round.
     let nodes: Vec<String> = member_node_names(&snapshot);
     let limit = observe_options.pod_timeout;
-    let (samples, nodes, manager, failed_runs) = join4(
+    let (samples, nodes, manager, failed_runs, neighbours) = join5(
         observe_members(api, &snapshot, observe_options, None),
         extras::read_nodes(api, nodes, limit),
         Box::pin(manager::observe_manager(
@@ -269,6 +298,12 @@ async fn observe_target(
             limit,
         )),
         logs::read_failed_run_logs(api, &snapshot, limit, None),
+        Box::pin(Neighbours::observe_related(
+            api,
+            &snapshot.objects.stateful_set,
+            extent,
+            observe_options,
+        )),
     )
     .await;
 
@@ -296,6 +331,8 @@ async fn observe_target(
     }
 
     Box::pin(jobs::add_failing_jobs(api, &mut snapshot, limit)).await;
+    let mut snapshot =
+        Box::pin(neighbours?.complete_cluster(api, snapshot, observe_options)).await?;
     Box::pin(binary_logs::add_binlog_starts_if_needed(
         api,
         &mut snapshot,

@@ -95,7 +95,10 @@ impl CanStopCluster {
         decision: &StopDecision,
     ) -> Self {
         let pod = |(ordinal, reasons): (&Ordinal, &Vec<StopReason>)| {
-            let pod_status = status.pods.iter().find(|pod| pod.ordinal == ordinal.0);
+            let pod_status = status
+                .pods
+                .iter()
+                .find(|pod| pod.ordinal == ordinal.number());
             CanStopPod {
                 name: ordinal.pod_name(&status.name),
                 node: pod_status.and_then(|pod| pod.node.clone()),

@@ -75,7 +75,7 @@ fn parse_spec(spec: &Value) -> model::MariaDbSpec {
         update_strategy: string_at(spec, "/updateStrategy/type"),
         partition: u32_at(spec, "/updateStrategy/rollingUpdate/partition"),
         mode,
-        primary_index: u32_at(block, "/primary/podIndex").map(Ordinal),
+        primary_index: u32_at(block, "/primary/podIndex").map(Ordinal::new),
         auto_failover: bool_at(block, "/primary/autoFailover")
             .or_else(|| bool_at(block, "/primary/automaticFailover")),
         recovery_enabled: bool_at(block, "/recovery/enabled"),
@@ -113,11 +113,11 @@ fn parse_status(status: &Value) -> model::MariaDbStatus {
     model::MariaDbStatus {
         conditions: parse_conditions(status),
         current_primary: string_at(status, "/currentPrimary"),
-        current_primary_index: u32_at(status, "/currentPrimaryPodIndex").map(Ordinal),
+        current_primary_index: u32_at(status, "/currentPrimaryPodIndex").map(Ordinal::new),
         primary_failing_since: timestamp_at(status, "/currentPrimaryFailingSince"),
         roles: parse_map(roles, |role| role.as_str().map(str::to_owned)),
         recovery: status.pointer("/galeraRecovery").map(parse_recovery),
-        scale_out_initial_index: u32_at(status, "/scaleOutInitialIndex").map(Ordinal),
+        scale_out_initial_index: u32_at(status, "/scaleOutInitialIndex").map(Ordinal::new),
         server_certificate_not_after: timestamp_at(status, "/tls/serverCert/notAfter"),
         last_archived_gtid: string_at(status, "/pointInTimeRecovery/lastArchivedGtid")
             .and_then(|gtid| gtid.parse().ok()),

@@ -55,12 +55,17 @@ pub struct OperationRunner<'a> {
 /// # Errors
 /// The StatefulSet, its pods or the bootstrap pod could not be read.
 pub async fn take_cluster_snapshot(
+    goal: Goal,
     api: &Api,
     target: &Target,
     observe_options: ObserveOptions,
     bootstrap_node: Option<Ordinal>,
 ) -> Result<Snapshot, Failure> {
-    let mut snapshot = observe::observe_cluster(api, target, observe_options).await?;
+    let mut snapshot = if goal.spans_stateful_sets() {
+        Box::pin(observe::observe_cluster(api, target, observe_options)).await?
+    } else {
+        Box::pin(observe::observe_stateful_set(api, target, observe_options)).await?
+    };
     observe::add_claim_nodes(api, &mut snapshot, observe_options).await;
     if needs_binlog_start_position(&snapshot) {
         Box::pin(observe::add_binlog_starts(
@@ -98,6 +103,7 @@ pub async fn take_snapshot_for_goal(
     bootstrap_node: Option<Ordinal>,
 ) -> Result<Snapshot, Failure> {
     let mut snapshot = Box::pin(take_cluster_snapshot(
+        goal,
         api,
         target,
         observe_options,
@@ -224,9 +230,13 @@ impl OperationRunner<'_> {
                     ObservationConclusion::Refuse(refusal.rule),
                     self.pace.settle,
                 ) {
-                    return Err(
-                        Box::pin(self.close_refused_operation(handle, snapshot, refusal)).await?,
-                    );
+                    return Err(Box::pin(self.close_refused_operation(
+                        handle,
+                        operation.goal,
+                        snapshot,
+                        refusal,
+                    ))
+                    .await?);
                 }
                 Ok(())
             }
@@ -570,8 +580,14 @@ impl OperationRunner<'_> {
             .filter(Operation::interrupts_writes)
         {
             // The last change may have taken effect only now.
-            let Ok(snapshot) =
-                take_cluster_snapshot(self.api, self.target, self.observe_options, None).await
+            let Ok(snapshot) = take_cluster_snapshot(
+                operation.goal,
+                self.api,
+                self.target,
+                self.observe_options,
+                None,
+            )
+            .await
             else {
                 break;
             };
@@ -629,6 +645,7 @@ impl OperationRunner<'_> {
     async fn close_refused_operation(
         &self,
         handle: &mut JournalHandle<'_>,
+        goal: Goal,
         mut snapshot: Snapshot,
         refusal: Refusal,
     ) -> Result<OperationEnd, OperationEnd> {
@@ -644,7 +661,8 @@ impl OperationRunner<'_> {
                 .await?;
 
             let Ok(next_snapshot) =
-                take_cluster_snapshot(self.api, self.target, self.observe_options, None).await
+                take_cluster_snapshot(goal, self.api, self.target, self.observe_options, None)
+                    .await
             else {
                 break;
             };

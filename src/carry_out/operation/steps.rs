@@ -455,6 +455,7 @@ pub(super) fn record_step_start(journal: &mut Journal, step: &Step, at: Timestam
     }
     if let Action::PromoteReplica { ordinal, .. } = step.action {
         journal.last_promotion_target = Some(ordinal);
+        journal.last_promotion_at = Some(at);
     }
 }
 

@@ -183,15 +183,14 @@ impl VolumeLister<'_> {
         volumes: &ByNamespace<PvcDetails>,
     ) -> Result<Vec<Snapshot>, Failure> {
         let Some(name) = self.cluster_filter else {
-            return Box::pin(observe::observe_clusters(
+            return Box::pin(observe::observe_stateful_sets(
                 self.api,
                 self.scope,
                 self.observe_options,
-                |_| true,
             ))
             .await;
         };
-        match Box::pin(observe::observe_named_cluster(
+        match Box::pin(observe::observe_named_stateful_set(
             self.api,
             name,
             self.observe_options,

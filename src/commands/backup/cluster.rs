@@ -178,7 +178,7 @@ impl<'a> ClusterHandle<'a> {
             .cloned();
         for name in self
             .stateful_set
-            .claim_names(Ordinal(self.stateful_set.start_ordinal))
+            .claim_names(Ordinal::new(self.stateful_set.start_ordinal))
             .chain(named_claims)
         {
             let claim = read_object(

@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::api::Api;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::journal::JournalHandle;
+use crate::carry_out::peer_locks::{ReplaceableOperation, refuse_if_peer_is_locked};
 use crate::carry_out::prepare::{OperationPreparer, acquire_lock, read_stateful_set_json};
 use crate::cli::CommandLine;
 use crate::cli::galera::{BootstrapArgs, BootstrapFlags, RecoverArgs};
@@ -23,6 +24,7 @@ use crate::decide::operation::galera::chosen_bootstrap_node;
 use crate::decide::operation::galera::progress::BootstrapChoice;
 use crate::decide::operation::lifecycle::events::OperationEvent;
 use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::lifecycle::journal::Outcome;
 use crate::decide::operation::lifecycle::preview::OperationPreview;
 use crate::decide::operation::lifecycle::wait_times::WaitTimes;
 use crate::decide::operation::rolling::upgrade as upgrading;
@@ -366,7 +368,7 @@ fn begin_pvc_operation(
         printer,
         async |context, api, target| {
             if let Some(name @ TargetName::MariaDb(_)) = target_name {
-                Box::pin(observe::observe_named_cluster(
+                Box::pin(observe::observe_named_stateful_set(
                     api,
                     name,
                     ObserveOptions {
@@ -515,10 +517,18 @@ pub async fn begin_operation(
         return Ok(output);
     }
 
+    let peers = prepared.snapshot.objects.peer_sets.clone();
     let operation = prepared.into_operation(context.own_lock_identity.clone(), clock.now());
-    if let Err(why) = acquire_lock(&mut held, &set_json, &operation).await {
+    if let Err(why) = acquire_lock(&mut held, &set_json, &peers, &operation).await {
         return messages.lock_not_acquired_output(why);
     }
+    let peer_lock = refuse_if_peer_is_locked(&held, &peers, intent, ReplaceableOperation::End);
+    if let Some(obstacle) = Box::pin(peer_lock).await.transpose() {
+        // Should this write fail, the operation has no step to revert, and `abort` ends it.
+        held.end_operation(Outcome::Refused).await.ok();
+        return obstacle.map(|refusal| messages.refusal_output(&refusal, false));
+    }
+
     Box::pin(run_confirmed_operation(
         context, api, &messages, &set_json, &mut held,
     ))
@@ -539,7 +549,7 @@ async fn prepare_when_ready(
     let mut transient_refusal_since: Option<Instant> = None;
 
     loop {
-        let preview = Box::pin(preparation.prepare(set_json, &handle.journal)).await?;
+        let preview = Box::pin(preparation.prepare(set_json, handle)).await?;
         let (why, limit, begins_after_timeout) = match preview {
             OperationPreview::Wait {
                 why,

@@ -319,7 +319,15 @@ async fn describe_writability_after_operation(
         return describe_writable_servers(snapshot);
     }
 
-    match take_cluster_snapshot(runner.api, runner.target, runner.observe_options, None).await {
+    match take_cluster_snapshot(
+        operation.goal,
+        runner.api,
+        runner.target,
+        runner.observe_options,
+        None,
+    )
+    .await
+    {
         Ok(snapshot) => describe_writable_servers(&snapshot),
         Err(_) => {
             Some("No server could be queried, so it is unknown which one accepts writes".to_owned())

@@ -8,12 +8,14 @@ use crate::carry_out::operation::take_cluster_snapshot;
 use crate::cli::CommandLine;
 use crate::cli::operation::ResumeArgs;
 use crate::cli::write::DryRun;
+use crate::decide::goal::Goal;
 use crate::decide::operation::lifecycle::give_up::plan_manual_completion;
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::resumption::lock_held_refusal;
 use crate::decide::operation::switchover::outcome::describe_writable_servers;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
+use crate::observe::find_operation_target;
 use crate::output::Printer;
 use crate::output::operation::{OperationMessages, OperationOutput};
 use crate::output::prompt;
@@ -32,7 +34,9 @@ pub(super) fn run_give_up(
         (args.target.as_ref(), args.write),
         process,
         printer,
-        async |context, api, target| give_up_operation(context, api, target).await,
+        async |context, api, target| {
+            give_up_operation(context, api, &find_operation_target(api, target).await).await
+        },
     )
 }
 
@@ -75,6 +79,7 @@ async fn give_up_operation(
     let snapshot = run_until_interrupted(
         context.process.signals,
         Box::pin(take_cluster_snapshot(
+            operation.map_or(Goal::Stop, |operation| operation.goal),
             api,
             target,
             context.observe_options,

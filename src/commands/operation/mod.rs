@@ -31,6 +31,7 @@ use crate::decide::operation::switchover::outcome::describe_writable_servers;
 use crate::decide::volumes::prune::autoscaler_refusal;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
+use crate::observe::find_operation_target;
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
 use crate::output::operation::{JournalList, JournalStatus, OperationMessages, OperationOutput};
@@ -81,7 +82,8 @@ fn run_resume_or_abort(
         process,
         printer,
         async |context, api, target| {
-            resume_operation(request, context, api, target, should_abort).await
+            let target = find_operation_target(api, target).await;
+            resume_operation(request, context, api, &target, should_abort).await
         },
     )
 }
@@ -309,6 +311,7 @@ fn show_operation(
         .await?;
         let target =
             select_target_to_change(&api, args.target.as_ref(), false, process.terminal).await?;
+        let target = find_operation_target(&api, &target).await;
         let handle = JournalHandle::read(
             &api,
             &target,
@@ -342,6 +345,7 @@ fn request_operation_stop(
         .await?;
         let target =
             select_target_to_change(&api, args.target.as_ref(), false, process.terminal).await?;
+        let target = find_operation_target(&api, &target).await;
         let mut handle = JournalHandle::read(
             &api,
             &target,

@@ -110,13 +110,7 @@ impl SqlContext {
     /// Returns a reference to the database container in the pod `name`.
     #[must_use]
     pub fn pod_ref(&self, name: String) -> PodRef {
-        let container = self
-            .snapshot
-            .objects
-            .stateful_set
-            .pod_layout
-            .server_container
-            .clone();
+        let container = self.snapshot.layout_of_pod(&name).server_container.clone();
         PodRef {
             namespace: self.snapshot.target.namespace.clone(),
             name,

@@ -27,7 +27,7 @@ const MAX_RECEIVE_QUEUE_UNDER_LOAD: u64 = 64;
 
 /// A fake ordinal for the quorum calculation. It carries the combined votes of all members that
 /// could not be queried.
-const ORDINAL_FOR_UNQUERIED_MEMBERS: Ordinal = Ordinal(u32::MAX);
+const ORDINAL_FOR_UNQUERIED_MEMBERS: Ordinal = Ordinal::new(u32::MAX);
 
 pub(super) fn add_galera_stop_reasons(context: &StopContext, decision: &mut StopDecision) {
     let primaries: Vec<&Component> = context.components.primary_components().collect();
@@ -296,13 +296,7 @@ fn check_remaining_members(
         if let Some(status) = synced {
             has_donor = true;
             reasons.extend(check_apply_queue(context, ordinal, status));
-        } else if stops_synced_member
-            && context
-                .snapshot
-                .objects
-                .stateful_set
-                .includes_ordinal(ordinal)
-        {
+        } else if stops_synced_member && context.snapshot.is_desired(ordinal) {
             reasons.push(StopReason::blocker(
                 match server_availability(context.snapshot, ordinal) {
                     ServerAvailability::Responding => format!(

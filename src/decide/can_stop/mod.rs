@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::model::disruption::{DisruptionBudget, LocalVolume};
 use crate::model::fact::Fact;
 use crate::model::galera::GaleraComponents;
-use crate::model::kubernetes::{Pod, UpdateStrategy};
+use crate::model::kubernetes::{Pod, StatefulSet, UpdateStrategy};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::Topology;
@@ -324,8 +324,6 @@ impl<'a> StopContext<'a> {
     fn remaining_members(&self) -> BTreeSet<Ordinal> {
         let all = self
             .snapshot
-            .objects
-            .stateful_set
             .desired_ordinals()
             .chain(self.snapshot.members.keys().copied());
         all.filter(|ordinal| !self.scope.ordinals.contains(ordinal))
@@ -336,7 +334,11 @@ impl<'a> StopContext<'a> {
 /// Returns a reason against stopping a pod if the StatefulSet controller may delete pods itself, as
 /// in a rolling update. It could then take down a second member at the same time.
 fn check_rollout(snapshot: &Snapshot) -> Option<StopReason> {
-    let set = &snapshot.objects.stateful_set;
+    let mut sets = snapshot.stateful_sets();
+    sets.find_map(|set| check_rollout_of_set(snapshot, set))
+}
+
+fn check_rollout_of_set(snapshot: &Snapshot, set: &StatefulSet) -> Option<StopReason> {
     if set.deletion_timestamp.is_some() {
         return Some(StopReason::blocker("the StatefulSet is being deleted"));
     }
@@ -356,7 +358,7 @@ fn check_rollout(snapshot: &Snapshot) -> Option<StopReason> {
             .revision
             .as_ref()
             .is_some_and(|revision| *revision != set.update_revision);
-        (is_outdated && ordinal.0 >= set.start_ordinal.saturating_add(partition))
+        (is_outdated && ordinal.number() >= set.start_ordinal.saturating_add(partition))
             .then(|| snapshot.pod_name(ordinal))
     };
     let outdated_pods: Vec<String> = snapshot
@@ -464,7 +466,12 @@ fn check_bootstrap_settings(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Sto
         .flat_map(|disk| &disk.bootstrap_settings)
         .filter(is_persistent);
     let switch = pod_switches
-        .chain(&snapshot.objects.stateful_set.pod_layout.bootstrap_settings)
+        .chain(
+            &snapshot
+                .stateful_set_of(ordinal)
+                .pod_layout
+                .bootstrap_settings,
+        )
         .next()?;
 
     Some(StopReason::blocker(format!(

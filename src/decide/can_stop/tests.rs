@@ -15,7 +15,7 @@ use crate::model::wsrep::LocalState;
 
 fn scope_of(ordinals: &[u32]) -> PodStopRequest {
     PodStopRequest {
-        ordinals: ordinals.iter().copied().map(Ordinal).collect(),
+        ordinals: ordinals.iter().copied().map(Ordinal::new).collect(),
         stops_nodes_too: false,
         tolerated_load: ToleratedLoad::NearlyIdle,
         shutdown_mode: MemberShutdownMode::PossiblyAbrupt,
@@ -81,7 +81,7 @@ fn set_local_state(snapshot: &mut Snapshot, ordinal: u32, state: LocalState, com
 
 /// Removes the pod of a member.
 fn remove_pod(snapshot: &mut Snapshot, ordinal: u32) {
-    let member = snapshot.members.get_mut(&Ordinal(ordinal)).unwrap();
+    let member = snapshot.members.get_mut(&Ordinal::new(ordinal)).unwrap();
     member.pod = None;
     let why = Why::NotRunning(format!("there is no pod db-{ordinal}"));
     member.server = Fact::Unknown(why.clone());
@@ -177,7 +177,7 @@ fn galera_is_refused_for_each_reason() {
             |snapshot| {
                 snapshot
                     .members
-                    .get_mut(&Ordinal(2))
+                    .get_mut(&Ordinal::new(2))
                     .unwrap()
                     .pod
                     .as_mut()
@@ -521,7 +521,7 @@ fn a_past_bootstrap_flag_does_not_forbid_a_stop() {
 proptest! {
     #[test]
     fn after_a_yes_the_others_have_the_majority_and_a_synced_donor((snapshot, scope) in any_cluster_and_stop(), stops_nodes_too: bool) {
-        let scope = PodStopRequest { ordinals: scope.into_iter().map(Ordinal).collect(), stops_nodes_too, tolerated_load: ToleratedLoad::NearlyIdle, shutdown_mode: MemberShutdownMode::PossiblyAbrupt };
+        let scope = PodStopRequest { ordinals: scope.into_iter().map(Ordinal::new).collect(), stops_nodes_too, tolerated_load: ToleratedLoad::NearlyIdle, shutdown_mode: MemberShutdownMode::PossiblyAbrupt };
         if decide_stop(&snapshot, &scope, &empty_context()).answer() == CanStopAnswer::Yes {
             let groups = GaleraComponents::from_snapshot(&snapshot);
             let primaries: Vec<_> = groups.primary_components().collect();
@@ -534,14 +534,14 @@ proptest! {
             prop_assert!(running.len() == 1);
             let quorum = primaries[0].quorum(&snapshot).unwrap();
             let known: Vec<u32> = (0..3)
-                .filter(|ordinal| !scope.ordinals.contains(&Ordinal(*ordinal)))
-                .filter_map(|ordinal| snapshot.members[&Ordinal(ordinal)].server.as_result().ok()?.galera.as_ref())
+                .filter(|ordinal| !scope.ordinals.contains(&Ordinal::new(*ordinal)))
+                .filter_map(|ordinal| snapshot.members[&Ordinal::new(ordinal)].server.as_result().ok()?.galera.as_ref())
                 .map(|galera| galera.provider_options["pc.weight"].parse().unwrap())
                 .collect();
             // Strictly more than half of all votes respond and stay.
             prop_assert!(2 * known.iter().sum::<u32>() > quorum.total_weight(), "{:?} of {}", known, quorum.total_weight());
-            let synced = (0..3).filter(|ordinal| !scope.ordinals.contains(&Ordinal(*ordinal))).any(|ordinal| {
-                let server = snapshot.members[&Ordinal(ordinal)].server.as_result().ok();
+            let synced = (0..3).filter(|ordinal| !scope.ordinals.contains(&Ordinal::new(*ordinal))).any(|ordinal| {
+                let server = snapshot.members[&Ordinal::new(ordinal)].server.as_result().ok();
                 server.and_then(|server| server.galera.as_ref()).is_some_and(|galera| galera.status.local_state == LocalState::Synced)
             });
             prop_assert!(synced);

@@ -239,7 +239,7 @@ impl HelperBuilder<'_> {
         spec["volumes"] = json!(volumes);
 
         let mut helper =
-            self.helper_from_spec(Ordinal(self.set.start_ordinal), kind, &image, &spec);
+            self.helper_from_spec(Ordinal::new(self.set.start_ordinal), kind, &image, &spec);
         helper.name = format!("{}-{name_suffix}", helper.name);
         helper.job_manifest["metadata"]["name"] = json!(helper.name);
         Ok(helper)

@@ -186,7 +186,7 @@ impl HelperBuilder<'_> {
     ) -> Result<Helper, PodTemplateError> {
         let database = self.database_container()?;
         let kind = HelperKind::CheckImage;
-        let ordinal = Ordinal(self.set.start_ordinal);
+        let ordinal = Ordinal::new(self.set.start_ordinal);
         let mut container = container_with_small_limits(
             database,
             image,

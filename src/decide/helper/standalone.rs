@@ -46,7 +46,7 @@ pub fn standalone_storage_helpers(
         Helper {
             job_manifest: helper_job(&name, kind, &spec),
             name,
-            ordinal: Ordinal(0),
+            ordinal: Ordinal::new(0),
             kind,
             pvc_names_and_writability: vec![(claim.to_owned(), is_writable)],
             required_node: None,

@@ -57,7 +57,8 @@ pub fn operator_busy_reasons(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<S
     if let Some(initial_index) = view.status.scale_out_initial_index {
         reasons.push(format!(
             "status.scaleOutInitialIndex of MariaDB {}: {}",
-            view.name, initial_index.0
+            view.name,
+            initial_index.number()
         ));
     }
     reasons

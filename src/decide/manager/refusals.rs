@@ -75,7 +75,7 @@ fn replicas_and_allow_even_flag(
         || view
             .spec
             .primary_index
-            .is_some_and(|primary| primary.0 >= replicas)
+            .is_some_and(|primary| primary.number() >= replicas)
     {
         return None;
     }
@@ -106,7 +106,7 @@ fn scale_obstacles(
     if let Some(primary) = view
         .spec
         .primary_index
-        .filter(|primary| primary.0 >= replicas && replicas > 0)
+        .filter(|primary| primary.number() >= replicas && replicas > 0)
     {
         obstacles.push(format!(
             "the primary {} would be removed: mariadb-operator refuses that",
@@ -124,7 +124,7 @@ fn scale_obstacles(
         .filter(|claim| {
             let ordinal = set.ordinal_of_claim(&claim.name);
             ordinal.is_some_and(|ordinal| {
-                (current.end()..current.with_replicas(replicas).end()).contains(&ordinal.0)
+                (current.end()..current.with_replicas(replicas).end()).contains(&ordinal.number())
             })
         });
     obstacles.extend(stale_claims.map(|claim| {

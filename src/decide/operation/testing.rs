@@ -119,7 +119,7 @@ impl NewOperation {
 
 /// The command for `goal` without any flag. It targets db-0 if it needs a pod.
 pub fn default_intent(goal: Goal) -> Intent {
-    let ordinal = Ordinal(0);
+    let ordinal = Ordinal::new(0);
     match goal {
         Goal::Stop => Intent::Stop,
         Goal::Start => Intent::Start,

@@ -32,7 +32,7 @@ const STATE_UUID: Uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
 /// A data directory after a clean stop at `seqno`, or after a kill if that is `None`.
 fn data_directory(seqno: Option<u64>) -> DataDirState {
     let snapshot = healthy_galera();
-    let Fact::Known(mut disk) = snapshot.members[&Ordinal(0)].data_dir.clone() else {
+    let Fact::Known(mut disk) = snapshot.members[&Ordinal::new(0)].data_dir.clone() else {
         panic!("files")
     };
     let state = Grastate {
@@ -65,34 +65,32 @@ fn recovered_at(seqno: u64) -> RecoveredPosition {
 fn all_members_keep_the_state_uuid_and_their_recovered_positions() {
     let snapshot = healthy_galera();
     let files: BTreeMap<Ordinal, DataDirState> = (0..3)
-        .map(|ordinal| (Ordinal(ordinal), data_directory(None)))
+        .map(|ordinal| (Ordinal::new(ordinal), data_directory(None)))
         .collect();
     let unrecovered = elect_among_stopped_members(&snapshot, &files, &BTreeMap::new());
     assert_eq!(unrecovered.members_needing_position_recovery().len(), 3);
     assert_eq!(
-        plan_grastate_changes(Ordinal(1), &unrecovered, &files),
+        plan_grastate_changes(Ordinal::new(1), &unrecovered, &files),
         BTreeMap::new(),
         "no position, nothing to write"
     );
 
     let positions: BTreeMap<Ordinal, RecoveredPosition> = [(0, 57), (1, 60), (2, 58)]
-        .map(|(ordinal, seqno)| (Ordinal(ordinal), recovered_at(seqno)))
+        .map(|(ordinal, seqno)| (Ordinal::new(ordinal), recovered_at(seqno)))
         .into();
     let election = elect_among_stopped_members(&snapshot, &files, &positions);
     assert!(
         matches!(
             election.outcome,
             ElectionOutcome::Elected {
-                ordinal: Ordinal(1),
-                ..
-            }
+                ordinal, .. } if ordinal == Ordinal::new(1)
         ),
         "{:?}",
         election.outcome
     );
 
     let written: Vec<(u32, Option<u64>, Option<bool>)> =
-        plan_grastate_changes(Ordinal(1), &election, &files)
+        plan_grastate_changes(Ordinal::new(1), &election, &files)
             .into_iter()
             .map(|(ordinal, change)| {
                 let after = change.after.unwrap();
@@ -100,7 +98,7 @@ fn all_members_keep_the_state_uuid_and_their_recovered_positions() {
                     (after.uuid, change.before),
                     (STATE_UUID, files[&ordinal].grastate.parsed().cloned())
                 );
-                (ordinal.0, after.seqno, after.safe_to_bootstrap)
+                (ordinal.number(), after.seqno, after.safe_to_bootstrap)
             })
             .collect();
     assert_eq!(
@@ -117,23 +115,23 @@ fn all_members_keep_the_state_uuid_and_their_recovered_positions() {
 fn after_a_clean_stop_only_safe_to_bootstrap_is_written() {
     let snapshot = healthy_galera();
     let mut files: BTreeMap<Ordinal, DataDirState> = [(0, 58), (1, 57), (2, 56)]
-        .map(|(ordinal, seqno)| (Ordinal(ordinal), data_directory(Some(seqno))))
+        .map(|(ordinal, seqno)| (Ordinal::new(ordinal), data_directory(Some(seqno))))
         .into();
     let election = elect_among_stopped_members(&snapshot, &files, &BTreeMap::new());
     assert_eq!(
-        plan_grastate_changes(Ordinal(0), &election, &files)
+        plan_grastate_changes(Ordinal::new(0), &election, &files)
             .into_keys()
             .collect::<Vec<_>>(),
-        [Ordinal(0)]
+        [Ordinal::new(0)]
     );
 
-    let StateFile::Parsed(state) = &mut files.get_mut(&Ordinal(0)).unwrap().grastate else {
+    let StateFile::Parsed(state) = &mut files.get_mut(&Ordinal::new(0)).unwrap().grastate else {
         panic!("parsed")
     };
     state.safe_to_bootstrap = Some(true);
     let election = elect_among_stopped_members(&snapshot, &files, &BTreeMap::new());
     assert_eq!(
-        plan_grastate_changes(Ordinal(0), &election, &files),
+        plan_grastate_changes(Ordinal::new(0), &election, &files),
         BTreeMap::new()
     );
 }
@@ -143,13 +141,13 @@ fn after_a_clean_stop_only_safe_to_bootstrap_is_written() {
 fn a_member_ahead_of_the_chosen_bootstrap_node_takes_an_sst() {
     let snapshot = healthy_galera();
     let files: BTreeMap<Ordinal, DataDirState> = [(0, 58), (1, 57), (2, 57)]
-        .map(|(ordinal, seqno)| (Ordinal(ordinal), data_directory(Some(seqno))))
+        .map(|(ordinal, seqno)| (Ordinal::new(ordinal), data_directory(Some(seqno))))
         .into();
     let election = elect_among_stopped_members(&snapshot, &files, &BTreeMap::new());
     let written: Vec<(u32, Uuid, Option<u64>)> =
-        plan_grastate_changes(Ordinal(1), &election, &files)
+        plan_grastate_changes(Ordinal::new(1), &election, &files)
             .into_iter()
-            .map(|(ordinal, change)| (ordinal.0, change.after.unwrap()))
+            .map(|(ordinal, change)| (ordinal.number(), change.after.unwrap()))
             .map(|(ordinal, after)| (ordinal, after.uuid, after.seqno))
             .collect();
     assert_eq!(written, [(0, Uuid::nil(), None), (1, STATE_UUID, Some(57))]);
@@ -161,9 +159,9 @@ fn a_member_ahead_of_the_chosen_bootstrap_node_takes_an_sst() {
 fn a_member_that_was_primary_apart_from_the_bootstrap_node_takes_an_sst() {
     let snapshot = healthy_galera();
     let mut files: BTreeMap<Ordinal, DataDirState> = [(0, 58), (1, 58), (2, 56)]
-        .map(|(ordinal, seqno)| (Ordinal(ordinal), data_directory(Some(seqno))))
+        .map(|(ordinal, seqno)| (Ordinal::new(ordinal), data_directory(Some(seqno))))
         .into();
-    let StateFile::Parsed(state) = &mut files.get_mut(&Ordinal(2)).unwrap().grastate else {
+    let StateFile::Parsed(state) = &mut files.get_mut(&Ordinal::new(2)).unwrap().grastate else {
         panic!("parsed")
     };
     state.safe_to_bootstrap = Some(true);
@@ -173,27 +171,25 @@ fn a_member_that_was_primary_apart_from_the_bootstrap_node_takes_an_sst() {
         matches!(
             election.outcome,
             ElectionOutcome::Elected {
-                ordinal: Ordinal(0),
-                ..
-            }
+                ordinal, .. } if ordinal == Ordinal::new(0)
         ),
         "{:?}",
         election.outcome
     );
 
-    let written = plan_grastate_changes(Ordinal(0), &election, &files);
-    let diverged = written[&Ordinal(2)].after.as_ref().unwrap();
+    let written = plan_grastate_changes(Ordinal::new(0), &election, &files);
+    let diverged = written[&Ordinal::new(2)].after.as_ref().unwrap();
     assert_eq!(
         (diverged.uuid, diverged.seqno, diverged.safe_to_bootstrap),
         (Uuid::nil(), None, Some(false))
     );
-    assert!(!written.contains_key(&Ordinal(1)));
+    assert!(!written.contains_key(&Ordinal::new(1)));
 
     // Another member that is behind may have been in the same component.
-    files.insert(Ordinal(1), data_directory(Some(57)));
+    files.insert(Ordinal::new(1), data_directory(Some(57)));
     let election = elect_among_stopped_members(&snapshot, &files, &BTreeMap::new());
     assert_eq!(
-        plan_grastate_changes(Ordinal(0), &election, &files)[&Ordinal(1)]
+        plan_grastate_changes(Ordinal::new(0), &election, &files)[&Ordinal::new(1)]
             .after
             .as_ref()
             .unwrap()
@@ -202,13 +198,13 @@ fn a_member_that_was_primary_apart_from_the_bootstrap_node_takes_an_sst() {
     );
 
     let position_of = |ordinal: u32| {
-        election.candidates[&Ordinal(ordinal)]
+        election.candidates[&Ordinal::new(ordinal)]
             .known_position()
             .unwrap()
     };
     assert_eq!(
         possibly_diverged_members(position_of(0), &election, &files),
-        [Ordinal(2)].into()
+        [Ordinal::new(2)].into()
     );
     // No member is behind it: it was the last of the same component.
     assert_eq!(
@@ -226,15 +222,15 @@ fn a_member_that_was_primary_apart_from_the_bootstrap_node_takes_an_sst() {
             .map(|member| (Uuid::from_u128(7 + u128::from(member)), 0))
             .collect(),
     };
-    files.get_mut(&Ordinal(2)).unwrap().gvwstate = StateFile::Parsed(view(3));
+    files.get_mut(&Ordinal::new(2)).unwrap().gvwstate = StateFile::Parsed(view(3));
     assert_eq!(
         possibly_diverged_members(position_of(0), &election, &files),
         [].into()
     );
-    files.get_mut(&Ordinal(2)).unwrap().gvwstate = StateFile::Parsed(view(1));
+    files.get_mut(&Ordinal::new(2)).unwrap().gvwstate = StateFile::Parsed(view(1));
     assert_eq!(
         possibly_diverged_members(position_of(0), &election, &files),
-        [Ordinal(2)].into()
+        [Ordinal::new(2)].into()
     );
 }
 
@@ -242,12 +238,12 @@ fn a_member_that_was_primary_apart_from_the_bootstrap_node_takes_an_sst() {
 fn untrusted_directories_are_not_written_to() {
     let snapshot = healthy_galera();
     let mut files: BTreeMap<Ordinal, DataDirState> = [(0, 58), (1, 57), (2, 56)]
-        .map(|(ordinal, seqno)| (Ordinal(ordinal), data_directory(Some(seqno))))
+        .map(|(ordinal, seqno)| (Ordinal::new(ordinal), data_directory(Some(seqno))))
         .into();
-    files.get_mut(&Ordinal(2)).unwrap().sst_marker_files = vec!["sst_in_progress".to_owned()];
-    files.get_mut(&Ordinal(1)).unwrap().grastate = StateFile::Empty;
+    files.get_mut(&Ordinal::new(2)).unwrap().sst_marker_files = vec!["sst_in_progress".to_owned()];
+    files.get_mut(&Ordinal::new(1)).unwrap().grastate = StateFile::Empty;
     let positions: BTreeMap<Ordinal, RecoveredPosition> = [(1, 58), (2, 58)]
-        .map(|(ordinal, seqno)| (Ordinal(ordinal), recovered_at(seqno)))
+        .map(|(ordinal, seqno)| (Ordinal::new(ordinal), recovered_at(seqno)))
         .into();
 
     let election = elect_among_stopped_members(&snapshot, &files, &positions);
@@ -255,24 +251,22 @@ fn untrusted_directories_are_not_written_to() {
         matches!(
             election.outcome,
             ElectionOutcome::Elected {
-                ordinal: Ordinal(0),
-                ..
-            }
+                ordinal, .. } if ordinal == Ordinal::new(0)
         ),
         "A3: {:?}",
         election.outcome
     );
     assert_eq!(
-        plan_grastate_changes(Ordinal(0), &election, &files)
+        plan_grastate_changes(Ordinal::new(0), &election, &files)
             .into_keys()
             .collect::<Vec<_>>(),
-        [Ordinal(0)]
+        [Ordinal::new(0)]
     );
 }
 
 fn bootstrap_route(alive: &[u32]) -> RecoveryStrategy {
     RecoveryStrategy::Bootstrap {
-        running_members: alive.iter().copied().map(Ordinal).collect(),
+        running_members: alive.iter().copied().map(Ordinal::new).collect(),
     }
 }
 
@@ -292,7 +286,7 @@ fn wait_reason(snapshot: &Snapshot) -> String {
 
 /// Makes the kubelet report that the container of this member has ended.
 fn terminate_container(snapshot: &mut Snapshot, ordinal: u32) {
-    let member = snapshot.members.get_mut(&Ordinal(ordinal)).unwrap();
+    let member = snapshot.members.get_mut(&Ordinal::new(ordinal)).unwrap();
     let end = ContainerTermination {
         exit_code: 137,
         signal: None,
@@ -342,12 +336,15 @@ fn a_member_that_has_left_for_good_needs_an_sst() {
     let RecoveryStrategy::RebuildMembers(members) = choose_recovery_strategy(&snapshot) else {
         panic!("{:?}", choose_recovery_strategy(&snapshot))
     };
-    assert_eq!(members.keys().copied().collect::<Vec<_>>(), [Ordinal(2)]);
+    assert_eq!(
+        members.keys().copied().collect::<Vec<_>>(),
+        [Ordinal::new(2)]
+    );
 
     let mut snapshot = healthy_galera();
     make_inconsistent(&mut snapshot, 1);
     assert!(
-        matches!(choose_recovery_strategy(&snapshot), RecoveryStrategy::RebuildMembers(members) if members[&Ordinal(1)].contains("voted out"))
+        matches!(choose_recovery_strategy(&snapshot), RecoveryStrategy::RebuildMembers(members) if members[&Ordinal::new(1)].contains("voted out"))
     );
 }
 
@@ -382,7 +379,7 @@ fn no_member_is_bootstrapped_while_another_server_may_be_primary() {
     make_unresponsive(&mut snapshot, 1);
     snapshot
         .members
-        .get_mut(&Ordinal(1))
+        .get_mut(&Ordinal::new(1))
         .unwrap()
         .pod
         .as_mut()
@@ -438,7 +435,7 @@ fn a_component_without_quorum_is_bootstrapped_only_if_the_others_are_proven_dead
     assert_eq!(
         (
             choose_recovery_strategy(&gone),
-            find_server_down_proof(&gone, Ordinal(1))
+            find_server_down_proof(&gone, Ordinal::new(1))
         ),
         (
             bootstrap_route(&[2]),
@@ -450,21 +447,21 @@ fn a_component_without_quorum_is_bootstrapped_only_if_the_others_are_proven_dead
     let mut pending = gone.clone();
     let pod = pending
         .members
-        .get_mut(&Ordinal(1))
+        .get_mut(&Ordinal::new(1))
         .unwrap()
         .pod
         .as_mut()
         .unwrap();
     (pod.node, pod.claim_names) = (None, vec!["data-db-1".to_owned()]);
-    assert_eq!(find_server_down_proof(&pending, Ordinal(1)), None);
+    assert_eq!(find_server_down_proof(&pending, Ordinal::new(1)), None);
     let Fact::Known(claims) = &mut pending.objects.claims else {
         panic!("claims")
     };
     (claims[1].name, claims[1].is_node_local) = ("data-db-1".to_owned(), Some(true));
     claims[1].selected_node = Some("node-1".to_owned());
     assert_eq!(
-        find_server_down_proof(&pending, Ordinal(1)),
-        find_server_down_proof(&gone, Ordinal(1))
+        find_server_down_proof(&pending, Ordinal::new(1)),
+        find_server_down_proof(&gone, Ordinal::new(1))
     );
 
     let mut marked = alone();
@@ -478,7 +475,7 @@ fn a_component_without_quorum_is_bootstrapped_only_if_the_others_are_proven_dead
     assert_eq!(
         (
             choose_recovery_strategy(&marked),
-            find_server_down_proof(&marked, Ordinal(1))
+            find_server_down_proof(&marked, Ordinal::new(1))
         ),
         (
             bootstrap_route(&[2]),
@@ -487,7 +484,7 @@ fn a_component_without_quorum_is_bootstrapped_only_if_the_others_are_proven_dead
     );
 
     let mut forced = alone();
-    forced.members.get_mut(&Ordinal(0)).unwrap().pod = None;
+    forced.members.get_mut(&Ordinal::new(0)).unwrap().pod = None;
     assert!(
         wait_reason(&forced).contains("db-0"),
         "a pod deleted by force may run on: {}",
@@ -512,7 +509,7 @@ fn members_that_wait_for_each_other_are_waited_for_only_for_a_limited_time() {
     let healthy = healthy_galera();
     snapshot
         .members
-        .insert(Ordinal(2), healthy.members[&Ordinal(2)].clone());
+        .insert(Ordinal::new(2), healthy.members[&Ordinal::new(2)].clone());
     make_non_primary(&mut snapshot, 2);
     remove_from_views(&mut snapshot, 0);
     remove_from_views(&mut snapshot, 1);
@@ -528,7 +525,10 @@ fn members_that_wait_for_each_other_are_waited_for_only_for_a_limited_time() {
     else {
         panic!("{:?}", choose_recovery_strategy(&snapshot))
     };
-    assert_eq!(bootstrap_after_timeout, Some(BTreeSet::from([Ordinal(2)])));
+    assert_eq!(
+        bootstrap_after_timeout,
+        Some(BTreeSet::from([Ordinal::new(2)]))
+    );
 
     // The time limit also applies to an operation that began while their containers happened to
     // have ended.
@@ -597,7 +597,11 @@ fn a_bootstrap_is_never_the_route_beside_a_server_that_is_or_may_be_primary() {
                 5 => make_unresponsive(&mut snapshot, ordinal),
                 6 => {
                     terminate_container(&mut snapshot, ordinal);
-                    snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().pod = None;
+                    snapshot
+                        .members
+                        .get_mut(&Ordinal::new(ordinal))
+                        .unwrap()
+                        .pod = None;
                 }
                 _ => {}
             }
@@ -662,7 +666,7 @@ fn a_cluster_that_recovers_during_the_stop_continues_to_run() {
 
     let mut chosen = recovery.clone();
     chosen.choose(BootstrapChoice {
-        ordinal: Ordinal(2),
+        ordinal: Ordinal::new(2),
         accepted_loss: None,
     });
     let Decision::Refuse(refusal) = chosen.decide_next(&snapshot).unwrap() else {

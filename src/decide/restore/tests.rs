@@ -51,7 +51,9 @@ fn shop_survey() -> PreRestoreState {
         databases: [("shop".to_owned(), objects.into())].into(),
         has_tables: true,
         accounts: [app].into(),
-        server_settings: (0..3).map(|it| (Ordinal(it), settings.clone())).collect(),
+        server_settings: (0..3)
+            .map(|it| (Ordinal::new(it), settings.clone()))
+            .collect(),
         ..PreRestoreState::default()
     }
 }
@@ -83,7 +85,7 @@ pub(crate) fn build_situation(
 }
 
 fn build_job(situation: &RestoreInputs) -> RestoreJob {
-    RestoreJob::new(situation, &healthy_replication(), Ordinal(0))
+    RestoreJob::new(situation, &healthy_replication(), Ordinal::new(0))
 }
 
 fn plan_notes_text(file: &str, selection: RestoreSelection) -> String {

@@ -40,8 +40,11 @@ fn a_primary_alone_does_not_show_how_its_replicas_connect() {
         (1, MemberTrafficEncryption::Unencrypted),
         (2, MemberTrafficEncryption::Unknown),
     ] {
-        snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().server =
-            Fact::Unknown(Why::NotRequested);
+        snapshot
+            .members
+            .get_mut(&Ordinal::new(ordinal))
+            .unwrap()
+            .server = Fact::Unknown(Why::NotRequested);
         assert_eq!(MemberTrafficEncryption::from_snapshot(&snapshot), expected);
     }
 }

@@ -17,7 +17,7 @@ fn try_choose(
         SqlEffect::ReadsOnly
     };
     choose_server(snapshot, on, effect)
-        .map(|choice| (choice.ordinal.0, choice.role))
+        .map(|choice| (choice.ordinal.number(), choice.role))
         .map_err(|failure| (failure.exit_code(), failure.message))
 }
 

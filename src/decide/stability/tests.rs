@@ -104,14 +104,14 @@ fn every_kind_of_change_is_named() {
             "db-1 left the group and rejoined",
         ),
         (
-            |snapshot| snapshot.members.get_mut(&Ordinal(2)).unwrap().pod = None,
+            |snapshot| snapshot.members.get_mut(&Ordinal::new(2)).unwrap().pod = None,
             "the pod db-2 is gone",
         ),
         (
             |snapshot| {
                 snapshot
                     .members
-                    .get_mut(&Ordinal(2))
+                    .get_mut(&Ordinal::new(2))
                     .unwrap()
                     .pod
                     .as_mut()

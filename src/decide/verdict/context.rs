@@ -28,7 +28,7 @@ impl<'a> VerdictContext<'a> {
             .members
             .keys()
             .copied()
-            .chain(snapshot.objects.stateful_set.desired_ordinals());
+            .chain(snapshot.desired_ordinals());
         let availability_by_ordinal = ordinals
             .map(|ordinal| (ordinal, server_availability(snapshot, ordinal)))
             .collect();
@@ -63,9 +63,9 @@ impl<'a> VerdictContext<'a> {
             .unwrap_or(ServerAvailability::Down)
     }
 
-    /// The ordinals that the StatefulSet should have, with or without a pod.
+    /// The ordinals that the StatefulSets should have, with or without a pod.
     pub(super) fn desired_ordinals(&self) -> impl Iterator<Item = Ordinal> + use<'a> {
-        self.snapshot.objects.stateful_set.desired_ordinals()
+        self.snapshot.desired_ordinals()
     }
 
     pub(super) fn member(&self, ordinal: Ordinal) -> Option<&'a Member> {

@@ -115,7 +115,7 @@ fn affected_ordinals<'a>(
     finding: &'a Finding,
 ) -> impl Iterator<Item = Ordinal> + 'a {
     let pods = finding.pods.iter();
-    pods.filter_map(|pod| Ordinal::from_pod_name(&context.snapshot.target.name, pod))
+    pods.filter_map(|pod| context.snapshot.ordinal_of_pod(pod))
 }
 
 /// Whether a healthy server exists from which the pods of this finding can be rebuilt.

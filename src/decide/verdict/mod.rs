@@ -81,7 +81,8 @@ pub fn compute_verdict(snapshot: &Snapshot) -> Verdict {
     findings.extend(clients::client_findings(&context));
     findings.extend(services::service_findings(&context));
     findings.extend(storage::storage_findings(&context));
-    findings.extend(retention::check_claim_retention(&context));
+    let sets = snapshot.stateful_sets();
+    findings.extend(sets.filter_map(|set| retention::check_claim_retention(&context, set)));
     findings.extend(managers::manager_findings(&context));
     findings.extend(unreadable::read_failure_findings(&context));
     findings.extend(managers::check_misleading_ready(&context, &findings));
@@ -123,13 +124,7 @@ fn add_container_flag(context: &VerdictContext, command: &mut NextCommand) {
         .pods()
         .any(|(_, other)| other.name == *pod && has_several_containers(other));
     if verb == "logs" && needs_container && !args.iter().any(|word| word == "-c") {
-        let container = context
-            .snapshot
-            .objects
-            .stateful_set
-            .pod_layout
-            .server_container
-            .clone();
+        let container = context.snapshot.layout_of_pod(pod).server_container.clone();
         args.splice(2..2, ["-c".to_owned(), container]);
     }
 }

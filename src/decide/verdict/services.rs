@@ -28,12 +28,7 @@ pub(super) fn service_findings(context: &VerdictContext) -> Vec<Finding> {
             .filter(|slice| slice.service == service.name)
             .flat_map(|slice| &slice.is_ready_by_pod)
             .filter(|(_, is_ready)| **is_ready)
-            .filter_map(|(pod, _)| {
-                Some((
-                    Ordinal::from_pod_name(&context.snapshot.target.name, pod)?,
-                    pod,
-                ))
-            })
+            .filter_map(|(pod, _)| Some((context.snapshot.ordinal_of_pod(pod)?, pod)))
             .collect();
         let faulty_pods: Vec<(&String, String)> = ready_pods
             .iter()

@@ -3,7 +3,6 @@
 use crate::decide::finding::{Evidence, Finding, LoggedStartError, NextCommand, Rule};
 use crate::decide::rules::{galera, kubernetes, start as rule};
 use crate::model::kubernetes::{Container, ContainerState};
-use crate::model::names::Ordinal;
 use crate::model::start_failure::{FailingContainer, LoggedFailureCause, StartFailure};
 
 use crate::decide::exit::ServerAvailability;
@@ -67,7 +66,7 @@ fn check_running_between_crashes(
         return None;
     }
 
-    let ordinal = Ordinal::from_pod_name(&context.snapshot.target.name, &start.pod)?;
+    let ordinal = context.snapshot.ordinal_of_pod(&start.pod)?;
     let pod = context
         .pod(ordinal)
         .filter(|pod| pod.deletion_timestamp.is_none())?;

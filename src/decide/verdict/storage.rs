@@ -203,9 +203,7 @@ fn check_ephemeral_data(context: &VerdictContext) -> Option<Finding> {
     .with_evidence(format!("{path} in {pod} is on"), &folder.medium);
 
     let claim_mounts = snapshot
-        .objects
-        .stateful_set
-        .pod_layout
+        .layout_of_pod(pod)
         .mounts
         .iter()
         .filter(|mount| mount.source == VolumeSource::Claim);

@@ -68,7 +68,7 @@ pub fn find_claim_ownership(
             .filter(|set| !set.is_empty())?;
         Some(ClaimOwnership {
             stateful_set: set.to_owned(),
-            ordinal: Ordinal(number),
+            ordinal: Ordinal::new(number),
             evidence,
         })
     };
@@ -106,7 +106,7 @@ fn match_pod_template(claim: &PvcDetails, set: &StatefulSet) -> Option<ClaimOwne
         .find(|(_, name)| **name == claim.name)?;
     Some(ClaimOwnership {
         stateful_set: set.name.clone(),
-        ordinal: Ordinal(set.start_ordinal),
+        ordinal: Ordinal::new(set.start_ordinal),
         evidence: OwnershipEvidence::PodTemplate(volume.clone()),
     })
 }

@@ -61,9 +61,7 @@ impl ConditionState {
 /// Evaluates a wait condition against one snapshot of the cluster.
 #[must_use]
 pub fn evaluate_condition(condition: &WaitCondition, snapshot: &Snapshot) -> ConditionState {
-    if snapshot.objects.stateful_set.replicas == 0
-        && !matches!(condition, WaitCondition::Primary(_))
-    {
+    if snapshot.desired_member_count() == 0 && !matches!(condition, WaitCondition::Primary(_)) {
         return ConditionState::NotYet(vec![format!(
             "{} is scaled to 0: no server runs",
             snapshot.target
@@ -86,8 +84,8 @@ pub fn evaluate_condition(condition: &WaitCondition, snapshot: &Snapshot) -> Con
 
 fn evaluate_synced(snapshot: &Snapshot) -> ConditionState {
     let topology = Topology::from_snapshot(snapshot);
-    let set = &snapshot.objects.stateful_set;
-    if set.replicas == 1 && !matches!(topology, Topology::Galera | Topology::Replication { .. }) {
+    let has_one_member = snapshot.desired_member_count() == 1;
+    if has_one_member && !matches!(topology, Topology::Galera | Topology::Replication { .. }) {
         return ConditionState::Impossible(format!(
             "{} has one server, which is not a Galera member: there is no other server to be in sync with",
             snapshot.target
@@ -98,7 +96,7 @@ fn evaluate_synced(snapshot: &Snapshot) -> ConditionState {
         Topology::Galera => ConditionState::from_unmet_requirements(galera_sync_problems(snapshot)),
         Topology::Replication {
             primary: ReplicationPrimary::Pod(primary),
-        } if set.replicas == 1 => ConditionState::Impossible(format!(
+        } if has_one_member => ConditionState::Impossible(format!(
             "the replicas of {} are outside of this StatefulSet: wait for the StatefulSet that they belong to",
             snapshot.pod_name(primary)
         )),
@@ -138,7 +136,7 @@ fn galera_sync_problems(snapshot: &Snapshot) -> Vec<String> {
     };
 
     let mut missing = describe_unresponsive_servers(snapshot);
-    for ordinal in snapshot.objects.stateful_set.desired_ordinals() {
+    for ordinal in snapshot.desired_ordinals() {
         let name = snapshot.pod_name(ordinal);
         let Some(galera) =
             responding_server(snapshot, ordinal).and_then(|server| server.galera.as_ref())
@@ -179,11 +177,11 @@ fn replication_sync_problems(snapshot: &Snapshot, primary: Option<Ordinal>) -> V
 }
 
 fn evaluate_primary(pod: &str, snapshot: &Snapshot) -> ConditionState {
-    let set = &snapshot.objects.stateful_set;
-    let Some(ordinal) =
-        Ordinal::from_pod_name(&set.name, pod).filter(|ordinal| set.includes_ordinal(*ordinal))
+    let Some(ordinal) = snapshot
+        .ordinal_of_pod(pod)
+        .filter(|ordinal| snapshot.is_desired(*ordinal))
     else {
-        let pods: Vec<String> = set
+        let pods: Vec<String> = snapshot
             .desired_ordinals()
             .map(|ordinal| snapshot.pod_name(ordinal))
             .collect();
@@ -307,7 +305,7 @@ fn responding_replicas(
 
 /// A message for each server that did not respond, with the reason.
 fn describe_unresponsive_servers(snapshot: &Snapshot) -> Vec<String> {
-    let wanted = snapshot.objects.stateful_set.desired_ordinals();
+    let wanted = snapshot.desired_ordinals();
     wanted
         .filter(|ordinal| responding_server(snapshot, *ordinal).is_none())
         .map(|ordinal| describe_unresponsive_server(snapshot, ordinal))

@@ -14,7 +14,7 @@ fn mount(path: &str, volume: &str, source: VolumeSource) -> Mount {
 /// Formats each folder of member 1 as `contents: medium`.
 fn describe_folders(snapshot: &Snapshot) -> String {
     let folders = snapshot
-        .server_folders(Ordinal(1))
+        .server_folders(Ordinal::new(1))
         .into_iter()
         .map(|folder| format!("{}: {}", folder.contents, folder.medium));
     folders.collect::<Vec<_>>().join("; ")
@@ -127,7 +127,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
             "this server does not respond, and the others do",
             |snapshot| {
                 let unresponsive = || Why::NotRunning("it waits".to_owned());
-                let member = snapshot.members.get_mut(&Ordinal(1)).unwrap();
+                let member = snapshot.members.get_mut(&Ordinal::new(1)).unwrap();
                 (member.server, member.data_dir) =
                     (Fact::Unknown(unresponsive()), Fact::Unknown(unresponsive()));
                 snapshot.objects.stateful_set.pod_layout.mounts[0].path = "/backup".to_owned();
@@ -142,7 +142,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
         change(&mut snapshot);
         assert_eq!(describe_folders(&snapshot), expected, "{name}");
         assert_eq!(
-            snapshot.folder_lost_with_pod(Ordinal(1)).is_some(),
+            snapshot.folder_lost_with_pod(Ordinal::new(1)).is_some(),
             lost,
             "{name}"
         );

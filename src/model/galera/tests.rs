@@ -8,7 +8,7 @@ use crate::model::testing::{
 };
 
 fn ordinal_set(numbers: &[u32]) -> BTreeSet<Ordinal> {
-    numbers.iter().copied().map(Ordinal).collect()
+    numbers.iter().copied().map(Ordinal::new).collect()
 }
 
 /// For each component: whether it is Primary, its ordinals, its number of members, and its other
@@ -17,7 +17,11 @@ fn summarize_components(
     groups: &GaleraComponents,
 ) -> Vec<(bool, Vec<u32>, usize, Vec<UnconfirmedMemberKind>)> {
     let component = |component: &Component| {
-        let ordinals = component.ordinals.iter().map(|ordinal| ordinal.0).collect();
+        let ordinals = component
+            .ordinals
+            .iter()
+            .map(|ordinal| ordinal.number())
+            .collect();
         let others = component
             .unconfirmed_members
             .iter()
@@ -35,7 +39,7 @@ fn summarize_components(
 
 #[test]
 fn recorded_moments_give_the_components_that_were_there() {
-    let unresponsive = UnconfirmedMemberKind::Unresponsive(Ordinal(2));
+    let unresponsive = UnconfirmedMemberKind::Unresponsive(Ordinal::new(2));
     for (name, snapshot, expected) in [
         (
             "healthy",
@@ -117,8 +121,8 @@ fn a_member_that_died_a_second_ago_is_still_in_the_view() {
     assert_eq!(
         others,
         [
-            UnconfirmedMemberKind::Unresponsive(Ordinal(1)),
-            UnconfirmedMemberKind::Unresponsive(Ordinal(2)),
+            UnconfirmedMemberKind::Unresponsive(Ordinal::new(1)),
+            UnconfirmedMemberKind::Unresponsive(Ordinal::new(2)),
             UnconfirmedMemberKind::Arbitrator
         ]
     );
@@ -132,7 +136,11 @@ fn only_the_members_differ_in_a_split_brain() {
         panic!("no split brain: {groups:?}")
     };
     assert_eq!(one.state_uuid, other.state_uuid);
-    let status = |ordinal| &galera_state(&snapshot, Ordinal(ordinal)).unwrap().status;
+    let status = |ordinal| {
+        &galera_state(&snapshot, Ordinal::new(ordinal))
+            .unwrap()
+            .status
+    };
     assert_eq!(status(0).conf_id, status(2).conf_id);
 }
 
@@ -142,7 +150,7 @@ fn views_of_two_moments_are_unsettled_and_no_split_brain() {
     let snapshot = recorded_galera(["cut-10s-n1", "cut-10s-n2", "cut-10s-n3"]);
     let before = recorded_galera(["cut-10s-n1", "cut-10s-n2", "cut-10s-n3"]);
     let mut mixed = snapshot;
-    let table = galera_state(&before, Ordinal(2))
+    let table = galera_state(&before, Ordinal::new(2))
         .unwrap()
         .last_primary_view_members
         .clone();
@@ -157,7 +165,7 @@ fn views_of_two_moments_are_unsettled_and_no_split_brain() {
     assert_eq!(groups.components.len(), 2);
     assert_eq!(
         groups.components[0].unconfirmed_members[0].kind,
-        UnconfirmedMemberKind::InOtherView(Ordinal(0))
+        UnconfirmedMemberKind::InOtherView(Ordinal::new(0))
     );
 }
 
@@ -172,8 +180,8 @@ fn members_in_no_component_have_a_reason() {
     assert_eq!(
         groups.members_without_component,
         BTreeMap::from([
-            (Ordinal(0), NoComponentReason::Disconnected),
-            (Ordinal(2), NoComponentReason::Disconnected)
+            (Ordinal::new(0), NoComponentReason::Disconnected),
+            (Ordinal::new(2), NoComponentReason::Disconnected)
         ])
     );
     assert_eq!(summarize_components(&groups), [(false, vec![1], 1, vec![])]);
@@ -181,12 +189,12 @@ fn members_in_no_component_have_a_reason() {
     server_report_mut(&mut snapshot, 1).galera = None;
     make_unresponsive(&mut snapshot, 0);
     make_unresponsive(&mut snapshot, 2);
-    snapshot.members.get_mut(&Ordinal(2)).unwrap().pod = None;
+    snapshot.members.get_mut(&Ordinal::new(2)).unwrap().pod = None;
     let groups = GaleraComponents::from_snapshot(&snapshot);
     let expected = [
-        (Ordinal(0), NoComponentReason::Unresponsive),
-        (Ordinal(1), NoComponentReason::NotGalera),
-        (Ordinal(2), NoComponentReason::NoPod),
+        (Ordinal::new(0), NoComponentReason::Unresponsive),
+        (Ordinal::new(1), NoComponentReason::NotGalera),
+        (Ordinal::new(2), NoComponentReason::NoPod),
     ];
     assert_eq!(
         groups,
@@ -209,7 +217,7 @@ fn non_primary_servers_that_see_each_other_are_one_component() {
     for ordinal in [0, 1] {
         let galera = galera_mut(&mut snapshot, ordinal);
         galera.status.cluster_status = ClusterStatus::NonPrimary;
-        galera.last_primary_view_members = galera_state(&partitioned_galera(), Ordinal(2))
+        galera.last_primary_view_members = galera_state(&partitioned_galera(), Ordinal::new(2))
             .unwrap()
             .last_primary_view_members
             .clone();
@@ -226,7 +234,7 @@ fn non_primary_servers_that_see_each_other_are_one_component() {
             false,
             vec![0],
             2,
-            vec![UnconfirmedMemberKind::Unresponsive(Ordinal(1))]
+            vec![UnconfirmedMemberKind::Unresponsive(Ordinal::new(1))]
         )
     );
 }
@@ -340,7 +348,7 @@ fn the_votes_of_arbitrators_and_joiners_count() {
     );
 
     let joining = quorum_of(&recorded_galera(["joiner-n1", "joiner-n2", "-"])).unwrap();
-    assert!(!joining.survives_loss([Ordinal(0), Ordinal(2)]));
+    assert!(!joining.survives_loss([Ordinal::new(0), Ordinal::new(2)]));
 
     let mut weighted = recorded_galera(["weighted-n1", "garbd-n2", "garbd-n3"]);
     galera_mut(&mut weighted, 0)
@@ -348,7 +356,8 @@ fn the_votes_of_arbitrators_and_joiners_count() {
         .insert("pc.weight".to_owned(), "2".to_owned());
     let weighted = quorum_of(&weighted).unwrap();
     assert!(
-        weighted.survives_loss([Ordinal(0)]) && !weighted.survives_loss([Ordinal(0), Ordinal(1)])
+        weighted.survives_loss([Ordinal::new(0)])
+            && !weighted.survives_loss([Ordinal::new(0), Ordinal::new(1)])
     );
 
     assert_eq!(

@@ -71,6 +71,10 @@ pub struct StatefulSet {
     pub owner: Option<ControllerRef>,
     #[serde(rename = "layout")]
     pub pod_layout: PodLayout,
+    /// Whether this is a peer of a snapshot's target, whose members carry its name in their
+    /// [`Ordinal`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_peer: bool,
 }
 
 /// Which optional parts are missing from a StatefulSet's spec. The API server does not fill in
@@ -111,6 +115,28 @@ impl ControllerRef {
 }
 
 impl StatefulSet {
+    /// The member of this StatefulSet whose pod name ends with `number`.
+    #[must_use]
+    pub fn ordinal(&self, number: u32) -> Ordinal {
+        if self.is_peer {
+            Ordinal::in_peer_set(&self.name, number)
+        } else {
+            Ordinal::new(number)
+        }
+    }
+
+    /// The member that a pod name stands for, if it has the form of this StatefulSet's pod names.
+    #[must_use]
+    pub fn ordinal_of_pod(&self, pod: &str) -> Option<Ordinal> {
+        Ordinal::from_pod_name(&self.name, pod).map(|ordinal| self.ordinal(ordinal.number()))
+    }
+
+    /// Whether the member belongs to this StatefulSet, inside or outside of its ordinal range.
+    #[must_use]
+    pub fn owns_member(&self, ordinal: Ordinal) -> bool {
+        ordinal.peer_set() == self.is_peer.then_some(self.name.as_str())
+    }
+
     /// Whether the ordinal is in `[start_ordinal, start_ordinal + replicas)`, so that the
     /// StatefulSet runs a pod for it.
     #[must_use]
@@ -122,10 +148,7 @@ impl StatefulSet {
     #[must_use]
     pub fn ordinal_of_claim(&self, claim: &str) -> Option<Ordinal> {
         let ordinal_by_template = |template: &String| {
-            Ordinal::from_pod_name(
-                &self.name,
-                claim.strip_prefix(template.as_str())?.strip_prefix('-')?,
-            )
+            self.ordinal_of_pod(claim.strip_prefix(template.as_str())?.strip_prefix('-')?)
         };
         self.claim_template_names
             .iter()
@@ -156,7 +179,9 @@ impl StatefulSet {
     }
 
     pub fn desired_ordinals(&self) -> impl Iterator<Item = Ordinal> + use<> {
-        (self.start_ordinal..self.start_ordinal.saturating_add(self.replicas)).map(Ordinal)
+        let first = self.ordinal(self.start_ordinal);
+        (self.start_ordinal..self.start_ordinal.saturating_add(self.replicas))
+            .map(move |number| first.with_number(number))
     }
 }
 
@@ -226,6 +251,9 @@ pub struct PodLayout {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "proxied")]
     pub has_sql_proxy: bool,
+    /// The host that the pods replicate from, if a variable such as `MARIADB_MASTER_HOST` names it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub declared_source_host: Option<String>,
     /// The only node on which the pods can run, because the template names it or the Kubernetes
     /// cluster has no other node.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -2,7 +2,10 @@ use super::*;
 
 #[test]
 fn a_pod_name_gives_its_ordinal_only_in_the_form_the_controller_writes() {
-    assert_eq!(Ordinal::from_pod_name("db", "db-10"), Some(Ordinal(10)));
+    assert_eq!(
+        Ordinal::from_pod_name("db", "db-10"),
+        Some(Ordinal::new(10))
+    );
     for other in [
         "db-01",
         "db-+1",
@@ -14,7 +17,7 @@ fn a_pod_name_gives_its_ordinal_only_in_the_form_the_controller_writes() {
     ] {
         assert_eq!(Ordinal::from_pod_name("db", other), None, "{other}");
     }
-    assert_eq!(Ordinal(3).pod_name("a-b"), "a-b-3");
+    assert_eq!(Ordinal::new(3).pod_name("a-b"), "a-b-3");
     assert_eq!(
         (
             stateful_set_of_pod("a-b-3"),

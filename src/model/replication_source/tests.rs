@@ -21,8 +21,8 @@ fn snapshot_with_source(host: &str, server_id: u32) -> Snapshot {
 fn resolved_source(snapshot: &Snapshot) -> ReplicationSource {
     resolve_channel_source(
         snapshot,
-        Ordinal(1),
-        &snapshot.members[&Ordinal(1)]
+        Ordinal::new(1),
+        &snapshot.members[&Ordinal::new(1)]
             .server
             .as_result()
             .unwrap()
@@ -78,7 +78,7 @@ fn a_pod_is_found_by_each_of_its_names_without_any_server_id() {
     ] {
         assert_eq!(
             resolved_source(&snapshot_with_source(host, 0)),
-            ReplicationSource::Pod(Ordinal(0)),
+            ReplicationSource::Pod(Ordinal::new(0)),
             "{host}"
         );
     }
@@ -116,7 +116,7 @@ fn a_service_leads_to_the_pod_behind_it_however_it_selects() {
                 add_service(&mut snapshot, service.clone(), pods, &[]);
                 assert_eq!(
                     resolved_source(&snapshot),
-                    ReplicationSource::Pod(Ordinal(0)),
+                    ReplicationSource::Pod(Ordinal::new(0)),
                     "{host} {server_id} {service:?}"
                 );
             }
@@ -154,12 +154,18 @@ fn a_service_that_leads_elsewhere_or_to_several_pods_is_no_pod() {
     // It has moved since the replica connected.
     let mut moved = snapshot_with_source("db-primary", 10);
     add_service(&mut moved, service("db-primary"), &["db-2"], &[]);
-    assert_eq!(resolved_source(&moved), ReplicationSource::Pod(Ordinal(0)));
+    assert_eq!(
+        resolved_source(&moved),
+        ReplicationSource::Pod(Ordinal::new(0))
+    );
 
     let mut any = snapshot_with_source("db", 0);
     assert_eq!(resolved_source(&any), ReplicationSource::Unidentified);
     server_report_mut(&mut any, 1).channels[0].source_server_id = 12;
-    assert_eq!(resolved_source(&any), ReplicationSource::Pod(Ordinal(2)));
+    assert_eq!(
+        resolved_source(&any),
+        ReplicationSource::Pod(Ordinal::new(2))
+    );
 
     let mut mixed = snapshot_with_source("db-primary", 0);
     add_service(&mut mixed, service("db-primary"), &["db-0"], &["10.1.1.1"]);
@@ -185,7 +191,7 @@ fn two_servers_that_agree_outweigh_every_name() {
     ] {
         assert_eq!(
             resolved_source(&listed(host)),
-            ReplicationSource::Pod(Ordinal(0)),
+            ReplicationSource::Pod(Ordinal::new(0)),
             "{host}"
         );
     }
@@ -199,9 +205,9 @@ fn two_servers_that_agree_outweigh_every_name() {
 #[test]
 fn external_replicas_are_counted_separately_from_members() {
     let mut snapshot = healthy_replication();
-    assert_eq!(external_replica_count(&snapshot, Ordinal(0)), 0);
+    assert_eq!(external_replica_count(&snapshot, Ordinal::new(0)), 0);
     server_report_mut(&mut snapshot, 0).connected_replica_count = 4;
-    assert_eq!(external_replica_count(&snapshot, Ordinal(0)), 2);
+    assert_eq!(external_replica_count(&snapshot, Ordinal::new(0)), 2);
 
     let host = |(server_id, host): (u32, &str)| ReplicaHost {
         server_id,
@@ -211,13 +217,13 @@ fn external_replicas_are_counted_separately_from_members() {
         [(11, "10.0.0.8"), (901, "127.0.0.13"), (457, "10.0.0.9")]
             .map(host)
             .to_vec();
-    assert_eq!(external_replica_count(&snapshot, Ordinal(0)), 1);
+    assert_eq!(external_replica_count(&snapshot, Ordinal::new(0)), 1);
 
     // The one that is not known may be the member that does not respond.
-    snapshot.members.get_mut(&Ordinal(1)).unwrap().server = Fact::Unknown(Why::NotRequested);
+    snapshot.members.get_mut(&Ordinal::new(1)).unwrap().server = Fact::Unknown(Why::NotRequested);
     server_report_mut(&mut snapshot, 0).replica_hosts =
         [(11, "old-name"), (901, "127.0.0.13")].map(host).to_vec();
-    assert_eq!(external_replica_count(&snapshot, Ordinal(0)), 0);
+    assert_eq!(external_replica_count(&snapshot, Ordinal::new(0)), 0);
 }
 
 #[test]
@@ -238,7 +244,7 @@ fn another_cluster_may_use_the_same_server_ids() {
 fn an_unused_address_may_have_belonged_to_a_pod() {
     assert_eq!(
         resolved_source(&snapshot_with_source("10.0.0.9", 10)),
-        ReplicationSource::Pod(Ordinal(0))
+        ReplicationSource::Pod(Ordinal::new(0))
     );
     assert_eq!(
         resolved_source(&snapshot_with_source("10.0.0.9", 99)),
@@ -259,6 +265,6 @@ fn without_permission_to_read_services_a_server_id_decides() {
     snapshot.objects.services = Fact::Unknown(Why::Forbidden("list services".to_owned()));
     assert_eq!(
         resolved_source(&snapshot),
-        ReplicationSource::Pod(Ordinal(0))
+        ReplicationSource::Pod(Ordinal::new(0))
     );
 }

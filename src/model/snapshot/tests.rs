@@ -13,7 +13,11 @@ fn a_host_is_a_pod_by_its_name_here_or_its_ip() {
         "db-1.db.shop.svc.cluster.local",
         "127.0.0.12",
     ] {
-        assert_eq!(snapshot.ordinal_for_host(host), Some(Ordinal(1)), "{host}");
+        assert_eq!(
+            snapshot.ordinal_for_host(host),
+            Some(Ordinal::new(1)),
+            "{host}"
+        );
     }
     for host in [
         "",

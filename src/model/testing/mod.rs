@@ -17,6 +17,7 @@ use super::journal_summary::JournalSummary;
 use super::kubernetes::{EndpointSlice, POD_NAME_LABEL, Service};
 use super::manager::ClusterManager;
 use super::names::{Ordinal, Target};
+use super::peer_sets::RecordedPeers;
 use super::replica::{IoThreadState, ReplicationChannel};
 use super::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, Server,
@@ -136,7 +137,11 @@ pub(crate) fn recorded_galera(servers: [&str; 3]) -> Snapshot {
             obstacle: SqlObstacle::NoSocket,
             message: format!("db-{ordinal} takes no connections"),
         };
-        snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().server = Fact::Unknown(why);
+        snapshot
+            .members
+            .get_mut(&Ordinal::new(ordinal))
+            .unwrap()
+            .server = Fact::Unknown(why);
     }
 
     snapshot
@@ -210,7 +215,7 @@ pub(crate) fn replica_left_behind() -> Snapshot {
     left_behind.channels[0].io_thread = IoThreadState::No;
 
     point_writer_service_at(&mut snapshot, Some(1));
-    snapshot.objects.last_promoted_member = Some(Ordinal(1));
+    snapshot.objects.last_promoted_member = Some(Ordinal::new(1));
     snapshot
 }
 
@@ -226,7 +231,7 @@ pub(crate) fn point_writer_service_at(snapshot: &mut Snapshot, ordinal: Option<u
             name: "db-primary".to_owned(),
             selector: BTreeMap::from([(
                 POD_NAME_LABEL.to_owned(),
-                Ordinal(ordinal).pod_name(TEST_SET_NAME),
+                Ordinal::new(ordinal).pod_name(TEST_SET_NAME),
             )]),
             ..Service::default()
         });
@@ -279,10 +284,11 @@ pub(crate) fn single_server_snapshot() -> Snapshot {
 pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -> Snapshot {
     let members: BTreeMap<Ordinal, Member> = (0..)
         .zip(servers)
-        .map(|(ordinal, server)| (Ordinal(ordinal), running_member(ordinal, server)))
+        .map(|(ordinal, server)| (Ordinal::new(ordinal), running_member(ordinal, server)))
         .collect();
     let replicas = u32::try_from(members.len()).unwrap();
-    let pods = || (0..replicas).map(|ordinal| (Ordinal(ordinal).pod_name(TEST_SET_NAME), true));
+    let pods =
+        || (0..replicas).map(|ordinal| (Ordinal::new(ordinal).pod_name(TEST_SET_NAME), true));
 
     Snapshot {
         taken_at: noon(),
@@ -311,6 +317,8 @@ pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -
             journal_summary: Fact::Known(JournalSummary::default()),
             last_promoted_member: None,
             last_scheduled_backup: None,
+            peer_sets: Vec::new(),
+            recorded_peers: RecordedPeers::default(),
         },
         members,
         last_start_outcomes: BTreeMap::new(),
@@ -322,13 +330,21 @@ pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -
 
 /// Removes the report of the server of one ordinal, as if it had not responded in time.
 pub(crate) fn make_unresponsive(snapshot: &mut Snapshot, ordinal: u32) {
-    snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().server =
-        Fact::Unknown(Why::TimedOut(Duration::from_secs(3)));
+    snapshot
+        .members
+        .get_mut(&Ordinal::new(ordinal))
+        .unwrap()
+        .server = Fact::Unknown(Why::TimedOut(Duration::from_secs(3)));
 }
 
 /// Mutable access to the report of the server with this ordinal.
 pub(crate) fn server_report_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut Server {
-    match &mut snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().server {
+    match &mut snapshot
+        .members
+        .get_mut(&Ordinal::new(ordinal))
+        .unwrap()
+        .server
+    {
         Fact::Known(server) => server,
         Fact::Unknown(why) => panic!("db-{ordinal} did not answer: {why}"),
     }
@@ -346,7 +362,7 @@ pub(crate) fn galera_state_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut Ga
 pub(crate) fn member_files_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut DataDirState {
     match &mut snapshot
         .members
-        .get_mut(&Ordinal(ordinal))
+        .get_mut(&Ordinal::new(ordinal))
         .unwrap()
         .data_dir
     {
@@ -370,7 +386,7 @@ pub(crate) fn view_member(ordinal: u32, status: &WsrepStatus) -> Option<ViewMemb
     Some(ViewMember {
         uuid: status.gcomm_uuid?,
         cluster_uuid: status.cluster_state_uuid,
-        name: Ordinal(ordinal).pod_name(TEST_SET_NAME),
+        name: Ordinal::new(ordinal).pod_name(TEST_SET_NAME),
         address: format!("{}:3306", pod_ip(ordinal)),
     })
 }
@@ -387,7 +403,7 @@ pub(crate) fn galera_server(
             status,
             last_primary_view_members,
             cluster_name: "shop".to_owned(),
-            node_name: Ordinal(ordinal).pod_name(TEST_SET_NAME),
+            node_name: Ordinal::new(ordinal).pod_name(TEST_SET_NAME),
             provider_options: parse_provider_options(&recorded["wsrep_provider_options"]),
             desync: false,
             sst_method: "mariabackup".to_owned(),
@@ -404,7 +420,7 @@ pub(crate) fn writable_server(ordinal: u32) -> Server {
         version: "10.11.19-MariaDB-deb12-log".parse().unwrap(),
         uptime: Duration::from_secs(86_400),
         server_id: 10 + ordinal,
-        hostname: Ordinal(ordinal).pod_name(TEST_SET_NAME),
+        hostname: Ordinal::new(ordinal).pod_name(TEST_SET_NAME),
         read_only: false,
         binlog: Binlog {
             start: None,
@@ -450,7 +466,7 @@ pub(crate) fn running_channel_from(source: u32, position: &str) -> ReplicationCh
         name: String::new(),
         source_host: format!(
             "{}.{TEST_SET_NAME}.shop.svc.cluster.local",
-            Ordinal(source).pod_name(TEST_SET_NAME)
+            Ordinal::new(source).pod_name(TEST_SET_NAME)
         ),
         source_port: 3306,
         source_server_id: 10 + source,

@@ -16,7 +16,7 @@ use crate::model::operator::{
 
 pub(crate) fn running_pod(ordinal: u32) -> Pod {
     Pod {
-        name: Ordinal(ordinal).pod_name(TEST_SET_NAME),
+        name: Ordinal::new(ordinal).pod_name(TEST_SET_NAME),
         uid: Uuid::from_u128(u128::from(ordinal) + 1).to_string(),
         created_at: noon(),
         deletion_timestamp: None,
@@ -69,6 +69,7 @@ pub(crate) fn test_stateful_set(replicas: u32) -> StatefulSet {
         pod_management: PodManagement::OrderedReady,
         deletes_claims_when_scaled: false,
         deletes_claims_when_deleted: false,
+        is_peer: false,
         service_name: TEST_SET_NAME.to_owned(),
         selector: app_labels(),
         claim_template_names: vec!["data".to_owned()],
@@ -93,6 +94,7 @@ pub(crate) fn test_stateful_set(replicas: u32) -> StatefulSet {
             startup_probe: None,
             liveness_probe: None,
             has_sql_proxy: false,
+            declared_source_host: None,
             pod_labels: BTreeMap::new(),
             pinned_node: None,
         },
@@ -123,7 +125,7 @@ pub(crate) fn healthy_operator_view() -> MariaDbObject {
             update_strategy: Some("ReplicasFirstPrimaryLast".to_owned()),
             partition: None,
             mode: ClusterMode::Replication,
-            primary_index: Some(Ordinal(0)),
+            primary_index: Some(Ordinal::new(0)),
             auto_failover: Some(true),
             recovery_enabled: None,
             force_bootstrap_pod: None,
@@ -141,12 +143,12 @@ pub(crate) fn healthy_operator_view() -> MariaDbObject {
                 condition("Ready", "StatefulSetReady", "Running"),
                 condition("Updated", "Updated", "Updated"),
             ],
-            current_primary: Some(Ordinal(0).pod_name(TEST_SET_NAME)),
-            current_primary_index: Some(Ordinal(0)),
+            current_primary: Some(Ordinal::new(0).pod_name(TEST_SET_NAME)),
+            current_primary_index: Some(Ordinal::new(0)),
             roles: (0..3)
                 .map(|ordinal| {
                     (
-                        Ordinal(ordinal).pod_name(TEST_SET_NAME),
+                        Ordinal::new(ordinal).pod_name(TEST_SET_NAME),
                         if ordinal == 0 { "Primary" } else { "Replica" }.to_owned(),
                     )
                 })

@@ -7,7 +7,7 @@ use crate::model::testing::{
 
 fn unknown_topology(unresponsive: &[u32]) -> Topology {
     Topology::Unknown {
-        unresponsive: unresponsive.iter().copied().map(Ordinal).collect(),
+        unresponsive: unresponsive.iter().copied().map(Ordinal::new).collect(),
     }
 }
 
@@ -17,7 +17,7 @@ fn replication_topology(primary: ReplicationPrimary) -> Topology {
 
 fn ambiguous_topology(ordinals: &[u32]) -> Topology {
     replication_topology(ReplicationPrimary::Ambiguous(
-        ordinals.iter().copied().map(Ordinal).collect(),
+        ordinals.iter().copied().map(Ordinal::new).collect(),
     ))
 }
 
@@ -44,7 +44,7 @@ fn the_servers_determine_the_topology() {
         (
             "replication",
             healthy_replication(),
-            replication_topology(ReplicationPrimary::Pod(Ordinal(0))),
+            replication_topology(ReplicationPrimary::Pod(Ordinal::new(0))),
         ),
         ("single", single_server_snapshot(), Topology::SingleServer),
         (
@@ -55,12 +55,12 @@ fn the_servers_determine_the_topology() {
         (
             "chain",
             snapshot_with_sources(&[&[1], &[2], &[]]),
-            replication_topology(ReplicationPrimary::Pod(Ordinal(2))),
+            replication_topology(ReplicationPrimary::Pod(Ordinal::new(2))),
         ),
         (
             "the old primary returned without replicas",
             snapshot_with_sources(&[&[], &[], &[1]]),
-            replication_topology(ReplicationPrimary::Pod(Ordinal(1))),
+            replication_topology(ReplicationPrimary::Pod(Ordinal::new(1))),
         ),
         (
             "two primaries",
@@ -95,13 +95,13 @@ fn a_member_that_does_not_respond_still_counts() {
             "the primary",
             healthy_replication(),
             &[0],
-            replication_topology(ReplicationPrimary::Pod(Ordinal(0))),
+            replication_topology(ReplicationPrimary::Pod(Ordinal::new(0))),
         ),
         (
             "the replicas",
             healthy_replication(),
             &[1, 2],
-            replication_topology(ReplicationPrimary::Pod(Ordinal(0))),
+            replication_topology(ReplicationPrimary::Pod(Ordinal::new(0))),
         ),
         (
             "all of replication",
@@ -149,7 +149,7 @@ fn a_ring_is_listed_in_the_order_of_replication() {
     let ring_of = |sources| {
         replication_ring(&snapshot_with_sources(sources))
             .into_iter()
-            .map(|ordinal| ordinal.0)
+            .map(|ordinal| ordinal.number())
             .collect::<Vec<_>>()
     };
     assert_eq!(ring_of(&[&[2], &[0], &[1]]), [0, 2, 1]);
@@ -164,7 +164,7 @@ fn one_server_with_replicas_elsewhere_is_a_primary() {
     server_report_mut(&mut snapshot, 0).connected_replica_count = 2;
     assert_eq!(
         Topology::from_snapshot(&snapshot),
-        replication_topology(ReplicationPrimary::Pod(Ordinal(0)))
+        replication_topology(ReplicationPrimary::Pod(Ordinal::new(0)))
     );
 }
 
@@ -174,6 +174,6 @@ fn a_replica_of_two_sources_belongs_to_the_one_inside() {
     server_report_mut(&mut snapshot, 1).channels[1].source_host = "db.example.org".to_owned();
     assert_eq!(
         Topology::from_snapshot(&snapshot),
-        replication_topology(ReplicationPrimary::Pod(Ordinal(0)))
+        replication_topology(ReplicationPrimary::Pod(Ordinal::new(0)))
     );
 }

@@ -37,7 +37,7 @@ fn donor_and_joiner_form_a_transfer_with_a_rate() {
     };
     assert_eq!(
         (transfer.joiner, transfer.donor),
-        (Some(Ordinal(2)), Some(Ordinal(0)))
+        (Some(Ordinal::new(2)), Some(Ordinal::new(0)))
     );
     assert_eq!(
         (
@@ -73,7 +73,7 @@ fn donor_and_joiner_form_a_transfer_with_a_rate() {
 fn an_unobserved_side_of_a_transfer_stays_unknown() {
     let mut snapshot = healthy_galera();
     set_sst_process(&mut snapshot, 2, TransferSide::Joiner, None, 25, 400);
-    snapshot.members.get_mut(&Ordinal(0)).unwrap().data_dir = Fact::Unknown(Why::NotRequested);
+    snapshot.members.get_mut(&Ordinal::new(0)).unwrap().data_dir = Fact::Unknown(Why::NotRequested);
     let transfer =
         &StateTransfer::find_all(&snapshot, &GaleraComponents::from_snapshot(&snapshot))[0];
     assert_eq!(
@@ -96,7 +96,10 @@ fn an_unobserved_side_of_a_transfer_stays_unknown() {
         2000,
     );
     let transfer = &StateTransfer::find_all(&alone, &GaleraComponents::from_snapshot(&alone))[0];
-    assert_eq!((transfer.joiner, transfer.donor), (None, Some(Ordinal(0))));
+    assert_eq!(
+        (transfer.joiner, transfer.donor),
+        (None, Some(Ordinal::new(0)))
+    );
 }
 
 #[test]
@@ -119,8 +122,8 @@ fn two_transfers_at_once_are_distinguished_by_their_targets() {
             .map(|one| (one.joiner, one.donor))
             .collect::<Vec<_>>(),
         [
-            (Some(Ordinal(1)), Some(Ordinal(0))),
-            (Some(Ordinal(2)), None)
+            (Some(Ordinal::new(1)), Some(Ordinal::new(0))),
+            (Some(Ordinal::new(2)), None)
         ]
     );
 }

@@ -12,10 +12,12 @@ use jiff::Timestamp;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::peer_sets::list_neighbours;
 use crate::api::objects::{NamespaceScope, OwnedPod, PodFilter};
 use crate::api::reachability::ApiReachability;
 use crate::api::watch::{WatchHandle, Watcher};
 use crate::api::{Api, PodRef};
+use crate::failure::Failure;
 use crate::model::fact::{Fact, WatchInterruption, Why};
 use crate::model::kubernetes::{
     Claim, ContainerState, ControllerRef, EndpointSlice, Event, Node, Service, StatefulSet,
@@ -23,6 +25,7 @@ use crate::model::kubernetes::{
 use crate::model::manager::ClusterManager;
 use crate::model::names::Target;
 use crate::model::operator::{MariaDbObject, OperatorApiGroup};
+use crate::model::peer_sets::{group_into_clusters, may_be_incomplete};
 use crate::model::snapshot::{Member, Snapshot};
 
 use super::assemble;
@@ -51,6 +54,8 @@ pub enum WatchSelection {
         target: Target,
         selector: BTreeMap<String, String>,
     },
+    /// One cluster that has several StatefulSets.
+    WithPeers { target: Target, peers: Vec<String> },
     /// All clusters of one namespace or of all, or only those with these labels.
     Many {
         namespace: Option<String>,
@@ -59,22 +64,67 @@ pub enum WatchSelection {
 }
 
 impl WatchSelection {
-    /// Selects the cluster of one StatefulSet.
-    #[must_use]
-    pub fn from_stateful_set(set: &StatefulSet) -> Self {
+    /// Selects the cluster that a StatefulSet belongs to.
+    ///
+    /// # Errors
+    /// The StatefulSet may have peers, and they cannot be read.
+    pub async fn for_cluster_of(
+        api: &Api,
+        set: &StatefulSet,
+        observe_options: ObserveOptions,
+    ) -> Result<Self, Failure> {
         let target = Target {
             namespace: set.namespace.clone(),
             name: set.name.clone(),
         };
-        Self::One {
-            target,
-            selector: set.selector.clone(),
+
+        let mut peers = Vec::new();
+        if !list_neighbours(api, set).await?.is_empty() {
+            let cluster = Box::pin(super::observe_cluster(api, &target, observe_options)).await?;
+            peers.extend(cluster.objects.peer_sets.into_iter().map(|peer| peer.name));
         }
+
+        Ok(if peers.is_empty() {
+            let selector = set.selector.clone();
+            Self::One { target, selector }
+        } else {
+            Self::WithPeers { target, peers }
+        })
+    }
+
+    /// Whether the servers of the StatefulSet with this name are sampled.
+    fn includes(&self, name: &str) -> bool {
+        match self {
+            Self::WithPeers { target, peers } => {
+                target.name == name || peers.iter().any(|peer| peer == name)
+            }
+            Self::One { .. } | Self::Many { .. } => true,
+        }
+    }
+
+    /// Joins the snapshots of the watched StatefulSets into those of clusters.
+    fn join_into_clusters(&self, snapshots: Vec<Snapshot>) -> Vec<Snapshot> {
+        if let Self::WithPeers { target, .. } = self {
+            let (own, peers): (Vec<_>, _) =
+                snapshots.into_iter().partition(|it| it.target == *target);
+            return Vec::from_iter(own.into_iter().next().map(|own| own.join_peers(peers)));
+        }
+
+        let sets = snapshots.iter().map(|it| it.objects.stateful_set.clone());
+        let sets: Vec<StatefulSet> = sets.collect();
+        let (possible_peers, mut clusters): (_, Vec<_>) = snapshots
+            .into_iter()
+            .partition(|snapshot| may_be_incomplete(snapshot, &sets));
+        clusters.extend(group_into_clusters(possible_peers));
+        clusters.sort_by(|a, b| a.target.cmp(&b.target));
+        clusters
     }
 
     fn scope(&self) -> NamespaceScope<'_> {
         match self {
-            Self::One { target, .. } => NamespaceScope::Namespace(&target.namespace),
+            Self::One { target, .. } | Self::WithPeers { target, .. } => {
+                NamespaceScope::Namespace(&target.namespace)
+            }
             Self::Many { namespace, .. } => namespace
                 .as_deref()
                 .map_or(NamespaceScope::AllNamespaces, NamespaceScope::Namespace),
@@ -146,6 +196,7 @@ impl ClusterWatch {
 }
 
 struct ViewBuilder {
+    selection: WatchSelection,
     watcher: Watcher,
     observe_options: ObserveOptions,
     sample_interval: Duration,
@@ -223,6 +274,11 @@ impl ViewBuilder {
                     NodeWatches::OfCluster(BTreeMap::new()),
                 )
             }
+            WatchSelection::WithPeers { .. } => (
+                watcher.watch_stateful_sets(scope, None, None),
+                watcher.watch_pods(scope, &PodFilter::AnyStatefulSet),
+                NodeWatches::OfCluster(BTreeMap::new()),
+            ),
             WatchSelection::Many { labels, .. } => {
                 let sets = watcher.watch_stateful_sets(scope, None, labels.as_deref());
                 (
@@ -248,6 +304,7 @@ impl ViewBuilder {
         let pollers = BTreeMap::new();
         let failure_reasons = FailureReasonCache::default();
         Self {
+            selection: selection.clone(),
             watcher,
             observe_options,
             sample_interval,
@@ -372,7 +429,7 @@ impl ViewBuilder {
         }
 
         let view = ClustersView {
-            clusters,
+            clusters: self.selection.join_into_clusters(clusters),
             outage,
             missing_permission: self.find_missing_permission(),
         };
@@ -425,7 +482,10 @@ impl ViewBuilder {
             let own = owned_pods(&set, own.into_iter());
             assemble::initial_snapshot(set, own, now)
         };
-        sets.into_iter().map(snapshot).collect()
+        let selected = sets
+            .into_iter()
+            .filter(|set| self.selection.includes(&set.name));
+        selected.map(snapshot).collect()
     }
 
     /// Adds the newest sample of each running database container to its member in `clusters`.

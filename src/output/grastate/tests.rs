@@ -22,7 +22,7 @@ fn killed_cluster() -> Snapshot {
     for ordinal in 0..3 {
         let disk = member_files_mut(&mut snapshot, ordinal);
         disk.process = ServerProcess::NotRunning;
-        let member = snapshot.members.get_mut(&Ordinal(ordinal)).unwrap();
+        let member = snapshot.members.get_mut(&Ordinal::new(ordinal)).unwrap();
         member.server = Fact::Unknown(Why::NotRunning("it waits".to_owned()));
         member.pod.as_mut().unwrap().containers.clear();
     }
@@ -36,14 +36,14 @@ fn report_with_positions(snapshot: Snapshot, positions: &[(u32, u64)]) -> Grasta
     };
     let recovered_positions: BTreeMap<Ordinal, _> = positions
         .iter()
-        .map(|(ordinal, seqno)| (Ordinal(*ordinal), log(seqno)))
+        .map(|(ordinal, seqno)| (Ordinal::new(*ordinal), log(seqno)))
         .collect();
 
     GrastateReport {
         election: elect_bootstrap_node(&snapshot, &recovered_positions),
         snapshot,
         recovered_positions,
-        members_read_by_helper: BTreeSet::from([Ordinal(0)]),
+        members_read_by_helper: BTreeSet::from([Ordinal::new(0)]),
         planned_helpers: Vec::new(),
         helper_skip_reason: None,
         recovery_skip_reason: None,
@@ -77,7 +77,7 @@ fn every_outcome_is_a_screen_of_80_columns_and_a_document() {
     let mut half = killed_cluster();
     member_files_mut(&mut half, 2).grastate = StateFile::Empty;
     let mut unread = killed_cluster();
-    unread.members.get_mut(&Ordinal(1)).unwrap().data_dir =
+    unread.members.get_mut(&Ordinal::new(1)).unwrap().data_dir =
         Fact::Unknown(Why::NotRunning("its node n2 is silent".to_owned()));
     let half = report_with_positions(half, &[(0, 18), (1, 17)]);
     let unread = report_with_positions(unread, &[(0, 18), (2, 18)]);
@@ -146,12 +146,12 @@ fn planned_helpers_are_in_the_document_and_their_question_says_what_they_do() {
     let mut questions = String::new();
     for kind in [HelperKind::Inspect, HelperKind::RecoverPosition] {
         let set = &report.snapshot.objects.stateful_set;
-        let pod = report.snapshot.members[&Ordinal(1)].pod.as_ref();
+        let pod = report.snapshot.members[&Ordinal::new(1)].pod.as_ref();
         let helper = HelperBuilder {
             set,
             pod_template: &template,
         }
-        .volume_helper(Ordinal(1), kind, pod, Some("/var/lib/mysql"))
+        .volume_helper(Ordinal::new(1), kind, pod, Some("/var/lib/mysql"))
         .unwrap();
         let mut out = StyledText::new(Some(80));
         render_helper_plan(

@@ -278,7 +278,7 @@ impl OperatorObjectStatus {
             replicas: view.spec.replicas,
             is_suspended: view.spec.is_suspended,
             primary: view.status.current_primary.clone(),
-            desired_primary_index: view.spec.primary_index.map(|index| index.0),
+            desired_primary_index: view.spec.primary_index.map(|index| index.number()),
             force_bootstrap_pod: view.spec.force_bootstrap_pod.clone(),
             pod_creator_operator_version: view
                 .data_plane_version()

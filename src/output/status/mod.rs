@@ -105,10 +105,12 @@ pub struct ClusterStatusReport {
     /// Whether the StatefulSet exists. `false` if there is only a `MariaDB` object.
     #[serde(rename = "setExists")]
     pub has_stateful_set: bool,
-    /// The desired number of members: `spec.replicas` of the StatefulSet, or of the `MariaDB`
-    /// object if there is no StatefulSet.
+    /// The names of the cluster's StatefulSets. The first is `name`.
+    pub stateful_sets: Vec<String>,
+    /// The desired number of members: the sum of `spec.replicas` of the StatefulSets, or that of
+    /// the `MariaDB` object if there is no StatefulSet.
     pub replicas: u32,
-    /// The number of pods of the StatefulSet that are Ready.
+    /// The number of pods that are Ready.
     pub ready_replicas: u32,
     /// The distinct versions of the servers that responded, the lowest first. In a healthy cluster,
     /// all servers have the same version.
@@ -306,7 +308,11 @@ impl ClusterStatusReport {
             headline: verdict.headline.clone(),
             exit_code: exit.code(),
             has_stateful_set: true,
-            replicas: snapshot.objects.stateful_set.replicas,
+            stateful_sets: snapshot
+                .stateful_sets()
+                .map(|set| set.name.clone())
+                .collect(),
+            replicas: snapshot.desired_member_count(),
             ready_replicas: count_ready_pods(snapshot),
             versions: versions.into_iter().map(ToString::to_string).collect(),
             findings: verdict
@@ -492,7 +498,12 @@ impl CommandOutput for ClusterStatusReport {
             Some(operator) if !self.has_stateful_set => {
                 vec![format!("mariadb.{}/{}", operator.api_group, self.name)]
             }
-            _ => vec![format!("statefulset.apps/{}", self.name)],
+            _ => {
+                let names = self.stateful_sets.iter();
+                names
+                    .map(|name| format!("statefulset.apps/{name}"))
+                    .collect()
+            }
         }
     }
 

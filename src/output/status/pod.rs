@@ -97,8 +97,8 @@ impl PodStatus {
 
         Self {
             name: snapshot.pod_name(ordinal),
-            ordinal: ordinal.0,
-            is_within_desired_replicas: snapshot.objects.stateful_set.includes_ordinal(ordinal),
+            ordinal: ordinal.number(),
+            is_within_desired_replicas: snapshot.is_desired(ordinal),
             exists: pod.is_some(),
             role,
             state: member_state(snapshot, member, role),
@@ -118,9 +118,9 @@ impl PodStatus {
 }
 
 fn database_container<'a>(snapshot: &Snapshot, pod: &'a Pod) -> Option<&'a Container> {
-    pod.containers.iter().find(|container| {
-        container.name == snapshot.objects.stateful_set.pod_layout.server_container
-    })
+    pod.containers
+        .iter()
+        .find(|container| container.name == snapshot.layout_of_pod(&pod.name).server_container)
 }
 
 /// Returns the state of a member in a word or two. This is the state of its server if the server
@@ -138,7 +138,7 @@ fn member_state(snapshot: &Snapshot, member: &Member, role: Option<Role>) -> Str
     }
 
     let init_containers =
-        pod.init_containers_awaited_by(&snapshot.objects.stateful_set.pod_layout.server_container);
+        pod.init_containers_awaited_by(&snapshot.layout_of_pod(&pod.name).server_container);
     pod_state(pod, init_containers, database_container(snapshot, pod))
 }
 

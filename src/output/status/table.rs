@@ -78,7 +78,14 @@ fn render_headline(status: &ClusterStatusReport, out: &mut StyledText) {
         format!("no StatefulSet, {} replicas requested", status.replicas)
     };
 
-    let line = format!("{}/{}: {what} at {at}", status.namespace, status.name);
+    let peers = match status.stateful_sets.get(1..) {
+        None | Some([]) => String::new(),
+        Some(peers) => format!(" with {}", peers.join(" and ")),
+    };
+    let line = format!(
+        "{}/{}{peers}: {what} at {at}",
+        status.namespace, status.name
+    );
     out.push_wrapped(Vec::new(), TextStyle::Faint, &line);
     if let Some(manager) = status.manager.summary_line(status.checked_at) {
         out.push_wrapped(Vec::new(), TextStyle::Faint, &manager);

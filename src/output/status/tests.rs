@@ -80,7 +80,7 @@ fn checked_text_output(snapshot: &Snapshot) -> String {
 
 fn backdate_pods(snapshot: &mut Snapshot) {
     for (ordinal, member) in &mut snapshot.members {
-        let days = 24 * (i64::from(ordinal.0) * 9 + 3);
+        let days = 24 * (i64::from(ordinal.number()) * 9 + 3);
         let hours = jiff::SignedDuration::from_hours(days + 4);
         if let Some(pod) = &mut member.pod {
             pod.created_at = noon() - hours;
@@ -117,7 +117,7 @@ fn healthy_clusters() {
 
 /// Puts a member into CrashLoopBackOff: Kubernetes reports it, and its server cannot respond.
 fn put_in_crash_loop(snapshot: &mut Snapshot, ordinal: u32) {
-    let member = snapshot.members.get_mut(&Ordinal(ordinal)).unwrap();
+    let member = snapshot.members.get_mut(&Ordinal::new(ordinal)).unwrap();
     let pod = member.pod.as_mut().unwrap();
     pod.is_ready = false;
     pod.containers[0].is_ready = false;
@@ -145,7 +145,7 @@ fn put_in_crash_loop(snapshot: &mut Snapshot, ordinal: u32) {
 fn a_pod_that_does_not_respond() {
     let mut snapshot = healthy_galera();
     make_unresponsive(&mut snapshot, 2);
-    snapshot.members.get_mut(&Ordinal(2)).unwrap().data_dir =
+    snapshot.members.get_mut(&Ordinal::new(2)).unwrap().data_dir =
         Fact::Unknown(Why::TimedOut(std::time::Duration::from_secs(3)));
     snapshot.objects.nodes = Fact::Unknown(Why::Forbidden("list nodes".to_owned()));
     snapshot.objects.events =
@@ -195,7 +195,7 @@ fn a_state_transfer() {
     donor.local_state = LocalState::DonorDesynced;
     donor.state_comment = "Donor/Desynced".to_owned();
     let message = "the server listens on no socket yet".to_owned();
-    let joiner = snapshot.members.get_mut(&Ordinal(2)).unwrap();
+    let joiner = snapshot.members.get_mut(&Ordinal::new(2)).unwrap();
     joiner.server = Fact::Unknown(Why::SqlUnavailable {
         obstacle: SqlObstacle::NoSocket,
         message,
@@ -328,9 +328,9 @@ fn five_pods_with_long_names_fit() {
     snapshot.target.name = name.to_owned();
 
     for ordinal in 3..5 {
-        let mut member = snapshot.members[&Ordinal(2)].clone();
+        let mut member = snapshot.members[&Ordinal::new(2)].clone();
         member.pod.as_mut().unwrap().containers[0].restart_count = 12;
-        snapshot.members.insert(Ordinal(ordinal), member);
+        snapshot.members.insert(Ordinal::new(ordinal), member);
     }
     for (ordinal, member) in &mut snapshot.members {
         let pod = member.pod.as_mut().unwrap();

@@ -33,6 +33,7 @@ impl ClusterStatusReport {
             state: verdict.state,
             exit_code: exit.code(),
             has_stateful_set: false,
+            stateful_sets: Vec::new(),
             replicas: unmade.mariadb_object.spec.replicas,
             ready_replicas: 0,
             versions: Vec::new(),

@@ -164,7 +164,7 @@ impl VolumeStatus {
             uid: pvc.uid.clone(),
             cluster: ownership.stateful_set.clone(),
             pod: ownership.ordinal.pod_name(&ownership.stateful_set),
-            ordinal: ownership.ordinal.0,
+            ordinal: ownership.ordinal.number(),
             ownership_evidence: by.to_owned(),
             mounted_by,
             mounted_by_unknown_reason,

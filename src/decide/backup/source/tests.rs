@@ -8,34 +8,38 @@ fn the_primary_is_spared() {
             .map(|choice| choice.ordinal)
             .unwrap()
     };
-    assert_eq!(chosen(&healthy_galera(), None), Ordinal(2));
+    assert_eq!(chosen(&healthy_galera(), None), Ordinal::new(2));
     let mut snapshot = healthy_replication();
-    assert_eq!(chosen(&snapshot, None), Ordinal(1));
-    assert_eq!(chosen(&snapshot, Some("db-0")), Ordinal(0));
+    assert_eq!(chosen(&snapshot, None), Ordinal::new(1));
+    assert_eq!(chosen(&snapshot, Some("db-0")), Ordinal::new(0));
     assert_eq!(
-        catch_up_target(&snapshot, Ordinal(0)),
+        catch_up_target(&snapshot, Ordinal::new(0)),
         CatchUpTarget::Nothing
     );
     assert!(matches!(
-        catch_up_target(&snapshot, Ordinal(1)),
+        catch_up_target(&snapshot, Ordinal::new(1)),
         CatchUpTarget::PrimaryPosition(_)
     ));
 
     let mut partial = snapshot.clone();
     server_report_mut(&mut partial, 1).channels[0].filters =
         vec!["Replicate_Do_DB: shop".to_owned()];
-    assert_eq!(chosen(&partial, None), Ordinal(2), "it lacks rows");
+    assert_eq!(chosen(&partial, None), Ordinal::new(2), "it lacks rows");
     server_report_mut(&mut partial, 2).error_skipping_settings =
         vec!["slave_skip_errors: ALL".to_owned()];
-    assert_eq!(chosen(&partial, None), Ordinal(0), "both lack rows");
+    assert_eq!(chosen(&partial, None), Ordinal::new(0), "both lack rows");
 
     for ordinal in [1, 2] {
         server_report_mut(&mut snapshot, ordinal).channels[0].is_sql_thread_running = false;
     }
     assert_eq!(
-        catch_up_target(&snapshot, Ordinal(1)),
+        catch_up_target(&snapshot, Ordinal::new(1)),
         CatchUpTarget::Nothing,
         "it would never catch up"
     );
-    assert_eq!(chosen(&snapshot, None), Ordinal(0), "no replica keeps up");
+    assert_eq!(
+        chosen(&snapshot, None),
+        Ordinal::new(0),
+        "no replica keeps up"
+    );
 }

@@ -29,7 +29,7 @@ fn stopped_cluster(grastates: [&str; 3]) -> Snapshot {
             Some(text.as_bytes()),
             crate::model::grastate::Grastate::parse,
         );
-        let member = snapshot.members.get_mut(&Ordinal(ordinal)).unwrap();
+        let member = snapshot.members.get_mut(&Ordinal::new(ordinal)).unwrap();
         member.pod = None;
         member.server = Fact::Unknown(Why::NotRunning(format!("there is no pod db-{ordinal}")));
     }
@@ -54,7 +54,7 @@ fn recovered_positions(positions: [Option<&str>; 3]) -> BTreeMap<Ordinal, Recove
     };
     (0..)
         .zip(positions)
-        .filter_map(|(ordinal, text)| Some((Ordinal(ordinal), recovered_at(text?))))
+        .filter_map(|(ordinal, text)| Some((Ordinal::new(ordinal), recovered_at(text?))))
         .collect()
 }
 
@@ -63,12 +63,12 @@ fn no_recoveries() -> BTreeMap<Ordinal, RecoveredPosition> {
 }
 
 fn ordinals(numbers: &[u32]) -> BTreeSet<Ordinal> {
-    numbers.iter().copied().map(Ordinal).collect()
+    numbers.iter().copied().map(Ordinal::new).collect()
 }
 
 fn elected(ordinal: u32, tied: &[u32]) -> ElectionOutcome {
     ElectionOutcome::Elected {
-        ordinal: Ordinal(ordinal),
+        ordinal: Ordinal::new(ordinal),
         tied_members: ordinals(tied),
     }
 }
@@ -77,7 +77,7 @@ fn make_files_unreadable(snapshot: &mut Snapshot, ordinal: u32) -> Why {
     let why = Why::NotRunning("container mariadb waits: CrashLoopBackOff".to_owned());
     snapshot
         .members
-        .get_mut(&Ordinal(ordinal))
+        .get_mut(&Ordinal::new(ordinal))
         .unwrap()
         .data_dir = Fact::Unknown(why.clone());
     why
@@ -94,9 +94,9 @@ fn a_clean_stop_in_order_elects_the_last_to_leave() {
     assert_eq!(election.outcome, elected(0, &[]));
     assert_eq!(
         election.operator_choice,
-        OperatorBootstrapChoice::BySafeToBootstrap(Ordinal(0))
+        OperatorBootstrapChoice::BySafeToBootstrap(Ordinal::new(0))
     );
-    let losses = &election.candidates[&Ordinal(2)].data_lost_if_elected;
+    let losses = &election.candidates[&Ordinal::new(2)].data_lost_if_elected;
     assert_eq!(
         *losses,
         [BootstrapDataLoss::WriteSets {
@@ -121,9 +121,7 @@ fn a_clean_stop_at_the_same_moment_is_a_tie() {
         matches!(
             election.operator_choice,
             OperatorBootstrapChoice::BySeqno {
-                ordinal: Ordinal(2),
-                ..
-            }
+                ordinal, .. } if ordinal == Ordinal::new(2)
         ),
         "{:?}",
         election.operator_choice
@@ -160,7 +158,7 @@ fn after_a_crash_positions_must_be_recovered_and_then_the_furthest_is_elected() 
     );
     assert_eq!(all.outcome, elected(1, &[]));
     assert_eq!(
-        all.candidates[&Ordinal(0)].data_lost_if_elected,
+        all.candidates[&Ordinal::new(0)].data_lost_if_elected,
         [BootstrapDataLoss::WriteSets {
             members: ordinals(&[1]),
             first_seqno: 2387,
@@ -218,11 +216,14 @@ fn an_incomplete_copy_is_never_elected_and_never_blocks_an_election() {
             &recovered_positions([Some(&full), Some(&full), None]),
         );
         assert_eq!(election.outcome, elected(0, &[1]), "{mark}");
-        assert_eq!(election.candidates[&Ordinal(2)].data_lost_if_elected, []);
+        assert_eq!(
+            election.candidates[&Ordinal::new(2)].data_lost_if_elected,
+            []
+        );
         assert!(
             !elect_bootstrap_node(&snapshot, &no_recoveries())
                 .members_needing_position_recovery()
-                .contains(&Ordinal(2))
+                .contains(&Ordinal::new(2))
         );
     }
 }
@@ -235,7 +236,7 @@ fn a_killed_donor_is_not_an_incomplete_copy() {
     member_files_mut(&mut snapshot, 0).sst_marker_files = vec!["wsrep_sst.pid".to_owned()];
     assert_eq!(
         elect_bootstrap_node(&snapshot, &recovered_positions([Some(&full), None, None])).candidates
-            [&Ordinal(0)]
+            [&Ordinal::new(0)]
             .eligibility,
         BootstrapEligibility::Eligible
     );
@@ -247,7 +248,7 @@ fn an_incomplete_copy_is_not_elected_even_if_all_others_are_unreadable() {
     member_files_mut(&mut snapshot, 2).sst_marker_files = vec![".sst".to_owned()];
     let whys = [0, 1].map(|ordinal| {
         (
-            Ordinal(ordinal),
+            Ordinal::new(ordinal),
             make_files_unreadable(&mut snapshot, ordinal),
         )
     });
@@ -289,7 +290,7 @@ fn different_state_uuids_prevent_an_election() {
 
     let other = OTHER_STATE_UUID.parse().unwrap();
     assert_eq!(
-        election.candidates[&Ordinal(0)].data_lost_if_elected,
+        election.candidates[&Ordinal::new(0)].data_lost_if_elected,
         [BootstrapDataLoss::OtherStateUuid {
             uuid: other,
             members: ordinals(&[2])
@@ -306,7 +307,7 @@ fn different_state_uuids_prevent_an_election() {
     assert_eq!(
         elect_bootstrap_node(&snapshot, &no_recoveries()).operator_choice,
         OperatorBootstrapChoice::BySeqno {
-            ordinal: Ordinal(2),
+            ordinal: Ordinal::new(2),
             seqno: 90_000
         }
     );
@@ -323,7 +324,7 @@ fn unreadable_files_or_unknown_volumes_prevent_an_election() {
     assert_eq!(
         elect_bootstrap_node(&snapshot, &no_recoveries()).outcome,
         ElectionOutcome::Refused(vec![NoElectionReason::DataDirsUnreadable(BTreeMap::from(
-            [(Ordinal(1), why)]
+            [(Ordinal::new(1), why)]
         ))])
     );
 
@@ -359,7 +360,7 @@ fn an_untrusted_member_that_is_ahead_prevents_an_election() {
             61,
             ElectionOutcome::Refused(vec![NoElectionReason::UnelectableMembersAhead {
                 ordinals: ordinals(&[2]),
-                best_electable_member: Ordinal(0),
+                best_electable_member: Ordinal::new(0),
                 first_seqno: 59,
                 last_seqno: 61,
             }]),
@@ -421,7 +422,7 @@ fn an_untrusted_member_that_is_ahead_prevents_an_election() {
     // Because of that flag, the operator would bootstrap a member without a position.
     assert_eq!(
         elect_bootstrap_node(&all, &no_recoveries()).operator_choice,
-        OperatorBootstrapChoice::BySafeToBootstrap(Ordinal(0))
+        OperatorBootstrapChoice::BySafeToBootstrap(Ordinal::new(0))
     );
 }
 
@@ -440,7 +441,7 @@ fn safe_to_bootstrap_only_breaks_ties() {
     // Galera takes a missing file as safe to bootstrap; the election does not.
     member_files_mut(&mut snapshot, 0).grastate = StateFile::Absent;
     let election = elect_bootstrap_node(&snapshot, &no_recoveries());
-    assert!(election.candidates[&Ordinal(0)].safe_to_bootstrap);
+    assert!(election.candidates[&Ordinal::new(0)].safe_to_bootstrap);
     assert_eq!(
         election.outcome,
         ElectionOutcome::Refused(vec![NoElectionReason::PositionUnknown(ordinals(&[0]))])
@@ -475,7 +476,10 @@ fn a_primary_component_needs_no_election() {
         panic!("a choice")
     };
     let timed_out = Why::TimedOut(Duration::from_secs(3));
-    let may_be = BTreeMap::from([(Ordinal(0), timed_out.clone()), (Ordinal(1), timed_out)]);
+    let may_be = BTreeMap::from([
+        (Ordinal::new(0), timed_out.clone()),
+        (Ordinal::new(1), timed_out),
+    ]);
     assert!(
         reasons.contains(&NoElectionReason::UnresponsiveMembersMayBePrimary(may_be)),
         "{reasons:?}"
@@ -486,11 +490,11 @@ fn a_primary_component_needs_no_election() {
 fn the_position_of_a_running_server_is_read_by_sql() {
     let mut snapshot = partitioned_galera();
     for ordinal in [0, 1] {
-        snapshot.members.remove(&Ordinal(ordinal));
+        snapshot.members.remove(&Ordinal::new(ordinal));
     }
     let election = elect_bootstrap_node(&snapshot, &no_recoveries());
     assert_eq!(
-        election.candidates[&Ordinal(2)]
+        election.candidates[&Ordinal::new(2)]
             .known_position()
             .map(|position| position.origin),
         Some(GaleraPositionOrigin::RunningServer)
@@ -519,7 +523,7 @@ fn a_data_directory_on_no_volume_counts_as_unread() {
         panic!("a choice")
     };
     assert!(
-        matches!(&reasons[..], [NoElectionReason::DataDirsUnreadable(whys)] if whys.contains_key(&Ordinal(2))),
+        matches!(&reasons[..], [NoElectionReason::DataDirsUnreadable(whys)] if whys.contains_key(&Ordinal::new(2))),
         "{reasons:?}"
     );
 }

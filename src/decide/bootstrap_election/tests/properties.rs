@@ -134,7 +134,7 @@ fn snapshot_of_directories(
 ) -> (Snapshot, BTreeMap<Ordinal, RecoveredPosition>) {
     // Parsing the recorded servers again for each case would take most of the time.
     static BASE: LazyLock<(Snapshot, DataDirState)> = LazyLock::new(|| {
-        let running = healthy_galera().members[&Ordinal(0)]
+        let running = healthy_galera().members[&Ordinal::new(0)]
             .data_dir
             .as_result()
             .unwrap()
@@ -144,12 +144,14 @@ fn snapshot_of_directories(
 
     let (mut snapshot, running) = BASE.clone();
     let count = u32::try_from(directories.len()).unwrap();
-    snapshot.members.retain(|ordinal, _| ordinal.0 < count);
+    snapshot
+        .members
+        .retain(|ordinal, _| ordinal.number() < count);
     let mut recovered = BTreeMap::new();
     for (ordinal, directory) in (0..).zip(directories) {
-        let ordinal = Ordinal(ordinal);
+        let ordinal = Ordinal::new(ordinal);
         let member = snapshot.members.get_mut(&ordinal).unwrap();
-        let mut stopped_pod = running_pod(ordinal.0);
+        let mut stopped_pod = running_pod(ordinal.number());
         stopped_pod.containers.clear();
         member.pod = Some(stopped_pod);
         let why = Why::NotRunning("there is no server".to_owned());
@@ -222,7 +224,7 @@ proptest! {
             prop_assert!(refused, "{election:#?}");
             return Ok(());
         };
-        let chosen = &made[ordinal.0 as usize];
+        let chosen = &made[ordinal.number() as usize];
         prop_assert!(chosen.is_electable(), "a directory that is not whole was chosen: {chosen:?}");
         prop_assert!(made.iter().all(|other| other.is_readable), "what an unread one holds is unknown");
         let others = || made.iter().filter(|other| !other.is_incomplete());
@@ -233,8 +235,8 @@ proptest! {
         prop_assert!(ahead.is_empty(), "{ahead:?} is ahead of {chosen:?}");
         prop_assert!(election.candidates[ordinal].data_lost_if_elected.is_empty());
         for tied in tied_members {
-            prop_assert_eq!(made[tied.0 as usize].seqno, chosen.seqno);
-            prop_assert!(made[tied.0 as usize].is_electable());
+            prop_assert_eq!(made[tied.number() as usize].seqno, chosen.seqno);
+            prop_assert!(made[tied.number() as usize].is_electable());
         }
         prop_assert_eq!(election.candidates[ordinal].known_position().map(|at| (at.uuid, at.seqno)), Some((chosen.uuid(), chosen.seqno)));
     }
@@ -244,7 +246,7 @@ proptest! {
         let (snapshot, recovered) = snapshot_of_directories(&made);
         let election = elect_bootstrap_node(&snapshot, &recovered);
         for ordinal in election.members_needing_position_recovery() {
-            let made = &made[ordinal.0 as usize];
+            let made = &made[ordinal.number() as usize];
             prop_assert!(made.is_readable && !made.is_running && !made.is_incomplete() && made.recovery_kind != 1 && made.recovery_kind != 3, "{made:?}");
         }
         prop_assert_eq!(election.are_all_files_read(), made.iter().all(|made| made.is_readable));
@@ -263,7 +265,7 @@ proptest! {
         let outcome = elect_bootstrap_node(&snapshot, &recovered).outcome;
         let highest = seqnos.iter().map(|(seqno, _)| *seqno).max().unwrap();
         let ElectionOutcome::Elected { ordinal, tied_members } = outcome else { return Err(TestCaseError::fail(format!("{outcome:?}"))) };
-        prop_assert_eq!(made[ordinal.0 as usize].seqno, highest);
+        prop_assert_eq!(made[ordinal.number() as usize].seqno, highest);
         prop_assert_eq!(tied_members.len() + 1, seqnos.iter().filter(|(seqno, _)| *seqno == highest).count());
     }
 }

@@ -19,7 +19,7 @@ fn pod_from_container(
     build_bootstrap_pod(
         set,
         &template,
-        Ordinal(ordinal),
+        Ordinal::new(ordinal),
         false,
         ServerOption::Bootstrap,
     )
@@ -44,8 +44,14 @@ fn the_pod_equals_the_template_except_for_the_bootstrap_switch() {
         },
     });
 
-    let pod =
-        build_bootstrap_pod(&set, &template, Ordinal(0), false, ServerOption::Bootstrap).unwrap();
+    let pod = build_bootstrap_pod(
+        &set,
+        &template,
+        Ordinal::new(0),
+        false,
+        ServerOption::Bootstrap,
+    )
+    .unwrap();
     assert_eq!(
         Ordinal::from_pod_name("db", pod["metadata"]["name"].as_str().unwrap()),
         None,
@@ -89,15 +95,20 @@ fn the_pod_equals_the_template_except_for_the_bootstrap_switch() {
         super::build_bootstrap_pod(
             &set,
             &empty_template,
-            Ordinal(0),
+            Ordinal::new(0),
             false,
             ServerOption::Bootstrap
         )
         .is_err()
     );
-    let gates =
-        &super::build_bootstrap_pod(&set, &template, Ordinal(0), true, ServerOption::Bootstrap)
-            .unwrap()["spec"]["readinessGates"];
+    let gates = &super::build_bootstrap_pod(
+        &set,
+        &template,
+        Ordinal::new(0),
+        true,
+        ServerOption::Bootstrap,
+    )
+    .unwrap()["spec"]["readinessGates"];
     assert_eq!(
         (&pod["spec"]["readinessGates"], gates),
         (&Value::Null, &json!([{"conditionType": NEVER_READY_GATE}]))

@@ -52,12 +52,12 @@ fn sample_pod_template() -> Value {
 fn build_helper(kind: HelperKind, ordinal: u32, snapshot: &Snapshot) -> Helper {
     let template = sample_pod_template();
     let set = &snapshot.objects.stateful_set;
-    let pod = snapshot.members[&Ordinal(ordinal)].pod.as_ref();
+    let pod = snapshot.members[&Ordinal::new(ordinal)].pod.as_ref();
     HelperBuilder {
         set,
         pod_template: &template,
     }
-    .volume_helper(Ordinal(ordinal), kind, pod, Some("/var/lib/mysql"))
+    .volume_helper(Ordinal::new(ordinal), kind, pod, Some("/var/lib/mysql"))
     .unwrap()
 }
 
@@ -211,7 +211,7 @@ fn recovery_may_write_to_the_data_and_not_to_a_volume_of_configuration() {
         pod_template: &template,
     }
     .volume_helper(
-        Ordinal(1),
+        Ordinal::new(1),
         HelperKind::RecoverPosition,
         None,
         Some("/var/lib/mysql"),
@@ -291,7 +291,7 @@ fn helper_names_fit_for_any_length_of_the_stateful_set_name() {
         pod_template: &template,
     }
     .volume_helper(
-        Ordinal(4_000_000_000),
+        Ordinal::new(4_000_000_000),
         HelperKind::RecoverPosition,
         None,
         Some("/var/lib/mysql"),
@@ -323,7 +323,7 @@ fn recovery_does_not_guess_where_the_data_is() {
         set: &set,
         pod_template: &template,
     }
-    .volume_helper(Ordinal(0), HelperKind::RecoverPosition, None, None);
+    .volume_helper(Ordinal::new(0), HelperKind::RecoverPosition, None, None);
     assert!(result.is_err_and(|why| why.to_string().contains("was not found")));
 }
 
@@ -332,7 +332,7 @@ fn a_tag_is_kept_where_no_digest_is_known() {
     let mut snapshot = healthy_galera();
     let database = &mut snapshot
         .members
-        .get_mut(&Ordinal(0))
+        .get_mut(&Ordinal::new(0))
         .unwrap()
         .pod
         .as_mut()
@@ -344,7 +344,7 @@ fn a_tag_is_kept_where_no_digest_is_known() {
         build_helper(HelperKind::Inspect, 0, &snapshot).image,
         "mariadb:10.11"
     );
-    snapshot.members.get_mut(&Ordinal(0)).unwrap().pod = None;
+    snapshot.members.get_mut(&Ordinal::new(0)).unwrap().pod = None;
     let helper = build_helper(HelperKind::Inspect, 0, &snapshot);
     assert_eq!(
         (helper.image.as_str(), helper.required_node),
@@ -367,7 +367,7 @@ fn data_without_a_claim_has_no_helper() {
         set: &snapshot.objects.stateful_set,
         pod_template: &template,
     }
-    .volume_helper(Ordinal(0), HelperKind::Inspect, None, None);
+    .volume_helper(Ordinal::new(0), HelperKind::Inspect, None, None);
     assert_eq!(
         refused.unwrap_err().to_string(),
         "its data is not on a PVC, so it was deleted with its pod"
@@ -375,7 +375,7 @@ fn data_without_a_claim_has_no_helper() {
 }
 
 fn put_in_crash_loop(snapshot: &mut Snapshot, ordinal: u32) {
-    let member = snapshot.members.get_mut(&Ordinal(ordinal)).unwrap();
+    let member = snapshot.members.get_mut(&Ordinal::new(ordinal)).unwrap();
     member.data_dir = Fact::Unknown(Why::NotRunning("it waits".to_owned()));
     member.server = Fact::Unknown(Why::NotRunning("it waits".to_owned()));
     member.pod.as_mut().unwrap().containers[0].state = ContainerState::Waiting {
@@ -385,12 +385,16 @@ fn put_in_crash_loop(snapshot: &mut Snapshot, ordinal: u32) {
 }
 
 fn planned_and_impossible(plan: &HelperPlan) -> (Vec<u32>, Vec<(u32, &str)>) {
-    let helpers = plan.helpers.iter().map(|helper| helper.ordinal.0).collect();
+    let helpers = plan
+        .helpers
+        .iter()
+        .map(|helper| helper.ordinal.number())
+        .collect();
     (
         helpers,
         plan.obstacle_by_member
             .iter()
-            .map(|(ordinal, why)| (ordinal.0, why.as_str()))
+            .map(|(ordinal, why)| (ordinal.number(), why.as_str()))
             .collect(),
     )
 }
@@ -457,7 +461,7 @@ fn a_volume_that_only_one_pod_can_use_is_not_read_while_a_pod_uses_it() {
     let take_pod = |snapshot: &mut Snapshot, ordinal| {
         snapshot
             .members
-            .get_mut(&Ordinal(ordinal))
+            .get_mut(&Ordinal::new(ordinal))
             .unwrap()
             .pod
             .take()
@@ -465,7 +469,7 @@ fn a_volume_that_only_one_pod_can_use_is_not_read_while_a_pod_uses_it() {
     };
     take_pod(&mut snapshot, 0);
     let unscheduled_pod = take_pod(&mut snapshot, 1);
-    snapshot.members.get_mut(&Ordinal(1)).unwrap().pod = Some(crate::model::kubernetes::Pod {
+    snapshot.members.get_mut(&Ordinal::new(1)).unwrap().pod = Some(crate::model::kubernetes::Pod {
         node: None,
         ..unscheduled_pod
     });
@@ -489,7 +493,11 @@ fn no_helper_is_created_for_a_volume_on_a_node_that_does_not_respond() {
     let mut snapshot = healthy_galera();
     for ordinal in 0..3 {
         put_in_crash_loop(&mut snapshot, ordinal);
-        snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().pod = None;
+        snapshot
+            .members
+            .get_mut(&Ordinal::new(ordinal))
+            .unwrap()
+            .pod = None;
     }
 
     let node = |name: &str, readiness| Node {
@@ -531,11 +539,11 @@ fn no_helper_is_created_for_a_volume_on_a_node_that_does_not_respond() {
 fn no_position_is_recovered_beside_a_running_container() {
     let template = sample_pod_template();
     let mut snapshot = healthy_galera();
-    let known = snapshot.members[&Ordinal(2)].data_dir.clone();
+    let known = snapshot.members[&Ordinal::new(2)].data_dir.clone();
     put_in_crash_loop(&mut snapshot, 2);
-    snapshot.members.get_mut(&Ordinal(2)).unwrap().data_dir = known;
+    snapshot.members.get_mut(&Ordinal::new(2)).unwrap().data_dir = known;
 
-    let to_recover: BTreeSet<Ordinal> = [1, 2].map(Ordinal).into();
+    let to_recover: BTreeSet<Ordinal> = [1, 2].map(Ordinal::new).into();
     let plan = plan_position_recovery_helpers(
         &snapshot,
         HelperBuilder {
@@ -601,7 +609,7 @@ fn a_write_helper_mounts_only_the_data_directory() {
         pod_template: &template,
     };
     let helper = builder
-        .write_grastate_helper(Ordinal(1), None, "/var/lib/mysql", &change)
+        .write_grastate_helper(Ordinal::new(1), None, "/var/lib/mysql", &change)
         .unwrap();
 
     let spec = &helper.job_manifest["spec"]["template"]["spec"];

@@ -27,12 +27,12 @@ fn a_trial_start_has_the_start_program_and_nothing_that_it_could_harm() {
         json!({"name": "time", "mountPath": "/t"}),
     ]);
 
-    let pod = snapshot.members[&Ordinal(1)].pod.as_ref();
+    let pod = snapshot.members[&Ordinal::new(1)].pod.as_ref();
     let trial = HelperBuilder {
         set,
         pod_template: &template,
     }
-    .bootstrap_test_helper(Ordinal(1), pod, "/var/lib/mysql")
+    .bootstrap_test_helper(Ordinal::new(1), pod, "/var/lib/mysql")
     .unwrap();
 
     let spec = &trial.job_manifest["spec"]["template"]["spec"];
@@ -156,7 +156,7 @@ fn a_helper_finds_the_folder_that_a_variable_names() {
             set: &snapshot.objects.stateful_set,
             pod_template: &template,
         }
-        .volume_helper(Ordinal(2), kind, None, Some("/var/lib/mysql"))
+        .volume_helper(Ordinal::new(2), kind, None, Some("/var/lib/mysql"))
         .unwrap();
         let container = &helper.job_manifest["spec"]["template"]["spec"]["containers"][0];
         assert_eq!(container["volumeMounts"][0]["subPathExpr"], "$(FOLDER)");

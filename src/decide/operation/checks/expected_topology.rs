@@ -21,13 +21,11 @@ use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::ContainerState;
 use crate::model::member_lookup::{galera_state_of, responding_server};
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
 use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{ReplicationPrimary, Topology, all_replicas_follow};
 
-use super::gates::pod_outside_ordinal_range;
 use super::writable_replicas::{read_only_replica_step, starts_writable};
 use crate::decide::operation::checks::operator_primary::restore_semi_sync_timeout_step;
 use crate::decide::operation::plan::Step;
@@ -89,7 +87,7 @@ impl ExpectedTopology {
         }
 
         match Topology::from_snapshot(snapshot) {
-            Topology::Galera if snapshot.objects.stateful_set.replicas < 2 => {
+            Topology::Galera if snapshot.desired_member_count() < 2 => {
                 Err(single_member_restart_refusal(snapshot, verb).into())
             }
             Topology::Galera => {
@@ -98,8 +96,6 @@ impl ExpectedTopology {
                         .map(|galera| galera.status.cluster_state_uuid)
                 };
                 let reported_uuid = snapshot
-                    .objects
-                    .stateful_set
                     .desired_ordinals()
                     .filter(|ordinal| !excluded.contains(ordinal))
                     .find_map(state_uuid_of);
@@ -189,8 +185,11 @@ impl ExpectedTopology {
         excluded: &BTreeSet<Ordinal>,
         max_lag_seconds: u64,
     ) -> Result<(), WaitReason> {
-        let range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
-        if let Some(pod) = pod_outside_ordinal_range(snapshot, range) {
+        let mut leftovers = snapshot
+            .members
+            .iter()
+            .filter(|(ordinal, _)| !snapshot.is_desired(**ordinal));
+        if let Some(pod) = leftovers.find_map(|(_, member)| member.pod.as_ref()) {
             return Err(WaitReason::new(format!(
                 "{} still exists, but its ordinal is not in the StatefulSet any more",
                 pod.name
@@ -204,8 +203,8 @@ impl ExpectedTopology {
             | Self::ExternalPrimary
             | Self::SingleServer => true,
         };
-        let checked_members: BTreeSet<Ordinal> = range
-            .ordinals()
+        let checked_members: BTreeSet<Ordinal> = snapshot
+            .desired_ordinals()
             .filter(|ordinal| !excluded.contains(ordinal) && is_checked(ordinal))
             .collect();
         for ordinal in &checked_members {
@@ -221,7 +220,7 @@ impl ExpectedTopology {
                 was_writable,
             } => {
                 // A single server has no replicas yet.
-                if range.replicas > 1 {
+                if snapshot.desired_member_count() > 1 {
                     verify_replicas_follow(snapshot, primary)?;
                 }
                 for ordinal in checked_members
@@ -316,7 +315,7 @@ impl ExpectedTopology {
     /// Primary.
     #[must_use]
     pub fn reason_not_to_stop(self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
-        if snapshot.objects.stateful_set.replicas < 3 || self.primary() == Some(ordinal) {
+        if snapshot.desired_member_count() < 3 || self.primary() == Some(ordinal) {
             return None;
         }
 
@@ -378,11 +377,12 @@ pub fn refuse_single_member_upgrade(snapshot: &Snapshot, image: &str) -> Option<
     let container = &set.pod_layout.server_container;
 
     // `start` would bring back what was stopped, with the image that it had.
-    (set.replicas < 2 && Topology::from_snapshot(snapshot) == Topology::Galera).then(|| {
-        single_member_refusal(name, "upgrade", "change its image and recover it")
-            .suggest_kubectl(&format!("set image statefulset/{name} {container}={image}"))
-            .suggest_plugin_command(&format!("galera recover {name}"))
-    })
+    (snapshot.desired_member_count() < 2 && Topology::from_snapshot(snapshot) == Topology::Galera)
+        .then(|| {
+            single_member_refusal(name, "upgrade", "change its image and recover it")
+                .suggest_kubectl(&format!("set image statefulset/{name} {container}={image}"))
+                .suggest_plugin_command(&format!("galera recover {name}"))
+        })
 }
 
 fn single_member_refusal(name: &str, verb: &str, instead: &str) -> Refusal {

@@ -185,10 +185,9 @@ pub fn wait_for_controller(snapshot: &Snapshot) -> Option<Decision> {
 /// The pod with the highest ordinal that is not in `range`. The StatefulSet controller is about to
 /// stop such a pod.
 pub fn pod_outside_ordinal_range(snapshot: &Snapshot, range: OrdinalRange) -> Option<&Pod> {
-    let outside = snapshot
-        .members
-        .iter()
-        .filter(|(ordinal, _)| !range.ordinals().any(|wanted| wanted == **ordinal));
+    let outside = snapshot.members.iter().filter(|(ordinal, _)| {
+        ordinal.peer_set().is_none() && !range.ordinals().any(|wanted| wanted == **ordinal)
+    });
     outside
         .filter_map(|(_, member)| member.pod.as_ref())
         .next_back()
@@ -284,7 +283,7 @@ pub fn refuse_if_ordinal_range_changed(
 /// The reason why Kubernetes would not recreate this member's pod, if any. With the `OrderedReady`
 /// policy, it creates no pod while a pod with a lower ordinal is not Ready (safety B1).
 pub fn why_pod_would_not_be_recreated(snapshot: &Snapshot, member: Ordinal) -> Option<String> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.stateful_set_of(member);
     let is_ready = |ordinal: &Ordinal| {
         let pod = snapshot
             .members

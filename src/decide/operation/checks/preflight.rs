@@ -58,11 +58,15 @@ pub fn run_shared_preflight_checks(
     }
 
     let spec_refusal = || {
-        if request.goal.stops_or_starts_pods() {
-            refuse_unsuitable_stateful_set(request, snapshot)
-        } else {
-            None
+        if !request.goal.stops_or_starts_pods() {
+            return None;
         }
+        let restarts_peers = request.goal == Goal::Restart && request.target_ordinal.is_none();
+        let mut peers = snapshot
+            .with_each_peer_as_target()
+            .filter(|_| restarts_peers);
+        refuse_unsuitable_stateful_set(request, snapshot)
+            .or_else(|| peers.find_map(|peer| refuse_unsuitable_stateful_set(request, &peer)))
     };
     refuse_competing_controller(request, snapshot, controllers)
         .or_else(spec_refusal)
@@ -339,7 +343,7 @@ fn refuse_unsafe_storage(request: &PreflightRequest, snapshot: &Snapshot) -> Opt
             .members
             .keys()
             .copied()
-            .chain([Ordinal(set.start_ordinal)])
+            .chain([Ordinal::new(set.start_ordinal)])
     };
     if let Some((pod, folder)) = ordinals().find_map(|ordinal| {
         Some((
@@ -408,7 +412,7 @@ fn refuse_unsafe_storage(request: &PreflightRequest, snapshot: &Snapshot) -> Opt
 /// that an init container writes. Only the files of running members can be checked.
 fn refuse_bootstrap_on_restart(request: &PreflightRequest, snapshot: &Snapshot) -> Option<Refusal> {
     if !matches!(request.goal, Goal::Restart | Goal::Upgrade | Goal::Rebuild)
-        || snapshot.objects.stateful_set.replicas < 2
+        || snapshot.desired_member_count() < 2
     {
         return None;
     }
@@ -444,12 +448,13 @@ fn refuse_ungraceful_shutdown(request: &PreflightRequest, snapshot: &Snapshot) -
     let set = &snapshot.objects.stateful_set;
     let needs_graceful_shutdown = match request.goal {
         Goal::Stop => true,
-        Goal::Restart | Goal::Upgrade | Goal::Rebuild => set.replicas == 2,
+        Goal::Restart | Goal::Upgrade | Goal::Rebuild => snapshot.desired_member_count() == 2,
         Goal::Scale => {
-            set.replicas > 1
+            let in_peer_sets = snapshot.desired_member_count() - set.replicas;
+            snapshot.desired_member_count() > 1
                 && request
                     .desired_member_count
-                    .is_some_and(|members| members < 2)
+                    .is_some_and(|members| members.saturating_add(in_peer_sets) < 2)
         }
         _ => false,
     };

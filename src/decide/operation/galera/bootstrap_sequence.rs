@@ -371,16 +371,16 @@ pub fn ordinals_joining_bootstrap_pod(
     borrowed_host: Option<Ordinal>,
 ) -> OrdinalRange {
     let original = memo.original_ordinal_range;
-    let next_ordinal = bootstrap_node.ordinal.0 + 1;
+    let next_ordinal = bootstrap_node.ordinal.number() + 1;
     let above = OrdinalRange {
         start: next_ordinal,
         replicas: (original.start + original.replicas).saturating_sub(next_ordinal),
     };
 
-    let lowest = borrowed_host.map_or(original.start, |host| host.0 + 1);
+    let lowest = borrowed_host.map_or(original.start, |host| host.number() + 1);
     let below = OrdinalRange {
         start: lowest,
-        replicas: bootstrap_node.ordinal.0.saturating_sub(lowest),
+        replicas: bootstrap_node.ordinal.number().saturating_sub(lowest),
     };
 
     if above.replicas >= below.replicas {
@@ -575,7 +575,7 @@ fn stop_second_cluster_step(
         format!("stop the second cluster in {pod}"),
         description,
         current_range,
-        current_range.with_replicas(first_stray.0 - current_range.start),
+        current_range.with_replicas(first_stray.number() - current_range.start),
     );
     Some(Step {
         is_emergency: true,
@@ -691,7 +691,7 @@ fn steps_to_join_members(
     let mut joiner_count = joiner_count;
     while joiner_count < all_joiners.replicas {
         let from = all_joiners.with_replicas(joiner_count);
-        let next = Ordinal(from.start + joiner_count);
+        let next = Ordinal::new(from.start + joiner_count);
         steps.extend(steps_to_discard_unreadable_data(snapshot, memo, next));
         let later_joiners = all_joiners
             .ordinals()
@@ -863,12 +863,12 @@ fn steps_to_start_remaining_ordinals(
                     start: current_range.start - 1,
                     replicas: next_replicas,
                 },
-                Ordinal(current_range.start - 1),
+                Ordinal::new(current_range.start - 1),
             )
         } else {
             (
                 current_range.with_replicas(next_replicas),
-                Ordinal(current_range.start + current_range.replicas),
+                Ordinal::new(current_range.start + current_range.replicas),
             )
         };
 

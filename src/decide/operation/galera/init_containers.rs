@@ -47,7 +47,7 @@ pub fn handle_failed_startup_test(
 
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(elected);
-    let first_pod = snapshot.pod_name(Ordinal(memo.original_ordinal_range.start));
+    let first_pod = snapshot.pod_name(Ordinal::new(memo.original_ordinal_range.start));
     let replicas_flag = recovery
         .member_count_from_user
         .map(|members| format!(" --replicas {members}"));
@@ -132,7 +132,7 @@ fn ordinal_to_borrow_host_name_from(
     recovery: &RecoveryProgress,
     elected: Ordinal,
 ) -> Option<Ordinal> {
-    let first_ordinal = Ordinal(memo.original_ordinal_range.start);
+    let first_ordinal = Ordinal::new(memo.original_ordinal_range.start);
     let name_selects_data = snapshot.objects.stateful_set.pod_layout.has_subpath_per_pod;
 
     let is_possible = elected != first_ordinal

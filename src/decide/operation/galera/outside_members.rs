@@ -118,7 +118,7 @@ pub fn refuse_if_primary_may_exist_elsewhere(
         .map(|member| format!("member of the last primary component: {member}"));
     let advice = "If one of them runs, repair the network: the members then rejoin by \
                     themselves. Otherwise choose a member to bootstrap.";
-    let first_pod = snapshot.pod_name(Ordinal(memo.original_ordinal_range.start));
+    let first_pod = snapshot.pod_name(Ordinal::new(memo.original_ordinal_range.start));
     Some(
         Refusal::new(&rules::MEMBERS_ELSEWHERE, summary)
             .with_evidence(evidence.chain([advice.to_owned()]))
@@ -200,7 +200,7 @@ fn cluster_address_advice(name: &str, other: &OtherStatefulSet) -> String {
     }
 
     let set = &other.snapshot.objects.stateful_set;
-    let pod = other.snapshot.pod_name(Ordinal(set.start_ordinal));
+    let pod = other.snapshot.pod_name(Ordinal::new(set.start_ordinal));
     format!(
         " Before they start, make sure that wsrep_cluster_address of {name} contains {pod}.{}.{}: otherwise they do not find it.",
         set.service_name, set.namespace

@@ -215,10 +215,10 @@ fn member_count_from_pvcs(snapshot: &Snapshot) -> u32 {
     let claims = snapshot.objects.claims.as_result().into_iter().flatten();
     let highest_ordinal = claims
         .filter_map(|claim| set.ordinal_of_claim(&claim.name))
-        .filter(|ordinal| ordinal.0 < ORDINAL_LIMIT)
+        .filter(|ordinal| ordinal.number() < ORDINAL_LIMIT)
         .max();
     highest_ordinal.map_or(3, |highest_ordinal| {
-        (highest_ordinal.0 + 1)
+        (highest_ordinal.number() + 1)
             .saturating_sub(set.start_ordinal)
             .max(1)
     })

@@ -83,12 +83,12 @@ pub fn begin_stop(
         ))
     };
 
-    let state_uuid = galera_state_of(snapshot, range.ordinals().next().unwrap_or(Ordinal(0)))
+    let state_uuid = galera_state_of(snapshot, range.ordinals().next().unwrap_or(Ordinal::new(0)))
         .map(|galera| galera.status.cluster_state_uuid);
     let Some(state_uuid) = state_uuid.filter(|state_uuid| !state_uuid.is_nil()) else {
         return refuse_unhealthy(format!(
             "{} reports no state UUID",
-            snapshot.pod_name(Ordinal(range.start))
+            snapshot.pod_name(Ordinal::new(range.start))
         ));
     };
     if let Some(pod) = pod_outside_ordinal_range(snapshot, range) {
@@ -102,7 +102,7 @@ pub fn begin_stop(
     }
 
     let last_member = BootstrapNode {
-        ordinal: Ordinal(range.start),
+        ordinal: Ordinal::new(range.start),
         state_uuid,
     };
     let stop = StopProcedure {
@@ -389,7 +389,7 @@ fn plan_remaining_steps(
     }
 
     for remaining in (0..current_range.replicas).rev() {
-        let pod = snapshot.pod_name(Ordinal(current_range.start + remaining));
+        let pod = snapshot.pod_name(Ordinal::new(current_range.start + remaining));
         let from = current_range.with_replicas(remaining + 1);
         let to = current_range.with_replicas(remaining);
         let step = if remaining > 0 {
@@ -413,7 +413,7 @@ fn plan_remaining_steps(
             read_state_files_step(
                 snapshot,
                 last_member,
-                Ordinal(current_range.start + remaining),
+                Ordinal::new(current_range.start + remaining),
             ),
         ]);
     }

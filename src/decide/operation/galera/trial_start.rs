@@ -39,7 +39,7 @@ pub fn elected_member_startup_test_step(
     let is_required = progress.startup_test_result == Some(BootstrapTestResult::OptionRead)
         && progress.recovery.elected_member_startup_test.is_none()
         && progress.recovery.borrowed_host_name_ordinal.is_none()
-        && elected != Ordinal(memo.original_ordinal_range.start);
+        && elected != Ordinal::new(memo.original_ordinal_range.start);
 
     let pod = snapshot.pod_name(elected);
     is_required.then(|| {

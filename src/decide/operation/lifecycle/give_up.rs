@@ -522,13 +522,13 @@ fn range_of_pods_and_pvcs(set: &StatefulSet, snapshot: &Snapshot) -> OrdinalRang
         .filter_map(|claim| set.ordinal_of_claim(&claim.name));
     let ordinals: BTreeSet<Ordinal> = claims.chain(set.desired_ordinals()).collect();
 
-    let start = ordinals
-        .first()
-        .map_or(set.start_ordinal, |first| first.0.min(set.start_ordinal));
+    let start = ordinals.first().map_or(set.start_ordinal, |first| {
+        first.number().min(set.start_ordinal)
+    });
     OrdinalRange {
         start,
         replicas: ordinals
             .last()
-            .map_or(set.replicas, |last| last.0 + 1 - start),
+            .map_or(set.replicas, |last| last.number() + 1 - start),
     }
 }

@@ -47,6 +47,14 @@ pub struct Journal {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "primary")]
     pub last_promotion_target: Option<Ordinal>,
+    /// When that promotion began. Of the journals of peer StatefulSets, the newest counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "promoted")]
+    pub last_promotion_at: Option<Timestamp>,
+    /// The other StatefulSets of the cluster when the last operation began.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "peers")]
+    pub peer_set_names: Vec<String>,
 }
 
 /// An operation that is not finished.

@@ -126,12 +126,10 @@ impl PreparedOperation {
     #[must_use]
     pub fn future_bootstrap_pod_action(&self) -> Option<Action> {
         // Before an election, any ordinal can be used for this check.
-        let ordinal = self
-            .task
-            .bootstrap_node()
-            .map_or(Ordinal(self.memo.original_ordinal_range.start), |node| {
-                node.ordinal
-            });
+        let ordinal = self.task.bootstrap_node().map_or(
+            Ordinal::new(self.memo.original_ordinal_range.start),
+            |node| node.ordinal,
+        );
         let is_required = (self.goal == Goal::Stop || self.goal.elects_bootstrap_node())
             && self.memo.original_ordinal_range.replicas > 1;
 
@@ -211,7 +209,7 @@ pub fn concurrent_eviction_note(
 ) -> Option<String> {
     let name = &snapshot.target.name;
     let first_pod =
-        Ordinal(snapshot.objects.stateful_set.start_ordinal).pod_name(&snapshot.target.name);
+        Ordinal::new(snapshot.objects.stateful_set.start_ordinal).pod_name(&snapshot.target.name);
     let budgets = match budgets {
         Fact::Known(budgets) => budgets,
         Fact::Unknown(why) => {

@@ -222,7 +222,7 @@ fn pending_change_notes(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<String
 /// Checks that every member is Synced in one primary component.
 fn ensure_all_synced(snapshot: &Snapshot) -> Result<(), WaitReason> {
     let range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
-    let first = Ordinal(range.start);
+    let first = Ordinal::new(range.start);
     let state_uuid =
         galera_state_of(snapshot, first).map(|galera| galera.status.cluster_state_uuid);
     let state_uuid = state_uuid.ok_or_else(|| {

@@ -361,7 +361,7 @@ pub fn resume_operator_steps(
     if operator_considers_cluster_lost(view) {
         steps.extend([
             remove_forced_bootstrap_step(view, final_settings),
-            clear_safe_to_bootstrap_step(snapshot, Ordinal(range.start), String::new()),
+            clear_safe_to_bootstrap_step(snapshot, Ordinal::new(range.start), String::new()),
         ]);
     }
 
@@ -425,7 +425,7 @@ fn resume_operator_step(
     final_settings: &OperatorControls,
     range: OrdinalRange,
 ) -> Step {
-    let pod = snapshot.pod_name(Ordinal(range.start));
+    let pod = snapshot.pod_name(Ordinal::new(range.start));
     let force_bootstrap_pod = operator_considers_cluster_lost(view).then_some(pod);
     let description = match &force_bootstrap_pod {
         Some(pod) => format!(
@@ -471,7 +471,7 @@ fn remove_forced_bootstrap_step(view: &MariaDbObject, final_settings: OperatorCo
 /// The step that clears `safe_to_bootstrap: 1`, if the operator's agent has written it on the
 /// member of a forced bootstrap.
 fn clear_safe_to_bootstrap_if_set(snapshot: &Snapshot, range: OrdinalRange) -> Option<Step> {
-    let ordinal = Ordinal(range.start);
+    let ordinal = Ordinal::new(range.start);
     let disk = snapshot.members.get(&ordinal)?.data_dir.as_result().ok()?;
     // For a single member, `safe_to_bootstrap: 1` is correct.
     let is_wrongly_set =

@@ -41,7 +41,7 @@ fn the_operators_choice_is_right_if_it_has_read_no_higher_position() {
         gtid: None,
     };
     let is_highest = |positions: &[GaleraPosition]| {
-        let pods = (0..).map(|ordinal| snapshot.pod_name(Ordinal(ordinal)));
+        let pods = (0..).map(|ordinal| snapshot.pod_name(Ordinal::new(ordinal)));
         let recovered_positions = pods.zip(positions.iter().cloned()).collect();
         has_highest_position(
             &snapshot,
@@ -49,7 +49,7 @@ fn the_operators_choice_is_right_if_it_has_read_no_higher_position() {
                 recovered_positions,
                 ..GaleraRecovery::default()
             },
-            Ordinal(1),
+            Ordinal::new(1),
         )
     };
 

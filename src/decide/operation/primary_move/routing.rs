@@ -17,7 +17,7 @@ use crate::model::snapshot::Snapshot;
 pub fn pod_identity_labels(snapshot: &Snapshot, ordinal: Ordinal) -> [(&'static str, String); 2] {
     [
         (POD_NAME_LABEL, snapshot.pod_name(ordinal)),
-        (POD_INDEX_LABEL, ordinal.0.to_string()),
+        (POD_INDEX_LABEL, ordinal.number().to_string()),
     ]
 }
 

@@ -172,7 +172,7 @@ fn revert_range_step(snapshot: &Snapshot, from: OrdinalRange, to: OrdinalRange) 
     let description = if to.replicas == from.replicas + 1 {
         format!(
             "start {} again, and wait until it is Synced",
-            snapshot.pod_name(Ordinal(to.start + to.replicas - 1))
+            snapshot.pod_name(Ordinal::new(to.start + to.replicas - 1))
         )
     } else {
         format!("set the StatefulSet back to {}", describe_ordinal_range(to))
@@ -221,7 +221,7 @@ pub fn scale_to_existing_pods_step(
 pub fn ordinal_range_of_existing_pods(snapshot: &Snapshot) -> Option<OrdinalRange> {
     let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     let is_staying = |ordinal: &Ordinal, pod: &Pod| {
-        ordinal.0 >= current_range.start
+        ordinal.number() >= current_range.start
             && pod.name == snapshot.pod_name(*ordinal)
             && pod.deletion_timestamp.is_none()
     };
@@ -232,7 +232,7 @@ pub fn ordinal_range_of_existing_pods(snapshot: &Snapshot) -> Option<OrdinalRang
             .is_some_and(|pod| is_staying(ordinal, pod))
     });
     let replicas = staying
-        .map(|(ordinal, _)| ordinal.0 - current_range.start + 1)
+        .map(|(ordinal, _)| ordinal.number() - current_range.start + 1)
         .max()
         .unwrap_or(0);
 

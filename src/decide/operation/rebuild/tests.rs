@@ -23,7 +23,7 @@ use crate::model::wsrep::{ClusterStatus, LocalState};
 
 fn rebuild_request(ordinal: u32) -> RebuildRequest {
     RebuildRequest {
-        ordinal: Ordinal(ordinal),
+        ordinal: Ordinal::new(ordinal),
         needs_new_volume: false,
         accepted_loss: None,
     }
@@ -85,7 +85,7 @@ fn a_replica_of_an_operator_is_rebuilt_unless_the_operator_does_it() {
     assert_eq!(suggested_commands(&snapshot, &rebuild_request(2)), "");
 
     let mut moving = operator_managed_replication();
-    operator_view_mut(&mut moving).spec.primary_index = Some(Ordinal(1));
+    operator_view_mut(&mut moving).spec.primary_index = Some(Ordinal::new(1));
     let commands = suggested_commands(&moving, &rebuild_request(2));
     assert!(
         commands.contains(r#""--execute", "SET GLOBAL read_only = OFF"]"#),
@@ -105,7 +105,7 @@ fn a_read_write_once_pod_volume_is_not_marked_while_its_pod_exists() {
         Err("MDB744".to_owned())
     );
 
-    snapshot.members.get_mut(&Ordinal(2)).unwrap().pod = None;
+    snapshot.members.get_mut(&Ordinal::new(2)).unwrap().pod = None;
     assert_ne!(
         try_begin_rebuild(&rebuild_request(2), &snapshot)
             .err()
@@ -168,7 +168,7 @@ fn a_member_is_marked_and_restarted_and_must_be_synced_again() {
 
         let pod = snapshot
             .members
-            .get_mut(&Ordinal(2))
+            .get_mut(&Ordinal::new(2))
             .unwrap()
             .pod
             .as_mut()
@@ -178,7 +178,7 @@ fn a_member_is_marked_and_restarted_and_must_be_synced_again() {
             next_plan(&snapshot, &operation),
             Err("db-2 is stopping".to_owned())
         );
-        snapshot.members.get_mut(&Ordinal(2)).unwrap().pod = None;
+        snapshot.members.get_mut(&Ordinal::new(2)).unwrap().pod = None;
         assert_eq!(
             next_plan(&snapshot, &operation),
             Err("db-2 has no pod yet".to_owned())
@@ -187,7 +187,7 @@ fn a_member_is_marked_and_restarted_and_must_be_synced_again() {
         let mut rejoined = healthy_galera();
         rejoined
             .members
-            .get_mut(&Ordinal(2))
+            .get_mut(&Ordinal::new(2))
             .unwrap()
             .pod
             .as_mut()
@@ -225,7 +225,7 @@ fn views_from_different_moments_are_not_two_components() {
 fn a_crashing_server_that_cannot_be_asked_for_a_moment_is_waited_for() {
     let starting = |restarts: u32| {
         let mut snapshot = with_inconsistent_member();
-        let member = snapshot.members.get_mut(&Ordinal(2)).unwrap();
+        let member = snapshot.members.get_mut(&Ordinal::new(2)).unwrap();
         let container = &mut member.pod.as_mut().unwrap().containers[0];
         (container.restart_count, container.is_ready) = (restarts, false);
         let why = || Why::Failed("container not found".to_owned());
@@ -250,7 +250,7 @@ fn a_member_that_would_get_no_new_pod_is_refused() {
         snapshot.objects.stateful_set.pod_management = pods;
         snapshot
             .members
-            .get_mut(&Ordinal(1))
+            .get_mut(&Ordinal::new(1))
             .unwrap()
             .pod
             .as_mut()
@@ -281,7 +281,7 @@ fn a_member_that_would_get_no_new_pod_is_refused() {
     };
     assert_eq!(limit, MEMBER_JOIN_TIMEOUT, "marked data is in no hurry");
 
-    snapshot.members.get_mut(&Ordinal(2)).unwrap().pod = None;
+    snapshot.members.get_mut(&Ordinal::new(2)).unwrap().pod = None;
     assert!(
         next_plan(&snapshot, &operation)
             .unwrap_err()
@@ -338,7 +338,7 @@ fn a_server_that_was_quicker_than_the_mark_is_restarted_once_more() {
     mark_member_data(&mut snapshot, &mut operation);
     snapshot
         .members
-        .get_mut(&Ordinal(2))
+        .get_mut(&Ordinal::new(2))
         .unwrap()
         .pod
         .as_mut()
@@ -353,7 +353,7 @@ fn a_server_that_was_quicker_than_the_mark_is_restarted_once_more() {
 #[test]
 fn files_that_cannot_be_read_by_exec_are_read_first() {
     let mut snapshot = with_inconsistent_member();
-    let member = snapshot.members.get_mut(&Ordinal(2)).unwrap();
+    let member = snapshot.members.get_mut(&Ordinal::new(2)).unwrap();
     member.pod.as_mut().unwrap().containers[0].state =
         crate::model::kubernetes::ContainerState::Waiting {
             reason: "CrashLoopBackOff".to_owned(),
@@ -374,7 +374,7 @@ fn files_that_cannot_be_read_by_exec_are_read_first() {
     operation
         .volume_read_results
         .data_directories
-        .insert(Ordinal(2), read.clone());
+        .insert(Ordinal::new(2), read.clone());
     assert_eq!(
         step_ids(&next_plan(&snapshot, &operation).unwrap()),
         ["mark db-2", "restart db-2"]
@@ -390,7 +390,7 @@ fn files_that_cannot_be_read_by_exec_are_read_first() {
     operation
         .volume_read_results
         .data_directories
-        .insert(Ordinal(2), read);
+        .insert(Ordinal::new(2), read);
     assert_eq!(next_plan(&snapshot, &operation), Err("MDB728".to_owned()));
 
     operation.rebuild().accepted_loss = Some(DataLossToken(
@@ -587,7 +587,7 @@ fn the_loss_of_data_that_only_the_member_has_must_be_accepted() {
 /// db-2 waits for a node: the one with its volume is gone.
 fn with_lost_node() -> Snapshot {
     let mut snapshot = with_inconsistent_member();
-    let member = snapshot.members.get_mut(&Ordinal(2)).unwrap();
+    let member = snapshot.members.get_mut(&Ordinal::new(2)).unwrap();
     let pod = member.pod.as_mut().unwrap();
     (pod.node, pod.unscheduled_reason) = (
         None,
@@ -672,7 +672,7 @@ fn a_volume_is_replaced_only_when_its_node_is_lost() {
     let mut rejoined = healthy_galera();
     rejoined
         .members
-        .get_mut(&Ordinal(2))
+        .get_mut(&Ordinal::new(2))
         .unwrap()
         .pod
         .as_mut()
@@ -754,7 +754,7 @@ fn a_member_that_bootstraps_a_cluster_of_its_own_is_stopped_at_once() {
     operation.rebuild().is_galera_position_removed = true;
     snapshot
         .members
-        .get_mut(&Ordinal(2))
+        .get_mut(&Ordinal::new(2))
         .unwrap()
         .pod
         .as_mut()

@@ -109,7 +109,10 @@ impl StagedRestore {
         lines.extend(settings.map(|setting| {
             format!(
                 "{} of ordinal {}: may be {}; before: {}",
-                setting.name, setting.ordinal.0, setting.temporary_value, setting.original_value
+                setting.name,
+                setting.ordinal.number(),
+                setting.temporary_value,
+                setting.original_value
             )
         }));
         lines

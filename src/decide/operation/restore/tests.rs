@@ -152,7 +152,7 @@ fn in_place_nothing_is_written_between_the_saved_copy_and_the_backup() {
         let mut restore = begin_test_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6");
         assert_eq!(
             restore.restoring().originally_writable_servers,
-            writable.clone().map(Ordinal).collect()
+            writable.clone().map(Ordinal::new).collect()
         );
         assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS);
 
@@ -185,7 +185,7 @@ fn in_place_nothing_is_written_between_the_saved_copy_and_the_backup() {
         assert_eq!(next_step_ids(&restore, &snapshot), with_later_writes[1..]);
 
         let save = Action::DumpDatabases {
-            ordinal: Ordinal(0),
+            ordinal: Ordinal::new(0),
             databases: Vec::new(),
             file: "/before.2".to_owned(),
         };
@@ -240,7 +240,7 @@ fn what_cannot_be_loaded_is_refused() {
     assert!(refusal(&case_insensitive, "10.11.6").contains("lower_case_table_names"));
 
     let mut small = healthy_replication();
-    let Fact::Known(disk) = &mut small.members.get_mut(&Ordinal(2)).unwrap().data_dir else {
+    let Fact::Known(disk) = &mut small.members.get_mut(&Ordinal::new(2)).unwrap().data_dir else {
         panic!("files")
     };
     disk.disk_space = DiskSpace {

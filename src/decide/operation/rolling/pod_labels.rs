@@ -112,17 +112,16 @@ impl PodLabelsToRestore {
     }
 
     fn ordinal_awaiting_replacement_pod(&self, snapshot: &Snapshot) -> Option<Ordinal> {
-        let set = &snapshot.objects.stateful_set;
         let mut ordinals = self.0.keys().copied();
         ordinals.find(|ordinal| {
-            set.includes_ordinal(*ordinal) && non_terminating_pod(snapshot, *ordinal).is_none()
+            snapshot.is_desired(*ordinal) && non_terminating_pod(snapshot, *ordinal).is_none()
         })
     }
 
     /// The stored labels that a replacement pod does not have yet. A label that another client has
     /// already set on that pod is not included.
     fn missing_labels(&self, snapshot: &Snapshot, ordinal: Ordinal) -> LabelMap {
-        let template = &snapshot.objects.stateful_set.pod_layout.pod_labels;
+        let template = &snapshot.stateful_set_of(ordinal).pod_layout.pod_labels;
         let stored_and_running = self
             .0
             .get(&ordinal)
@@ -155,7 +154,7 @@ fn labels_lost_on_replacement(snapshot: &Snapshot, pod: &Pod) -> LabelMap {
         return LabelMap::new();
     }
 
-    let template = &snapshot.objects.stateful_set.pod_layout.pod_labels;
+    let template = &snapshot.layout_of_pod(&pod.name).pod_labels;
     let mut labels = pod.labels.clone();
     labels.retain(|key, value| {
         let mut services = snapshot.objects.services.as_result().into_iter().flatten();

@@ -153,8 +153,8 @@ pub fn writable_standalone_ordinal(
     topology: ExpectedTopology,
 ) -> Option<Ordinal> {
     let set = &snapshot.objects.stateful_set;
-    let ordinal = Ordinal(set.start_ordinal);
-    let is_single = set.replicas == 1
+    let ordinal = Ordinal::new(set.start_ordinal);
+    let is_single = snapshot.desired_member_count() == 1
         && matches!(
             topology,
             ExpectedTopology::SingleServer | ExpectedTopology::UnknownWithServerDown { .. }
@@ -169,7 +169,7 @@ pub fn writable_standalone_ordinal(
 pub fn still_read_only_note(snapshot: &Snapshot, topology: ExpectedTopology) -> Option<String> {
     let ordinal = match topology {
         ExpectedTopology::Replication { primary, .. } => primary,
-        ExpectedTopology::SingleServer => Ordinal(snapshot.objects.stateful_set.start_ordinal),
+        ExpectedTopology::SingleServer => Ordinal::new(snapshot.objects.stateful_set.start_ordinal),
         _ => return None,
     };
     responding_server(snapshot, ordinal).filter(|server| {

@@ -181,12 +181,12 @@ fn revert_range_step(
         };
         format!(
             "start {} again, and wait until it {until}",
-            snapshot.pod_name(Ordinal(to.start + to.replicas - 1))
+            snapshot.pod_name(Ordinal::new(to.start + to.replicas - 1))
         )
     } else {
         format!(
             "stop {} again, and wait until the others agree that it has left",
-            snapshot.pod_name(Ordinal(to.end()))
+            snapshot.pod_name(Ordinal::new(to.end()))
         )
     };
 

@@ -197,7 +197,7 @@ fn find_preexisting_pvcs<'a>(
     for claim in snapshot.objects.claims.as_result().map_err(Clone::clone)? {
         if let Some(ordinal) = set
             .ordinal_of_claim(&claim.name)
-            .filter(|ordinal| new_ordinals.contains(&ordinal.0))
+            .filter(|ordinal| new_ordinals.contains(&ordinal.number()))
             && claim.volume_name.is_some()
             && set
                 .server_claim_names(ordinal)

@@ -48,7 +48,7 @@ pub fn steps_before_removing_joiner(
         return Some(Vec::new());
     }
 
-    let ordinal = Ordinal(range.start);
+    let ordinal = Ordinal::new(range.start);
     let former_weight = quorum_weight(snapshot, ordinal)?;
     let weight = former_weight + quorum.total_weight();
     let pod = snapshot.pod_name(ordinal);
@@ -78,7 +78,7 @@ pub fn delete_joiner_pod_step(
     range: OrdinalRange,
     state_uuid: Uuid,
 ) -> Option<Step> {
-    let joiner = Ordinal(range.end());
+    let joiner = Ordinal::new(range.end());
     let member = snapshot.members.get(&joiner)?;
     let should_delete = should_delete_pod(snapshot, member)
         && verify_member_synced(snapshot, joiner, state_uuid).is_err();

@@ -200,7 +200,7 @@ fn replica_count_refusal(
 }
 
 fn cluster_state_uuid(snapshot: &Snapshot, current: OrdinalRange) -> Result<Uuid, WaitReason> {
-    let first = Ordinal(current.start);
+    let first = Ordinal::new(current.start);
     let state_uuid =
         galera_state_of(snapshot, first).map(|galera| galera.status.cluster_state_uuid);
     state_uuid

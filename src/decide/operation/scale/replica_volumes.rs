@@ -60,7 +60,7 @@ pub fn all_new_ordinals_have_pvcs(
             .any(|claim| claim.name == name && claim.volume_name.is_some())
     };
     Ok((current.end()..current.with_replicas(replicas).end())
-        .all(|ordinal| set.claim_names(Ordinal(ordinal)).all(has_volume)))
+        .all(|ordinal| set.claim_names(Ordinal::new(ordinal)).all(has_volume)))
 }
 
 /// Refuses to reuse existing volumes for new replicas if their data cannot be compared with the
@@ -85,7 +85,7 @@ pub fn incomparable_volumes_refusal(
     let name = &snapshot.target.name;
     let pods = format_pod_names(
         snapshot,
-        (current.end()..current.with_replicas(request.replicas).end()).map(Ordinal),
+        (current.end()..current.with_replicas(request.replicas).end()).map(Ordinal::new),
     );
     let summary = format!(
         "the volumes of {pods} cannot be checked, so no replica of {name} is started on them"
@@ -122,7 +122,7 @@ pub fn plan_replica_volumes(
     // A server of this operation has already run on the volumes below `first_unreached_ordinal`.
     let (reused_ordinals, unchecked_ordinals): (BTreeSet<Ordinal>, BTreeSet<Ordinal>) = claims
         .keys()
-        .partition(|ordinal| ordinal.0 < scale.first_unreached_ordinal);
+        .partition(|ordinal| ordinal.number() < scale.first_unreached_ordinal);
     let mut volume_plan = ReplicaVolumePlan {
         reused_ordinals,
         ..ReplicaVolumePlan::default()
@@ -242,7 +242,7 @@ fn preexisting_pvcs_by_ordinal<'a>(
     for claim in snapshot.objects.claims.as_result().map_err(Clone::clone)? {
         if let Some(ordinal) = set
             .ordinal_of_claim(&claim.name)
-            .filter(|ordinal| new_ordinals.contains(&ordinal.0))
+            .filter(|ordinal| new_ordinals.contains(&ordinal.number()))
             && scale.preexisting_pvc_uids_by_name.get(&claim.name) == Some(&claim.uid)
         {
             by_ordinal.entry(ordinal).or_default().push(claim);

@@ -31,7 +31,7 @@ fn members_to_remove(
     current
         .ordinals()
         .rev()
-        .take_while(move |ordinal| ordinal.0 >= first_removed)
+        .take_while(move |ordinal| ordinal.number() >= first_removed)
 }
 
 /// Refuses a scale-in if it would remove a member that is needed, or if the first member to remove
@@ -125,7 +125,7 @@ fn primary_removal_refusal(
     members_to_remove(scale, current).find(|ordinal| *ordinal == primary).map(|primary| {
         let name = &snapshot.target.name;
         let pod = snapshot.pod_name(primary);
-        let remaining_pod = snapshot.pod_name(Ordinal(current.start));
+        let remaining_pod = snapshot.pod_name(Ordinal::new(current.start));
         let summary = format!("{pod} is the primary of {name}, and would be removed: first make a server the primary that stays");
         Refusal::new(&rules::SERVER_NEEDED, summary)
             .with_evidence([format!("the replicas of {name} replicate from: {pod}")])
@@ -170,7 +170,7 @@ fn remove_member_step(
     current: OrdinalRange,
     remaining: u32,
 ) -> Step {
-    let pod = snapshot.pod_name(Ordinal(current.start + remaining));
+    let pod = snapshot.pod_name(Ordinal::new(current.start + remaining));
     let until = if scale.state_uuid.is_some() {
         ", and wait until the others agree that it has left"
     } else {
@@ -295,7 +295,8 @@ fn graceful_shutdown_warning(
     current: OrdinalRange,
     quorum: &Quorum,
 ) -> Option<String> {
-    let [last_member, leaving_member] = [Ordinal(current.start), Ordinal(current.start + 1)];
+    let [last_member, leaving_member] =
+        [Ordinal::new(current.start), Ordinal::new(current.start + 1)];
     let quorum_of_two = current
         .ordinals()
         .skip(2)

@@ -56,7 +56,7 @@ pub fn decide_scale_out(
     };
 
     for replicas in current.replicas..scale.desired_replicas {
-        let pod = snapshot.pod_name(Ordinal(current.start + replicas));
+        let pod = snapshot.pod_name(Ordinal::new(current.start + replicas));
         let description = format!("start {pod}, and wait until it is Synced with the others");
         steps.push(Step::change_ordinal_range(
             format!("start {pod}"),
@@ -121,7 +121,7 @@ pub fn newest_added_ordinal(memo: &Memo, current: OrdinalRange) -> Option<Ordina
     current
         .ordinals()
         .next_back()
-        .filter(|newest| newest.0 >= memo.original_ordinal_range.end())
+        .filter(|newest| newest.number() >= memo.original_ordinal_range.end())
 }
 
 /// The emergency step that stops a new member if it has bootstrapped a second cluster instead of
@@ -194,7 +194,7 @@ fn scale_out_notes(
 
 /// A note on the new members that need an SST, and on what that means for the donor.
 fn sst_note(snapshot: &Snapshot, scale: &ScaleProcedure, current: OrdinalRange) -> Option<String> {
-    let first = Ordinal(current.start);
+    let first = Ordinal::new(current.start);
     let method =
         galera_state_of(snapshot, first).map_or("rsync", |galera| galera.sst_method.as_str());
     let data_bytes = snapshot

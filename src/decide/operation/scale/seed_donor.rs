@@ -64,7 +64,7 @@ pub fn choose_seed_donor(
         .objects
         .stateful_set
         .desired_ordinals()
-        .filter(|ordinal| ordinal.0 < first_new_ordinal)
+        .filter(|ordinal| ordinal.number() < first_new_ordinal)
         .collect();
 
     for ordinal in ordinals

@@ -35,7 +35,7 @@ pub fn prepare_seeding(
     let topology = match ExpectedTopology::from_snapshot(snapshot, "scale-out", &BTreeSet::new())? {
         // The replicas of this server were removed earlier, and are added again.
         ExpectedTopology::SingleServer => {
-            let primary = Ordinal(current.start);
+            let primary = Ordinal::new(current.start);
             let server = responding_server(snapshot, primary)
                 .ok_or_else(|| Why::Failed("the only server does not respond".to_owned()))?;
             ExpectedTopology::Replication {
@@ -105,7 +105,7 @@ pub fn ensure_new_replicas_caught_up(
         .objects
         .stateful_set
         .desired_ordinals()
-        .partition(|ordinal| ordinal.0 < seeding.first_new_ordinal);
+        .partition(|ordinal| ordinal.number() < seeding.first_new_ordinal);
     let allowed_lag = old
         .into_iter()
         .filter_map(|ordinal| replica_lag_seconds(snapshot, ordinal))
@@ -130,7 +130,7 @@ fn unbound_claims_refusal(
     let unbound_claims = claims.iter().filter(|claim| claim.volume_name.is_none());
     let unbound_claims = unbound_claims.filter(|claim| {
         set.ordinal_of_claim(&claim.name)
-            .is_some_and(|ordinal| new_ordinals.contains(&ordinal.0))
+            .is_some_and(|ordinal| new_ordinals.contains(&ordinal.number()))
     });
     let because: Vec<String> = unbound_claims
         .map(|claim| format!("PVC {}: {}", claim.name, claim.phase))
@@ -169,7 +169,7 @@ pub fn decide_replica_scale_out(
     let mut used_donor = None;
     for replicas in current.replicas..scale.desired_replicas {
         let range = current.with_replicas(replicas);
-        if reused_ordinals.contains(&Ordinal(range.end())) {
+        if reused_ordinals.contains(&Ordinal::new(range.end())) {
             steps.push(start_new_replica_step(
                 snapshot,
                 seeding,
@@ -201,7 +201,7 @@ fn add_replica_steps(
     (donor, datadir): (Ordinal, &str),
     current: OrdinalRange,
 ) -> Result<Vec<Step>, Why> {
-    let ordinal = Ordinal(current.end());
+    let ordinal = Ordinal::new(current.end());
     let pod = snapshot.pod_name(ordinal);
     let source = snapshot.pod_name(donor);
 
@@ -254,7 +254,7 @@ fn start_new_replica_step(
     current: OrdinalRange,
     detail: &str,
 ) -> Step {
-    let pod = snapshot.pod_name(Ordinal(current.end()));
+    let pod = snapshot.pod_name(Ordinal::new(current.end()));
     let primary = seeding.topology.primary().map_or_else(
         || "the primary".to_owned(),
         |primary| snapshot.pod_name(primary),
@@ -396,7 +396,7 @@ pub fn delete_unused_claims_steps(snapshot: &Snapshot, scale: &ScaleProcedure) -
     let set = &snapshot.objects.stateful_set;
     let never_started = |name: &str| {
         set.ordinal_of_claim(name).is_some_and(|ordinal| {
-            ordinal.0 >= scale.first_unreached_ordinal && !set.includes_ordinal(ordinal)
+            ordinal.number() >= scale.first_unreached_ordinal && !set.includes_ordinal(ordinal)
         })
     };
     let claims = snapshot

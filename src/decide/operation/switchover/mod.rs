@@ -325,7 +325,8 @@ fn resolve_requested_pod(
 ) -> Result<Option<Ordinal>, Refusal> {
     let set = &snapshot.objects.stateful_set;
     let Some(pod) = pod else { return Ok(None) };
-    if let Some(ordinal) = Ordinal::from_pod_name(&snapshot.target.name, pod)
+    if let Some(ordinal) = snapshot
+        .ordinal_of_pod(pod)
         .filter(|ordinal| set.includes_ordinal(*ordinal))
     {
         return Ok(Some(ordinal));

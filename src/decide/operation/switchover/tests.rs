@@ -77,7 +77,7 @@ fn the_eligible_replica_with_the_least_lag_is_chosen() {
         begin_test_switchover(snapshot, SwitchoverRequest::default())
             .switchover()
             .to
-            .0
+            .number()
     };
     assert_eq!(chosen(&snapshot), 1);
 
@@ -110,7 +110,7 @@ fn the_eligible_replica_with_the_least_lag_is_chosen() {
         begin_test_switchover(&snapshot, request_for("db-2"))
             .switchover()
             .to,
-        Ordinal(2)
+        Ordinal::new(2)
     );
     assert!(why_not_begun(&snapshot, request_for("db-0")).contains("already"));
 }
@@ -129,7 +129,7 @@ fn an_idle_operator_is_asked_to_move_the_primary() {
 
     server_report_mut(&mut snapshot, 1).semi_sync_timeout_ms = Some(LOWERED_SEMI_SYNC_TIMEOUT_MS);
     operation.switchover().is_promotion_done_or_requested = true;
-    operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal(1));
+    operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal::new(1));
     assert!(why_no_next_step(&snapshot, &operation).contains("has not made db-1 the primary yet"));
 
     // The operator has no deadline of its own.
@@ -139,12 +139,14 @@ fn an_idle_operator_is_asked_to_move_the_primary() {
         .unwrap();
     assert_eq!(
         cancel_step.action,
-        Action::RequestOperatorSwitchover { to: Ordinal(0) }
+        Action::RequestOperatorSwitchover {
+            to: Ordinal::new(0)
+        }
     );
 
     operator_view_mut(&mut snapshot)
         .status
-        .current_primary_index = Some(Ordinal(1));
+        .current_primary_index = Some(Ordinal::new(1));
     assert_eq!(
         switchover.revert_after_timeout(&snapshot, &operation, &[]),
         None
@@ -174,7 +176,7 @@ fn an_idle_operator_is_asked_to_move_the_primary() {
     server_report_mut(&mut snapshot, 1).semi_sync_timeout_ms = Some(10_000);
     assert_eq!(next_step_ids(&snapshot, &operation), Vec::<String>::new());
 
-    operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal(2));
+    operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal::new(2));
     assert!(why_no_next_step(&snapshot, &operation).contains("another client chose a primary"));
 }
 
@@ -195,7 +197,7 @@ fn a_short_wait_for_replicas_that_all_servers_have_stays() {
     assert_eq!(
         action,
         Action::SetSemiSyncTimeout {
-            ordinal: Ordinal(0),
+            ordinal: Ordinal::new(0),
             milliseconds: 700
         }
     );
@@ -313,7 +315,7 @@ fn an_operator_is_not_given_a_replica_with_other_data() {
         begin_test_switchover(&snapshot, SwitchoverRequest::default())
             .switchover()
             .to,
-        Ordinal(2)
+        Ordinal::new(2)
     );
 
     let id = server_report_mut(&mut snapshot, 2).server_id;

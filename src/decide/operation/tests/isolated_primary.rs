@@ -22,7 +22,7 @@ use crate::model::testing::{healthy_galera, running_server_disk};
 
 const STATE_UUID: Uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
 const BOOTSTRAP_NODE: BootstrapNode = BootstrapNode {
-    ordinal: Ordinal(2),
+    ordinal: Ordinal::new(2),
     state_uuid: STATE_UUID,
 };
 
@@ -45,7 +45,7 @@ fn stopped_cluster(seqnos: [u64; 3], isolated: usize) -> (Snapshot, NewOperation
             process: ServerProcess::NotRunning,
             ..running_server_disk(None)
         };
-        (Ordinal(ordinal), files)
+        (Ordinal::new(ordinal), files)
     });
     recovery.volume_read_results.data_directories = files.collect::<BTreeMap<_, _>>();
 
@@ -79,7 +79,7 @@ fn reset_to_new_operation(snapshot: &Snapshot, recovery: &mut NewOperation, seqn
         let positions = datadirs.keys().map(|ordinal| {
             let position = GaleraPosition {
                 uuid: STATE_UUID,
-                seqno: Some(seqnos[ordinal.0 as usize]),
+                seqno: Some(seqnos[ordinal.number() as usize]),
                 gtid: None,
             };
             (
@@ -114,7 +114,7 @@ fn members_of_an_isolated_component_are_remembered_between_two_writes() {
                         _ => None,
                     });
                 let Some((ordinal, after)) = next else { break };
-                written.push((ordinal.0, after.uuid));
+                written.push((ordinal.number(), after.uuid));
                 recovery
                     .volume_read_results
                     .data_directories

@@ -80,7 +80,7 @@ fn a_healthy_cluster_stops_from_the_highest_ordinal_down() {
             .task
             .bootstrap_node()
             .map(|bootstrap_node| bootstrap_node.ordinal),
-        Some(Ordinal(0))
+        Some(Ordinal::new(0))
     );
 
     let Ok(Decision::Proceed(plan)) = operation.decide_next(&snapshot) else {
@@ -142,12 +142,12 @@ fn the_matching_range_ends_at_the_highest_remaining_pod() {
         "db-2 is not stopped yet"
     );
 
-    snapshot.members.remove(&Ordinal(2));
+    snapshot.members.remove(&Ordinal::new(2));
     assert_eq!(ordinal_range_of_existing_pods(&snapshot), None);
 
     // The lowest pod is missing while the others run. They must not be stopped.
     snapshot.objects.stateful_set.replicas = 3;
-    snapshot.members.remove(&Ordinal(0));
+    snapshot.members.remove(&Ordinal::new(0));
     assert_eq!(
         ordinal_range_of_existing_pods(&snapshot),
         Some(OrdinalRange {
@@ -167,7 +167,7 @@ fn a_paused_rollout_prevents_a_recovery() {
     for (ordinal, revision) in [(0, "db-old"), (1, "db-old"), (2, "db-new")] {
         snapshot
             .members
-            .get_mut(&Ordinal(ordinal))
+            .get_mut(&Ordinal::new(ordinal))
             .unwrap()
             .pod
             .as_mut()
@@ -224,8 +224,8 @@ fn a_pod_that_would_bootstrap_at_its_next_start_is_not_restarted() {
 
     for (intent, is_refused) in [
         (Intent::Restart(None), true),
-        (Intent::Restart(Some(Ordinal(0))), true),
-        (Intent::Restart(Some(Ordinal(2))), false),
+        (Intent::Restart(Some(Ordinal::new(0))), true),
+        (Intent::Restart(Some(Ordinal::new(2))), false),
         (default_intent(Goal::Rebuild), true),
         (
             Intent::Upgrade(UpgradeRequest {

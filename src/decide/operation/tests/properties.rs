@@ -183,7 +183,7 @@ proptest! {
         ticks in prop::collection::vec(0..4usize, 1..5).prop_filter("time passes", |ticks| ticks.iter().any(|tick| *tick > 0)),
     ) {
         let full = OrdinalRange { start, replicas };
-        let last = Ordinal(start + last % replicas);
+        let last = Ordinal::new(start + last % replicas);
         let mut small = if stops { SimulatedGalera::new(full, deletes) } else { SimulatedGalera::stopped(full, last) };
         let (goal, stopped) = if stops { (Goal::Stop, None) } else { (Goal::Start, Some(stop_record_of(full, &small, last))) };
         let before = small.state.clone();

@@ -17,15 +17,19 @@ fn restart_dead_server(
     let files = member_files_mut(&mut snapshot, ordinal);
     (files.process, files.has_server_exited) = (ServerProcess::NotRunning, true);
     let why = Why::NotRunning("no mariadbd process runs in the container".to_owned());
-    snapshot.members.get_mut(&Ordinal(ordinal)).unwrap().server = Fact::Unknown(why);
+    snapshot
+        .members
+        .get_mut(&Ordinal::new(ordinal))
+        .unwrap()
+        .server = Fact::Unknown(why);
 
-    let beginning = try_begin_operation(&Intent::Restart(Some(Ordinal(ordinal))), &snapshot);
+    let beginning = try_begin_operation(&Intent::Restart(Some(Ordinal::new(ordinal))), &snapshot);
     if let Ok(new) = &beginning {
         let Ok(Decision::Proceed(plan)) = new.decide_next(&snapshot) else {
             panic!("no plan")
         };
         assert!(
-            matches!(&plan.steps[0].action, Action::DeletePods { ordinals } if *ordinals == [Ordinal(ordinal)]),
+            matches!(&plan.steps[0].action, Action::DeletePods { ordinals } if *ordinals == [Ordinal::new(ordinal)]),
             "{plan:?}"
         );
     }
@@ -81,7 +85,7 @@ fn a_member_that_bootstraps_its_own_cluster_ends_the_restart() {
     let mut split_cluster = split_brain_galera();
     split_cluster
         .members
-        .get_mut(&Ordinal(2))
+        .get_mut(&Ordinal::new(2))
         .unwrap()
         .pod
         .as_mut()

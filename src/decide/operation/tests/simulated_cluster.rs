@@ -280,10 +280,10 @@ impl SimulatedGalera {
             .collect();
         let view: Vec<_> = statuses
             .iter()
-            .filter_map(|(ordinal, status)| view_member(ordinal.0, status))
+            .filter_map(|(ordinal, status)| view_member(ordinal.number(), status))
             .collect();
         for (ordinal, status) in &statuses {
-            let galera: &mut GaleraState = galera_state_mut(&mut snapshot, ordinal.0);
+            let galera: &mut GaleraState = galera_state_mut(&mut snapshot, ordinal.number());
             (galera.status, galera.last_primary_view_members) = (status.clone(), view.clone());
         }
 
@@ -306,7 +306,7 @@ impl SimulatedGalera {
     }
 
     fn update_member_pod(&self, ordinal: Ordinal, member: &mut Member, is_running: bool) {
-        let mut member_pod = running_pod(ordinal.0);
+        let mut member_pod = running_pod(ordinal.number());
         if self.is_bootstrap_node(ordinal) {
             member_pod.name = bootstrap_pod_name("db", ordinal);
         }
@@ -323,7 +323,7 @@ fn healthy_status() -> WsrepStatus {
 }
 
 fn member_status(ordinal: Ordinal, conf_id: Option<u64>) -> WsrepStatus {
-    let gcomm_uuid = Some(Uuid::from_u128(0x100 + u128::from(ordinal.0)));
+    let gcomm_uuid = Some(Uuid::from_u128(0x100 + u128::from(ordinal.number())));
     WsrepStatus {
         gcomm_uuid,
         conf_id,

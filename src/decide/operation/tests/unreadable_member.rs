@@ -31,7 +31,8 @@ fn crashed_cluster(choice: Option<(u32, Option<&str>)>) -> (Snapshot, NewOperati
     let mut snapshot = healthy_galera();
     let mut recovery = NewOperation::recovery(&snapshot);
     let disk = || -> DataDirState {
-        let Fact::Known(mut disk) = healthy_galera().members[&Ordinal(0)].data_dir.clone() else {
+        let Fact::Known(mut disk) = healthy_galera().members[&Ordinal::new(0)].data_dir.clone()
+        else {
             panic!("files")
         };
         let state = Grastate {
@@ -46,14 +47,14 @@ fn crashed_cluster(choice: Option<(u32, Option<&str>)>) -> (Snapshot, NewOperati
 
     if let Some((ordinal, accepted)) = choice {
         recovery.choose(BootstrapChoice {
-            ordinal: Ordinal(ordinal),
+            ordinal: Ordinal::new(ordinal),
             accepted_loss: accepted.map(|words| DataLossToken(words.to_owned())),
         });
     }
     recovery.volume_read_results.data_directories =
-        BTreeMap::from([(Ordinal(0), disk()), (Ordinal(1), disk())]);
+        BTreeMap::from([(Ordinal::new(0), disk()), (Ordinal::new(1), disk())]);
     recovery.volume_read_results.unreadable_directories = BTreeMap::from([(
-        Ordinal(2),
+        Ordinal::new(2),
         Why::Failed("its helper pod did not start".to_owned()),
     )]);
 
@@ -74,7 +75,7 @@ fn set_recovered_positions(recovery: &mut NewOperation, seqnos: [u64; 2]) {
                 gtid: None,
             };
             (
-                Ordinal(ordinal),
+                Ordinal::new(ordinal),
                 RecoveredPosition {
                     recovered_by: RecoveredBy::HelperPod,
                     position: Fact::Known(position),
@@ -183,9 +184,7 @@ fn unreadable_data_is_given_up_only_by_its_own_token() {
             matches!(
                 step.action,
                 Action::WriteGrastate {
-                    ordinal: Ordinal(2),
-                    ..
-                }
+                    ordinal, .. } if ordinal == Ordinal::new(2)
             )
         })
     };
@@ -236,7 +235,7 @@ fn an_unreadable_member_is_invalidated_before_it_starts() {
             crashed_cluster(Some((bootstrap_node, Some(LOSS_TOKEN))));
         set_recovered_positions(&mut recovery, [60, 60]);
         recovery.bootstrap().bootstrap_node = Some(BootstrapNode {
-            ordinal: Ordinal(bootstrap_node),
+            ordinal: Ordinal::new(bootstrap_node),
             state_uuid: STATE_UUID,
         });
 

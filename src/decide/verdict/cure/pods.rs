@@ -87,7 +87,7 @@ fn can_continue_without(context: &VerdictContext, ordinal: Ordinal) -> bool {
                 .is_some_and(|disk| disk.starts_read_only != Some(false));
     }
 
-    let layout = &context.snapshot.objects.stateful_set.pod_layout;
+    let layout = &context.snapshot.stateful_set_of(ordinal).pod_layout;
     let joins_again = layout.bootstrap_settings.is_empty()
         && (context.data_dir_state(ordinal)).is_some_and(|disk| disk.bootstrap_settings.is_empty());
     let keeps_quorum = context.components.primary_components().any(|component| {

@@ -208,7 +208,9 @@ fn commands_to_fix_service_selector(
         return Vec::new();
     };
 
-    let selects_replica = Ordinal::from_pod_name(&context.snapshot.target.name, selected)
+    let selects_replica = context
+        .snapshot
+        .ordinal_of_pod(selected)
         .and_then(|ordinal| responding_server(context.snapshot, ordinal))
         .is_some_and(|server| server.read_only && !server.channels.is_empty());
     if has_operator(context) || !selects_replica {

@@ -4,15 +4,17 @@ use crate::decide::age::{format_age, seconds_since};
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
-use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Event, Pod};
+use crate::model::kubernetes::{
+    Container, ContainerState, ContainerTermination, Event, Pod, StatefulSet,
+};
 use crate::model::names::Ordinal;
 
 /// The maximum age, in seconds, of a Kubernetes event that is used as evidence.
 const MAX_EVENT_AGE_SECS: i64 = 900;
 
 /// The StatefulSet as events refer to it: `StatefulSet/NAME`.
-pub(super) fn stateful_set_ref(context: &VerdictContext) -> String {
-    format!("StatefulSet/{}", context.snapshot.objects.stateful_set.name)
+pub(super) fn stateful_set_ref(set: &StatefulSet) -> String {
+    format!("StatefulSet/{}", set.name)
 }
 
 /// The recent events of an object (`KIND/NAME`).
@@ -110,7 +112,7 @@ pub(super) fn check_probe_kills(
         finding = with_event(context, finding, failure);
     }
 
-    let layout = &context.snapshot.objects.stateful_set.pod_layout;
+    let layout = &context.snapshot.layout_of_pod(&pod.name);
     let probe = if probe_kind == "startup" {
         &layout.startup_probe
     } else {
@@ -200,7 +202,7 @@ fn infer_probe_kill<'a>(
     let has_enough_failures = if probe_kind == "liveness" {
         reached_liveness_threshold(context, pod)
     } else {
-        exceeded_startup_probe_deadline(context, end)
+        exceeded_startup_probe_deadline(context, pod, end)
     };
     (is_near_end && has_enough_failures).then_some((probe_kind, event))
 }
@@ -236,21 +238,21 @@ fn reached_liveness_threshold(context: &VerdictContext, pod: &Pod) -> bool {
     let count = failures.fold(0_u32, |count, event| count.saturating_add(event.count));
     context
         .snapshot
-        .objects
-        .stateful_set
-        .pod_layout
+        .layout_of_pod(&pod.name)
         .liveness_probe
         .as_ref()
         .is_some_and(|probe| count >= probe.failure_threshold)
 }
 
 /// Whether the terminated container ran at least as long as its startup probe allows for a start.
-fn exceeded_startup_probe_deadline(context: &VerdictContext, end: &ContainerTermination) -> bool {
+fn exceeded_startup_probe_deadline(
+    context: &VerdictContext,
+    pod: &Pod,
+    end: &ContainerTermination,
+) -> bool {
     let probe = context
         .snapshot
-        .objects
-        .stateful_set
-        .pod_layout
+        .layout_of_pod(&pod.name)
         .startup_probe
         .as_ref();
     let run_secs = end

@@ -8,7 +8,7 @@ mod pods;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
-use crate::model::kubernetes::{Pod, PodManagement, UpdateStrategy};
+use crate::model::kubernetes::{Pod, PodManagement, StatefulSet, UpdateStrategy};
 use crate::model::names::Ordinal;
 
 use crate::decide::exit::ServerAvailability;
@@ -17,10 +17,23 @@ use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or
 pub(super) use pods::{container_age_secs, not_accepting_sql_finding};
 
 pub(super) fn kubernetes_findings(context: &VerdictContext) -> Vec<Finding> {
-    let mut findings = stateful_set_findings(context);
+    let sets = context.snapshot.stateful_sets();
+    let mut findings: Vec<Finding> = sets
+        .clone()
+        .flat_map(|set| stateful_set_findings(context, set))
+        .collect();
+    if context.snapshot.desired_member_count() == 0 {
+        findings.push(operation::scaled_to_zero_finding(context));
+    } else {
+        findings.extend(operation::check_unfinished_operation(context));
+    }
+
     let (node_findings, on_bad_nodes) = nodes::node_findings_and_affected_members(context);
     findings.extend(node_findings);
-    findings.extend(check_missing_pods(context));
+    findings.extend(
+        sets.clone()
+            .filter_map(|set| check_missing_pods(context, set)),
+    );
     findings.extend(check_all_servers_down(context));
 
     for (ordinal, pod) in context.pods() {
@@ -33,13 +46,12 @@ pub(super) fn kubernetes_findings(context: &VerdictContext) -> Vec<Finding> {
     }
 
     findings.extend(pods::readiness_findings(context));
-    findings.extend(check_rollout_state(context));
+    findings.extend(sets.filter_map(|set| check_rollout_state(context, set)));
     findings
 }
 
 /// Findings about the StatefulSet itself.
-fn stateful_set_findings(context: &VerdictContext) -> Vec<Finding> {
-    let set = &context.snapshot.objects.stateful_set;
+fn stateful_set_findings(context: &VerdictContext, set: &StatefulSet) -> Vec<Finding> {
     let describe = format!("describe statefulset {}", set.name);
     let mut findings = Vec::new();
 
@@ -55,12 +67,6 @@ fn stateful_set_findings(context: &VerdictContext) -> Vec<Finding> {
             )
             .suggest_kubectl(&describe),
         );
-    }
-
-    if set.replicas == 0 {
-        findings.push(operation::scaled_to_zero_finding(context));
-    } else {
-        findings.extend(operation::check_unfinished_operation(context));
     }
 
     if set.observed_generation < set.generation {
@@ -90,7 +96,7 @@ fn stateful_set_findings(context: &VerdictContext) -> Vec<Finding> {
 
     for (ordinal, _) in context
         .pods()
-        .filter(|(ordinal, _)| !set.includes_ordinal(*ordinal))
+        .filter(|(ordinal, _)| set.owns_member(*ordinal) && !set.includes_ordinal(*ordinal))
     {
         let name = context.pod_name(ordinal);
         findings.push(
@@ -121,8 +127,7 @@ fn format_selector(context: &VerdictContext) -> String {
 }
 
 /// The finding for pods of the StatefulSet that do not exist.
-fn check_missing_pods(context: &VerdictContext) -> Option<Finding> {
-    let set = &context.snapshot.objects.stateful_set;
+fn check_missing_pods(context: &VerdictContext, set: &StatefulSet) -> Option<Finding> {
     let missing_pods: Vec<String> = set
         .desired_ordinals()
         .filter(|ordinal| context.pod(*ordinal).is_none())
@@ -144,7 +149,7 @@ fn check_missing_pods(context: &VerdictContext) -> Option<Finding> {
             events::with_newest_event(
                 context,
                 finding,
-                &events::stateful_set_ref(context),
+                &events::stateful_set_ref(set),
                 &["FailedCreate"],
             )
             .suggest_kubectl(&describe)
@@ -174,7 +179,7 @@ fn check_missing_pods(context: &VerdictContext) -> Option<Finding> {
     let finding = events::with_newest_event(
         context,
         finding,
-        &events::stateful_set_ref(context),
+        &events::stateful_set_ref(set),
         &["FailedCreate"],
     );
     Some(finding.suggest_kubectl(&describe).with_pods(missing_pods))
@@ -213,8 +218,7 @@ fn check_all_servers_down(context: &VerdictContext) -> Option<Finding> {
 
 /// The finding for a rollout that is in progress, held by a partition, or waiting for pods to be
 /// deleted.
-fn check_rollout_state(context: &VerdictContext) -> Option<Finding> {
-    let set = &context.snapshot.objects.stateful_set;
+fn check_rollout_state(context: &VerdictContext, set: &StatefulSet) -> Option<Finding> {
     let outdated: Vec<(Ordinal, &Pod)> = context
         .pods()
         .filter(|(ordinal, pod)| {
@@ -252,7 +256,7 @@ fn check_rollout_state(context: &VerdictContext) -> Option<Finding> {
             (&rule::ON_DELETE_MIXED, pods, summary)
         }
         UpdateStrategy::RollingUpdate { partition } => {
-            let first_updated = Ordinal(set.start_ordinal.saturating_add(partition));
+            let first_updated = set.ordinal(set.start_ordinal.saturating_add(partition));
             let due: Vec<_> = outdated
                 .iter()
                 .filter(|(ordinal, _)| *ordinal >= first_updated)

@@ -128,8 +128,7 @@ fn dead_server_finding(context: &VerdictContext, ordinal: Ordinal, name: &str) -
     let set = &context.snapshot.target.name;
     let container = &context
         .snapshot
-        .objects
-        .stateful_set
+        .stateful_set_of(ordinal)
         .pod_layout
         .server_container;
     let finding = Finding::new(
@@ -196,8 +195,7 @@ fn check_down_pod(context: &VerdictContext, ordinal: Ordinal, pod: &Pod) -> Opti
     for container in pod.init_containers_awaited_by(
         &context
             .snapshot
-            .objects
-            .stateful_set
+            .stateful_set_of(ordinal)
             .pod_layout
             .server_container,
     ) {

@@ -585,7 +585,7 @@ pub(super) fn leftover_claim_findings(context: &VerdictContext) -> Vec<Finding> 
         .iter()
         .filter(|claim| {
             set.ordinal_of_claim(&claim.name)
-                .is_some_and(|ordinal| ordinal.0 >= set.start_ordinal + set.replicas)
+                .is_some_and(|ordinal| ordinal.number() >= set.start_ordinal + set.replicas)
         })
         .collect();
     if let Some(first) = removed_pod_claims

@@ -217,7 +217,7 @@ pub(super) fn kubernetes_cases() -> Vec<RuleCase> {
             base: healthy_galera,
             trigger: |snapshot| remove_pod(snapshot, 2),
             near_miss: |snapshot| {
-                snapshot.members.remove(&Ordinal(2));
+                snapshot.members.remove(&Ordinal::new(2));
                 snapshot.objects.stateful_set.replicas = 2;
             },
         },
@@ -456,7 +456,7 @@ pub(super) fn kubernetes_cases() -> Vec<RuleCase> {
             trigger: |snapshot| snapshot.objects.stateful_set.replicas = 2,
             near_miss: |snapshot| {
                 snapshot.objects.stateful_set.replicas = 2;
-                snapshot.members.remove(&Ordinal(2));
+                snapshot.members.remove(&Ordinal::new(2));
             },
         },
         RuleCase {
@@ -661,7 +661,7 @@ fn ordinals_are_counted_from_the_first_one() {
     snapshot.objects.stateful_set.replicas = 3;
     snapshot
         .members
-        .insert(Ordinal(3), running_member(3, writable_server(3)));
+        .insert(Ordinal::new(3), running_member(3, writable_server(3)));
     server_report_mut(&mut snapshot, 3).read_only = true;
     server_report_mut(&mut snapshot, 3).channels =
         vec![crate::model::testing::running_channel_from(0, "0-10-3514")];

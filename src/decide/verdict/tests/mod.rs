@@ -181,7 +181,7 @@ fn explain_is_never_the_only_command_of_an_error() {
 }
 
 fn member_of(snapshot: &mut Snapshot, ordinal: u32) -> &mut Member {
-    snapshot.members.get_mut(&Ordinal(ordinal)).unwrap()
+    snapshot.members.get_mut(&Ordinal::new(ordinal)).unwrap()
 }
 
 fn pod_of(snapshot: &mut Snapshot, ordinal: u32) -> &mut Pod {

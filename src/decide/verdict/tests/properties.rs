@@ -59,7 +59,7 @@ fn apply_damage(snapshot: &mut Snapshot, kind: u32, ordinal: u32, why: &Why) {
     let several = snapshot.members.len() > 1;
     let Some(member) = snapshot
         .members
-        .get_mut(&crate::model::names::Ordinal(ordinal))
+        .get_mut(&crate::model::names::Ordinal::new(ordinal))
     else {
         return;
     };
@@ -79,7 +79,7 @@ fn apply_damage(snapshot: &mut Snapshot, kind: u32, ordinal: u32, why: &Why) {
         9 if several => {
             snapshot
                 .members
-                .remove(&crate::model::names::Ordinal(ordinal));
+                .remove(&crate::model::names::Ordinal::new(ordinal));
         }
         10 if member
             .pod

@@ -580,7 +580,7 @@ fn servers_whose_peers_are_unknown_are_not_called_independent() {
     let mut snapshot = independent_servers();
     make_unknown(&mut snapshot, 2, timed_out());
     assert_eq!(warning_codes(&snapshot), ["MDB901"]);
-    snapshot.members.remove(&Ordinal(2));
+    snapshot.members.remove(&Ordinal::new(2));
     assert!(!finding_codes(&snapshot).contains("MDB902"));
 }
 

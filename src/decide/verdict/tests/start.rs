@@ -72,7 +72,7 @@ fn add_failed_start(snapshot: &mut Snapshot, ordinal: u32, cause: Option<LoggedF
         .pod_layout
         .server_container
         .clone();
-    let pod = snapshot.pod_name(Ordinal(ordinal));
+    let pod = snapshot.pod_name(Ordinal::new(ordinal));
     snapshot.failing_containers.push(FailingContainer {
         pod,
         container,

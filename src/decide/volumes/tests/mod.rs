@@ -75,7 +75,7 @@ fn a_pvc_belongs_to_a_cluster_by_template_by_label_or_only_by_its_name() {
     let all: BTreeSet<String> = ["db", "web"].map(str::to_owned).into();
     let ownership_of = |claim: &PvcDetails, all: Option<&BTreeSet<String>>| {
         find_claim_ownership(claim, &sets, all)
-            .map(|found| (found.stateful_set, found.ordinal.0, found.evidence))
+            .map(|found| (found.stateful_set, found.ordinal.number(), found.evidence))
     };
     let template = |name: &str| OwnershipEvidence::ClaimTemplate(name.to_owned());
 
@@ -354,14 +354,14 @@ fn every_member_and_the_whole_cluster_must_be_healthy() {
             "db-1 does not respond",
         ),
         (
-            |snapshot| snapshot.members.get_mut(&Ordinal(2)).unwrap().pod = None,
+            |snapshot| snapshot.members.get_mut(&Ordinal::new(2)).unwrap().pod = None,
             "db-2 has no pod",
         ),
         (
             |snapshot| {
                 snapshot
                     .members
-                    .get_mut(&Ordinal(0))
+                    .get_mut(&Ordinal::new(0))
                     .unwrap()
                     .pod
                     .as_mut()
@@ -374,7 +374,7 @@ fn every_member_and_the_whole_cluster_must_be_healthy() {
             |snapshot| {
                 snapshot
                     .members
-                    .get_mut(&Ordinal(0))
+                    .get_mut(&Ordinal::new(0))
                     .unwrap()
                     .pod
                     .as_mut()
@@ -454,7 +454,7 @@ fn both_checks_must_agree_and_nothing_may_have_changed() {
     let mut moved = later(&first);
     moved
         .members
-        .get_mut(&Ordinal(2))
+        .get_mut(&Ordinal::new(2))
         .unwrap()
         .pod
         .as_mut()
@@ -491,7 +491,7 @@ fn volumes_of_removed_ordinals_are_left_over_and_read_only_if_no_pod_uses_them()
     );
     let ordinals: Vec<u32> = leftover_volumes
         .iter()
-        .map(|leftover| leftover.ordinal.0)
+        .map(|leftover| leftover.ordinal.number())
         .collect();
     assert_eq!(
         ordinals,
@@ -652,7 +652,7 @@ fn only_volumes_of_members_are_expanded_and_only_once() {
     let grows = |all: &[PvcDetails]| match decide_with_class(all, Some(true), "2Gi") {
         ExpansionDecision::Expand(growths) => growths
             .iter()
-            .map(|growth| (growth.ordinal.0, growth.is_new_size_requested))
+            .map(|growth| (growth.ordinal.number(), growth.is_new_size_requested))
             .collect::<Vec<_>>(),
         ExpansionDecision::NothingToDo => Vec::new(),
         ExpansionDecision::Refuse(refusal) => panic!("{refusal:?}"),

@@ -226,7 +226,7 @@ fn scenario_leftovers(world: &PruneScenario) -> Vec<LeftoverVolumes> {
         &(Option<ActualData>, FileEvidence, bool, bool),
     )| LeftoverVolumes {
         pod: String::new(),
-        ordinal: Ordinal(u32::try_from(first + number).unwrap()),
+        ordinal: Ordinal::new(u32::try_from(first + number).unwrap()),
         claims: vec![bound_claim(first + number)],
         used_by: Fact::Known(
             mounted

@@ -22,7 +22,7 @@ fn set_state(snapshot: &mut Snapshot, ordinal: u32, state: ServerCondition) {
 
 fn primary_of(snapshot: &Snapshot) -> Option<u32> {
     match PrimaryEvidence::from_snapshot(snapshot).primary() {
-        ReplicationPrimary::Pod(ordinal) => Some(ordinal.0),
+        ReplicationPrimary::Pod(ordinal) => Some(ordinal.number()),
         ReplicationPrimary::Ambiguous(_) => None,
         other => panic!("{other:?}"),
     }
@@ -63,7 +63,7 @@ fn the_primary_after_a_failover_that_left_a_replica_behind() {
         set_state(&mut snapshot, 0, old);
         set_state(&mut snapshot, 1, new);
         point_writer_service_at(&mut snapshot, service);
-        snapshot.objects.last_promoted_member = journal.map(Ordinal);
+        snapshot.objects.last_promoted_member = journal.map(Ordinal::new);
 
         let case = (old, new, is_connected, service, journal);
         assert_eq!(primary_of(&snapshot), expected, "{case:?}");
@@ -72,7 +72,7 @@ fn the_primary_after_a_failover_that_left_a_replica_behind() {
 
 #[test]
 fn a_record_or_service_that_a_change_by_hand_has_outdated_is_ignored() {
-    for (service, journal) in [(0, Some(Ordinal(2))), (2, None)] {
+    for (service, journal) in [(0, Some(Ordinal::new(2))), (2, None)] {
         let mut snapshot = healthy_replication();
         point_writer_service_at(&mut snapshot, Some(service));
         snapshot.objects.last_promoted_member = journal;

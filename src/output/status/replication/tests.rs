@@ -26,7 +26,7 @@ fn errant_transactions_are_those_that_the_verdict_reports() {
             replica.channels[0].io_thread = IoThreadState::No;
         }
 
-        let status = ReplicationStatus::new(&snapshot, &ReplicationPrimary::Pod(Ordinal(0)));
+        let status = ReplicationStatus::new(&snapshot, &ReplicationPrimary::Pod(Ordinal::new(0)));
         let listed = status.replicas[1].errant_transactions.as_ref().unwrap();
         let mut codes = compute_verdict(&snapshot)
             .findings

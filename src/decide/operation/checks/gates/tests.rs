@@ -5,7 +5,7 @@ use crate::model::testing::healthy_galera;
 /// databases.
 fn cluster_with_unresponsive_server(why: Why) -> Snapshot {
     let mut snapshot = healthy_galera();
-    let member = snapshot.members.get_mut(&Ordinal(2)).unwrap();
+    let member = snapshot.members.get_mut(&Ordinal::new(2)).unwrap();
     member.server = Fact::Unknown(why);
     if let Fact::Known(disk) = &mut member.data_dir {
         disk.is_waiting_to_open_databases = true;
@@ -32,7 +32,7 @@ fn only_a_server_waiting_for_members_gets_a_short_grace_period_and_counts_as_joi
         let snapshot = cluster_with_unresponsive_server(why);
         assert_eq!(
             (
-                deletion_grace_seconds(&snapshot.members[&Ordinal(2)]).is_some(),
+                deletion_grace_seconds(&snapshot.members[&Ordinal::new(2)]).is_some(),
                 is_member_joining(&snapshot)
             ),
             (is_waiting_for_members, is_waiting_for_members)

@@ -5,7 +5,7 @@ use crate::decide::wait_reason::WaitReason;
 use crate::model::testing::{healthy_replication, member_files_mut, server_report_mut};
 
 const REPLICATION_TOPOLOGY: ExpectedTopology = ExpectedTopology::Replication {
-    primary: Ordinal(0),
+    primary: Ordinal::new(0),
     was_writable: true,
 };
 
@@ -22,7 +22,7 @@ fn cluster_with_replicas(read_only: bool, starts_read_only: bool) -> Snapshot {
 
 #[test]
 fn a_replica_that_is_read_only_has_to_be_so_after_its_restart() {
-    let all = [0, 1, 2].map(Ordinal);
+    let all = [0, 1, 2].map(Ordinal::new);
     let refusal = refuse_if_replica_turns_writable(
         &cluster_with_replicas(true, false),
         REPLICATION_TOPOLOGY,

@@ -62,16 +62,16 @@ fn the_operation_pauses_only_once() {
     let snapshot = healthy_galera();
     let mut recovery = RecoveryProgress::default();
     assert_eq!(
-        pause_for_data_check_step(&snapshot, &recovery, Ordinal(1)),
+        pause_for_data_check_step(&snapshot, &recovery, Ordinal::new(1)),
         None
     );
 
     recovery.holds_traffic = true;
-    let step = pause_for_data_check_step(&snapshot, &recovery, Ordinal(1)).unwrap();
+    let step = pause_for_data_check_step(&snapshot, &recovery, Ordinal::new(1)).unwrap();
     assert!(
         step.action
             == Action::PauseForDataCheck {
-                ordinal: Ordinal(1)
+                ordinal: Ordinal::new(1)
             }
             && step.description.contains("db-1-bootstrap alone"),
         "{step:?}"
@@ -79,7 +79,7 @@ fn the_operation_pauses_only_once() {
 
     recovery.has_paused_for_data_check = true;
     assert_eq!(
-        pause_for_data_check_step(&snapshot, &recovery, Ordinal(1)),
+        pause_for_data_check_step(&snapshot, &recovery, Ordinal::new(1)),
         None
     );
 }

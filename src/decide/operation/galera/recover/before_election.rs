@@ -209,7 +209,7 @@ fn steps_before_election(
         && !manager::operator_handles_bootstrap(snapshot)
         && memo.volume_read_results.data_directories.is_empty()
     {
-        let first = Ordinal(memo.original_ordinal_range.start);
+        let first = Ordinal::new(memo.original_ordinal_range.start);
         steps.extend(trial_start::startup_test_step_if_required(
             snapshot,
             memo,

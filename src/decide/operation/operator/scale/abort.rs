@@ -97,7 +97,7 @@ fn remove_added_replicas(
         return Decision::Refuse(suspended_operator_refusal(snapshot, view));
     }
 
-    let newest = Ordinal(current.end() - 1);
+    let newest = Ordinal::new(current.end() - 1);
     if let Some(refusal) =
         checks::operator_scale_in_refusal(snapshot, view, current, current.replicas - 1)
     {
@@ -119,7 +119,7 @@ fn remove_added_replicas(
     let steps = (memo.original_ordinal_range.replicas..current.replicas)
         .rev()
         .map(|remaining| {
-            let pod = snapshot.pod_name(Ordinal(current.start + remaining));
+            let pod = snapshot.pod_name(Ordinal::new(current.start + remaining));
             let action = Action::SetOperatorReplicaCount {
                 from: remaining + 1,
                 to: remaining,
@@ -189,7 +189,7 @@ pub fn cancel_unapplied_scale_step(
     let newest = current
         .ordinals()
         .next_back()
-        .filter(|newest| newest.0 >= memo.original_ordinal_range.end())?;
+        .filter(|newest| newest.number() >= memo.original_ordinal_range.end())?;
     let pod = snapshot.members.get(&newest)?.pod.as_ref()?;
     pod.unscheduled_reason.is_some().then(|| {
         cancel_scale_step(

@@ -112,7 +112,7 @@ fn refuse_if_new_ordinals_have_pvcs(
         .iter();
     let stale_claims = claims.filter(|claim| {
         set.ordinal_of_claim(&claim.name)
-            .is_some_and(|ordinal| new_ordinals.contains(&ordinal.0))
+            .is_some_and(|ordinal| new_ordinals.contains(&ordinal.number()))
     });
     let evidence: Vec<String> = stale_claims
         .map(|claim| format!("PVC {}: {}", claim.name, claim.phase))

@@ -445,7 +445,7 @@ fn decide_when_replica_counts_match(
     if pending_changes.is_empty()
         && let Ok(formation) = checks::current_replication_topology(snapshot)
         && let Some(step) = formation.make_replica_read_only_step(snapshot, |ordinal| {
-            ordinal.0 >= memo.original_ordinal_range.end()
+            ordinal.number() >= memo.original_ordinal_range.end()
         })
     {
         return Ok(Decision::Proceed(Plan {
@@ -504,7 +504,7 @@ fn wait_for_healthy_replicas(
     let newest = current
         .ordinals()
         .next_back()
-        .filter(|newest| newest.0 >= memo.original_ordinal_range.end());
+        .filter(|newest| newest.number() >= memo.original_ordinal_range.end());
     let Some(newest) = newest else {
         return wait_decision(why, CONVERGENCE_TIMEOUT);
     };
@@ -571,7 +571,7 @@ fn plan_operator_scale_out(
     }
 
     let steps = (current.replicas..scale.desired_replicas).map(|replicas| {
-        let pod = snapshot.pod_name(Ordinal(current.start + replicas));
+        let pod = snapshot.pod_name(Ordinal::new(current.start + replicas));
         let description = format!(
             "let mariadb-operator copy the data for {pod} and start it, and wait until it replicates from the primary, has caught up \
              and is read-only"
@@ -623,7 +623,7 @@ fn plan_operator_scale_in(
     }
 
     let steps = (scale.desired_replicas..current.replicas).rev().map(|remaining| {
-        let pod = snapshot.pod_name(Ordinal(current.start + remaining));
+        let pod = snapshot.pod_name(Ordinal::new(current.start + remaining));
         let description = format!("let mariadb-operator remove {pod}, and wait until it is gone and the others are healthy");
         set_replicas_step(format!("remove {pod}"), description, remaining + 1, remaining)
     });

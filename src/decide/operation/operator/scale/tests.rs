@@ -69,9 +69,11 @@ fn set_replicas(snapshot: &mut Snapshot, requested: u32, replicas: u32) {
     for ordinal in 3..replicas {
         snapshot
             .members
-            .insert(Ordinal(ordinal), healthy_replica_member(ordinal));
+            .insert(Ordinal::new(ordinal), healthy_replica_member(ordinal));
     }
-    snapshot.members.retain(|ordinal, _| ordinal.0 < replicas);
+    snapshot
+        .members
+        .retain(|ordinal, _| ordinal.number() < replicas);
 }
 
 fn try_begin_scale(snapshot: &Snapshot, replicas: u32) -> Result<NewOperation, String> {
@@ -163,7 +165,7 @@ fn replicas_are_added_one_at_a_time_and_the_backup_pvc_is_deleted() {
     set_condition(&mut snapshot, "ScaledOut", false, "ScalingOut");
     operator_view_mut(&mut snapshot)
         .status
-        .scale_out_initial_index = Some(Ordinal(3));
+        .scale_out_initial_index = Some(Ordinal::new(3));
     backups_mut(&mut snapshot).push(scale_out_backup_with("JobRunning"));
     let wait_reason = next_steps(&snapshot, &operation).unwrap_err();
     assert!(
@@ -245,7 +247,7 @@ fn a_new_replica_has_to_follow_be_ready_and_take_no_writes() {
     let mut unready = snapshot.clone();
     unready
         .members
-        .get_mut(&Ordinal(3))
+        .get_mut(&Ordinal::new(3))
         .unwrap()
         .pod
         .as_mut()
@@ -301,7 +303,7 @@ fn each_obstacle_to_a_safe_scale_is_named_in_the_refusal() {
             set_condition(snapshot, "ReplicaRecovered", false, "ReplicaRecovering");
         }),
         ("MDB774", "move from db-0 to db-1", |snapshot| {
-            operator_view_mut(snapshot).spec.primary_index = Some(Ordinal(1));
+            operator_view_mut(snapshot).spec.primary_index = Some(Ordinal::new(1));
         }),
         (
             "MDB774",
@@ -316,7 +318,7 @@ fn each_obstacle_to_a_safe_scale_is_named_in_the_refusal() {
         ("MDB774", "db-2 is not Ready", |snapshot| {
             snapshot
                 .members
-                .get_mut(&Ordinal(2))
+                .get_mut(&Ordinal::new(2))
                 .unwrap()
                 .pod
                 .as_mut()
@@ -389,7 +391,7 @@ fn a_failed_scale_out_is_cancelled_at_once_and_reported() {
             set_condition(snapshot, "Updated", false, "Updating");
         }),
         ("move from db-0 to db-1", |snapshot| {
-            operator_view_mut(snapshot).spec.primary_index = Some(Ordinal(1));
+            operator_view_mut(snapshot).spec.primary_index = Some(Ordinal::new(1));
         }),
     ];
 
@@ -515,7 +517,7 @@ fn replicas_leave_from_the_top_and_never_the_primary() {
     (
         operator_view_mut(&mut wanted).spec.primary_index,
         operator_view_mut(&mut wanted).status.current_primary_index,
-    ) = (Some(Ordinal(2)), Some(Ordinal(2)));
+    ) = (Some(Ordinal::new(2)), Some(Ordinal::new(2)));
     let refusal = try_begin_scale(&wanted, 2).unwrap_err();
     assert!(
         refusal.starts_with("MDB754") && refusal.contains("podIndex"),
@@ -631,7 +633,7 @@ fn a_timeout_cancels_what_the_operator_has_not_applied() {
 
     snapshot
         .members
-        .get_mut(&Ordinal(3))
+        .get_mut(&Ordinal::new(3))
         .unwrap()
         .pod
         .as_mut()

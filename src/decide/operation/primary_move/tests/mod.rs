@@ -35,12 +35,11 @@ fn selected_pod_mut(snapshot: &mut Snapshot) -> &mut String {
 }
 
 pub(super) fn move_to_db1(snapshot: &Snapshot) -> Result<PrimaryMove, PromotionObstacle> {
-    PrimaryMove::for_switchover(snapshot, Ordinal(0), Ordinal(1), BTreeSet::new()).map_err(
-        |error| match error {
+    PrimaryMove::for_switchover(snapshot, Ordinal::new(0), Ordinal::new(1), BTreeSet::new())
+        .map_err(|error| match error {
             PrimaryMoveError::Obstacle(obstacle) => obstacle,
             PrimaryMoveError::ServicesUnknown(why) => panic!("{why}"),
-        },
-    )
+        })
 }
 
 pub(super) fn remaining_step_ids(
@@ -55,7 +54,9 @@ pub(super) fn remaining_step_ids(
 /// Applies the effect of a step to the snapshot.
 fn simulate_step(snapshot: &mut Snapshot, step: &Step) {
     match &step.action {
-        Action::MakeReadOnly { ordinal } => server_report_mut(snapshot, ordinal.0).read_only = true,
+        Action::MakeReadOnly { ordinal } => {
+            server_report_mut(snapshot, ordinal.number()).read_only = true;
+        }
         Action::RepointReplicas {
             ordinals, source, ..
         } => {
@@ -63,14 +64,14 @@ fn simulate_step(snapshot: &mut Snapshot, step: &Step) {
             for ordinal in ordinals {
                 let source_host = channel.source_host.replacen(
                     |digit: char| digit.is_ascii_digit(),
-                    &source.0.to_string(),
+                    &source.number().to_string(),
                     1,
                 );
-                let position = server_report_mut(snapshot, ordinal.0)
+                let position = server_report_mut(snapshot, ordinal.number())
                     .gtid_variables
                     .current_pos
                     .clone();
-                let server = server_report_mut(snapshot, ordinal.0);
+                let server = server_report_mut(snapshot, ordinal.number());
                 server.gtid_variables.slave_pos = position;
                 server.channels = vec![ReplicationChannel {
                     source_host,
@@ -80,7 +81,7 @@ fn simulate_step(snapshot: &mut Snapshot, step: &Step) {
         }
         Action::RepointServices { to, .. } => *selected_pod_mut(snapshot) = snapshot.pod_name(*to),
         Action::PromoteReplica { ordinal, .. } => {
-            let server = server_report_mut(snapshot, ordinal.0);
+            let server = server_report_mut(snapshot, ordinal.number());
             (server.read_only, server.channels) = (false, Vec::new());
         }
         other => panic!("{other:?}"),
@@ -441,7 +442,12 @@ fn what_cannot_be_moved_is_refused_before_anything_is_done() {
     let mut without_services = cluster_with_primary_service();
     without_services.objects.services = Fact::Unknown(Why::Forbidden("list services".to_owned()));
     assert!(matches!(
-        PrimaryMove::for_switchover(&without_services, Ordinal(0), Ordinal(1), BTreeSet::new()),
+        PrimaryMove::for_switchover(
+            &without_services,
+            Ordinal::new(0),
+            Ordinal::new(1),
+            BTreeSet::new()
+        ),
         Err(PrimaryMoveError::ServicesUnknown(_))
     ));
 }
@@ -452,7 +458,10 @@ fn what_cannot_be_moved_is_refused_before_anything_is_done() {
 fn no_server_is_made_writable_while_another_one_is() {
     let mut snapshot = cluster_with_primary_service();
     let primary_move = move_to_db1(&snapshot).unwrap();
-    let begun_steps = [begun_at_noon(&make_read_only_step(&snapshot, Ordinal(0)))];
+    let begun_steps = [begun_at_noon(&make_read_only_step(
+        &snapshot,
+        Ordinal::new(0),
+    ))];
     server_report_mut(&mut snapshot, 0).read_only = true;
     let with_writable = |ordinal: u32| {
         let mut snapshot = snapshot.clone();
@@ -547,7 +556,10 @@ fn a_promotion_that_has_begun_waits_for_no_other_server() {
         simulate_step(&mut snapshot, step);
     }
 
-    let begun_steps = [begun_at_noon(&make_read_only_step(&snapshot, Ordinal(0)))];
+    let begun_steps = [begun_at_noon(&make_read_only_step(
+        &snapshot,
+        Ordinal::new(0),
+    ))];
     primary_move.has_begun_promotion = true;
     for gone in [0, 2] {
         let mut snapshot = snapshot.clone();
@@ -613,7 +625,10 @@ fn a_promotion_that_has_begun_waits_for_no_other_server() {
 fn an_abort_makes_the_old_primary_writable_even_if_it_does_not_respond() {
     let mut snapshot = cluster_with_primary_service();
     let primary_move = move_to_db1(&snapshot).unwrap();
-    let begun_steps = [begun_at_noon(&make_read_only_step(&snapshot, Ordinal(0)))];
+    let begun_steps = [begun_at_noon(&make_read_only_step(
+        &snapshot,
+        Ordinal::new(0),
+    ))];
     make_unresponsive(&mut snapshot, 0);
 
     assert_eq!(

@@ -25,7 +25,7 @@ fn cluster_with_selector(key: &str, value: &str) -> Snapshot {
 fn set_role_label(snapshot: &mut Snapshot, ordinal: u32, value: &str) {
     snapshot
         .members
-        .get_mut(&Ordinal(ordinal))
+        .get_mut(&Ordinal::new(ordinal))
         .unwrap()
         .pod
         .as_mut()
@@ -113,12 +113,12 @@ fn a_replica_that_cannot_be_promoted_can_follow() {
 fn the_change_to_gtids_is_offered_only_where_it_is_safe() {
     let mut snapshot = cluster_with_primary_service();
     server_report_mut(&mut snapshot, 2).channels[0].uses_gtid = false;
-    assert_eq!(replica_repair_commands(&snapshot, Ordinal(0)).len(), 1);
+    assert_eq!(replica_repair_commands(&snapshot, Ordinal::new(0)).len(), 1);
 
     let channel = &mut server_report_mut(&mut snapshot, 2).channels[0];
     (channel.io_thread, channel.is_relay_log_applied) = (IoThreadState::Connecting, false);
     assert_eq!(
-        replica_repair_commands(&snapshot, Ordinal(0)),
+        replica_repair_commands(&snapshot, Ordinal::new(0)),
         [],
         "the relay log would be lost"
     );
@@ -126,7 +126,7 @@ fn the_change_to_gtids_is_offered_only_where_it_is_safe() {
     server_report_mut(&mut snapshot, 2).channels[0].is_relay_log_applied = true;
     server_report_mut(&mut snapshot, 2).gtid_variables.slave_pos = "".parse().unwrap();
     assert_eq!(
-        replica_repair_commands(&snapshot, Ordinal(0)),
+        replica_repair_commands(&snapshot, Ordinal::new(0)),
         [],
         "everything would be applied again"
     );
@@ -172,7 +172,7 @@ fn a_service_may_select_the_ordinal() {
 fn a_label_is_moved_from_wherever_that_was_interrupted() {
     let mut snapshot = cluster_with_selector("role", "master");
     let change = |ordinal, value: &str| RoleLabelChange {
-        ordinal: Ordinal(ordinal),
+        ordinal: Ordinal::new(ordinal),
         key: "role".to_owned(),
         value: Some(value.to_owned()),
     };
@@ -180,8 +180,8 @@ fn a_label_is_moved_from_wherever_that_was_interrupted() {
         pending_label_changes(
             snapshot,
             RoleLabel::from_label("role", "master").as_ref(),
-            Ordinal(0),
-            Ordinal(1),
+            Ordinal::new(0),
+            Ordinal::new(1),
         )
     };
 
@@ -256,10 +256,10 @@ fn a_replica_with_a_filter_of_its_own_is_not_copied() {
     server_report_mut(&mut snapshot, 2).channels[0].filters =
         vec!["Replicate_Do_DB: shop".to_owned()];
     assert!(
-        datadir_if_copyable(&snapshot, Ordinal(2))
+        datadir_if_copyable(&snapshot, Ordinal::new(2))
             .unwrap_err()
             .to_string()
             .contains("filter of its own")
     );
-    datadir_if_copyable(&snapshot, Ordinal(1)).unwrap();
+    datadir_if_copyable(&snapshot, Ordinal::new(1)).unwrap();
 }

@@ -165,7 +165,7 @@ fn collect_restore_target(
         .ok()
         .map(|choice| choice.ordinal);
     let datadir = snapshot
-        .server_folders(Ordinal(range.start))
+        .server_folders(Ordinal::new(range.start))
         .swap_remove(0)
         .path;
 
@@ -322,7 +322,7 @@ fn detect_is_galera_and_primary(
     snapshot: &Snapshot,
     range: OrdinalRange,
 ) -> Result<(bool, Option<Ordinal>), PhysicalRestoreObstacle> {
-    let only_member = (range.replicas == 1).then_some(Ordinal(range.start));
+    let only_member = (range.replicas == 1).then_some(Ordinal::new(range.start));
     match Topology::from_snapshot(snapshot) {
         Topology::Galera => {
             let groups = GaleraComponents::from_snapshot(snapshot);

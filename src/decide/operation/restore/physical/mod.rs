@@ -230,7 +230,7 @@ impl PhysicalRestore {
                 steps.extend(trial_start::startup_test_step_if_required(
                     snapshot,
                     memo,
-                    Ordinal(memo.original_ordinal_range.start),
+                    Ordinal::new(memo.original_ordinal_range.start),
                     std::iter::empty(),
                 ));
             }
@@ -367,7 +367,7 @@ impl PhysicalRestore {
         let ordinal = self
             .roles
             .resolve_primary(snapshot)
-            .unwrap_or(Ordinal(memo.original_ordinal_range.start));
+            .unwrap_or(Ordinal::new(memo.original_ordinal_range.start));
         let events = self.step_for_action(
             "enable events",
             "enable the scheduled events of the backup on one server",

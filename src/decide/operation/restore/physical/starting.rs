@@ -115,7 +115,7 @@ impl RolesBeforeRestore {
         current: OrdinalRange,
     ) -> Vec<Step> {
         let bootstrap_node = BootstrapNode {
-            ordinal: Ordinal(memo.original_ordinal_range.start),
+            ordinal: Ordinal::new(memo.original_ordinal_range.start),
             state_uuid: self.new_state_uuid,
         };
         let description = format!(

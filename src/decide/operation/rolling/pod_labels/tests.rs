@@ -13,7 +13,7 @@ fn parse_labels(pairs: &str) -> LabelMap {
 fn pod_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut Pod {
     snapshot
         .members
-        .get_mut(&Ordinal(ordinal))
+        .get_mut(&Ordinal::new(ordinal))
         .unwrap()
         .pod
         .as_mut()
@@ -54,7 +54,7 @@ fn a_new_pod_gets_the_labels_that_were_added_to_the_old_one() {
         (pod.uid, pod.labels) = ("new".to_owned(), parse_labels(new_pod));
         stored_labels.refresh_from_current_pods(&snapshot);
         assert_eq!(
-            stored_labels.missing_labels(&snapshot, Ordinal(ordinal)),
+            stored_labels.missing_labels(&snapshot, Ordinal::new(ordinal)),
             parse_labels(expected),
             "{old_pod}"
         );

@@ -26,7 +26,7 @@ fn time_after_deletion(seconds: i64) -> Timestamp {
 fn deleted_pod_mut(snapshot: &mut Snapshot) -> &mut Pod {
     snapshot
         .members
-        .get_mut(&Ordinal(2))
+        .get_mut(&Ordinal::new(2))
         .unwrap()
         .pod
         .as_mut()
@@ -66,7 +66,7 @@ fn after_replacement(created: i64) -> Snapshot {
 
 fn without_pod(seconds: i64) -> Snapshot {
     let mut snapshot = while_stopping(seconds);
-    snapshot.members.get_mut(&Ordinal(2)).unwrap().pod = None;
+    snapshot.members.get_mut(&Ordinal::new(2)).unwrap().pod = None;
     snapshot
 }
 
@@ -211,7 +211,7 @@ fn only_a_server_that_still_ran_at_the_end_of_its_grace_period_was_killed() {
         ),
     ] {
         let terminations = terminations_after(&checks);
-        let termination = &terminations[&Ordinal(2)];
+        let termination = &terminations[&Ordinal::new(2)];
         assert_eq!(
             termination.timing.map(|gone| gone.duration_seconds),
             took,
@@ -231,7 +231,7 @@ fn only_a_server_that_still_ran_at_the_end_of_its_grace_period_was_killed() {
         after_replacement(3),
     ]);
     assert!(
-        !terminations[&Ordinal(2)].has_exceeded_grace_period(),
+        !terminations[&Ordinal::new(2)].has_exceeded_grace_period(),
         "it was deleted with a shorter grace period than its own"
     );
 
@@ -269,10 +269,10 @@ fn plan_of(action: Action) -> Decision {
 #[test]
 fn after_a_kill_no_other_pod_is_stopped_before_the_user_knows() {
     let snapshot = healthy_galera();
-    let pending_pods = [Ordinal(1), Ordinal(0)];
+    let pending_pods = [Ordinal::new(1), Ordinal::new(0)];
     let evict = || {
         plan_of(Action::EvictPod {
-            ordinal: Ordinal(1),
+            ordinal: Ordinal::new(1),
         })
     };
     let mut killed = memo_after(&[
@@ -304,7 +304,7 @@ fn after_a_kill_no_other_pod_is_stopped_before_the_user_knows() {
         &snapshot,
         &killed,
         plan_of(Action::UpgradeSystemTables {
-            ordinal: Ordinal(2),
+            ordinal: Ordinal::new(2),
         }),
         &pending_pods,
     ) else {
@@ -326,18 +326,18 @@ fn after_a_kill_no_other_pod_is_stopped_before_the_user_knows() {
 
     // The user knows about one pod, and not about the next one.
     let mut next = terminations_after(&[while_stopping(1), after_replacement(31)]);
-    let Some(next) = next.remove(&Ordinal(2)) else {
+    let Some(next) = next.remove(&Ordinal::new(2)) else {
         panic!("it went")
     };
     killed.pod_terminations.insert(
-        Ordinal(1),
+        Ordinal::new(1),
         PodTermination {
             pod: "db-1".into(),
             ..next
         },
     );
     let Decision::Refuse(refusal) =
-        refuse_if_pod_was_killed(&snapshot, &killed, evict(), &[Ordinal(0)])
+        refuse_if_pod_was_killed(&snapshot, &killed, evict(), &[Ordinal::new(0)])
     else {
         panic!("db-0 is stopped")
     };
@@ -359,19 +359,19 @@ fn an_acknowledgement_before_the_pod_was_killed_does_not_count() {
         &healthy_galera(),
         &memo,
         plan_of(Action::EvictPod {
-            ordinal: Ordinal(1),
+            ordinal: Ordinal::new(1),
         }),
-        &[Ordinal(1)],
+        &[Ordinal::new(1)],
     );
     assert!(matches!(decision, Decision::Refuse(_)), "{decision:?}");
 }
 
 #[test]
 fn a_plan_says_how_long_a_server_may_take() {
-    let pending_pods = [Ordinal(1), Ordinal(0)];
+    let pending_pods = [Ordinal::new(1), Ordinal::new(0)];
     let evict = || {
         plan_of(Action::EvictPod {
-            ordinal: Ordinal(1),
+            ordinal: Ordinal::new(1),
         })
     };
     let notes = |snapshot: &Snapshot, memo: &Memo| match refuse_if_pod_was_killed(
@@ -402,7 +402,7 @@ fn a_plan_says_how_long_a_server_may_take() {
 
     snapshot
         .members
-        .get_mut(&Ordinal(0))
+        .get_mut(&Ordinal::new(0))
         .unwrap()
         .pod
         .as_mut()

@@ -203,7 +203,7 @@ pub fn begin_upgrade(
         Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
     };
 
-    let first = Ordinal(set.start_ordinal + to.partition);
+    let first = Ordinal::new(set.start_ordinal + to.partition);
     let outdated = outdated_pods(snapshot, &to);
     if from.image == to.image && outdated.is_empty() && from.partition <= to.partition {
         let which_pods = if to.partition == 0 {
@@ -314,7 +314,7 @@ fn desired_rollout(
     }
 
     let lowest = request.partition.unwrap_or(set.start_ordinal);
-    if !set.includes_ordinal(Ordinal(lowest)) {
+    if !set.includes_ordinal(Ordinal::new(lowest)) {
         let range = format!(
             "{} to {}",
             set.start_ordinal,
@@ -805,7 +805,7 @@ fn partition_change_after_timeout(
     });
 
     let lowest = replaced_ordinals
-        .map(|ordinal| ordinal.0 - set.start_ordinal)
+        .map(|ordinal| ordinal.number() - set.start_ordinal)
         .filter(|index| *index >= current.partition)
         .min();
     let to = current.with_partition(lowest.unwrap_or(set.replicas));
@@ -817,7 +817,7 @@ pub fn upgrade_completion_message(snapshot: &Snapshot, upgrade: &Upgrade) -> Str
     let set = &snapshot.objects.stateful_set;
     let versions: BTreeSet<String> = snapshot
         .expected_members()
-        .filter(|(ordinal, _)| ordinal.0 >= set.start_ordinal + upgrade.to.partition)
+        .filter(|(ordinal, _)| ordinal.number() >= set.start_ordinal + upgrade.to.partition)
         .filter_map(|(ordinal, _)| Some(responding_server(snapshot, ordinal)?.version.to_string()))
         .collect();
     let versions = versions.into_iter().collect::<Vec<_>>().join(", ");
@@ -826,10 +826,10 @@ pub fn upgrade_completion_message(snapshot: &Snapshot, upgrade: &Upgrade) -> Str
         return format!("Every pod of {} runs {image} ({versions}).", set.name);
     }
 
-    let first = snapshot.pod_name(Ordinal(set.start_ordinal + upgrade.to.partition));
+    let first = snapshot.pod_name(Ordinal::new(set.start_ordinal + upgrade.to.partition));
     let kept_versions: BTreeSet<String> = snapshot
         .expected_members()
-        .filter(|(ordinal, _)| ordinal.0 < set.start_ordinal + upgrade.to.partition)
+        .filter(|(ordinal, _)| ordinal.number() < set.start_ordinal + upgrade.to.partition)
         .filter_map(|(ordinal, _)| Some(responding_server(snapshot, ordinal)?.version.to_string()))
         .collect();
     let kept_versions = kept_versions.into_iter().collect::<Vec<_>>().join(", ");

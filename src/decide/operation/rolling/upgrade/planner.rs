@@ -130,7 +130,7 @@ impl UpgradePlanner<'_> {
         if broken < from {
             return refusal.suggest_kubectl(&format!("describe pod {pod}"));
         }
-        let partition = broken.0;
+        let partition = broken.number();
         refusal.suggest_plugin_command(&format!(
             "upgrade {name} --image {} --partition {partition}",
             self.target.image
@@ -257,7 +257,7 @@ impl UpgradePlanner<'_> {
         broken: &BTreeSet<Ordinal>,
     ) -> Option<Decision> {
         let is_released = |ordinal: &&Ordinal| {
-            ordinal.0 >= self.snapshot.objects.stateful_set.start_ordinal + current.partition
+            ordinal.number() >= self.snapshot.objects.stateful_set.start_ordinal + current.partition
         };
         // Kubernetes might never replace a pod that does not start.
         let ordinal = self
@@ -289,7 +289,7 @@ impl UpgradePlanner<'_> {
             is_upgrade_not_rollback,
             ..
         } = *self;
-        let index = ordinal.0 - snapshot.objects.stateful_set.start_ordinal;
+        let index = ordinal.number() - snapshot.objects.stateful_set.start_ordinal;
 
         if index < partition {
             let step = replace_pod_step(
@@ -509,7 +509,7 @@ fn set_final_partition_step(
         format!(
             "leave the partition at {}: pods below {} stay as they are",
             to.partition,
-            snapshot.pod_name(Ordinal(
+            snapshot.pod_name(Ordinal::new(
                 snapshot.objects.stateful_set.start_ordinal + to.partition
             ))
         )

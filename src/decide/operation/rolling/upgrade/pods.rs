@@ -65,7 +65,7 @@ pub fn outdated_pods(snapshot: &Snapshot, target: &RolloutSettings) -> Vec<Ordin
         // partition holds it back.
         None => {
             set.pod_layout.image == target.image
-                && ordinal.0 >= set.start_ordinal + current_partition
+                && ordinal.number() >= set.start_ordinal + current_partition
         }
         // The revision that the template gets with another image is not known yet.
         Some(_) if set.pod_layout.image == target.image => {
@@ -77,7 +77,7 @@ pub fn outdated_pods(snapshot: &Snapshot, target: &RolloutSettings) -> Vec<Ordin
     let mut outdated: Vec<Ordinal> = set
         .desired_ordinals()
         .filter(|ordinal| {
-            ordinal.0 >= set.start_ordinal + target.partition && !matches_target(*ordinal)
+            ordinal.number() >= set.start_ordinal + target.partition && !matches_target(*ordinal)
         })
         .collect();
     outdated.reverse();
@@ -159,7 +159,7 @@ pub fn initial_partition(
                 && has_mixed_revisions
                 && !is_rollback_to_old_image(snapshot, target) =>
         {
-            ordinal.0 - set.start_ordinal
+            ordinal.number() - set.start_ordinal
         }
         _ => set.replicas,
     }
@@ -384,7 +384,7 @@ pub fn upgrade_notes(snapshot: &Snapshot, upgrade: &Upgrade, outdated: &[Ordinal
     }
 
     if upgrade.to.partition > 0 {
-        let lowest = snapshot.pod_name(Ordinal(set.start_ordinal + upgrade.to.partition));
+        let lowest = snapshot.pod_name(Ordinal::new(set.start_ordinal + upgrade.to.partition));
         notes.push(format!(
             "The operation ends with {lowest}. Pods below it stay as they are until you run the command again with a lower --partition."
         ));

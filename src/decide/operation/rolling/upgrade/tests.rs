@@ -42,8 +42,10 @@ fn rollout_of(image: &str, partition: u32) -> RolloutSettings {
 
 /// An upgrade from servers of the versions `before` to an image of the version `to`.
 fn upgrade_between(before: [&str; 3], to: &str) -> Upgrade {
-    let original_versions: BTreeMap<Ordinal, Version> =
-        (0..).map(Ordinal).zip(before.map(parse_version)).collect();
+    let original_versions: BTreeMap<Ordinal, Version> = (0..)
+        .map(Ordinal::new)
+        .zip(before.map(parse_version))
+        .collect();
     Upgrade {
         from: rollout_of("db:old", 0),
         to: rollout_of("db:new", 0),
@@ -92,7 +94,7 @@ fn no_series_is_skipped_and_none_is_downgraded() {
         for topology in [
             ExpectedTopology::SingleServer,
             ExpectedTopology::Replication {
-                primary: Ordinal(0),
+                primary: Ordinal::new(0),
                 was_writable: true,
             },
         ] {
@@ -194,7 +196,7 @@ fn other_containers_of_the_pods_are_named() {
 #[test]
 fn a_version_that_resets_how_a_replica_replicates_is_named() {
     let snapshot = healthy_replication();
-    let all = [2, 1, 0].map(Ordinal);
+    let all = [2, 1, 0].map(Ordinal::new);
     let note =
         |version: &str| gtid_reset_note(&snapshot, &upgrade_between(["11.8.6"; 3], version), &all);
     assert!(note("12.3.2").unwrap().contains("db-2, db-1"));
@@ -235,7 +237,7 @@ fn half_upgraded(updated: &[u32], partition: u32) -> Snapshot {
     for (ordinal, member) in &mut snapshot.members {
         let pod = member.pod.as_mut().unwrap();
         pod.revision = Some(
-            if updated.contains(&ordinal.0) {
+            if updated.contains(&ordinal.number()) {
                 "db-new"
             } else {
                 "db-old"
@@ -258,14 +260,14 @@ fn the_highest_ordinal_comes_first_down_to_the_partition() {
         let snapshot = half_upgraded(updated, 3);
         let due: Vec<u32> = outdated_pods(&snapshot, &rollout_of(&image, partition))
             .into_iter()
-            .map(|ordinal| ordinal.0)
+            .map(|ordinal| ordinal.number())
             .collect();
         assert_eq!(due, expected, "{updated:?} down to {partition}");
     }
 
     assert!(
-        has_newest_pod_template(&half_upgraded(&[2], 2), Ordinal(2))
-            && !has_newest_pod_template(&half_upgraded(&[2], 2), Ordinal(1))
+        has_newest_pod_template(&half_upgraded(&[2], 2), Ordinal::new(2))
+            && !has_newest_pod_template(&half_upgraded(&[2], 2), Ordinal::new(1))
     );
 }
 
@@ -277,7 +279,7 @@ fn a_pod_that_is_gone_or_about_to_go_is_due_if_it_comes_back_as_it_was() {
     for (partition, expected) in [(3, &[2][..]), (2, &[])] {
         for gone in [true, false] {
             let mut snapshot = half_upgraded(&[], partition);
-            let pod = &mut snapshot.members.get_mut(&Ordinal(2)).unwrap().pod;
+            let pod = &mut snapshot.members.get_mut(&Ordinal::new(2)).unwrap().pod;
             if gone {
                 *pod = None;
             } else {
@@ -285,7 +287,7 @@ fn a_pod_that_is_gone_or_about_to_go_is_due_if_it_comes_back_as_it_was() {
             }
             let due: Vec<u32> = outdated_pods(&snapshot, &rollout_of(&image, 2))
                 .into_iter()
-                .map(|ordinal| ordinal.0)
+                .map(|ordinal| ordinal.number())
                 .collect();
             assert_eq!(due, expected, "held at {partition}");
         }
@@ -331,7 +333,7 @@ fn a_pod_that_does_not_start_is_replaced_alone_or_not_at_all() {
         ordinals
             .iter()
             .copied()
-            .map(Ordinal)
+            .map(Ordinal::new)
             .collect::<BTreeSet<_>>()
     };
     let another = rollout_of("db:another", 0);
@@ -357,19 +359,19 @@ fn a_pod_that_does_not_start_is_replaced_alone_or_not_at_all() {
 #[test]
 fn a_restarted_replica_that_the_operator_has_left_writable_is_made_read_only() {
     let formation = ExpectedTopology::Replication {
-        primary: Ordinal(0),
+        primary: Ordinal::new(0),
         was_writable: true,
     };
     let read_only_step_id = |snapshot: &Snapshot| {
         formation
-            .make_replica_read_only_step(snapshot, |ordinal| *ordinal == Ordinal(2))
+            .make_replica_read_only_step(snapshot, |ordinal| *ordinal == Ordinal::new(2))
             .map(|step| step.id)
     };
     let with_writable = |ordinal: u32, index: u32| {
         let mut snapshot = healthy_replication();
         server_report_mut(&mut snapshot, ordinal).read_only = false;
         let mut view = healthy_operator_view();
-        view.spec.primary_index = Some(Ordinal(index));
+        view.spec.primary_index = Some(Ordinal::new(index));
         snapshot.objects.manager =
             ClusterManager::detect(&snapshot.objects.stateful_set, Fact::Known(Some(view)));
         if let ClusterManager::Operator(operator) = &mut snapshot.objects.manager {
@@ -410,7 +412,7 @@ fn a_restarted_replica_that_the_operator_has_left_writable_is_made_read_only() {
 #[test]
 fn the_plan_notes_what_an_upgrade_means_for_replicas() {
     let topology = ExpectedTopology::Replication {
-        primary: Ordinal(0),
+        primary: Ordinal::new(0),
         was_writable: true,
     };
     let notes_for = |snapshot: &Snapshot, to: &str| {
@@ -418,7 +420,7 @@ fn the_plan_notes_what_an_upgrade_means_for_replicas() {
             topology,
             ..upgrade_between(["11.8.5"; 3], to)
         };
-        upgrade_notes(snapshot, &upgrade, &[2, 1, 0].map(Ordinal)).join("\n")
+        upgrade_notes(snapshot, &upgrade, &[2, 1, 0].map(Ordinal::new)).join("\n")
     };
 
     let mut snapshot = healthy_replication();
@@ -451,7 +453,7 @@ fn the_partition_of_a_suggested_upgrade_is_an_ordinal() {
         primary_move: None,
     };
 
-    let refusal = planner.broken_replica_refusal(Ordinal(2), Ordinal(1));
+    let refusal = planner.broken_replica_refusal(Ordinal::new(2), Ordinal::new(1));
     let expected = NextCommand::Plugin(
         ["upgrade", "db", "--image", "db:new", "--partition", "2"]
             .map(String::from)

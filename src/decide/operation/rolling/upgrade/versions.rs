@@ -33,7 +33,7 @@ pub fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Optio
 
     let version = upgrade.target_version()?;
     let is_upgraded = |ordinal: &Ordinal| {
-        ordinal.0 >= snapshot.objects.stateful_set.start_ordinal + upgrade.to.partition
+        ordinal.number() >= snapshot.objects.stateful_set.start_ordinal + upgrade.to.partition
     };
     let members = upgrade
         .original_versions

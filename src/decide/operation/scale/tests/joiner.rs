@@ -19,7 +19,9 @@ fn with_liveness_probe(command: &str) -> Snapshot {
 
 /// A scale-out by one member, which is in the view and receives its SST from db-0.
 fn during_sst(mut snapshot: Snapshot, members: u32) -> (Snapshot, Operation) {
-    snapshot.members.retain(|ordinal, _| ordinal.0 < members);
+    snapshot
+        .members
+        .retain(|ordinal, _| ordinal.number() < members);
     snapshot.objects.stateful_set.replicas = members;
     claims_mut(&mut snapshot).truncate(members as usize);
     for ordinal in 0..members {
@@ -35,7 +37,7 @@ fn during_sst(mut snapshot: Snapshot, members: u32) -> (Snapshot, Operation) {
     let mut joiner = running_member(members, server_report_mut(&mut healthy_galera(), 2).clone());
     joiner.server = Fact::Unknown(Why::NotRunning("it receives an SST".to_owned()));
     joiner.pod.as_mut().unwrap().is_ready = false;
-    snapshot.members.insert(Ordinal(members), joiner);
+    snapshot.members.insert(Ordinal::new(members), joiner);
     snapshot.objects.stateful_set.replicas += 1;
 
     let mut row = galera_state_mut(&mut snapshot, 0).last_primary_view_members[0].clone();
@@ -109,7 +111,7 @@ fn a_kill_by_the_probe_ends_the_wait() {
 
     let pod = snapshot
         .members
-        .get_mut(&Ordinal(3))
+        .get_mut(&Ordinal::new(3))
         .unwrap()
         .pod
         .as_mut()
@@ -140,7 +142,7 @@ fn an_abort_removes_the_joiner_without_waiting_for_its_sst() {
     );
 
     snapshot.objects.stateful_set.replicas = 2;
-    let ordinals = vec![Ordinal(2)];
+    let ordinals = vec![Ordinal::new(2)];
     assert_eq!(
         begin_abort_step(&snapshot, &mut operation),
         Action::DeletePods { ordinals }
@@ -163,7 +165,7 @@ fn an_abort_waits_while_another_member_is_not_synced() {
 fn a_single_member_outweighs_the_joiner_while_that_is_removed() {
     let (mut snapshot, mut operation) = during_sst(healthy_galera(), 1);
     let set_weight = |weight| Action::SetQuorumWeight {
-        ordinal: Ordinal(0),
+        ordinal: Ordinal::new(0),
         weight,
     };
     assert_eq!(begin_abort_step(&snapshot, &mut operation), set_weight(3));
@@ -180,7 +182,7 @@ fn a_single_member_outweighs_the_joiner_while_that_is_removed() {
     );
 
     snapshot.objects.stateful_set.replicas = 1;
-    snapshot.members.remove(&Ordinal(1));
+    snapshot.members.remove(&Ordinal::new(1));
     let galera = galera_state_mut(&mut snapshot, 0);
     galera.last_primary_view_members.truncate(1);
     galera.status.local_state = LocalState::Synced;

@@ -135,7 +135,10 @@ fn members_leave_from_the_top_and_their_volumes_stay() {
 #[test]
 fn fault_tolerance_counts_weights_and_members_without_data() {
     let quorum = |weights: &[u32], other_weight: u32| {
-        let votes = (0..).map(Ordinal).zip(weights.iter().copied()).collect();
+        let votes = (0..)
+            .map(Ordinal::new)
+            .zip(weights.iter().copied())
+            .collect();
         Quorum::new(weights.iter().sum::<u32>() + other_weight, votes)
     };
 
@@ -171,7 +174,7 @@ fn fault_tolerance_counts_weights_and_members_without_data() {
         None,
         "the weights are unknown"
     );
-    let three = quorum(&[1, 1], 0).with_member(Ordinal(2));
+    let three = quorum(&[1, 1], 0).with_member(Ordinal::new(2));
     assert_eq!((three.total_weight(), three.tolerated_failures()), (3, 1));
 }
 
@@ -179,7 +182,7 @@ fn fault_tolerance_counts_weights_and_members_without_data() {
 fn one_of_two_members_is_removed_only_by_a_graceful_shutdown() {
     let snapshot = two_members();
     let stop = |shutdown_mode| PodStopRequest {
-        ordinals: BTreeSet::from([Ordinal(1)]),
+        ordinals: BTreeSet::from([Ordinal::new(1)]),
         stops_nodes_too: false,
         tolerated_load: ToleratedLoad::Any,
         shutdown_mode,
@@ -228,7 +231,7 @@ fn a_set_that_deletes_volumes_keeps_them_meanwhile() {
     snapshot.objects.stateful_set.replicas = 2;
     snapshot
         .members
-        .get_mut(&Ordinal(2))
+        .get_mut(&Ordinal::new(2))
         .unwrap()
         .pod
         .as_mut()
@@ -266,7 +269,7 @@ fn a_set_that_deletes_volumes_keeps_them_meanwhile() {
 fn two_members() -> Snapshot {
     let mut snapshot = healthy_galera();
     let gone = galera_state_mut(&mut snapshot, 2).status.gcomm_uuid;
-    snapshot.members.remove(&Ordinal(2));
+    snapshot.members.remove(&Ordinal::new(2));
     snapshot.objects.stateful_set.replicas = 2;
     for ordinal in 0..2 {
         galera_state_mut(&mut snapshot, ordinal)
@@ -556,7 +559,7 @@ fn members_come_one_by_one() {
     let server = Fact::Unknown(Why::NotRunning("no pod".to_owned()));
     let data_dir = Fact::Unknown(Why::NotRunning("no pod".to_owned()));
     snapshot.members.insert(
-        Ordinal(3),
+        Ordinal::new(3),
         crate::model::snapshot::Member {
             pod: None,
             server,
@@ -570,7 +573,7 @@ fn members_come_one_by_one() {
 
     snapshot
         .members
-        .get_mut(&Ordinal(1))
+        .get_mut(&Ordinal::new(1))
         .unwrap()
         .pod
         .as_mut()
@@ -584,7 +587,7 @@ fn members_come_one_by_one() {
 
     snapshot
         .members
-        .get_mut(&Ordinal(1))
+        .get_mut(&Ordinal::new(1))
         .unwrap()
         .pod
         .as_mut()
@@ -602,7 +605,7 @@ fn members_come_one_by_one() {
         Some("Unschedulable: 0/3 nodes are available".to_owned()),
     );
     pending_pod.containers.clear();
-    snapshot.members.get_mut(&Ordinal(3)).unwrap().pod = Some(pending_pod);
+    snapshot.members.get_mut(&Ordinal::new(3)).unwrap().pod = Some(pending_pod);
     assert_eq!(
         next_plan(&snapshot, &new_scale),
         Err("db-3 cannot be scheduled: Unschedulable: 0/3 nodes are available".to_owned())
@@ -632,7 +635,7 @@ fn a_newcomer_that_never_joined_is_removed_by_an_abort() {
     );
     crashing_member.server = Fact::Unknown(Why::NotRunning("CrashLoopBackOff".to_owned()));
     crashing_member.pod.as_mut().unwrap().containers.clear();
-    snapshot.members.insert(Ordinal(3), crashing_member);
+    snapshot.members.insert(Ordinal::new(3), crashing_member);
 
     let Decision::Proceed(abort_plan) = plan_operation_abort(&snapshot, &operation) else {
         panic!("{:?}", plan_operation_abort(&snapshot, &operation))

@@ -60,7 +60,7 @@ fn a_scale_in_of_replicas_adds_none() {
     new_scale.expected_ordinal_ranges = vec![OrdinalRange::from_stateful_set(
         &snapshot.objects.stateful_set,
     )];
-    snapshot.members.retain(|ordinal, _| ordinal.0 == 0);
+    snapshot.members.retain(|ordinal, _| ordinal.number() == 0);
     let refused = next_plan(&snapshot, &new_scale).unwrap_err();
     assert!(refused.starts_with("MDB749"), "{refused}");
 }
@@ -100,7 +100,7 @@ fn each_new_replica_gets_a_volume_a_copy_and_a_pod_in_this_order() {
         "no server ever ran on it"
     );
 
-    new_scale.scale().seeding.as_mut().unwrap().seeded_ordinals = BTreeSet::from([Ordinal(3)]);
+    new_scale.scale().seeding.as_mut().unwrap().seeded_ordinals = BTreeSet::from([Ordinal::new(3)]);
     assert_eq!(
         step_ids(&next_plan(&with_claim, &new_scale).unwrap())[0],
         "start db-3"

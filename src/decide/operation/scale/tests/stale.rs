@@ -92,7 +92,7 @@ fn leftover_volumes_are_read_before_anything_starts_on_them() {
         new_scale
             .volume_read_results
             .data_directories
-            .insert(Ordinal(ordinal), disk_stopped_at(state_uuid, Some(1)));
+            .insert(Ordinal::new(ordinal), disk_stopped_at(state_uuid, Some(1)));
     }
     assert_eq!(
         step_ids(&next_plan(&snapshot, &new_scale).unwrap()),
@@ -112,7 +112,7 @@ fn leftover_volumes_are_read_before_anything_starts_on_them() {
     new_scale
         .volume_read_results
         .data_directories
-        .insert(Ordinal(4), disk_stopped_at(state_uuid, None));
+        .insert(Ordinal::new(4), disk_stopped_at(state_uuid, None));
     assert_eq!(
         step_ids(&next_plan(&snapshot, &new_scale).unwrap()),
         ["recover positions", "start db-3", "start db-4"]
@@ -128,7 +128,7 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
     let mut new_scale =
         try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Prune), &snapshot).unwrap();
     new_scale.volume_read_results.data_directories = [3, 4]
-        .map(|ordinal| (Ordinal(ordinal), disk_stopped_at(state_uuid, Some(1))))
+        .map(|ordinal| (Ordinal::new(ordinal), disk_stopped_at(state_uuid, Some(1))))
         .into_iter()
         .collect::<BTreeMap<_, _>>();
     let first = next_plan(&snapshot, &new_scale).unwrap();
@@ -157,7 +157,7 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
     new_scale
         .volume_read_results
         .data_directories
-        .insert(Ordinal(4), disk_stopped_at(foreign, Some(7)));
+        .insert(Ordinal::new(4), disk_stopped_at(foreign, Some(7)));
     let accepted_text = format!("db-4:{foreign}:7");
     assert!(
         next_plan(&snapshot, &new_scale)
@@ -197,7 +197,7 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
     new_scale
         .volume_read_results
         .data_directories
-        .insert(Ordinal(4), last_of_component);
+        .insert(Ordinal::new(4), last_of_component);
     let refused = next_plan(&snapshot, &new_scale).unwrap_err();
     assert!(
         refused.starts_with("MDB752")
@@ -236,10 +236,10 @@ fn volumes_are_deleted_only_when_they_hold_nothing_more() {
         losses
     );
 
-    new_scale
-        .volume_read_results
-        .data_directories
-        .insert(Ordinal(4), disk_stopped_at(state_uuid, Some(u64::MAX - 1)));
+    new_scale.volume_read_results.data_directories.insert(
+        Ordinal::new(4),
+        disk_stopped_at(state_uuid, Some(u64::MAX - 1)),
+    );
     for volumes in [ExistingVolumePolicy::Reuse, ExistingVolumePolicy::Prune] {
         new_scale.scale().existing_volume_policy = volumes;
         let refused = next_plan(&snapshot, &new_scale).unwrap_err();
@@ -266,7 +266,7 @@ fn a_resumed_operation_reads_the_volumes_that_are_new_since_it_began() {
 
         let scale = new_scale.scale();
         assert!(
-            !scale.record_newly_appeared_pvcs(&other, &[Ordinal(4)].into()),
+            !scale.record_newly_appeared_pvcs(&other, &[Ordinal::new(4)].into()),
             "this operation has made it"
         );
         let mut already_used = ScaleProcedure {
@@ -309,7 +309,7 @@ fn after_an_irreversible_step_a_refusal_names_resume_and_not_abort() {
         try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Prune), &snapshot).unwrap();
     for ordinal in [3, 4] {
         new_scale.volume_read_results.data_directories.insert(
-            Ordinal(ordinal),
+            Ordinal::new(ordinal),
             disk_stopped_at(Uuid::from_u128(9), Some(7)),
         );
     }
@@ -448,7 +448,7 @@ fn a_data_directory_is_judged_by_history_and_position() {
     let apart = |seqno| VolumeComparison::MayHaveDiverged {
         uuid: state_uuid,
         seqno,
-        isolated_member: Ordinal(3),
+        isolated_member: Ordinal::new(3),
     };
 
     for (name, disk, position, expected) in [
@@ -589,17 +589,17 @@ fn a_data_directory_is_judged_by_history_and_position() {
         ),
     ] {
         let positions = position
-            .map(|position| (Ordinal(3), position))
+            .map(|position| (Ordinal::new(3), position))
             .into_iter()
             .collect();
-        let alone = disk.was_sole_member().then_some(Ordinal(3));
+        let alone = disk.was_sole_member().then_some(Ordinal::new(3));
         let election = elect_among_stopped_members(
             &snapshot,
-            &BTreeMap::from([(Ordinal(3), disk)]),
+            &BTreeMap::from([(Ordinal::new(3), disk)]),
             &positions,
         );
         assert_eq!(
-            compare_volume(&election.candidates[&Ordinal(3)], alone, &members),
+            compare_volume(&election.candidates[&Ordinal::new(3)], alone, &members),
             expected,
             "{name}"
         );
@@ -611,12 +611,12 @@ fn a_data_directory_is_judged_by_history_and_position() {
     };
     let election = elect_among_stopped_members(
         &snapshot,
-        &BTreeMap::from([(Ordinal(3), elsewhere)]),
+        &BTreeMap::from([(Ordinal::new(3), elsewhere)]),
         &BTreeMap::new(),
     );
     assert!(
         matches!(
-            compare_volume(&election.candidates[&Ordinal(3)], None, &members),
+            compare_volume(&election.candidates[&Ordinal::new(3)], None, &members),
             VolumeComparison::Unknown(_)
         ),
         "another directory was read"

@@ -14,11 +14,11 @@ fn unresponsive_primary() -> Snapshot {
 #[test]
 fn a_pod_whose_server_never_started_does_not_say_where_an_earlier_one_runs() {
     let mut snapshot = unresponsive_primary();
-    assert!(has_run_in_current_pod(&snapshot, Ordinal(0)));
+    assert!(has_run_in_current_pod(&snapshot, Ordinal::new(0)));
 
     let pod = snapshot
         .members
-        .get_mut(&Ordinal(0))
+        .get_mut(&Ordinal::new(0))
         .unwrap()
         .pod
         .as_mut()
@@ -27,18 +27,18 @@ fn a_pod_whose_server_never_started_does_not_say_where_an_earlier_one_runs() {
         reason: "ContainerCreating".to_owned(),
         message: String::new(),
     };
-    assert!(!has_run_in_current_pod(&snapshot, Ordinal(0)));
+    assert!(!has_run_in_current_pod(&snapshot, Ordinal::new(0)));
 
-    snapshot.members.get_mut(&Ordinal(0)).unwrap().pod = None;
-    assert!(!has_run_in_current_pod(&snapshot, Ordinal(0)));
+    snapshot.members.get_mut(&Ordinal::new(0)).unwrap().pod = None;
+    assert!(!has_run_in_current_pod(&snapshot, Ordinal::new(0)));
 
     let mut nodes = snapshot.objects.nodes.as_result().unwrap().clone();
     assert_eq!(
-        refuse_if_any_node_unresponsive(&snapshot, Ordinal(0), &nodes),
+        refuse_if_any_node_unresponsive(&snapshot, Ordinal::new(0), &nodes),
         None
     );
     nodes[2].readiness = NodeReady::No("KubeletNotReady".to_owned());
-    let refusal = refuse_if_any_node_unresponsive(&snapshot, Ordinal(0), &nodes).unwrap();
+    let refusal = refuse_if_any_node_unresponsive(&snapshot, Ordinal::new(0), &nodes).unwrap();
     assert!(
         refusal.summary.contains(&nodes[2].name),
         "{}",
@@ -58,11 +58,11 @@ fn election_outcome(
 ) -> Result<u32, Refusal> {
     let elected = elect_new_primary(
         snapshot,
-        Ordinal(0),
-        requested.map(Ordinal),
+        Ordinal::new(0),
+        requested.map(Ordinal::new),
         Some(&DataLossToken(accepted.to_owned())),
     );
-    elected.map(|elected| elected.new_primary.0)
+    elected.map(|elected| elected.new_primary.number())
 }
 
 /// The evidence and the commands with which the election is refused.
@@ -88,8 +88,8 @@ fn what_a_worse_replica_lacks_has_to_be_accepted() {
         Ok(1)
     );
     assert_eq!(
-        unattachable_replicas(&snapshot, Ordinal(0), Ordinal(1))[0].0,
-        Ordinal(2)
+        unattachable_replicas(&snapshot, Ordinal::new(0), Ordinal::new(1))[0].0,
+        Ordinal::new(2)
     );
 }
 
@@ -130,7 +130,7 @@ fn a_replica_is_not_attached_to_a_log_that_begins_too_late() {
     (slow.slave_pos, slow.binlog_pos) =
         ("0-10-3500".parse().unwrap(), "0-10-3500".parse().unwrap());
     assert!(
-        unattachable_replicas(&snapshot, Ordinal(0), Ordinal(1))[0]
+        unattachable_replicas(&snapshot, Ordinal::new(0), Ordinal::new(1))[0]
             .1
             .contains("begins after transaction 3510")
     );
@@ -145,15 +145,15 @@ fn a_replica_is_not_attached_to_a_log_that_begins_too_late() {
 fn a_primary_that_responds_is_replaced_only_if_no_replica_can_connect() {
     let mut snapshot = healthy_replication();
     server_report_mut(&mut snapshot, 1).channels[0].io_thread = IoThreadState::Connecting;
-    assert!(!is_primary_isolated(&snapshot, Ordinal(0)));
+    assert!(!is_primary_isolated(&snapshot, Ordinal::new(0)));
 
     server_report_mut(&mut snapshot, 2).channels[0].io_thread = IoThreadState::Connecting;
-    assert!(is_primary_isolated(&snapshot, Ordinal(0)));
+    assert!(is_primary_isolated(&snapshot, Ordinal::new(0)));
     assert!(refusal_text(&snapshot, None, "").contains("--accept-data-loss=db-0:after:0-10-3514"));
 
     server_report_mut(&mut snapshot, 0).uptime = Duration::from_secs(20);
     assert!(
-        !is_primary_isolated(&snapshot, Ordinal(0)),
+        !is_primary_isolated(&snapshot, Ordinal::new(0)),
         "the replicas have not tried again since its restart"
     );
 }
@@ -168,7 +168,7 @@ fn failover_after_fencing(mut snapshot: Snapshot, accepted: &str) -> (Switchover
     let Ok(BeginDecision::Begin(_, failover)) = begin_failover(&request, &snapshot) else {
         panic!("it does not begin")
     };
-    snapshot.members.get_mut(&Ordinal(0)).unwrap().pod = None;
+    snapshot.members.get_mut(&Ordinal::new(0)).unwrap().pod = None;
     (failover, snapshot)
 }
 
@@ -223,7 +223,7 @@ fn a_replica_that_was_given_up_is_not_waited_for_when_the_old_primary_returns() 
 
     returned
         .members
-        .get_mut(&Ordinal(0))
+        .get_mut(&Ordinal::new(0))
         .unwrap()
         .pod
         .as_mut()
@@ -244,12 +244,15 @@ fn no_server_is_promoted_beside_a_writable_replica() {
 fn a_server_without_a_source_is_attached_only_without_transactions_of_its_own() {
     let mut snapshot = unresponsive_primary();
     server_report_mut(&mut snapshot, 2).channels.clear();
-    assert_eq!(unattachable_replicas(&snapshot, Ordinal(0), Ordinal(1)), []);
+    assert_eq!(
+        unattachable_replicas(&snapshot, Ordinal::new(0), Ordinal::new(1)),
+        []
+    );
 
     let stray = server_report_mut(&mut snapshot, 2);
     let own_gtid = format!("0-{}-9000", stray.server_id).parse().unwrap();
     stray.gtid_variables.binlog_state.0.push(own_gtid);
-    let unattachable = unattachable_replicas(&snapshot, Ordinal(0), Ordinal(1));
+    let unattachable = unattachable_replicas(&snapshot, Ordinal::new(0), Ordinal::new(1));
     assert!(
         unattachable[0]
             .1

@@ -200,7 +200,7 @@ pub(super) fn galera_cases() -> Vec<RuleCase> {
             base: healthy_galera,
             trigger: |snapshot| {
                 pod_of(snapshot, 2).ip = None;
-                snapshot.members.remove(&Ordinal(2));
+                snapshot.members.remove(&Ordinal::new(2));
                 snapshot.objects.stateful_set.replicas = 2;
             },
             near_miss: |snapshot| snapshot.objects.stateful_set.replicas = 2,
@@ -220,7 +220,7 @@ pub(super) fn galera_cases() -> Vec<RuleCase> {
             base: healthy_galera,
             trigger: |snapshot| {
                 crash_last_member(snapshot);
-                snapshot.members.remove(&Ordinal(2));
+                snapshot.members.remove(&Ordinal::new(2));
                 snapshot.objects.stateful_set.replicas = 2;
             },
             near_miss: crash_last_member,
@@ -456,7 +456,7 @@ pub(in crate::decide) fn remove_from_views(snapshot: &mut Snapshot, ordinal: u32
         let galera = server.galera.as_mut().unwrap();
         galera
             .last_primary_view_members
-            .retain(|row| row.name != Ordinal(ordinal).pod_name("db"));
+            .retain(|row| row.name != Ordinal::new(ordinal).pod_name("db"));
         galera.status.cluster_weight = Some(2);
     }
 }

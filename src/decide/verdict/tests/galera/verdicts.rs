@@ -115,7 +115,7 @@ fn a_crashing_member_that_is_ahead_of_the_cluster_is_found_by_its_log() {
         remove_from_views(&mut snapshot, 2);
         snapshot
             .last_start_outcomes
-            .insert(Ordinal(2), Fact::Known(Some(start)));
+            .insert(Ordinal::new(2), Fact::Known(Some(start)));
         compute_verdict(&snapshot)
             .findings
             .into_iter()
@@ -147,7 +147,7 @@ fn a_crashing_member_that_is_ahead_of_the_cluster_is_found_by_its_log() {
         );
         remove_from_views(snapshot, 2);
         snapshot.last_start_outcomes.insert(
-            Ordinal(2),
+            Ordinal::new(2),
             Fact::Known(Some(started_from(history, committed + 20))),
         );
         let finding = compute_verdict(snapshot)

@@ -290,7 +290,9 @@ fn primary_cases() -> Vec<RuleCase> {
         RuleCase {
             rule: &rule::SWITCHOVER_PENDING,
             base: managed_replication,
-            trigger: |snapshot| operator_view_mut(snapshot).spec.primary_index = Some(Ordinal(2)),
+            trigger: |snapshot| {
+                operator_view_mut(snapshot).spec.primary_index = Some(Ordinal::new(2));
+            },
             near_miss: no_change,
         },
         RuleCase {

@@ -1,0 +1,54 @@
+//! One lock for a cluster of several StatefulSets.
+//!
+//! An operation is stored in the journal of its target, and may run only while the journals of the
+//! peers have none. Each client reads those after it has written its own, so of two clients that
+//! begin at once, at least one sees the other.
+
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::lifecycle::journal::Outcome;
+use crate::decide::operation::lifecycle::resumption::unfinished_operation_refusal;
+use crate::decide::refusal::Refusal;
+use crate::failure::Failure;
+use crate::model::kubernetes::StatefulSet;
+use crate::model::names::Target;
+
+use super::journal::JournalHandle;
+
+/// What happens to an operation of a peer that the new one may replace.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ReplaceableOperation {
+    Keep,
+    End,
+}
+
+/// Refuses if the journal of one of `peers` has an operation that `intent` cannot replace.
+///
+/// # Errors
+/// A journal cannot be read.
+pub async fn refuse_if_peer_is_locked(
+    own_journal: &JournalHandle<'_>,
+    peers: &[StatefulSet],
+    intent: &Intent,
+    replaceable: ReplaceableOperation,
+) -> Result<Option<Refusal>, Failure> {
+    for peer in peers {
+        let target = Target {
+            namespace: peer.namespace.clone(),
+            name: peer.name.clone(),
+        };
+        let mut handle = own_journal.read_other(&target).await?;
+        let unfinished = handle.journal.current_operation.clone();
+        let Some(operation) = unfinished.filter(|_| handle.journal.stateful_set_uid == peer.uid)
+        else {
+            continue;
+        };
+
+        let is_in_the_way = !intent.can_replace(&operation)
+            || (replaceable == ReplaceableOperation::End
+                && handle.end_operation(Outcome::Replaced).await.is_err());
+        if is_in_the_way {
+            return Ok(Some(unfinished_operation_refusal(&target, &operation)));
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,155 @@
+//! Finds and observes the other StatefulSets of a cluster.
+
+use futures::future::{join, try_join_all};
+
+use super::journals::ListedJournals;
+use super::{ObserveOptions, ObservedTarget, observe_target};
+use crate::api::Api;
+use crate::api::objects::{NamespaceScope, list_stateful_sets};
+use crate::failure::{Failure, FailureKind};
+use crate::model::kubernetes::StatefulSet;
+use crate::model::names::Target;
+use crate::model::peer_sets::{
+    SpecRelation, could_be_peers, has_unidentified_partners, may_have_peers, take_cluster,
+};
+use crate::model::snapshot::Snapshot;
+
+/// The maximum number of StatefulSets that are queried only because they might be peers. Those
+/// that a spec or a journal names are queried in any case.
+const MAX_POSSIBLE_PEERS: usize = 16;
+
+/// Which StatefulSets an observation covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Extent {
+    TargetOnly,
+    WholeCluster,
+}
+
+/// The other MariaDB StatefulSets in a target's namespace.
+#[derive(Default)]
+pub(super) struct Neighbours {
+    observed: Vec<Snapshot>,
+    unobserved: Vec<StatefulSet>,
+    /// `None` if there are no neighbours.
+    journals: Option<ListedJournals>,
+}
+
+impl Neighbours {
+    /// Lists the neighbours of `own`, and observes those whose specs relate them to it.
+    pub(super) async fn observe_related(
+        api: &Api,
+        own: &StatefulSet,
+        extent: Extent,
+        observe_options: ObserveOptions,
+    ) -> Result<Self, Failure> {
+        let sets = match extent {
+            Extent::TargetOnly => Vec::new(),
+            Extent::WholeCluster => list_neighbours(api, own).await?,
+        };
+        if sets.is_empty() {
+            return Ok(Self::default());
+        }
+
+        let (related, unobserved): (Vec<_>, _) = sets
+            .into_iter()
+            .partition(|set| SpecRelation::between(own, set).is_some());
+        let scope = NamespaceScope::Namespace(&own.namespace);
+        let (observed, journals) = join(
+            observe_each(api, &related, observe_options),
+            ListedJournals::list(api, scope, observe_options.pod_timeout),
+        )
+        .await;
+
+        Ok(Self {
+            observed: observed?,
+            unobserved,
+            journals: Some(journals),
+        })
+    }
+
+    /// Returns the snapshot of the whole cluster. More neighbours are observed if a journal names
+    /// them, or if the servers report a partner that is still unidentified.
+    pub(super) async fn complete_cluster(
+        mut self,
+        api: &Api,
+        mut target: Snapshot,
+        observe_options: ObserveOptions,
+    ) -> Result<Snapshot, Failure> {
+        let Some(journals) = &self.journals else {
+            return Ok(target);
+        };
+        // The summaries are left to the caller: an operation must not see itself as unfinished.
+        let add_records = |snapshot: &mut Snapshot| journals.add_records_to_snapshot(snapshot);
+        add_records(&mut target);
+        self.observed.iter_mut().for_each(add_records);
+
+        let mut cluster = take_cluster(target.clone(), &mut self.observed.clone());
+        let search_limit = if has_unidentified_partners(&cluster) {
+            MAX_POSSIBLE_PEERS
+        } else {
+            0
+        };
+        let is_recorded = |set: &StatefulSet| {
+            cluster.stateful_sets().any(|member| {
+                journals.recorded_peers(member).names.contains(&set.name)
+                    || journals.recorded_peers(set).names.contains(&member.name)
+            })
+        };
+        let (mut more, others): (Vec<_>, Vec<_>) =
+            self.unobserved.into_iter().partition(is_recorded);
+        more.extend(others.into_iter().take(search_limit));
+
+        if !more.is_empty() {
+            let mut found = observe_each(api, &more, observe_options).await?;
+            found.iter_mut().for_each(add_records);
+            self.observed.extend(found);
+            cluster = take_cluster(target, &mut self.observed);
+        }
+        Ok(cluster)
+    }
+}
+
+/// Lists the StatefulSets that could be peers of `own`. A user who may not list them sees none.
+pub(super) async fn list_neighbours(
+    api: &Api,
+    own: &StatefulSet,
+) -> Result<Vec<StatefulSet>, Failure> {
+    if !may_have_peers(own) {
+        return Ok(Vec::new());
+    }
+
+    match list_stateful_sets(api, NamespaceScope::Namespace(&own.namespace), None).await {
+        Ok(sets) => Ok(sets
+            .into_iter()
+            .filter(|set| could_be_peers(own, set))
+            .collect()),
+        Err(failure) if failure.kind == FailureKind::Forbidden => Ok(Vec::new()),
+        Err(failure) => Err(failure),
+    }
+}
+
+/// Observes each StatefulSet by itself. One that was deleted since it was listed is left out.
+async fn observe_each(
+    api: &Api,
+    sets: &[StatefulSet],
+    observe_options: ObserveOptions,
+) -> Result<Vec<Snapshot>, Failure> {
+    let observations = sets.iter().map(async |set| {
+        let target = Target {
+            namespace: set.namespace.clone(),
+            name: set.name.clone(),
+        };
+        let observation = observe_target(api, &target, Extent::TargetOnly, observe_options);
+        match Box::pin(observation).await {
+            Ok(ObservedTarget::Cluster(snapshot)) => Ok(Some(*snapshot)),
+            Ok(ObservedTarget::WithoutStatefulSet(_)) => Ok(None),
+            Err(failure) if failure.kind == FailureKind::NotFound => Ok(None),
+            Err(failure) => Err(failure),
+        }
+    });
+    Ok(try_join_all(observations)
+        .await?
+        .into_iter()
+        .flatten()
+        .collect())
+}
