@@ -332,6 +332,14 @@ impl<'a> JournalHandle<'a> {
         if !journal.peer_set_names.is_empty() || !self.journal.peer_set_names.is_empty() {
             data["peers"] = json!(json!(journal.peer_set_names).to_string());
         }
+        if journal.removed_replicas != self.journal.removed_replicas {
+            data["removed"] = json!(
+                journal
+                    .removed_replicas
+                    .as_ref()
+                    .map(|it| json!(it).to_string())
+            );
+        }
         if let Some(promoted_at) = journal.last_promotion_at {
             data["promoted"] = json!(json!(promoted_at).to_string());
         }
@@ -558,6 +566,7 @@ pub fn parse_journal(config_map: &Value) -> Result<Journal, JournalParseError> {
         history: parse_journal_key(data, history)?.unwrap_or_default(),
         // Only one piece of evidence among others: if it is damaged, no command has to fail.
         last_promotion_target: parse_journal_key(data, "primary").unwrap_or_default(),
+        removed_replicas: parse_journal_key(data, "removed").unwrap_or_default(),
         last_promotion_at: parse_journal_key(data, "promoted").unwrap_or_default(),
         peer_set_names: parse_journal_key(data, "peers")
             .ok()

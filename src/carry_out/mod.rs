@@ -12,7 +12,7 @@ pub mod journal;
 pub mod operation;
 mod operator_switchover;
 mod outside;
-pub mod peer_locks;
+pub mod peer_sets;
 mod pods;
 pub mod prepare;
 mod relay;

@@ -37,7 +37,7 @@ use crate::process::Pace;
 use super::executor::StepExecutor;
 use super::journal::JournalHandle;
 use super::operation::take_snapshot_for_goal;
-use super::peer_locks::{ReplaceableOperation, refuse_if_peer_is_locked};
+use super::peer_sets::{ReplaceableOperation, refuse_if_peer_is_locked};
 use super::replication_source::find_failed_logins;
 use super::sst_account;
 

@@ -156,9 +156,8 @@ impl Goal {
         matches!(self.effect(), GoalEffect::ChangesPvcs)
     }
 
-    /// Whether the operation's snapshots include the members of peer StatefulSets. The others change
-    /// the PVCs or the ordinal range of their target alone. Those that bootstrap look up members
-    /// elsewhere by themselves, also in other namespaces.
+    /// Whether the operation's snapshots include the members of peer StatefulSets. Operations
+    /// that bootstrap look up members elsewhere by themselves, also in other namespaces.
     #[must_use]
     pub const fn spans_stateful_sets(self) -> bool {
         matches!(
@@ -166,7 +165,7 @@ impl Goal {
             GoalEffect::StopsOrStartsPods
                 | GoalEffect::MovesPrimary
                 | GoalEffect::ReplacesDatabases
-        )
+        ) || matches!(self, Self::PrunePvcs)
     }
 
     /// Whether the operation bootstraps the cluster.

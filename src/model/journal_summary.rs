@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::backup::LastBackup;
+use super::gtid::GtidList;
 
 /// The label, as `(key, value)`, on every ConfigMap that holds an operation journal.
 pub const JOURNAL_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "kubectl-mariadb");
@@ -67,4 +68,15 @@ pub struct StopRecord {
     pub stopped_at: Timestamp,
     #[serde(rename = "by")]
     pub stopped_by: String,
+}
+
+/// The volumes of replicas that had no data of their own when `scale` removed them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RemovedReplicas {
+    /// The generation of the StatefulSet afterwards. While it lasts, no pod has used the volumes.
+    pub generation: i64,
+    /// The primary's position when the pods were gone. They have replicated nothing beyond it.
+    pub position: GtidList,
+    pub pvc_uids: Vec<String>,
 }

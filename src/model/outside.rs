@@ -207,7 +207,7 @@ impl NamespaceObjects {
             let names_home = other.cluster_address.hosts.iter().any(|host| {
                 matches!(self.owner_of_host(host, home, home_workload), HostOwner::StatefulSets(sets) if sets.contains(home))
             });
-            let target = target_in_namespace_of(home, &other.name);
+            let target = home.sibling(&other.name);
             match other.role {
                 WorkloadRole::Arbitrator if names_home || !other.cluster_address.has_all_hosts => {
                     found_arbitrators += 1;
@@ -313,7 +313,7 @@ impl NamespaceObjects {
         let is_local = subdomain.is_some_and(|service| service_named(service).is_some());
         match (owner, stateful_set_of_pod(first)) {
             (HostOwner::Unknown, Some(set)) if !self.has_all_stateful_sets => {
-                HostOwner::StatefulSets(vec![target_in_namespace_of(home, set)])
+                HostOwner::StatefulSets(vec![home.sibling(set)])
             }
             (HostOwner::Unknown, Some(_)) if is_local && self.is_pod_and_pvc_deleted(first) => {
                 HostOwner::StatefulSets(Vec::new())
@@ -342,7 +342,7 @@ impl NamespaceObjects {
         let sets: Vec<Target> = self
             .server_stateful_sets()
             .filter(|set| is_match(set))
-            .map(|set| target_in_namespace_of(home, &set.name))
+            .map(|set| home.sibling(&set.name))
             .collect();
 
         if !sets.is_empty() {
@@ -360,13 +360,6 @@ impl NamespaceObjects {
         let has_no_claim = |names: &Vec<String>| !names.iter().any(|name| name.ends_with(&suffix));
         self.claim_names.as_result().is_ok_and(has_no_claim)
             && !self.pods.iter().any(|existing| existing.name == pod)
-    }
-}
-
-fn target_in_namespace_of(home: &Target, name: &str) -> Target {
-    Target {
-        namespace: home.namespace.clone(),
-        name: name.to_owned(),
     }
 }
 

@@ -185,7 +185,18 @@ impl Server {
         errant.retain(|errant| {
             !(self.may_predate_source_binlog(errant, source) && predates_log(errant))
         });
+        errant.retain(|errant| !self.is_setup_transaction(errant));
         errant
+    }
+
+    /// Whether `errant` is the transaction with which Bitnami's image deletes the default accounts
+    /// of a new replica. It is the first one in the binary log, before anything is replicated.
+    #[must_use]
+    pub fn is_setup_transaction(&self, errant: &ErrantRange) -> bool {
+        let log_path = self.binlog.basename.as_deref().unwrap_or_default();
+        errant.last_sequence == 1
+            && log_path.starts_with("/bitnami/")
+            && !self.gtid_variables.slave_pos.0.is_empty()
     }
 
     /// Whether [`Self::errant_ranges_missing_from`] must know where the binary log of `source`

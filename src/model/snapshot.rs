@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::backup::{BackupCreationMethod, LastBackup};
 use super::disk::DataDirState;
 use super::fact::{Fact, Why};
-use super::journal_summary::JournalSummary;
+use super::journal_summary::{JournalSummary, RemovedReplicas};
 use super::kubernetes::{
     Claim, EndpointSlice, Event, Node, NodeReady, Pod, PodLayout, Service, StatefulSet,
 };
@@ -68,6 +68,10 @@ pub struct ClusterObjects {
     /// other MariaDB StatefulSets.
     #[serde(skip)]
     pub recorded_peers: RecordedPeers,
+    /// What the journals record about the last scale-in of each StatefulSet. They are read only if
+    /// PVCs are left over.
+    #[serde(skip)]
+    pub removed_replicas: Vec<RemovedReplicas>,
     pub claims: Fact<Vec<Claim>>,
     pub services: Fact<Vec<Service>>,
     pub endpoint_slices: Fact<Vec<EndpointSlice>>,
@@ -269,6 +273,12 @@ impl Snapshot {
             .iter()
             .map(|(ordinal, member)| (*ordinal, member))
             .filter(|(ordinal, _)| self.is_desired(*ordinal))
+    }
+
+    /// The members that the target StatefulSet should run now, without those of its peers.
+    pub fn expected_members_of_target(&self) -> impl Iterator<Item = (Ordinal, &Member)> {
+        self.expected_members()
+            .filter(|(ordinal, _)| ordinal.peer_set().is_none())
     }
 }
 

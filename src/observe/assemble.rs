@@ -57,6 +57,7 @@ pub fn initial_snapshot(set: StatefulSet, pods: Vec<Pod>, taken_at: Timestamp) -
             last_promoted_member: None,
             last_scheduled_backup: None,
             peer_sets: Vec::new(),
+            removed_replicas: Vec::new(),
             recorded_peers: RecordedPeers::default(),
             stateful_set: set,
         },

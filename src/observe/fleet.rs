@@ -11,10 +11,10 @@ use super::extras::{self, OptionalObjectRequests};
 use super::journals::ListedJournals;
 use super::members::{apply_samples, is_owned_by, member_node_names, observe_members, owned_pods};
 use super::options::ObserveOptions;
-use super::peer_sets::Extent;
 use super::{ObservedTarget, assemble, jobs, logs, manager};
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, PodFilter, list_pods, list_stateful_sets};
+use crate::decide::volumes::removed_replicas::may_have_removed_replicas;
 use crate::failure::Failure;
 use crate::model::fact::Why;
 use crate::model::kubernetes::StatefulSet;
@@ -66,7 +66,6 @@ struct ClusterFilter<'a> {
     include_without_stateful_set: bool,
     /// Whether to include the journals of operations.
     include_journals: bool,
-    extent: Extent,
 }
 
 /// Observes every cluster of a namespace, or of all. The number of list requests does not depend on
@@ -89,7 +88,6 @@ pub async fn observe_fleet(
             selector,
             include_without_stateful_set: selector.is_none(),
             include_journals: true,
-            extent: Extent::WholeCluster,
         },
         observe_options,
         |_| true,
@@ -109,38 +107,11 @@ pub async fn observe_clusters(
     observe_options: ObserveOptions,
     is_selected: impl Fn(&Snapshot) -> bool,
 ) -> Result<Vec<Snapshot>, Failure> {
-    observe_selected(
-        api,
-        scope,
-        Extent::WholeCluster,
-        observe_options,
-        is_selected,
-    )
-    .await
-}
-
-/// Observes every StatefulSet as if it had no peers. Fails like [`observe_clusters`].
-pub async fn observe_stateful_sets(
-    api: &Api,
-    scope: NamespaceScope<'_>,
-    observe_options: ObserveOptions,
-) -> Result<Vec<Snapshot>, Failure> {
-    observe_selected(api, scope, Extent::TargetOnly, observe_options, |_| true).await
-}
-
-async fn observe_selected(
-    api: &Api,
-    scope: NamespaceScope<'_>,
-    extent: Extent,
-    observe_options: ObserveOptions,
-    is_selected: impl Fn(&Snapshot) -> bool,
-) -> Result<Vec<Snapshot>, Failure> {
     let filter = ClusterFilter {
         scope,
         selector: None,
         include_without_stateful_set: false,
         include_journals: false,
-        extent,
     };
     Ok(Box::pin(observe_matching_clusters(
         api,
@@ -167,7 +138,6 @@ async fn observe_matching_clusters(
         selector,
         include_without_stateful_set,
         include_journals,
-        extent,
     } = filter;
 
     let extras = OptionalObjectRequests::spawn(api, scope);
@@ -244,6 +214,10 @@ async fn observe_matching_clusters(
     }
     .shared();
 
+    let journals_on_demand = ListedJournals::list(api, scope, observe_options.pod_timeout)
+        .map(Arc::new)
+        .shared();
+
     let permits = Semaphore::new(MAX_PARALLEL_EXECS);
     let mut checks: FuturesUnordered<_> = snapshots
         .into_iter()
@@ -265,6 +239,9 @@ async fn observe_matching_clusters(
             snapshot.objects.manager = managers.manager_of(&snapshot.objects.stateful_set);
             if let Some(journals) = journals {
                 journals.add_to_snapshot(&mut snapshot);
+            } else if may_have_removed_replicas(&snapshot) {
+                let journals = journals_on_demand.clone().await;
+                journals.add_records_to_snapshot(&mut snapshot);
             }
             // Failing Jobs are only read for a single cluster: a table has no room for them, and
             // the number of lists must not depend on the number of clusters.
@@ -278,7 +255,7 @@ async fn observe_matching_clusters(
     let mut clusters = Vec::new();
     let mut possible_peers = Vec::new();
     while let Some(snapshot) = checks.next().await {
-        if extent == Extent::WholeCluster && may_be_incomplete(&snapshot, &sets) {
+        if may_be_incomplete(&snapshot, &sets) {
             possible_peers.push(snapshot);
         } else {
             on_cluster(&snapshot);

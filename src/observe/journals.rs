@@ -44,6 +44,7 @@ impl ListedJournals {
     pub fn add_records_to_snapshot(&self, snapshot: &mut Snapshot) {
         let objects = &mut snapshot.objects;
         objects.last_promoted_member = self.record(&objects.stateful_set, "primary");
+        objects.removed_replicas = Vec::from_iter(self.record(&objects.stateful_set, "removed"));
         objects.recorded_peers = self.recorded_peers(&objects.stateful_set);
     }
 
@@ -98,10 +99,7 @@ pub async fn find_operation_target(api: &Api, named: &Target) -> Target {
     let owner = unfinished
         .filter(|(set, peers)| *set == named.name || peers.contains(&named.name))
         .min_by_key(|(set, _)| *set != named.name);
-    Target {
-        namespace: named.namespace.clone(),
-        name: owner.map_or(named.name.as_str(), |(set, _)| set).to_owned(),
-    }
+    named.sibling(owner.map_or(named.name.as_str(), |(set, _)| set))
 }
 
 fn parse_summary(config_map: &Value, is_of_this_set: bool) -> Result<JournalSummary, Why> {

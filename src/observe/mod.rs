@@ -31,6 +31,7 @@ use futures::future::{join, join3, join5, try_join};
 
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, PodFilter, get_stateful_set, list_pods};
+use crate::decide::volumes::removed_replicas::may_have_removed_replicas;
 use crate::failure::{Failure, FailureKind};
 use crate::model::kubernetes::VolumeSource;
 use crate::model::manager::ClusterManager;
@@ -47,10 +48,11 @@ pub use datadirs::{
     find_volume_nodes, observe_datadirs, recovered_positions_in_logs, sample_crash_looping_members,
 };
 pub use extras::add_node;
-pub use fleet::{Fleet, observe_clusters, observe_fleet, observe_stateful_sets};
+pub use fleet::{Fleet, observe_clusters, observe_fleet};
 pub use journals::find_operation_target;
 pub use options::{ObserveOptions, unknown_on_timeout};
 pub use outside::observe_members_outside_stateful_set;
+pub use peer_sets::observe_if_it_has_peers;
 
 use extras::OptionalObjectRequests;
 use journals::ListedJournals;
@@ -68,12 +70,12 @@ pub enum ObservedTarget {
     WithoutStatefulSet(Box<ClusterWithoutStatefulSet>),
 }
 
-/// Observes the StatefulSet that the user named, in the current namespace, without its peers.
+/// Observes the cluster that the user named, in the current namespace.
 ///
 /// # Errors
 /// The StatefulSet or its pods cannot be read, or the user wrote `mariadb/NAME` for a StatefulSet
 /// that has no `MariaDB` object.
-pub async fn observe_named_stateful_set(
+pub async fn observe_named_cluster(
     api: &Api,
     name: &TargetName,
     observe_options: ObserveOptions,
@@ -82,7 +84,7 @@ pub async fn observe_named_stateful_set(
         namespace: api.namespace().to_owned(),
         name: name.name().to_owned(),
     };
-    let snapshot = observe_stateful_set(api, &target, observe_options).await?;
+    let snapshot = observe_cluster(api, &target, observe_options).await?;
     ensure_kind_matches(name, &snapshot)?;
     Ok(snapshot)
 }
@@ -184,7 +186,9 @@ async fn observe_with_primary_record(
 ) -> Result<Snapshot, Failure> {
     let mut snapshot = observe_without_journal(api, target, extent, observe_options).await?;
     // The journals of a cluster with peers have been read already.
-    if snapshot.objects.peer_sets.is_empty() && needs_journal_to_find_primary(&snapshot) {
+    if snapshot.objects.peer_sets.is_empty()
+        && (needs_journal_to_find_primary(&snapshot) || may_have_removed_replicas(&snapshot))
+    {
         let scope = NamespaceScope::Namespace(&target.namespace);
         let journals = Box::pin(ListedJournals::list(
             api,

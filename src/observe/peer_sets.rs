@@ -109,22 +109,42 @@ impl Neighbours {
     }
 }
 
-/// Lists the StatefulSets that could be peers of `own`. A user who may not list them sees none.
-pub(super) async fn list_neighbours(
+/// Observes the cluster of `target` if it has several StatefulSets. No server is queried if the
+/// namespace has no other candidate.
+///
+/// # Errors
+/// A StatefulSet or its pods cannot be read.
+pub async fn observe_if_it_has_peers(
     api: &Api,
-    own: &StatefulSet,
-) -> Result<Vec<StatefulSet>, Failure> {
+    target: &Target,
+    observe_options: ObserveOptions,
+) -> Result<Option<Snapshot>, Failure> {
+    let sets = list_visible_sets(api, &target.namespace).await?;
+    let own = sets.iter().find(|set| set.name == target.name);
+    if !own.is_some_and(|own| sets.iter().any(|set| could_be_peers(own, set))) {
+        return Ok(None);
+    }
+
+    let cluster = Box::pin(super::observe_cluster(api, target, observe_options)).await?;
+    Ok(Some(cluster).filter(|cluster| !cluster.objects.peer_sets.is_empty()))
+}
+
+/// Lists the StatefulSets that could be peers of `own`.
+async fn list_neighbours(api: &Api, own: &StatefulSet) -> Result<Vec<StatefulSet>, Failure> {
     if !may_have_peers(own) {
         return Ok(Vec::new());
     }
 
-    match list_stateful_sets(api, NamespaceScope::Namespace(&own.namespace), None).await {
-        Ok(sets) => Ok(sets
-            .into_iter()
-            .filter(|set| could_be_peers(own, set))
-            .collect()),
+    let mut sets = list_visible_sets(api, &own.namespace).await?;
+    sets.retain(|set| could_be_peers(own, set));
+    Ok(sets)
+}
+
+/// Lists the MariaDB StatefulSets of a namespace. A user who may not list them sees none.
+async fn list_visible_sets(api: &Api, namespace: &str) -> Result<Vec<StatefulSet>, Failure> {
+    match list_stateful_sets(api, NamespaceScope::Namespace(namespace), None).await {
         Err(failure) if failure.kind == FailureKind::Forbidden => Ok(Vec::new()),
-        Err(failure) => Err(failure),
+        listed => listed,
     }
 }
 

@@ -52,6 +52,29 @@ fn was_bootstrapped(world: &SharedWorld, name: &str) -> bool {
         .is_empty()
 }
 
+/// Runs a recovery until it has started the two pods of `joining` after a bootstrap elsewhere. The
+/// command would wait for them forever: in this world, no member joins another StatefulSet.
+async fn recover_until_started(
+    server: &FakeApiServer,
+    world: &SharedWorld,
+    arguments: &[&str],
+    joining: &str,
+) {
+    let bootstrapping = if joining == "db" { "other" } else { "db" };
+    let has_started =
+        || was_bootstrapped(world, bootstrapping) && world.lock().cluster(joining).replicas == 2;
+    let started = async {
+        while !has_started() {
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+    };
+
+    tokio::select! {
+        run = played(server, arguments, 0) => panic!("it did not wait: {}", run.stdout),
+        () = started => {}
+    }
+}
+
 #[tokio::test]
 async fn the_set_that_stopped_last_is_recovered_first() {
     for (own_hosts, other_hosts) in [
@@ -77,26 +100,24 @@ async fn the_set_that_stopped_last_is_recovered_first() {
             chosen.stdout
         );
 
-        let refused = played(&server, RECOVER_FROM_ZERO, 5).await;
         if own_hosts.contains("other") {
-            insta::allow_duplicates! {
-                insta::assert_snapshot!("recover_other_set_ahead", without_waits(&refused.snapshot_text(&server)));
-            }
+            recover_until_started(&server, &world, RECOVER_FROM_ZERO, "db").await;
         } else {
+            let refused = played(&server, RECOVER_FROM_ZERO, 5).await;
             let advice = "wsrep_cluster_address of db contains other-0.other.shop";
             assert!(
                 unwrapped(&refused.stdout).contains(advice),
                 "{}",
                 refused.stdout
             );
-        }
 
-        let recovered = follow(&server, printed_commands(&refused)[0], 0).await;
-        assert!(
-            unwrapped(&recovered.stderr).contains("db-0 is at 11"),
-            "{}",
-            recovered.stderr
-        );
+            let recovered = follow(&server, printed_commands(&refused)[0], 0).await;
+            assert!(
+                unwrapped(&recovered.stderr).contains("db-0 is at 11"),
+                "{}",
+                recovered.stderr
+            );
+        }
         assert!(was_bootstrapped(&world, "other") && !was_bootstrapped(&world, "db"));
     }
 }
@@ -140,7 +161,7 @@ async fn a_start_is_refused_if_another_set_was_bootstrapped_since_the_stop() {
 
 /// Both StatefulSets crash-loop, and the user begins with the one that turns out to be ahead.
 #[tokio::test]
-async fn after_a_crash_of_both_sets_the_printed_commands_lead_to_the_most_advanced_member() {
+async fn after_a_crash_of_both_sets_the_most_advanced_member_is_bootstrapped() {
     let mut own = with_address("db", 2, "db,other");
     let mut other = with_address("other", 2, "db");
     own.as_galera().write(0, 5);
@@ -154,13 +175,8 @@ async fn after_a_crash_of_both_sets_the_printed_commands_lead_to_the_most_advanc
     let world = World::with_clusters([own, other]);
     let server = serve(&world, &Fates::default()).await;
 
-    let first = played(&server, RECOVER, 5).await;
-    let second = follow(&server, printed_commands(&first)[0], 5).await;
-    follow(&server, printed_commands(&second)[0], 0).await;
-    assert!(was_bootstrapped(&world, "db") && !was_bootstrapped(&world, "other"));
-
-    follow(&server, printed_commands(&second)[1], 0).await;
-    assert_eq!(world.lock().cluster("other").replicas, 2);
+    recover_until_started(&server, &world, RECOVER, "other").await;
+    assert!(!was_bootstrapped(&world, "other"));
 }
 
 #[tokio::test]

@@ -390,7 +390,7 @@ impl OperationRunner<'_> {
         &self,
         handle: &mut JournalHandle<'_>,
         was_aborted: bool,
-        snapshot: Snapshot,
+        mut snapshot: Snapshot,
     ) -> OperationEnd {
         if handle
             .journal
@@ -429,7 +429,14 @@ impl OperationRunner<'_> {
             .current_operation
             .as_ref()
             .map_or_else(Vec::new, |operation| operation.final_remarks(&snapshot));
-        match handle.end_operation(outcome).await {
+        let (who, now) = (handle.holder().user_at_host.clone(), handle.now());
+        let ending = handle.write(|journal| {
+            journal.record_completion(&snapshot);
+            journal.end_operation(outcome, &who, now);
+        });
+        let ended = ending.await;
+        snapshot.objects.removed_replicas = Vec::from_iter(handle.journal.removed_replicas.clone());
+        match ended {
             Ok(()) => OperationEnd::Done {
                 snapshot: Box::new(snapshot),
                 remarks,

@@ -57,7 +57,13 @@ impl VolumeLister<'_> {
         let mounts =
             unknown_on_timeout(limit, list_pvc_mounts_by_namespace(self.api, self.scope)).await;
         let sets = unknown_on_timeout(limit, list_stateful_set_names(self.api, self.scope)).await;
-        let clusters = self.observe_clusters(&volumes).await?;
+        let mut clusters = self.observe_clusters(&volumes).await?;
+        let peers: Vec<_> = clusters
+            .iter()
+            .flat_map(Snapshot::with_each_peer_as_target)
+            .collect();
+        clusters.extend(peers);
+        clusters.sort_by(|a, b| a.target.cmp(&b.target));
 
         let mut inspected = BTreeMap::new();
         let mut skip_reasons = Vec::new();
@@ -183,14 +189,15 @@ impl VolumeLister<'_> {
         volumes: &ByNamespace<PvcDetails>,
     ) -> Result<Vec<Snapshot>, Failure> {
         let Some(name) = self.cluster_filter else {
-            return Box::pin(observe::observe_stateful_sets(
+            return Box::pin(observe::observe_clusters(
                 self.api,
                 self.scope,
                 self.observe_options,
+                |_| true,
             ))
             .await;
         };
-        match Box::pin(observe::observe_named_stateful_set(
+        match Box::pin(observe::observe_named_cluster(
             self.api,
             name,
             self.observe_options,

@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::api::Api;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::journal::JournalHandle;
-use crate::carry_out::peer_locks::{ReplaceableOperation, refuse_if_peer_is_locked};
+use crate::carry_out::peer_sets::{ReplaceableOperation, refuse_if_peer_is_locked};
 use crate::carry_out::prepare::{OperationPreparer, acquire_lock, read_stateful_set_json};
 use crate::cli::CommandLine;
 use crate::cli::galera::{BootstrapArgs, BootstrapFlags, RecoverArgs};
@@ -44,6 +44,7 @@ use super::context::{
     OperationContext, add_nothing_changed_note, confirm_plan, run_confirmed_operation,
     run_with_context,
 };
+use super::stages::{change_pvcs_of_cluster, recover_cluster, upgrade_cluster};
 
 pub fn run_state_change_command(
     request: &CommandLine,
@@ -80,8 +81,24 @@ pub fn run_galera_recover(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let intent = Intent::Recover(recovery_request(args.flags, None));
-    begin_cluster_operation(&intent, request, &args.cluster_change, process, printer)
+    let recovery = recovery_request(args.flags, None);
+    let args = &args.cluster_change;
+    run_with_context(
+        request,
+        (args.target.as_ref(), args.write),
+        process,
+        printer,
+        async |context, api, target| {
+            recover_cluster(
+                request,
+                context,
+                (api, target),
+                &recovery,
+                args.gitops_paused,
+            )
+            .await
+        },
+    )
 }
 
 fn run_scale(
@@ -135,21 +152,27 @@ fn run_upgrade(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let image = args.image.clone();
-    let partition = args.partition;
-    let intent = Intent::Upgrade(upgrading::UpgradeRequest {
-        image,
-        partition,
+    let upgrade = upgrading::UpgradeRequest {
+        image: args.image.clone(),
+        partition: args.partition,
         allows_lts_skip: args.allow_lts_skip,
-    });
-
+    };
     // With --follow, only the partition changes. The fields that Argo CD or Flux sets are left to
     // that tool.
-    let cluster_args = ClusterChangeArgs {
-        gitops_paused: args.cluster_change.gitops_paused || args.follow,
-        ..args.cluster_change.clone()
-    };
-    begin_cluster_operation(&intent, request, &cluster_args, process, printer)
+    let is_gitops_paused = args.cluster_change.gitops_paused || args.follow;
+
+    run_with_context(
+        request,
+        (
+            args.cluster_change.target.as_ref(),
+            args.cluster_change.write,
+        ),
+        process,
+        printer,
+        async |context, api, target| {
+            upgrade_cluster(context, api, target, &upgrade, is_gitops_paused).await
+        },
+    )
 }
 
 fn run_restart(
@@ -171,29 +194,35 @@ fn run_restart(
     let Some((set_name, ordinal)) = parse_pod_name(&pod.0) else {
         return report_invalid_pod_name(&pod.0, printer);
     };
-    if let Some(other_name) = args
-        .cluster_change
-        .target
-        .as_ref()
-        .map(TargetName::name)
-        .filter(|name| *name != set_name)
-    {
-        return printer.print_failure(&Failure::new(
-            FailureKind::Usage,
-            format!("{} is no pod of {other_name}", pod.0),
-        ));
-    }
-
-    let target = Some(TargetName::AnyKind(set_name.to_owned()));
-    begin_cluster_operation(
-        &Intent::Restart(Some(ordinal)),
+    let named = args.cluster_change.target.clone();
+    let named = named.unwrap_or_else(|| TargetName::AnyKind(set_name.to_owned()));
+    run_with_context(
         request,
-        &ClusterChangeArgs {
-            target,
-            ..args.cluster_change.clone()
-        },
+        (Some(&named), args.cluster_change.write),
         process,
         printer,
+        async |context, api, target| {
+            if target.name != set_name {
+                let observing =
+                    observe::observe_if_it_has_peers(api, target, context.observe_options);
+                let cluster = Box::pin(observing).await?;
+                if cluster.is_none_or(|cluster| cluster.ordinal_of_pod(&pod.0).is_none()) {
+                    let message = format!("{} is no pod of {}", pod.0, target.name);
+                    return Err(Failure::new(FailureKind::Usage, message));
+                }
+            }
+
+            let intent = Intent::Restart(Some(ordinal));
+            let is_gitops_paused = args.cluster_change.gitops_paused;
+            begin_operation(
+                context,
+                api,
+                &target.sibling(set_name),
+                &intent,
+                is_gitops_paused,
+            )
+            .await
+        },
     )
 }
 
@@ -368,7 +397,7 @@ fn begin_pvc_operation(
         printer,
         async |context, api, target| {
             if let Some(name @ TargetName::MariaDb(_)) = target_name {
-                Box::pin(observe::observe_named_stateful_set(
+                Box::pin(observe::observe_named_cluster(
                     api,
                     name,
                     ObserveOptions {
@@ -378,7 +407,7 @@ fn begin_pvc_operation(
                 ))
                 .await?;
             }
-            begin_operation(context, api, target, intent, false).await
+            change_pvcs_of_cluster(context, api, target, intent).await
         },
     )
 }

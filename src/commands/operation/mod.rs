@@ -5,6 +5,7 @@ mod begin;
 mod context;
 mod give_up;
 mod restore;
+mod stages;
 
 use crate::api::Api;
 use crate::api::connect::connect;
@@ -21,7 +22,6 @@ use crate::cli::write::DryRun;
 use crate::commands::cluster::select_target_to_change;
 use crate::decide::goal::Goal;
 use crate::decide::operation::lifecycle::events::JournalWriteError;
-use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::journal::{LockHolder, Operation};
 use crate::decide::operation::lifecycle::resumption::{
     lock_held_refusal, unfinished_operation_refusal,
@@ -117,11 +117,11 @@ async fn resume_operation(
         {
             // The upgrade is complete up to its partition. The rest of the rollout is a new
             // operation.
-            return Box::pin(begin::begin_operation(
+            return Box::pin(stages::upgrade_cluster(
                 context,
                 api,
                 target,
-                &Intent::Upgrade(UpgradeRequest::default()),
+                &UpgradeRequest::default(),
                 false,
             ))
             .await;

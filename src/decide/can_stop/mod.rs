@@ -363,6 +363,7 @@ fn check_rollout_of_set(snapshot: &Snapshot, set: &StatefulSet) -> Option<StopRe
     };
     let outdated_pods: Vec<String> = snapshot
         .expected_members()
+        .filter(|(ordinal, _)| set.owns_member(*ordinal))
         .filter_map(pod_if_outdated)
         .collect();
     (!outdated_pods.is_empty()).then(|| {

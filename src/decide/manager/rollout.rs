@@ -132,11 +132,7 @@ pub fn ensure_partition_is_respected(snapshot: &Snapshot) -> Result<RolloutSetti
                 .as_ref()
                 .is_some_and(|revision| *revision != set.update_revision)
         };
-        let outdated_pod = snapshot
-            .members
-            .values()
-            .filter_map(|member| member.pod.as_ref())
-            .rfind(is_outdated);
+        let outdated_pod = pods_of_target(snapshot).rfind(is_outdated);
 
         return Err(match outdated_pod {
             Some(pod) => {
@@ -210,17 +206,20 @@ fn operator_rollout_refusal(snapshot: &Snapshot, view: &MariaDbObject) -> Option
     None
 }
 
+fn pods_of_target(snapshot: &Snapshot) -> impl DoubleEndedIterator<Item = &Pod> {
+    let members = snapshot.members.iter();
+    members
+        .filter(|(ordinal, _)| ordinal.peer_set().is_none())
+        .filter_map(|(_, member)| member.pod.as_ref())
+}
+
 /// Whether a rollout is unfinished, so that a restarted pod would get another revision. With
 /// `OnDelete`, the revisions of the pods are compared, because `status.currentRevision` of the
 /// StatefulSet is then not updated.
 pub fn is_rolling_out(snapshot: &Snapshot) -> bool {
     let set = &snapshot.objects.stateful_set;
     if set.update_strategy == UpdateStrategy::OnDelete {
-        let pods = snapshot
-            .members
-            .values()
-            .filter_map(|member| member.pod.as_ref());
-        return pods
+        return pods_of_target(snapshot)
             .filter_map(|pod| pod.revision.as_ref())
             .any(|revision| *revision != set.update_revision);
     }

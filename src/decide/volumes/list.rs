@@ -97,6 +97,7 @@ pub fn list_claims(observed: &NamespaceVolumes<'_>, only_cluster: Option<&str>) 
     let to_entry = |volume: &PvcDetails| {
         let ownership = find_claim_ownership(volume, &sets, all_set_names).filter(|found| {
             only_cluster.is_none_or(|only_cluster| only_cluster == found.stateful_set)
+                || sets.iter().any(|set| set.name == found.stateful_set)
         })?;
         let cluster = observed
             .cluster_snapshots

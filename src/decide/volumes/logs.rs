@@ -129,10 +129,9 @@ impl BinlogHistory {
                 .gtid_variables
                 .binlog_state
                 .errant_ranges_missing_from(logged);
-            if errant
-                .iter()
-                .any(|errant| errant.server != primary.server_id)
-            {
+            if errant.iter().any(|errant| {
+                errant.server != primary.server_id && !server.is_setup_transaction(errant)
+            }) {
                 return Err(IncomparableBinlog::ErrantReplica {
                     pod,
                     primary: snapshot.pod_name(ordinal),

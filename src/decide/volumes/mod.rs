@@ -7,6 +7,7 @@ pub mod list;
 pub mod logs;
 pub mod ownership;
 pub mod prune;
+pub mod removed_replicas;
 pub mod report;
 
 #[cfg(test)]

@@ -26,6 +26,7 @@ use crate::model::topology::Topology;
 use crate::model::volumes::{PodsByPvc, PvcDetails, StoredData};
 
 use super::logs::BinlogHistory;
+use super::removed_replicas::redundant_leftovers;
 
 /// The volumes of an ordinal that the StatefulSet no longer has.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,6 +40,9 @@ pub struct LeftoverVolumes {
     pub used_by: Fact<BTreeSet<String>>,
     /// The files of the data directory, read while no server used it.
     pub data_dir_state: Fact<DataDirState>,
+    /// Whether `scale` removed the replica when it had no data of its own, and no pod has used the
+    /// volumes since.
+    pub is_recorded_as_redundant: bool,
 }
 
 impl LeftoverVolumes {
@@ -114,6 +118,7 @@ pub fn find_leftovers(
         }
     }
 
+    let redundant = redundant_leftovers(snapshot);
     let to_leftover = |(ordinal, mut claims): (Ordinal, Vec<PvcDetails>)| {
         claims.sort_by_key(|claim| {
             !data_prefix
@@ -140,6 +145,7 @@ pub fn find_leftovers(
             claims,
             used_by,
             data_dir_state: Fact::Unknown(Why::NotRequested),
+            is_recorded_as_redundant: redundant.contains(&ordinal),
         }
     };
     found.into_iter().map(to_leftover).collect()
@@ -180,7 +186,7 @@ pub fn stateful_set_refusal(
         ));
     }
 
-    if set.replicas == 0 {
+    if snapshot.desired_member_count() == 0 {
         let summary = format!(
             "{name} is scaled to 0: no member runs that could have the data of its volumes"
         );
@@ -479,6 +485,16 @@ pub fn decide_leftover(
             return keep(format!("it is used by {}", pods.join(", ")));
         }
         Ok(_) => {}
+    }
+
+    let files = leftover.data_dir_state.as_result();
+    if leftover.is_recorded_as_redundant && files.is_ok_and(|files| files.has_replication_source) {
+        return LeftoverDecision::Delete {
+            reason: "it was a read-only replica when `scale` removed it, and every member has all \
+                     that it can have replicated"
+                .to_owned(),
+            accepted_loss: None,
+        };
     }
 
     let (reason, lost_data) = match (

@@ -27,3 +27,14 @@ fn a_pod_name_gives_its_ordinal_only_in_the_form_the_controller_writes() {
         (Some("a-b"), None, None)
     );
 }
+
+#[test]
+fn members_of_peer_sets_are_stored_by_pod_name() {
+    let members = [Ordinal::new(2), Ordinal::in_peer_set("db-secondary", 0)];
+    let by_member = std::collections::BTreeMap::from(members.map(|member| (member, member)));
+
+    let stored = serde_json::to_string(&by_member).unwrap();
+    assert_eq!(stored, r#"{"2":2,"db-secondary-0":"db-secondary-0"}"#);
+    assert_eq!(by_member, serde_json::from_str(&stored).unwrap());
+    assert!(serde_json::from_str::<Ordinal>(r#""db-secondary""#).is_err());
+}

@@ -49,6 +49,7 @@ impl Snapshot {
             *own = std::mem::take(own).join_peer(theirs);
         }
 
+        own.removed_replicas.extend(theirs.removed_replicas);
         theirs.stateful_set.is_peer = true;
         own.peer_sets.push(theirs.stateful_set);
     }

@@ -107,3 +107,21 @@ fn errant_transactions_are_found_by_what_the_source_can_show() {
         assert_eq!(errant.join(","), expected, "{source:?}");
     }
 }
+
+#[test]
+fn the_first_transaction_of_a_new_bitnami_replica_is_not_errant() {
+    let mut replica = server_report_mut(&mut healthy_replication(), 1).clone();
+    let mut primary = replica.clone();
+    primary.gtid_variables = gtids("0-550-5", "", "0-550-5");
+
+    for (log, state, is_errant) in [
+        ("/bitnami/mariadb/data/mysql-bin", "0-666-1,0-550-5", false),
+        ("/bitnami/mariadb/data/mysql-bin", "0-666-2,0-550-5", true),
+        ("/var/lib/mysql/mysql-bin", "0-666-1,0-550-5", true),
+    ] {
+        replica.binlog.basename = Some(log.to_owned());
+        replica.gtid_variables = gtids(state, "0-550-5", "0-550-5");
+        let errant = replica.errant_ranges_missing_from(&primary);
+        assert_eq!(!errant.is_empty(), is_errant, "{log} {state}");
+    }
+}

@@ -280,6 +280,31 @@ pub(crate) fn single_server_snapshot() -> Snapshot {
     snapshot_from_servers([writable_server(0)])
 }
 
+/// Moves the members from ordinal `first_moved` up to a second StatefulSet `name`. Returns a
+/// snapshot of each StatefulSet by itself.
+pub(crate) fn split_into_sets(mut own: Snapshot, first_moved: u32, name: &str) -> [Snapshot; 2] {
+    let moved = own.members.split_off(&Ordinal::new(first_moved));
+    let mut other = own.clone();
+    other.members.clear();
+    for (number, mut member) in (0..).zip(moved.into_values()) {
+        member.pod.as_mut().unwrap().name = Ordinal::new(number).pod_name(name);
+        other.members.insert(Ordinal::new(number), member);
+    }
+
+    name.clone_into(&mut other.target.name);
+    let set = &mut other.objects.stateful_set;
+    (set.name, set.service_name) = (name.to_owned(), name.to_owned());
+    set.replicas -= first_moved;
+    own.objects.stateful_set.replicas = first_moved;
+    [own, other]
+}
+
+/// The cluster of [`healthy_replication`], with its replicas in the StatefulSet `db-replica`.
+pub(crate) fn replication_in_two_sets() -> Snapshot {
+    let [primary, replicas] = split_into_sets(healthy_replication(), 1, "db-replica");
+    primary.join_peers(vec![replicas])
+}
+
 /// A cluster whose ordinals 0, 1 … are these servers.
 pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -> Snapshot {
     let members: BTreeMap<Ordinal, Member> = (0..)
@@ -318,6 +343,7 @@ pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -
             last_promoted_member: None,
             last_scheduled_backup: None,
             peer_sets: Vec::new(),
+            removed_replicas: Vec::new(),
             recorded_peers: RecordedPeers::default(),
         },
         members,

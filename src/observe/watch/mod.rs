@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::peer_sets::list_neighbours;
+use super::peer_sets::observe_if_it_has_peers;
 use crate::api::objects::{NamespaceScope, OwnedPod, PodFilter};
 use crate::api::reachability::ApiReachability;
 use crate::api::watch::{WatchHandle, Watcher};
@@ -78,18 +78,19 @@ impl WatchSelection {
             name: set.name.clone(),
         };
 
-        let mut peers = Vec::new();
-        if !list_neighbours(api, set).await?.is_empty() {
-            let cluster = Box::pin(super::observe_cluster(api, &target, observe_options)).await?;
-            peers.extend(cluster.objects.peer_sets.into_iter().map(|peer| peer.name));
-        }
-
-        Ok(if peers.is_empty() {
-            let selector = set.selector.clone();
-            Self::One { target, selector }
-        } else {
-            Self::WithPeers { target, peers }
-        })
+        Ok(
+            match observe_if_it_has_peers(api, &target, observe_options).await? {
+                Some(cluster) => {
+                    let peers = cluster.objects.peer_sets.into_iter().map(|peer| peer.name);
+                    let peers = peers.collect();
+                    Self::WithPeers { target, peers }
+                }
+                None => {
+                    let selector = set.selector.clone();
+                    Self::One { target, selector }
+                }
+            },
+        )
     }
 
     /// Whether the servers of the StatefulSet with this name are sampled.

@@ -166,6 +166,26 @@ const fn outcome_name_and_exit(outcome: PvcOperationOutcome) -> (&'static str, E
 }
 
 impl VolumeChange {
+    /// Puts the result for another StatefulSet of the same cluster before this one.
+    #[must_use]
+    pub fn after(self, earlier: Self) -> Self {
+        match (earlier.outcome.as_str(), self.outcome.as_str()) {
+            ("nothingToDo", _) => self,
+            (_, "nothingToDo") => earlier,
+            _ => Self {
+                message: format!(
+                    "{}: {} {}: {}",
+                    earlier.name, earlier.message, self.name, self.message
+                ),
+                volumes: [earlier.volumes, self.volumes].concat(),
+                notes: [earlier.notes, self.notes].concat(),
+                next_commands: [earlier.next_commands, self.next_commands].concat(),
+                leftover_jobs: [earlier.leftover_jobs, self.leftover_jobs].concat(),
+                ..self
+            },
+        }
+    }
+
     #[must_use]
     pub fn new(
         target: &Target,

@@ -15,6 +15,7 @@ use crate::decide::operation::galera::{chosen_bootstrap_node, recover, start, st
 use crate::decide::operation::operator::suspension;
 use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::pvc::{expand, prune};
 use crate::decide::operation::restore::physical::{PhysicalRestore, PhysicalRestoreRequest};
 use crate::decide::operation::rolling::{restart, upgrade};
@@ -23,6 +24,7 @@ use crate::decide::operation::switchover::SwitchoverRequest;
 use crate::decide::operation::switchover::failover;
 use crate::decide::operation::{rebuild, restore, scale};
 use crate::decide::stop_record::ClusterStopRecord;
+use crate::decide::volumes::removed_replicas::replicas_without_own_data;
 
 /// A command that begins an operation, with its arguments.
 #[derive(Clone, Debug)]
@@ -203,7 +205,13 @@ impl Intent {
             return Ok(BeginDecision::Refuse(refusal));
         }
 
-        let decision = self.begin_procedure(snapshot, controllers, stop_record)?;
+        let mut decision = self.begin_procedure(snapshot, controllers, stop_record)?;
+        if goal == Goal::Scale {
+            decision = decision.map_memo(|memo| Memo {
+                replicas_without_own_data: replicas_without_own_data(snapshot),
+                ..memo
+            });
+        }
         // Staging changes no setting that the operator would revert.
         let is_staged = matches!(decision, BeginDecision::Begin(_, Task::StagedRestore(_)));
         Ok(if goal.suspends_operator() && !is_staged {

@@ -7,6 +7,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::model::journal_summary::RemovedReplicas;
 use crate::model::kubernetes::{StatefulSet, UpdateStrategy};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -21,6 +22,7 @@ use crate::decide::operation::plan::{Plan, StartedStep, Step};
 use crate::decide::operation::rolling::termination;
 use crate::decide::operation::rolling::upgrade::Upgrade;
 use crate::decide::stop_record::ClusterStopRecord;
+use crate::decide::volumes::removed_replicas::record_removed_replicas;
 use crate::decide::wait_reason::WaitReason;
 
 /// The maximum number of finished operations in the history.
@@ -55,6 +57,9 @@ pub struct Journal {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "peers")]
     pub peer_set_names: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "removed")]
+    pub removed_replicas: Option<RemovedReplicas>,
 }
 
 /// An operation that is not finished.
@@ -382,6 +387,15 @@ impl Journal {
             && set.current_revision != set.update_revision
             && last_upgrade.is_some()
             && self.current_operation.is_none()
+    }
+
+    /// Records what the last snapshot of a completed operation proves.
+    pub fn record_completion(&mut self, snapshot: &Snapshot) {
+        let scale = self.current_operation.as_ref();
+        if let Some(scale) = scale.filter(|it| it.goal == Goal::Scale && !it.is_aborting) {
+            let harmless = &scale.memo.replicas_without_own_data;
+            self.removed_replicas = record_removed_replicas(snapshot, harmless);
+        }
     }
 
     /// Ends the current operation without completing or reverting it (`--give-up`).

@@ -134,6 +134,7 @@ impl Operation {
             || memo.update_revision != set.update_revision
         {
             memo.update_revision.clone_from(&set.update_revision);
+            memo.replicas_without_own_data.clear();
             memo.expected_ordinal_ranges = vec![OrdinalRange::from_stateful_set(set)];
             self.task.forget_state_files();
             memo.is_stop_record_current = false;

@@ -74,6 +74,9 @@ pub struct Memo {
     #[serde(default)]
     #[serde(rename = "written")]
     pub original_spec_details: OriginalSpecDetails,
+    /// For a scale: the replicas, running or removed earlier, that had no data of their own.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub replicas_without_own_data: BTreeSet<Ordinal>,
 }
 
 /// How the StatefulSet's spec was written before the operation, such as which optional fields it
@@ -129,6 +132,7 @@ impl Memo {
             volume_read_results: VolumeReadResults::default(),
             pod_terminations: BTreeMap::new(),
             original_spec_details: OriginalSpecDetails::from_stateful_set(set),
+            replicas_without_own_data: BTreeSet::new(),
         }
     }
 }

@@ -266,7 +266,13 @@ impl Procedure for RestartProcedure {
         _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
         let pods = self.requested_pod.map_or_else(
-            || format!("Every pod of {}", snapshot.target.name),
+            || {
+                let names: Vec<&str> = snapshot
+                    .stateful_sets()
+                    .map(|set| set.name.as_str())
+                    .collect();
+                format!("Every pod of {}", names.join(" and "))
+            },
             |ordinal| snapshot.pod_name(ordinal),
         );
         OperationSummary::new(format!(

@@ -130,7 +130,7 @@ fn wait_before_abort_step(
     match ensure_members_healthy(snapshot, scale, current) {
         Ok(()) if removes_member => {
             let ordinals: BTreeSet<_> = current.ordinals().next_back().into_iter().collect();
-            let shutdown_mode = if current.replicas == 2 {
+            let shutdown_mode = if snapshot.desired_member_count() == 2 {
                 MemberShutdownMode::Graceful
             } else {
                 MemberShutdownMode::PossiblyAbrupt

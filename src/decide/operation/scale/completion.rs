@@ -16,9 +16,14 @@ pub fn scale_completion_summary(snapshot: &Snapshot, is_galera: bool) -> Operati
         (false, _) => "",
     };
 
+    let total = match snapshot.desired_member_count() {
+        total if total == replicas => String::new(),
+        total => format!(" of the cluster's {total}"),
+    };
+
     with_kept_volumes_note(
         snapshot,
-        OperationSummary::new(format!("{name} has {members}{synced}.")),
+        OperationSummary::new(format!("{name} has {members}{total}{synced}.")),
     )
 }
 
@@ -40,7 +45,7 @@ pub fn with_kept_volumes_note(
         kept_pods.join(", ")
     );
 
-    if can_compare_volumes(snapshot) {
+    if can_compare_volumes(snapshot) || !snapshot.objects.removed_replicas.is_empty() {
         completion.suggest_plugin_command(&format!("pvc prune {}", snapshot.target.name))
     } else {
         completion

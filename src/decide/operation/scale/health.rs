@@ -2,13 +2,32 @@
 
 use crate::decide::component::verify_component_allowing_arbitrator;
 use crate::decide::wait_reason::WaitReason;
+use crate::model::kubernetes::StatefulSet;
+use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::memo::ScaleProcedure;
 use super::seeding;
 
-/// Checks that exactly the members of `range` form the cluster, apart from an arbitrator.
+/// The members of the cluster if the target StatefulSet has the ordinals `range`.
+pub(super) fn members_with_range(
+    snapshot: &Snapshot,
+    range: OrdinalRange,
+) -> impl Iterator<Item = Ordinal> {
+    let peers = snapshot.objects.peer_sets.iter();
+    range
+        .ordinals()
+        .chain(peers.flat_map(StatefulSet::desired_ordinals))
+}
+
+/// The number of members that the cluster has if the target StatefulSet has `replicas`.
+pub(super) fn member_count_with_replicas(snapshot: &Snapshot, replicas: u32) -> u32 {
+    snapshot.desired_member_count() - snapshot.objects.stateful_set.replicas + replicas
+}
+
+/// Checks that exactly the members of `range` and of the peer StatefulSets form the cluster, apart
+/// from an arbitrator.
 pub(super) fn ensure_members_healthy(
     snapshot: &Snapshot,
     scale: &ScaleProcedure,
@@ -17,7 +36,7 @@ pub(super) fn ensure_members_healthy(
     if let Some(state_uuid) = scale.state_uuid {
         return verify_component_allowing_arbitrator(
             snapshot,
-            &range.ordinals().collect(),
+            &members_with_range(snapshot, range).collect(),
             state_uuid,
         );
     }
@@ -29,7 +48,7 @@ pub(super) fn ensure_members_healthy(
         return seeding::ensure_new_replicas_caught_up(snapshot, seeding);
     }
 
-    for ordinal in range.ordinals() {
+    for ordinal in members_with_range(snapshot, range) {
         let name = snapshot.pod_name(ordinal);
         let member = snapshot
             .members

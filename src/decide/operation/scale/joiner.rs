@@ -16,6 +16,8 @@ use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 use crate::model::wsrep::LocalState;
 
+use super::health::members_with_range;
+
 /// Returns the steps that make it safe for an abort to remove the highest ordinal of `range` while
 /// that member is still joining. The steps raise another member's quorum weight if necessary.
 ///
@@ -28,7 +30,7 @@ pub fn steps_before_removing_joiner(
     state_uuid: Uuid,
 ) -> Option<Vec<Step>> {
     let joiner = range.ordinals().next_back()?;
-    let mut remaining = range.with_replicas(range.replicas - 1).ordinals();
+    let remaining = || members_with_range(snapshot, range.with_replicas(range.replicas - 1));
     let groups = GaleraComponents::from_snapshot(snapshot);
     let [component] = groups.primary_components().collect::<Vec<_>>()[..] else {
         return None;
@@ -39,7 +41,8 @@ pub fn steps_before_removing_joiner(
         component.ordinals.contains(&ordinal)
             && matches!(state, Some(LocalState::Synced | LocalState::DonorDesynced))
     };
-    if component.state_uuid != state_uuid || has_all_data(joiner) || !remaining.all(has_all_data) {
+    if component.state_uuid != state_uuid || has_all_data(joiner) || !remaining().all(has_all_data)
+    {
         return None;
     }
 
@@ -48,7 +51,7 @@ pub fn steps_before_removing_joiner(
         return Some(Vec::new());
     }
 
-    let ordinal = Ordinal::new(range.start);
+    let ordinal = remaining().next()?;
     let former_weight = quorum_weight(snapshot, ordinal)?;
     let weight = former_weight + quorum.total_weight();
     let pod = snapshot.pod_name(ordinal);

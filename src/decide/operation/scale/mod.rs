@@ -54,7 +54,7 @@ use super::procedure::{OperationSummary, Procedure};
 use crate::decide::manager::refusals;
 use crate::decide::stop_record::ClusterStopRecord;
 
-use health::ensure_members_healthy;
+use health::{ensure_members_healthy, members_with_range};
 use steps::{format_member_count, unhealthy_cluster_refusal, with_pvc_retention_steps};
 
 pub use claim_manifest::{CREATED_BY_ANNOTATION, build_claim_manifest};
@@ -104,7 +104,7 @@ fn prepare_scale(
         // become one.
         Topology::Replication {
             primary: ReplicationPrimary::Pod(_),
-        } if current.replicas == 1 => Topology::SingleServer,
+        } if snapshot.desired_member_count() == 1 => Topology::SingleServer,
         topology => topology,
     };
 
@@ -186,10 +186,15 @@ fn replica_count_refusal(
             snapshot, current, expected,
         ));
     }
-    if request.replicas == 0 {
+    if let Some(refusal) = unsupported::second_primary_refusal(snapshot, request.replicas) {
+        return Some(refusal);
+    }
+
+    let has_peer_members = snapshot.desired_member_count() > current.replicas;
+    if request.replicas == 0 && !has_peer_members {
         return Some(unsupported::scale_to_zero_refusal(snapshot));
     }
-    if current.replicas == 0 {
+    if current.replicas == 0 && !has_peer_members {
         return Some(
             unhealthy_cluster_refusal(snapshot, ["spec.replicas: 0".to_owned()])
                 .suggest_plugin_command(&format!("start {}", snapshot.target.name)),
@@ -200,7 +205,8 @@ fn replica_count_refusal(
 }
 
 fn cluster_state_uuid(snapshot: &Snapshot, current: OrdinalRange) -> Result<Uuid, WaitReason> {
-    let first = Ordinal::new(current.start);
+    let first = members_with_range(snapshot, current).next();
+    let first = first.unwrap_or(Ordinal::new(current.start));
     let state_uuid =
         galera_state_of(snapshot, first).map(|galera| galera.status.cluster_state_uuid);
     state_uuid

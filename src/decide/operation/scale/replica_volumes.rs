@@ -12,6 +12,7 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, PlanningBlock
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes as rules;
 use crate::decide::volumes::logs::{BinlogHistory, IncomparableBinlog};
+use crate::decide::volumes::removed_replicas::redundant_leftovers;
 use crate::model::disk::DataDirState;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Claim;
@@ -76,6 +77,15 @@ pub fn incomparable_volumes_refusal(
     {
         return Ok(None);
     }
+    let redundant = redundant_leftovers(snapshot);
+    let mut new_ordinals = current
+        .with_replicas(request.replicas)
+        .ordinals()
+        .skip(current.replicas as usize);
+    if new_ordinals.all(|ordinal| redundant.contains(&ordinal)) {
+        return Ok(None);
+    }
+
     let why = match BinlogHistory::from_snapshot(snapshot) {
         Ok(_) => return Ok(None),
         Err(IncomparableBinlog::ServerUnresponsive(why)) => return Err(why),
@@ -148,7 +158,14 @@ pub fn plan_replica_volumes(
             return Err(why.into());
         }
 
-        let results = unchecked_ordinals.iter().map(|ordinal| {
+        let is_known_redundant = |ordinal: &&Ordinal| {
+            memo.replicas_without_own_data.contains(ordinal)
+                && memo.volume_read_results.data_directories[ordinal].has_replication_source
+        };
+        let doubtful = unchecked_ordinals
+            .iter()
+            .filter(|ordinal| !is_known_redundant(ordinal));
+        let results = doubtful.map(|ordinal| {
             let files = &memo.volume_read_results.data_directories[ordinal];
             (
                 *ordinal,

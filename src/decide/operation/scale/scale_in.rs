@@ -18,7 +18,7 @@ use crate::model::quorum::Quorum;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{ReplicationPrimary, Topology};
 
-use super::health::ensure_members_healthy;
+use super::health::{ensure_members_healthy, member_count_with_replicas, members_with_range};
 use super::memo::ScaleProcedure;
 use super::steps::{fault_tolerance_note, format_pod_names, with_pvc_retention_steps};
 
@@ -49,7 +49,7 @@ pub fn scale_in_refusal(
     // (safety D7). Later steps do not wait for that: under full load such a moment may never come.
     let reasons = reasons_against_stop(
         snapshot,
-        &stop_scope_for_scale_in(scale, current, ToleratedLoad::FullLoad),
+        &stop_scope_for_scale_in(snapshot, scale, current, ToleratedLoad::FullLoad),
     )?;
     Ok((!reasons.is_empty()).then(|| cannot_remove_refusal(snapshot, scale, current, reasons)))
 }
@@ -86,6 +86,7 @@ fn cannot_remove_refusal(
 /// `can-stop` checks. For Galera, this is only the next member to remove. For replication, it is
 /// all replicas to remove, because the remaining servers must suffice without any of them.
 fn stop_scope_for_scale_in(
+    snapshot: &Snapshot,
     scale: &ScaleProcedure,
     current: OrdinalRange,
     tolerated_load: ToleratedLoad,
@@ -96,7 +97,7 @@ fn stop_scope_for_scale_in(
         .collect();
     // One of two members is no majority: it stays Primary only after a graceful shutdown of the
     // other one.
-    let shutdown_mode = if is_galera && current.replicas == 2 {
+    let shutdown_mode = if is_galera && snapshot.desired_member_count() == 2 {
         MemberShutdownMode::Graceful
     } else {
         MemberShutdownMode::PossiblyAbrupt
@@ -125,7 +126,8 @@ fn primary_removal_refusal(
     members_to_remove(scale, current).find(|ordinal| *ordinal == primary).map(|primary| {
         let name = &snapshot.target.name;
         let pod = snapshot.pod_name(primary);
-        let remaining_pod = snapshot.pod_name(Ordinal::new(current.start));
+        let remaining_pod = members_with_range(snapshot, current.with_replicas(scale.desired_replicas)).next();
+        let remaining_pod = snapshot.pod_name(remaining_pod.unwrap_or(primary));
         let summary = format!("{pod} is the primary of {name}, and would be removed: first make a server the primary that stays");
         Refusal::new(&rules::SERVER_NEEDED, summary)
             .with_evidence([format!("the replicas of {name} replicate from: {pod}")])
@@ -147,7 +149,7 @@ pub fn decide_scale_in(
     }
     let reasons = reasons_against_stop(
         snapshot,
-        &stop_scope_for_scale_in(scale, current, ToleratedLoad::Any),
+        &stop_scope_for_scale_in(snapshot, scale, current, ToleratedLoad::Any),
     )?;
     if !reasons.is_empty() {
         return Ok(wait_decision(reasons.join("; "), CONVERGENCE_TIMEOUT));
@@ -193,6 +195,7 @@ fn scale_in_notes(
 ) -> Vec<String> {
     let name = &snapshot.target.name;
     let removed: BTreeSet<Ordinal> = members_to_remove(scale, current).collect();
+    let remaining_count = member_count_with_replicas(snapshot, scale.desired_replicas);
     let mut notes = Vec::new();
 
     if scale.state_uuid.is_some() {
@@ -206,21 +209,19 @@ fn scale_in_notes(
                 quorum.without_member(*ordinal)
             })
         });
-        notes.extend(fault_tolerance_note(
-            scale.desired_replicas,
-            quorum_after.as_ref(),
-        ));
+        notes.extend(fault_tolerance_note(remaining_count, quorum_after.as_ref()));
         notes.extend(
             quorum
-                .filter(|_| scale.desired_replicas == 1)
+                .filter(|_| remaining_count == 1)
                 .and_then(|quorum| graceful_shutdown_warning(snapshot, current, &quorum)),
         );
-    } else if scale.desired_replicas == 1 {
+    } else if remaining_count == 1 {
         notes.push("The remaining server is then the only copy, and a new replica has no other replica to copy from.".to_owned());
     }
 
     let pods = format_pod_names(snapshot, removed.iter().copied());
-    notes.push(match why_volumes_cannot_be_compared(snapshot, scale) {
+    let is_recorded = removed.is_subset(&memo.replicas_without_own_data);
+    notes.push(match why_volumes_cannot_be_compared(snapshot, scale).filter(|_| !is_recorded) {
         Some(why) => incomparable_volumes_note(snapshot, current, &removed, &why),
         None if scale.state_uuid.is_some() => {
             format!("The volumes of {pods} stay. `kubectl mariadb pvc prune {name}` deletes those that are no longer needed.")
@@ -295,10 +296,12 @@ fn graceful_shutdown_warning(
     current: OrdinalRange,
     quorum: &Quorum,
 ) -> Option<String> {
-    let [last_member, leaving_member] =
-        [Ordinal::new(current.start), Ordinal::new(current.start + 1)];
-    let quorum_of_two = current
-        .ordinals()
+    // The members of the peer StatefulSets stay.
+    let mut members: Vec<Ordinal> = members_with_range(snapshot, current).collect();
+    members.sort_by_key(|ordinal| ordinal.peer_set().is_none());
+    let [last_member, leaving_member] = *members.first_chunk()?;
+    let quorum_of_two = members
+        .into_iter()
         .skip(2)
         .fold(quorum.clone(), |quorum, ordinal| {
             quorum.without_member(ordinal)

@@ -16,7 +16,7 @@ use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::galera_volumes::{self, StaleVolumePlan};
-use super::health::ensure_members_healthy;
+use super::health::{ensure_members_healthy, member_count_with_replicas, members_with_range};
 use super::memo::ScaleProcedure;
 use super::steps::{fault_tolerance_note, format_pod_names, with_pvc_retention_steps};
 use super::{probes, seeding, unsupported};
@@ -179,7 +179,7 @@ fn scale_out_notes(
     let quorum_after =
         quorum.map(|quorum| added.fold(quorum, |quorum, joined| quorum.with_member(joined)));
     notes.extend(fault_tolerance_note(
-        scale.desired_replicas,
+        member_count_with_replicas(snapshot, scale.desired_replicas),
         quorum_after.as_ref(),
     ));
 
@@ -194,7 +194,7 @@ fn scale_out_notes(
 
 /// A note on the new members that need an SST, and on what that means for the donor.
 fn sst_note(snapshot: &Snapshot, scale: &ScaleProcedure, current: OrdinalRange) -> Option<String> {
-    let first = Ordinal::new(current.start);
+    let first = members_with_range(snapshot, current).next()?;
     let method =
         galera_state_of(snapshot, first).map_or("rsync", |galera| galera.sst_method.as_str());
     let data_bytes = snapshot
@@ -205,7 +205,7 @@ fn sst_note(snapshot: &Snapshot, scale: &ScaleProcedure, current: OrdinalRange) 
     let size = data_bytes.map_or_else(String::new, |data_bytes| {
         format!(", up to {} MiB", data_bytes >> 20)
     });
-    let donor_impact = match (method, current.replicas) {
+    let donor_impact = match (method, snapshot.desired_member_count()) {
         ("rsync" | "mysqldump", 1) => " The only member accepts no writes while it is the donor.",
         ("rsync" | "mysqldump", _) => " The donor accepts no writes meanwhile.",
         _ => "",

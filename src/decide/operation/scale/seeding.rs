@@ -101,11 +101,10 @@ pub fn ensure_new_replicas_caught_up(
         .topology
         .verify_healthy_with_lag(snapshot, &BTreeSet::new(), u64::MAX)?;
 
-    let (old, new): (Vec<Ordinal>, Vec<Ordinal>) = snapshot
-        .objects
-        .stateful_set
-        .desired_ordinals()
-        .partition(|ordinal| ordinal.number() < seeding.first_new_ordinal);
+    let (old, new): (Vec<Ordinal>, Vec<Ordinal>) =
+        snapshot.desired_ordinals().partition(|ordinal| {
+            ordinal.peer_set().is_some() || ordinal.number() < seeding.first_new_ordinal
+        });
     let allowed_lag = old
         .into_iter()
         .filter_map(|ordinal| replica_lag_seconds(snapshot, ordinal))

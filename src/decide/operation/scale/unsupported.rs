@@ -5,6 +5,7 @@ use crate::decide::operation::checks::preflight::ORDINAL_LIMIT;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::ordinal_range::OrdinalRange;
+use crate::model::peer_sets::is_meant_for_replicas;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
 
@@ -32,6 +33,28 @@ pub fn scale_to_zero_refusal(snapshot: &Snapshot) -> Refusal {
         "{name} cannot be scaled to 0: use `stop`, which records and checks the member that stops last"
     );
     Refusal::new(&rules::TO_ZERO, summary).suggest_plugin_command(&format!("stop {name}"))
+}
+
+/// Refuses to add a pod to a StatefulSet that is meant for the primary alone. The pod would start
+/// as a second primary, behind the same Service.
+pub fn second_primary_refusal(snapshot: &Snapshot, replicas: u32) -> Option<Refusal> {
+    let set = &snapshot.objects.stateful_set;
+    let mut peers = snapshot.objects.peer_sets.iter();
+    let replica_set = peers.find(|peer| is_meant_for_replicas(peer))?;
+    if set.replicas != 1
+        || replicas <= 1
+        || is_meant_for_replicas(set)
+        || Topology::from_snapshot(snapshot) == Topology::Galera
+    {
+        return None;
+    }
+
+    let summary = format!(
+        "another pod of {} would be a second primary: replicas belong to {}",
+        set.name, replica_set.name
+    );
+    let command = format!("scale {} --replicas {}", replica_set.name, replicas - 1);
+    Some(Refusal::new(&rules::NOT_SCALABLE, summary).suggest_plugin_command(&command))
 }
 
 pub fn too_many_members_refusal(snapshot: &Snapshot, replicas: u32) -> Refusal {

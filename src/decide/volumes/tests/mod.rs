@@ -863,6 +863,7 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
         let leftover =
             find_leftovers(&healthy_replication(), &data_volumes(4), &known_mounts(&[])).remove(0);
         LeftoverVolumes {
+            is_recorded_as_redundant: false,
             data_dir_state: Fact::Known(files),
             ..leftover
         }

@@ -225,6 +225,7 @@ fn scenario_leftovers(world: &PruneScenario) -> Vec<LeftoverVolumes> {
         usize,
         &(Option<ActualData>, FileEvidence, bool, bool),
     )| LeftoverVolumes {
+        is_recorded_as_redundant: false,
         pod: String::new(),
         ordinal: Ordinal::new(u32::try_from(first + number).unwrap()),
         claims: vec![bound_claim(first + number)],

@@ -38,6 +38,38 @@ pub enum OperationOutput {
 }
 
 impl OperationOutput {
+    /// Whether the operation, or its abort, has reached its end.
+    #[must_use]
+    pub fn is_completed(&self) -> bool {
+        matches!(self, Self::Ended(report) if ["done", "aborted"].contains(&report.outcome.as_str()))
+    }
+
+    /// Replaces the message of an operation that has ended.
+    #[must_use]
+    pub fn with_message(self, message: String) -> Self {
+        match self {
+            Self::Ended(report) => Self::Ended(OperationReport { message, ..report }),
+            other => other,
+        }
+    }
+
+    /// Writes the result of an operation after which the command continues with another one. Next
+    /// commands are left out.
+    pub fn render_as_stage(&self, out: &mut StyledText) {
+        let lines: Vec<&String> = match self {
+            Self::Ended(report) => std::iter::once(&report.message)
+                .chain(&report.notes)
+                .collect(),
+            // The last line of evidence is advice.
+            Self::Refused(refusal) => refusal.evidence.iter().rev().skip(1).rev().collect(),
+            Self::Planned(_) | Self::VolumeChange(_) => Vec::new(),
+        };
+        for line in lines {
+            out.push_wrapped(Vec::new(), TextStyle::Plain, line);
+        }
+        out.push_line(TextStyle::Plain, "");
+    }
+
     /// Appends a sentence about the state in which the command leaves the cluster. `state` is that
     /// sentence, without a full stop.
     #[must_use]

@@ -8,6 +8,7 @@
 mod after_election;
 pub mod before_election;
 mod refusals;
+pub mod stages;
 
 use std::collections::BTreeMap;
 

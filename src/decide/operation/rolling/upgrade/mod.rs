@@ -7,6 +7,7 @@
 
 mod planner;
 mod pods;
+pub mod stages;
 #[cfg(test)]
 mod tests;
 mod versions;
@@ -160,7 +161,7 @@ impl Upgrade {
 }
 
 /// What the user requests with `upgrade`.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UpgradeRequest {
     /// The image to upgrade to. `None` uses the image in the pod template.
     pub image: Option<String>,
@@ -248,7 +249,7 @@ pub fn begin_upgrade(
     }
 
     let original_versions = snapshot
-        .expected_members()
+        .expected_members_of_target()
         .filter_map(|(ordinal, _)| {
             Some((
                 ordinal,
@@ -291,7 +292,7 @@ fn desired_rollout(
     let set = &snapshot.objects.stateful_set;
     let name = &set.name;
     let has_unfinished_rollout = snapshot
-        .expected_members()
+        .expected_members_of_target()
         .any(|(ordinal, _)| !has_newest_pod_template(snapshot, ordinal));
     let image = match &request.image {
         Some(image) => image.clone(),
@@ -354,7 +355,10 @@ impl Procedure for Upgrade {
         let completion = OperationSummary::new(upgrade_completion_message(snapshot, self));
         let set = &snapshot.objects.stateful_set;
         match self.to.partition.checked_sub(1) {
-            None => completion,
+            None => match stages::next_stage_command(snapshot, self) {
+                Some(command) => completion.suggest_plugin_command(&command),
+                None => completion,
+            },
             Some(below) => completion.suggest_plugin_command(&format!(
                 "upgrade {} --partition {}",
                 set.name,
@@ -816,7 +820,7 @@ fn partition_change_after_timeout(
 pub fn upgrade_completion_message(snapshot: &Snapshot, upgrade: &Upgrade) -> String {
     let set = &snapshot.objects.stateful_set;
     let versions: BTreeSet<String> = snapshot
-        .expected_members()
+        .expected_members_of_target()
         .filter(|(ordinal, _)| ordinal.number() >= set.start_ordinal + upgrade.to.partition)
         .filter_map(|(ordinal, _)| Some(responding_server(snapshot, ordinal)?.version.to_string()))
         .collect();
@@ -828,7 +832,7 @@ pub fn upgrade_completion_message(snapshot: &Snapshot, upgrade: &Upgrade) -> Str
 
     let first = snapshot.pod_name(Ordinal::new(set.start_ordinal + upgrade.to.partition));
     let kept_versions: BTreeSet<String> = snapshot
-        .expected_members()
+        .expected_members_of_target()
         .filter(|(ordinal, _)| ordinal.number() < set.start_ordinal + upgrade.to.partition)
         .filter_map(|(ordinal, _)| Some(responding_server(snapshot, ordinal)?.version.to_string()))
         .collect();

@@ -17,7 +17,7 @@ use crate::model::replication_source::external_replica_count;
 use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;
 
-use super::{Upgrade, versions};
+use super::{Upgrade, stages, versions};
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, permanent_start_failure,
@@ -32,7 +32,7 @@ pub fn has_newest_pod_template(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
         .get(&ordinal)
         .and_then(|member| member.pod.as_ref());
     pod.is_some_and(|pod| {
-        pod.revision.as_ref() == Some(&snapshot.objects.stateful_set.update_revision)
+        pod.revision.as_ref() == Some(&snapshot.stateful_set_of(ordinal).update_revision)
     })
 }
 
@@ -110,7 +110,7 @@ pub fn pods_failing_to_start(snapshot: &Snapshot, outdated: &[Ordinal]) -> BTree
 /// image and not from a mounted volume.
 pub fn galera_provider_in_image(snapshot: &Snapshot) -> Option<String> {
     let mut galera = snapshot
-        .expected_members()
+        .expected_members_of_target()
         .filter_map(|(ordinal, _)| responding_server(snapshot, ordinal)?.galera.as_ref());
     let provider = galera.find_map(|galera| galera.provider_path.clone())?;
 
@@ -168,7 +168,7 @@ pub fn initial_partition(
 /// Whether rolling out `target` is a rollback: its image is the one that the pods from before the
 /// last rollout still run.
 fn is_rollback_to_old_image(snapshot: &Snapshot, target: &RolloutSettings) -> bool {
-    snapshot.expected_members().any(|(ordinal, _)| {
+    snapshot.expected_members_of_target().any(|(ordinal, _)| {
         !has_newest_pod_template(snapshot, ordinal) && runs_image(snapshot, ordinal, &target.image)
     })
 }
@@ -247,7 +247,7 @@ pub fn unsafe_pod_replacement_refusal(
     // The other new pods would be replaced again, and the partition could not release them one at a
     // time.
     let other_updated_count = snapshot
-        .expected_members()
+        .expected_members_of_target()
         .filter(|(ordinal, _)| {
             has_newest_pod_template(snapshot, *ordinal) && !broken.contains(ordinal)
         })
@@ -268,7 +268,7 @@ pub fn unsafe_pod_replacement_refusal(
             pods.join(", ")
         );
         let old_member = snapshot
-            .expected_members()
+            .expected_members_of_target()
             .find(|(ordinal, _)| !has_newest_pod_template(snapshot, *ordinal));
         let old_image = old_member
             .and_then(|(_, member)| database_container(snapshot, member))
@@ -389,6 +389,7 @@ pub fn upgrade_notes(snapshot: &Snapshot, upgrade: &Upgrade, outdated: &[Ordinal
             "The operation ends with {lowest}. Pods below it stay as they are until you run the command again with a lower --partition."
         ));
     }
+    notes.extend(stages::later_stages_note(snapshot, upgrade));
     notes.extend(versions::other_containers_note(snapshot, upgrade));
     notes.extend(versions::gtid_reset_note(snapshot, upgrade, outdated));
     if upgrade.is_irreversible() && upgrade.image_test_result.is_none() {
@@ -406,7 +407,7 @@ pub fn upgrade_notes(snapshot: &Snapshot, upgrade: &Upgrade, outdated: &[Ordinal
             .values()
             .any(|before| series(before) != series(&version))
     });
-    if crosses_series && set.replicas > 1 {
+    if crosses_series && snapshot.desired_member_count() > 1 {
         notes.push(
             "While versions are mixed, do not change tables: a statement that only the newer servers know fails on the others, and no \
              client gets an error."

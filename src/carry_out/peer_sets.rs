@@ -1,14 +1,18 @@
-//! One lock for a cluster of several StatefulSets.
+//! What operations do to the peers of their StatefulSet.
 //!
-//! An operation is stored in the journal of its target, and may run only while the journals of the
+//! A cluster has one lock. An operation is stored in the journal of its target, and may run only while the journals of the
 //! peers have none. Each client reads those after it has written its own, so of two clients that
 //! begin at once, at least one sees the other.
 
+use serde_json::json;
+
+use crate::api::Api;
+use crate::api::writes::{ResourceKind, apply_merge_patch};
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::journal::Outcome;
 use crate::decide::operation::lifecycle::resumption::unfinished_operation_refusal;
 use crate::decide::refusal::Refusal;
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureKind};
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Target;
 
@@ -51,4 +55,20 @@ pub async fn refuse_if_peer_is_locked(
         }
     }
     Ok(None)
+}
+
+/// Scales up a StatefulSet that has no pods, so that its members join a running Galera cluster.
+///
+/// # Errors
+/// The StatefulSet cannot be changed.
+pub async fn start_stateful_set(api: &Api, set: &Target, replicas: u32) -> Result<(), Failure> {
+    let (namespace, name) = (&set.namespace, &set.name);
+    let patch = json!({"spec": {"replicas": replicas}});
+
+    let patched = apply_merge_patch(api, ResourceKind::StatefulSets, namespace, name, &patch).await;
+    patched.map(drop).map_err(|cause| {
+        let message = format!("the cluster is bootstrapped, but {name} was not started: {cause}");
+        let hint = format!("`kubectl scale statefulset {name} --replicas={replicas}` starts it");
+        Failure::new(FailureKind::Other, message).with_hint(hint)
+    })
 }

@@ -1,0 +1,235 @@
+//! Commands that run one operation after the other on the StatefulSets of a cluster. Each operation
+//! has its own plan and journal, so an interrupted command leaves what `operation resume` continues.
+
+use std::time::Instant;
+
+use crate::api::Api;
+use crate::carry_out::peer_sets::start_stateful_set;
+use crate::cli::CommandLine;
+use crate::decide::operation::galera::chosen_bootstrap_node::RecoveryRequest;
+use crate::decide::operation::galera::recover::stages::{
+    RecoveryStage, ensure_all_members_synced, other_recovery_stages,
+};
+use crate::decide::operation::lifecycle::events::OperationEvent;
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::rolling::upgrade::UpgradeRequest;
+use crate::decide::operation::rolling::upgrade::stages::plan_upgrade_stages;
+use crate::decide::rules::operations::MEMBERS_ELSEWHERE;
+use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::names::Target;
+use crate::observe;
+use crate::output::CommandOutput as _;
+use crate::output::operation::{OperationOutput, ProgressEvent};
+use crate::process::run_until_interrupted;
+
+use super::begin::begin_operation;
+use super::context::OperationContext;
+use super::resume_operation;
+
+/// Upgrades the StatefulSets of `target`'s cluster in turn, until one does not complete.
+pub(super) async fn upgrade_cluster(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    target: &Target,
+    request: &UpgradeRequest,
+    is_gitops_paused: bool,
+) -> Result<OperationOutput, Failure> {
+    let observing = observe::observe_if_it_has_peers(api, target, context.observe_options);
+    let cluster = run_until_interrupted(context.process.signals, Box::pin(observing)).await?;
+    let mut stages = match cluster {
+        Some(cluster) => plan_upgrade_stages(request, &cluster)
+            .into_iter()
+            .map(|stage| (target.sibling(&stage.stateful_set), stage.request))
+            .collect(),
+        None => vec![(target.clone(), request.clone())],
+    };
+
+    loop {
+        let (set, request) = stages.remove(0);
+        let intent = Intent::Upgrade(request);
+        let output = Box::pin(begin_operation(
+            context,
+            api,
+            &set,
+            &intent,
+            is_gitops_paused,
+        ))
+        .await?;
+        if stages.is_empty() || !output.is_completed() || context.interrupt_count.get() > 0 {
+            return Ok(output);
+        }
+        show_stage_result(context, &output);
+    }
+}
+
+/// Prunes or expands the PVCs of each StatefulSet of `target`'s cluster, until one fails. The result
+/// lists the PVCs of all.
+pub(super) async fn change_pvcs_of_cluster(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    target: &Target,
+    intent: &Intent,
+) -> Result<OperationOutput, Failure> {
+    let observing = observe::observe_if_it_has_peers(api, target, context.observe_options);
+    let cluster = run_until_interrupted(context.process.signals, Box::pin(observing)).await?;
+    let peers = cluster
+        .into_iter()
+        .flat_map(|cluster| cluster.objects.peer_sets);
+
+    let mut output = Box::pin(begin_operation(context, api, target, intent, false)).await?;
+    for peer in peers.filter(|peer| peer.replicas > 0) {
+        let earlier = match output {
+            OperationOutput::VolumeChange(change) if change.exit_status() == Exit::Ok => change,
+            other => return Ok(other),
+        };
+
+        let peer = target.sibling(&peer.name);
+        output = match Box::pin(begin_operation(context, api, &peer, intent, false)).await {
+            Ok(OperationOutput::VolumeChange(later)) => {
+                OperationOutput::VolumeChange(later.after(earlier))
+            }
+            other => {
+                context
+                    .printer
+                    .print_to_stderr(|out| earlier.render(false, out));
+                return other;
+            }
+        };
+    }
+    Ok(output)
+}
+
+/// Recovers the Galera cluster of `target` from its most advanced member, in whichever StatefulSet
+/// that is.
+///
+/// The recovery of one StatefulSet stops its pods and reads its volumes. It refuses to bootstrap
+/// while another one is unread or ahead. So the others are stopped and read in turn, until one of
+/// the recoveries bootstraps. The remaining ones are aborted, which starts their pods again.
+pub(super) async fn recover_cluster(
+    command_line: &CommandLine,
+    context: &mut OperationContext<'_>,
+    (api, target): (&Api, &Target),
+    request: &RecoveryRequest,
+    is_gitops_paused: bool,
+) -> Result<OperationOutput, Failure> {
+    let intent = Intent::Recover(request.clone());
+    let mut output = Box::pin(begin_operation(
+        context,
+        api,
+        target,
+        &intent,
+        is_gitops_paused,
+    ))
+    .await?;
+    if !waits_for_other_sets(&output) || request.holds_traffic {
+        return Ok(output);
+    }
+
+    let looking_up =
+        observe::observe_members_outside_stateful_set(api, target, context.observe_options);
+    let others = other_recovery_stages(target, &Box::pin(looking_up).await?);
+    if others.is_empty() {
+        return Ok(output);
+    }
+
+    // The StatefulSets with an unfinished recovery. The last one is the one that ran last.
+    let mut begun = vec![target.clone()];
+    let second_attempts = std::iter::once(target).chain(others.iter().map(RecoveryStage::target));
+    let second_attempts = second_attempts
+        .take(others.len())
+        .cloned()
+        .map(RecoveryStage::Resume);
+    for stage in others.iter().cloned().chain(second_attempts) {
+        if !waits_for_other_sets(&output) || context.interrupt_count.get() > 0 {
+            break;
+        }
+
+        show_stage_result(context, &output);
+        begun.retain(|set| set != stage.target());
+        begun.push(stage.target().clone());
+        output = match stage {
+            RecoveryStage::Begin(set, request) => {
+                let intent = Intent::Recover(request);
+                Box::pin(begin_operation(
+                    context,
+                    api,
+                    &set,
+                    &intent,
+                    is_gitops_paused,
+                ))
+                .await?
+            }
+            RecoveryStage::Resume(set) => {
+                Box::pin(resume_operation(command_line, context, api, &set, false)).await?
+            }
+        };
+    }
+    if !output.is_completed() {
+        return Ok(output);
+    }
+
+    show_stage_result(context, &output);
+    begun.pop();
+    for set in &begun {
+        let aborted = Box::pin(resume_operation(command_line, context, api, set, true)).await?;
+        if !aborted.is_completed() {
+            return Ok(aborted);
+        }
+    }
+    if let Some(replicas) = request
+        .member_count_from_user
+        .filter(|_| begun.contains(target))
+    {
+        start_stateful_set(api, target, replicas).await?;
+    }
+
+    let signals = context.process.signals;
+    let waiting = Box::pin(wait_until_synced(context, api, target));
+    let message = run_until_interrupted(signals, waiting).await?;
+    Ok(output.with_message(message))
+}
+
+fn waits_for_other_sets(output: &OperationOutput) -> bool {
+    matches!(output, OperationOutput::Refused(refusal)
+        if refusal.code == MEMBERS_ELSEWHERE.code && refusal.is_operation_unfinished)
+}
+
+fn show_stage_result(context: &mut OperationContext<'_>, output: &OperationOutput) {
+    context
+        .printer
+        .print_to_stderr(|out| output.render_as_stage(out));
+}
+
+/// Waits until all members of all StatefulSets are Synced, and returns a sentence that says so.
+async fn wait_until_synced(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    target: &Target,
+) -> Result<String, Failure> {
+    let mut reported_reason = String::new();
+    loop {
+        let cluster = observe::observe_cluster(api, target, context.observe_options).await?;
+        let why = match ensure_all_members_synced(&cluster) {
+            Ok(message) => return Ok(message),
+            Err(why) => why.to_string(),
+        };
+
+        if context
+            .deadline
+            .is_some_and(|deadline| Instant::now() >= deadline)
+        {
+            let message = format!("the cluster is bootstrapped, but not all have joined: {why}");
+            let hint = format!(
+                "`kubectl mariadb wait {} --for=synced` waits longer",
+                target.name
+            );
+            return Err(Failure::new(FailureKind::TimedOut, message).with_hint(hint));
+        }
+        if why != reported_reason {
+            let event = ProgressEvent::new(&OperationEvent::Waiting { why: &why });
+            context.printer.print_operation_progress(&event);
+            reported_reason = why;
+        }
+        tokio::time::sleep(context.process.pace.check).await;
+    }
+}
