@@ -12,9 +12,7 @@ use serde_json::{Value, json};
 
 use super::poll::{self, ApiPoller};
 use super::run::{ProcessOutput, checked_stdout, run_with_timeout, wait_until};
-use super::shape::{
-    CLUSTER_NAME, ClusterKind, ClusterPasswords, ClusterShape, ManifestSource, WRITER_USER,
-};
+use super::shape::{ClusterKind, ClusterPasswords, ClusterShape, ManifestSource, WRITER_USER};
 use crate::Bed;
 
 /// The label on the namespaces of tests, by which leftovers are found.
@@ -193,7 +191,7 @@ impl TestCluster {
         Ok(serde_json::from_str(&text?)?)
     }
 
-    /// All pods of the StatefulSet, ordered by ordinal.
+    /// All pods of the cluster's StatefulSets, ordered by ordinal.
     ///
     /// # Errors
     /// The API server does not respond.
@@ -215,7 +213,7 @@ impl TestCluster {
     /// # Errors
     /// There is no such pod.
     pub fn pod(&self, ordinal: u32) -> Result<PodInfo> {
-        self.pod_named(&format!("{CLUSTER_NAME}-{ordinal}"))
+        self.pod_named(&self.shape.pod_name(ordinal))
     }
 
     /// Gets a pod by name. It must have the StatefulSet's containers but need not belong to it.
@@ -240,7 +238,8 @@ impl TestCluster {
         let result = self.exec(ordinal, client, &format!("{}\n{sql}", self.secrets.root))?;
         ensure!(
             result.is_success(),
-            "{CLUSTER_NAME}-{ordinal} refuses `{sql}`: {}",
+            "{} refuses `{sql}`: {}",
+            self.shape.pod_name(ordinal),
             result.stderr.trim()
         );
         Ok(result.stdout.trim_end().to_owned())
@@ -251,7 +250,7 @@ impl TestCluster {
     /// # Errors
     /// It is not done within a minute.
     pub fn exec(&self, ordinal: u32, script: &str, stdin: &str) -> Result<ProcessOutput> {
-        let pod = format!("{CLUSTER_NAME}-{ordinal}");
+        let pod = self.shape.pod_name(ordinal);
         let args = [
             "-n",
             &self.namespace,
@@ -463,8 +462,9 @@ impl TestCluster {
     /// It has no volume yet.
     pub fn volume_path(&self, ordinal: u32) -> Result<PathBuf> {
         let claim = self.get_object(&format!(
-            "pvc/{}-{CLUSTER_NAME}-{ordinal}",
-            self.shape.layout().claim_name
+            "pvc/{}-{}",
+            self.shape.layout().claim_name,
+            self.shape.pod_name(ordinal)
         ))?;
         let volume = claim["spec"]["volumeName"]
             .as_str()
@@ -482,8 +482,14 @@ impl TestCluster {
     /// # Errors
     /// The API server refuses.
     pub fn delete(&self) -> Result<()> {
-        self.kubectl(&["delete", "namespace", &self.namespace, "--wait=false"])
-            .map(drop)
+        self.kubectl(&[
+            "delete",
+            "namespace",
+            &self.namespace,
+            "--wait=false",
+            "--ignore-not-found",
+        ])
+        .map(drop)
     }
 }
 

@@ -12,5 +12,6 @@ mod poll;
 pub mod reliability;
 pub mod run;
 pub mod shape;
+pub mod support;
 pub mod user;
 pub mod writers;

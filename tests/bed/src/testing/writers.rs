@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use mysql::Conn;
 use mysql::prelude::Queryable;
 
@@ -40,7 +40,7 @@ const DELAY_AFTER_BURST: Duration = Duration::from_millis(200);
 pub enum WriteTarget {
     /// Each writer starts at another pod, and tries the next one after an error.
     Any,
-    /// The pod of this ordinal.
+    /// The pod of this ordinal, until [`Writers::redirect_to`] names another one.
     Pod(u32),
     /// The server that accepts writes. After an error the next one is tried at once, as drivers
     /// with a list of hosts do.
@@ -80,6 +80,7 @@ pub struct Writers {
     should_stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<WriterResult>>,
     gaps: Arc<Mutex<GapTracker>>,
+    target: Arc<Mutex<WriteTarget>>,
 }
 
 struct GapTracker {
@@ -136,7 +137,10 @@ fn create_tables(cluster: &TestCluster, target: &WriteTarget, count: usize) -> R
         WriteTarget::Any | WriteTarget::Writable => {
             pods.iter().find(|pod| is_writable(cluster, pod))
         }
-        WriteTarget::Pod(ordinal) => pods.get(*ordinal as usize),
+        WriteTarget::Pod(ordinal) => {
+            let pod_name = cluster.shape.pod_name(*ordinal);
+            pods.iter().find(|pod| pod.name == pod_name)
+        }
         WriteTarget::Service(name) => {
             let pod_name = pod_behind_service(cluster, name)?;
             pods.iter().find(|pod| pod.name == pod_name)
@@ -163,7 +167,10 @@ fn is_writable(cluster: &TestCluster, pod: &PodInfo) -> bool {
 }
 
 /// The pod behind a Service that selects only one.
-fn pod_behind_service(cluster: &TestCluster, service: &str) -> Result<String> {
+///
+/// # Errors
+/// The Service has no Ready endpoint.
+pub fn pod_behind_service(cluster: &TestCluster, service: &str) -> Result<String> {
     let endpoints = cluster.get_object(&format!("endpoints/{service}"))?;
     let pod = &endpoints["subsets"][0]["addresses"][0]["targetRef"]["name"];
     Ok(pod
@@ -264,13 +271,14 @@ impl Writers {
             longest_gap: Duration::ZERO,
         }));
         let log = Arc::new(Mutex::new(log));
+        let target = Arc::new(Mutex::new(target.clone()));
 
         let threads = (0..count)
             .map(|number| {
                 let writer = Writer {
                     number,
                     cluster: cluster.clone(),
-                    target: target.clone(),
+                    target: Arc::clone(&target),
                     route: route.clone(),
                     should_stop: Arc::clone(&should_stop),
                     gaps: Arc::clone(&gaps),
@@ -284,6 +292,35 @@ impl Writers {
             should_stop,
             threads,
             gaps,
+            target,
+        })
+    }
+
+    /// Makes writers of [`WriteTarget::Pod`] use another pod from their next connection on, like
+    /// clients that are given a new address.
+    ///
+    /// # Panics
+    /// A writer has died.
+    pub fn redirect_to(&self, ordinal: u32) {
+        *self
+            .target
+            .lock()
+            .expect("no writer dies holding the target") = WriteTarget::Pod(ordinal);
+    }
+
+    /// Waits until one more row is acknowledged.
+    ///
+    /// # Errors
+    /// None is within `timeout`.
+    pub fn wait_for_next_row(&self, timeout: Duration) -> Result<Duration> {
+        let start = Instant::now();
+        wait_until("clients can write", timeout, || {
+            let has_written = self
+                .gaps
+                .lock()
+                .is_ok_and(|gaps| gaps.last_acknowledged > start);
+            ensure!(has_written, "no row was acknowledged");
+            Ok(())
         })
     }
 
@@ -339,7 +376,7 @@ impl Drop for Writers {
 struct Writer {
     number: usize,
     cluster: TestCluster,
-    target: WriteTarget,
+    target: Arc<Mutex<WriteTarget>>,
     route: WriterRoute,
     should_stop: Arc<AtomicBool>,
     gaps: Arc<Mutex<GapTracker>>,
@@ -361,7 +398,8 @@ impl Writer {
         let mut attempt = self.number;
         let mut server: Option<Conn> = None;
         let mut row_id = 0_u64;
-        let pause = if let WriterRoute::ListPods = self.route {
+        let is_slow = self.delay.during_burst >= RETRY_DELAY;
+        let pause = if is_slow || matches!(self.route, WriterRoute::ListPods) {
             RETRY_DELAY
         } else {
             FAST_RETRY_DELAY
@@ -426,12 +464,17 @@ impl Writer {
                     .context("no pod to write to")?,
             ),
             WriterRoute::ListPods => {
+                let target = self
+                    .target
+                    .lock()
+                    .expect("no writer dies holding the target")
+                    .clone();
+                if let WriteTarget::Pod(ordinal) = target {
+                    return self.cluster.connect_writer(&self.cluster.pod(ordinal)?);
+                }
+
                 let pods = self.cluster.pods()?;
-                let index = if let WriteTarget::Pod(ordinal) = self.target {
-                    ordinal as usize
-                } else {
-                    attempt % pods.len().max(1)
-                };
+                let index = attempt % pods.len().max(1);
                 self.cluster
                     .connect_writer(pods.get(index).context("no pod to write to")?)
             }

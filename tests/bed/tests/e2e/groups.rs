@@ -24,7 +24,7 @@ use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use crate::stage::TestStage;
 
 /// From nothing to three members, on a machine that is busy with other clusters.
-const START: Duration = Duration::from_secs(240);
+pub const START: Duration = Duration::from_secs(240);
 /// For a cluster that the previous scenario has broken and healed.
 const RECOVERY: Duration = Duration::from_secs(150);
 

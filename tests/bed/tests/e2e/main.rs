@@ -38,6 +38,7 @@ mod sql;
 mod stage;
 mod status;
 mod steering;
+mod support;
 mod switchover;
 mod switchover_habits;
 mod upgrade;

@@ -253,7 +253,7 @@ fn led_on(stage: &TestStage) -> Result<()> {
     Ok(())
 }
 
-fn is_unfinished(stage: &TestStage) -> Result<bool> {
+pub fn is_unfinished(stage: &TestStage) -> Result<bool> {
     let journals = stage.cluster.kubectl(&[
         "get",
         "configmaps",

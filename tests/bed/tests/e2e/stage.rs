@@ -17,6 +17,7 @@ use bed::testing::shape::ManifestSource;
 pub const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a test works with: its cluster, the plugin, and the means to inject faults.
+#[derive(Clone)]
 pub struct TestStage {
     /// The name of the test, such as `row_2::11.8`.
     pub test_name: String,
@@ -50,9 +51,11 @@ impl TestStage {
         let source = match shape.source {
             ManifestSource::Operator => "mariadb-operator",
             ManifestSource::Bitnami => "Bitnami chart",
-            ManifestSource::Plain(_) | ManifestSource::Habit(_) | ManifestSource::Mix(_) => {
-                "StatefulSet"
-            }
+            ManifestSource::Plain(_)
+            | ManifestSource::Habit(_)
+            | ManifestSource::Mix(_)
+            | ManifestSource::Textbook
+            | ManifestSource::TwoSets => "StatefulSet",
         };
         let place = TrialSetup {
             topology: format!("{:?}", shape.kind),

@@ -413,7 +413,7 @@ fn replace_stateful_set_as_printed(stage: &TestStage, printed: &str) -> Result<(
 }
 
 /// KiB of the file system of the data directory, as the pod sees it.
-fn file_system(stage: &TestStage, ordinal: u32) -> Result<u64> {
+pub fn file_system(stage: &TestStage, ordinal: u32) -> Result<u64> {
     let ended = stage.cluster.exec(
         ordinal,
         &format!("df -kP {}", stage.cluster.shape.layout().datadir),

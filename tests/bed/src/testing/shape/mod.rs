@@ -6,6 +6,8 @@ pub mod habit;
 pub mod mix;
 mod operator;
 pub mod plain;
+mod textbook;
+mod two_sets;
 
 use std::fmt;
 
@@ -14,6 +16,7 @@ use serde_json::{Value, json};
 pub use habit::Habit;
 pub use mix::HabitMix;
 pub use plain::{GaleraStart, PlainOptions, ReadinessCheck};
+pub use two_sets::{PRIMARY_SET, SECONDARY_SET};
 
 /// The name of the StatefulSet, and of the operator's object or the chart's release that it belongs
 /// to.
@@ -74,6 +77,10 @@ pub enum ManifestSource {
     Operator,
     /// An imitation of one of Bitnami's charts.
     Bitnami,
+    /// Replication as tutorials describe it: the ordinal decides the role.
+    Textbook,
+    /// Replication with the primary in one StatefulSet and the replicas in another.
+    TwoSets,
 }
 
 /// The description of a test cluster, from which its Kubernetes objects are generated.
@@ -86,6 +93,8 @@ pub struct ClusterShape {
     /// `bed-dir`: a directory; `bed-ext4`: a file system of exactly `size`.
     pub storage_class: &'static str,
     pub size: &'static str,
+    /// Whether mariadb-operator requires a node for each member. It cannot be changed later.
+    pub has_anti_affinity: bool,
 }
 
 /// The names, paths and port that a test needs to find in the pods of a shape.
@@ -122,6 +131,7 @@ impl ClusterShape {
             members,
             storage_class: "bed-dir",
             size: "1Gi",
+            has_anti_affinity: true,
         }
     }
 
@@ -151,7 +161,7 @@ impl ClusterShape {
         }
     }
 
-    /// A Galera or replication cluster managed by mariadb-operator.
+    /// A single server, or a Galera or replication cluster, managed by mariadb-operator.
     #[must_use]
     pub fn operator(kind: ClusterKind, version: MariadbSeries) -> Self {
         Self::with_defaults(ManifestSource::Operator, kind, version)
@@ -169,6 +179,19 @@ impl ClusterShape {
         Self::with_defaults(ManifestSource::Bitnami, ClusterKind::Single, version)
     }
 
+    /// Replication with roles by ordinal, and a binary log only on ordinal 0.
+    #[must_use]
+    pub fn textbook(version: MariadbSeries) -> Self {
+        Self::with_defaults(ManifestSource::Textbook, ClusterKind::Replication, version)
+    }
+
+    /// Replication in two StatefulSets. Ordinal 0 stands for the pod of [`PRIMARY_SET`], and the
+    /// higher ones for the pods of [`SECONDARY_SET`].
+    #[must_use]
+    pub fn two_sets(version: MariadbSeries) -> Self {
+        Self::with_defaults(ManifestSource::TwoSets, ClusterKind::Replication, version)
+    }
+
     /// The shape's name in trials, such as `operator_galera`. A plain shape is named after its
     /// kind.
     #[must_use]
@@ -181,13 +204,16 @@ impl ClusterShape {
             ManifestSource::Operator => format!("operator_{kind}"),
             ManifestSource::Bitnami if self.kind == ClusterKind::Galera => "bitnami".to_owned(),
             ManifestSource::Bitnami => format!("bitnami_{kind}"),
+            ManifestSource::Textbook => "textbook".to_owned(),
+            ManifestSource::TwoSets => "two_sets".to_owned(),
         }
     }
 
     #[must_use]
     pub fn layout(&self) -> PodLayout {
         match self.source {
-            ManifestSource::Plain(_) => PodLayout::default(),
+            ManifestSource::Plain(_) | ManifestSource::Textbook => PodLayout::default(),
+            ManifestSource::TwoSets => two_sets::POD_LAYOUT,
             ManifestSource::Habit(habit) => habit.layout(),
             ManifestSource::Mix(mix) => mix.layout(),
             ManifestSource::Operator => operator::POD_LAYOUT,
@@ -198,12 +224,11 @@ impl ClusterShape {
     /// The cluster as an argument of the plugin, such as `sts/db`.
     #[must_use]
     pub fn target(&self) -> String {
-        let kind = if self.source == ManifestSource::Operator {
-            "mariadb"
-        } else {
-            "sts"
-        };
-        format!("{kind}/{CLUSTER_NAME}")
+        match self.source {
+            ManifestSource::Operator => format!("mariadb/{CLUSTER_NAME}"),
+            ManifestSource::TwoSets => format!("sts/{PRIMARY_SET}"),
+            _ => format!("sts/{CLUSTER_NAME}"),
+        }
     }
 
     /// All objects of the cluster, in the order of creation. `secrets` appear in one Secret and
@@ -221,14 +246,25 @@ impl ClusterShape {
             ManifestSource::Mix(mix) => mix.objects(self),
             ManifestSource::Operator => operator::objects(self),
             ManifestSource::Bitnami => bitnami::objects(self),
+            ManifestSource::Textbook => textbook::objects(self),
+            ManifestSource::TwoSets => two_sets::objects(self),
         });
         objects
     }
 
+    #[must_use]
+    pub fn pod_name(&self, ordinal: u32) -> String {
+        match (self.source, ordinal) {
+            (ManifestSource::TwoSets, 0) => format!("{PRIMARY_SET}-0"),
+            (ManifestSource::TwoSets, _) => format!("{SECONDARY_SET}-{}", ordinal - 1),
+            _ => format!("{CLUSTER_NAME}-{ordinal}"),
+        }
+    }
+
     /// Pod names by ordinal.
     pub fn pod_names(&self) -> impl Iterator<Item = String> + use<> {
-        self.ordinals()
-            .map(|ordinal| format!("{CLUSTER_NAME}-{ordinal}"))
+        let shape = self.clone();
+        self.ordinals().map(move |ordinal| shape.pod_name(ordinal))
     }
 
     pub fn ordinals(&self) -> impl Iterator<Item = u32> + use<> {
@@ -334,6 +370,9 @@ mod tests {
             .chain([
                 ClusterShape::bitnami(version),
                 ClusterShape::bitnami_single(version),
+                ClusterShape::operator(ClusterKind::Single, version),
+                ClusterShape::textbook(version),
+                ClusterShape::two_sets(version),
             ])
             .collect()
     }

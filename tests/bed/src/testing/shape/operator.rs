@@ -30,7 +30,7 @@ pub(super) fn objects(shape: &ClusterShape) -> Vec<Value> {
             "username": WRITER_USER,
             "passwordSecretKeyRef": password("writer"),
             "storage": {"size": shape.size, "storageClassName": shape.storage_class},
-            "affinity": {"antiAffinityEnabled": true},
+            "affinity": {"antiAffinityEnabled": shape.has_anti_affinity},
             "resources": container_resources(),
             "securityContext": restricted_security_context(MYSQL_ID),
             "volumes": [{"name": "socket", "emptyDir": {}}, {"name": "scratch", "emptyDir": {}}],
@@ -47,7 +47,7 @@ pub(super) fn objects(shape: &ClusterShape) -> Vec<Value> {
     if shape.kind == ClusterKind::Galera {
         object["spec"]["galera"] =
             json!({"enabled": true, "agent": agent, "providerOptions": {"gcache.size": "32M"}});
-    } else {
+    } else if shape.kind == ClusterKind::Replication {
         object["spec"]["replication"] = json!({
             "enabled": true,
             "agent": agent,

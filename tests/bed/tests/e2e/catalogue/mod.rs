@@ -24,6 +24,7 @@ use crate::sql;
 use crate::stage::TestStage;
 use crate::status::{self, access, galera, habits, nodes, operator, outage, replication, single};
 use crate::steering;
+use crate::support;
 use crate::upgrade;
 use crate::volumes;
 use crate::watch;
@@ -42,6 +43,7 @@ pub fn build_catalogue(all: bool) -> Vec<TestGroup> {
     let mut groups = smoke::smoke_groups();
     if all {
         groups.extend(faults(V11_8, V10_11));
+        groups.extend(support::row_groups());
         groups.extend(slow::slow_groups(V11_8, V10_11));
         groups.extend(
             (0..MIXES)

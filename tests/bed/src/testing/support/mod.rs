@@ -1,0 +1,64 @@
+//! Which command works on which kind of cluster, for `docs/support.md`.
+//!
+//! Each trial `support::ROW` stores the results of its cells in `support.json`, which is kept with
+//! the sources, and writes the page from that file.
+
+mod matrix;
+mod page;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+
+use anyhow::{Context, Result};
+use serde::{Deserialize, Serialize};
+
+pub use matrix::{SupportColumn, SupportRow, support_rows};
+
+const RESULTS_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/support.json");
+const PAGE_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/support.md");
+
+/// The result of one command on one kind of cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum CellResult {
+    /// With the number of rows that were acknowledged meanwhile, and found on every member.
+    Works(usize),
+    /// With the code of the refusal, the exit code, or what else was wrong.
+    Fails(String),
+}
+
+/// Results by the name of the row and the key of the column.
+type SupportResults = BTreeMap<String, BTreeMap<String, CellResult>>;
+
+/// Replaces the stored result of one cell, and writes the page.
+///
+/// # Errors
+/// A file cannot be read or written.
+pub fn save_result(row: &str, column: SupportColumn, result: CellResult) -> Result<()> {
+    // The rows of one run share the files.
+    static FILES: Mutex<()> = Mutex::new(());
+    let _files = FILES.lock().unwrap_or_else(PoisonError::into_inner);
+
+    let mut results = read_results(Path::new(RESULTS_PATH))?;
+    results
+        .entry(row.to_owned())
+        .or_default()
+        .insert(column.key().to_owned(), result);
+
+    // One row per line, so that a trial changes only its own line.
+    let lines = results
+        .iter()
+        .map(|(row, cells)| Ok(format!("{row:?}: {}", serde_json::to_string(cells)?)))
+        .collect::<Result<Vec<_>>>()?;
+    fs::write(RESULTS_PATH, format!("{{\n{}\n}}\n", lines.join(",\n"))).context(RESULTS_PATH)?;
+    fs::write(PAGE_PATH, page::render_page(&results)).context(PAGE_PATH)
+}
+
+fn read_results(path: &Path) -> Result<SupportResults> {
+    let text = fs::read_to_string(path).with_context(|| path.display().to_string())?;
+    serde_json::from_str(&text).with_context(|| path.display().to_string())
+}
