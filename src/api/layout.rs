@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::model::kubernetes::{
-    Chart, ChartKind, Mount, PodLayout, Probe, ProbeHandler, VolumeSource,
+    Chart, ChartKind, Mount, PodLayout, Probe, ProbeHandler, ServerArguments, VolumeSource,
 };
 
 #[derive(Default, Deserialize)]
@@ -198,6 +198,23 @@ impl TemplateSpec {
             .map(str::to_owned)
     }
 
+    /// Finds the `args` of the server's container, if they reach the server: it is started
+    /// directly, or by the entrypoint of the official image.
+    fn find_server_arguments(&self, container: &TemplateContainer) -> Option<ServerArguments> {
+        const PROGRAMS: [&str; 3] = ["mariadbd", "mysqld", "docker-entrypoint.sh"];
+
+        let first_word = container.command.iter().chain(&container.args).next();
+        let reach_server = first_word.is_none_or(|word| {
+            word.starts_with('-') || PROGRAMS.contains(&word.rsplit('/').next().unwrap_or(word))
+        });
+        let mut containers = self.containers.iter();
+        let container_index = containers.position(|other| other.name == container.name)?;
+        (reach_server && !container.image.contains("bitnami")).then_some(ServerArguments {
+            container_index,
+            is_empty: container.args.is_empty(),
+        })
+    }
+
     /// The name of the node that the template pins every pod to, if any.
     fn pinned_node(&self) -> Option<String> {
         let by_label = self.node_selector.get(HOSTNAME_LABEL).cloned();
@@ -280,6 +297,7 @@ pub(super) fn detect_layout(
             .map(|other| (other.name.clone(), other.image.clone()))
             .collect(),
         promotion_sql_at_startup: spec.find_promotion_statement(),
+        server_arguments: spec.find_server_arguments(container),
         has_pre_stop_hook: container.lifecycle.pre_stop.is_some(),
         has_subpath_per_pod: container
             .volume_mounts

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::api::Api;
 use crate::api::writes::{ResourceKind, apply_merge_patch};
 use crate::decide::operation::lifecycle::intent::Intent;
-use crate::decide::operation::lifecycle::journal::Outcome;
+use crate::decide::operation::lifecycle::journal::{Operation, Outcome};
 use crate::decide::operation::lifecycle::resumption::unfinished_operation_refusal;
 use crate::decide::refusal::Refusal;
 use crate::failure::{Failure, FailureKind};
@@ -71,4 +71,27 @@ pub async fn start_stateful_set(api: &Api, set: &Target, replicas: u32) -> Resul
         let hint = format!("`kubectl scale statefulset {name} --replicas={replicas}` starts it");
         Failure::new(FailureKind::Other, message).with_hint(hint)
     })
+}
+
+/// The unfinished operation in the journal of one of `peers`, with the name of that StatefulSet.
+///
+/// # Errors
+/// A journal cannot be read.
+pub async fn find_peer_operation(
+    own_journal: &JournalHandle<'_>,
+    peers: &[StatefulSet],
+) -> Result<Option<(String, Operation)>, Failure> {
+    for peer in peers {
+        let target = Target {
+            namespace: peer.namespace.clone(),
+            name: peer.name.clone(),
+        };
+        let journal = own_journal.read_other(&target).await?.journal;
+        if let Some(operation) = journal.current_operation
+            && journal.stateful_set_uid == peer.uid
+        {
+            return Ok(Some((peer.name.clone(), operation)));
+        }
+    }
+    Ok(None)
 }

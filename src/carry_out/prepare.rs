@@ -21,7 +21,9 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::procedure::PreflightQuery;
 use crate::decide::operation::rolling::restart::refuse_overlapping_budgets;
-use crate::decide::operation::switchover::failover::refuse_if_any_node_unresponsive;
+use crate::decide::operation::switchover::failover::{
+    refuse_if_any_node_unresponsive, scheduled_events_note,
+};
 use crate::decide::operation::switchover::scorecard;
 use crate::decide::refusal::Refusal;
 use crate::failure::{Failure, FailureKind};
@@ -30,14 +32,14 @@ use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::Snapshot;
-use crate::observe::activity::read_activity;
+use crate::observe::activity::{read_activity, read_replicated_events};
 use crate::observe::{ObserveOptions, add_binlog_starts, unknown_on_timeout};
 use crate::process::Pace;
 
 use super::executor::StepExecutor;
 use super::journal::JournalHandle;
 use super::operation::take_snapshot_for_goal;
-use super::peer_sets::{ReplaceableOperation, refuse_if_peer_is_locked};
+use super::peer_sets::{ReplaceableOperation, find_peer_operation, refuse_if_peer_is_locked};
 use super::replication_source::find_failed_logins;
 use super::sst_account;
 
@@ -72,10 +74,11 @@ impl OperationPreparer<'_> {
     ) -> Result<OperationPreview, Failure> {
         let journal = &handle.journal;
         let uid = set["metadata"]["uid"].as_str().unwrap_or_default();
-        if let Some(operation) = journal
+        let unfinished = journal
             .current_operation
             .as_ref()
-            .filter(|_| journal.stateful_set_uid == uid)
+            .filter(|_| journal.stateful_set_uid == uid);
+        if let Some(operation) = unfinished
             && !self.intent.can_replace(operation)
         {
             return Ok(OperationPreview::Refused(unfinished_operation_refusal(
@@ -91,9 +94,8 @@ impl OperationPreparer<'_> {
             .as_ref()
             .filter(|_| journal.stateful_set_uid == uid);
         let goal = self.intent.goal();
-        let begin = |snapshot: &Snapshot| {
-            let beginning = self
-                .intent
+        let begin = |intent: &Intent, snapshot: &Snapshot| {
+            let beginning = intent
                 .decide_begin(snapshot, &custody, stopped)
                 .map_err(missing_information_failure);
             if self.has_wait_timed_out {
@@ -112,7 +114,14 @@ impl OperationPreparer<'_> {
             return Ok(OperationPreview::Refused(refusal));
         }
 
-        let mut beginning = begin(&snapshot)?;
+        let replaced = match unfinished {
+            Some(operation) => Some((self.target.name.clone(), operation.clone())),
+            None if goal.is_urgent() => Box::pin(find_peer_operation(handle, peers)).await?,
+            None => None,
+        };
+        let intent = self.intent.replacing(replaced.as_ref(), &snapshot);
+
+        let mut beginning = begin(&intent, &snapshot)?;
         if matches!(beginning, BeginDecision::Begin(..)) {
             if goal.needs_delayed_second_observation(&snapshot) {
                 tokio::time::sleep(self.pace.settle).await;
@@ -130,7 +139,7 @@ impl OperationPreparer<'_> {
                 ))
                 .await;
             }
-            beginning = begin(&snapshot)?;
+            beginning = begin(&intent, &snapshot)?;
         }
 
         let mut prospect = OperationPreview::new(goal, beginning, snapshot, journal, &custody)
@@ -186,6 +195,13 @@ impl OperationPreparer<'_> {
                     .and_then(|activity| scorecard::busy_primary_refusal(snapshot, from, &activity))
             }
             PreflightQuery::ReplicaLogins => Box::pin(self.login_refusal(snapshot, plan)).await,
+            PreflightQuery::ReplicatedEvents { from, to } => {
+                let pod = PodRef::for_member(&snapshot.objects.stateful_set, to);
+                let events = Box::pin(read_replicated_events(self.api, &pod, limit)).await;
+                plan.notes
+                    .extend(scheduled_events_note(snapshot, (from, to), &events));
+                None
+            }
             PreflightQuery::DisruptionBudgets => {
                 let budgets = list_disruption_budgets(
                     self.api,
@@ -305,7 +321,7 @@ pub async fn acquire_lock(
             .await;
         if !matches!(written, Err(JournalWriteError::TakenOver(_)))
             || handle.refresh().await.is_err()
-            || !handle.journal.has_only_pvc_operations_since(&earlier)
+            || !handle.journal.can_still_begin(operation.goal, &earlier)
         {
             return written;
         }

@@ -1,7 +1,12 @@
-//! Makes the replica that a failover promotes apply the transactions that it has received.
+//! Finds out what a replica has received, and makes it apply that.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
 
 use crate::api::PodRef;
 use crate::api::writes::ChangeFailure;
+use crate::model::gtid::{GtidList, InvalidGtid};
 use crate::model::names::Ordinal;
 use crate::model::replica::ReplicationChannel;
 use crate::model::snapshot::Snapshot;
@@ -11,7 +16,10 @@ use super::replication_source::select_channel_statements;
 use super::server::{SqlConnection, with_statements_timeout};
 
 /// How long to wait for a replica to apply its relay log before the cluster is observed again.
-const APPLY_WAIT_SECONDS: u32 = 3;
+const APPLY_WAIT_SECONDS: u64 = 3;
+const APPLY_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Lists the parallel appliers that have work. The SQL thread may be idle before they are.
+const BUSY_WORKERS_QUERY: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Slave_worker' AND STATE <> 'Waiting for work from SQL thread'";
 
 impl StepExecutor<'_> {
     /// Lets a replica apply its relay log for a few seconds. The next observation of the cluster
@@ -64,13 +72,17 @@ pub(super) async fn read_channel_status(
 /// were stopped. This also lets an old primary that comes back send its remaining transactions.
 pub(super) async fn apply_relay_log(connection: &mut SqlConnection) -> Result<bool, ChangeFailure> {
     let before = read_channel_status(connection).await?;
-    if before.is_stopped() {
+    if before.discards_relay_log() {
         return Ok(true);
     }
 
     if !before.is_sql_thread_running {
         connection.execute("START SLAVE SQL_THREAD").await?;
     }
+    if !before.uses_gtid {
+        return wait_until_idle(connection).await;
+    }
+
     let wait_result = connection
         .execute(&format!(
             "SELECT MASTER_GTID_WAIT('{}', {APPLY_WAIT_SECONDS})",
@@ -79,4 +91,46 @@ pub(super) async fn apply_relay_log(connection: &mut SqlConnection) -> Result<bo
         .await?;
     Ok(wait_result == [[Some("0".to_owned())]]
         && read_channel_status(connection).await?.gtid_io_pos == before.gtid_io_pos)
+}
+
+/// Waits briefly for a replica that has no GTID position to wait for, and returns whether it has
+/// applied its relay log.
+async fn wait_until_idle(connection: &mut SqlConnection) -> Result<bool, ChangeFailure> {
+    let deadline = Instant::now() + Duration::from_secs(APPLY_WAIT_SECONDS);
+    while Instant::now() < deadline {
+        if read_channel_status(connection).await?.is_relay_log_applied
+            && connection.execute(BUSY_WORKERS_QUERY).await?.is_empty()
+        {
+            return Ok(true);
+        }
+        sleep(APPLY_POLL_INTERVAL).await;
+    }
+    Ok(false)
+}
+
+/// Reads the GTID position up to which a replica has received transactions. A replica by file and
+/// position has to apply its relay log for that: `None` if it has not finished yet.
+pub(super) async fn read_received_position(
+    connection: &mut SqlConnection,
+) -> Result<Option<GtidList>, ChangeFailure> {
+    let channel = read_channel_status(connection).await?;
+    if channel.uses_gtid {
+        Ok(Some(channel.gtid_io_pos))
+    } else if apply_relay_log(connection).await? {
+        read_slave_position(connection).await.map(Some)
+    } else {
+        Ok(None)
+    }
+}
+
+pub(super) async fn read_slave_position(
+    connection: &mut SqlConnection,
+) -> Result<GtidList, ChangeFailure> {
+    let rows = connection.execute("SELECT @@GLOBAL.gtid_slave_pos").await?;
+    let row = rows.first().ok_or_else(|| {
+        ChangeFailure::OutcomeUnknown("the server did not report gtid_slave_pos".to_owned())
+    })?;
+    let text = row.first().and_then(Option::as_deref).unwrap_or_default();
+    text.parse()
+        .map_err(|error: InvalidGtid| ChangeFailure::OutcomeUnknown(error.to_string()))
 }

@@ -18,7 +18,10 @@ use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::replica::IoThreadState;
 use crate::model::replica_login::LoginError;
-use crate::model::replication_source::upstream_channel;
+use crate::model::replication_source::{
+    ReplicationSource, resolve_channel_source, service_for_host, upstream_channel,
+};
+use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::sql::quote_string;
 
@@ -37,6 +40,9 @@ pub(super) const MASTER_INFO_TIMEOUT: Duration = Duration::from_secs(20);
 /// Sets `gtid_slave_pos` on a former primary, so that it starts replicating after the last
 /// transaction that it has written or applied.
 const SET_SLAVE_POS_SQL: &str = "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos";
+/// The same for a server that has started with a new server id: `gtid_current_pos` ignores what it
+/// wrote with an earlier one.
+const SET_SLAVE_POS_FROM_BINLOG_SQL: &str = "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_binlog_pos";
 /// Makes a former primary a semi-sync replica. It would otherwise wait for a replica of its own
 /// after each transaction that it applies.
 const SEMI_SYNC_REPLICA_SQL: &str =
@@ -186,6 +192,9 @@ pub(super) struct ChangeSourceStatements {
     /// The server id of the new source. It is only set if the replica connects through a Service
     /// that still points to another server.
     awaited_server_id: Option<u32>,
+    /// Whether the replica must apply its relay log first, because the change deletes it and the
+    /// new source has not logged these transactions.
+    needs_relay_log: bool,
 }
 
 /// Whether the login of a replica to its new source must succeed before the source is changed.
@@ -206,6 +215,13 @@ impl ChangeSourceStatements {
         &self,
         connection: &mut SqlConnection,
     ) -> Result<(), ChangeFailure> {
+        if self.needs_relay_log && !relay_log::apply_relay_log(connection).await? {
+            return Err(ChangeFailure::Busy(format!(
+                "{} has not applied its relay log yet",
+                self.pod
+            )));
+        }
+
         for statement in &self.statements {
             connection
                 .execute(statement)
@@ -298,10 +314,9 @@ impl StepExecutor<'_> {
                 ReplicaLoginPolicy::BestEffort,
             )
             .await?;
-        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
 
         with_statements_timeout(async {
-            let mut connection = SqlConnection::open(self.api, &pod).await?;
+            let mut connection = self.connect_to_channel(snapshot, ordinal).await?;
             // A former primary that comes back still runs its events.
             disable_events(&mut connection).await;
             statements.execute(&mut connection).await?;
@@ -345,6 +360,10 @@ impl StepExecutor<'_> {
             Err(failure) if check == ReplicaLoginPolicy::Required => return Err(failure.clone()),
             _ => None,
         };
+        let found = found.or_else(|| {
+            let (current_host, _) = account.as_ref().ok()?.host_and_port()?;
+            service_as_only_host(snapshot, current_host, source, services)
+        });
         let awaited_server_id = responding_server(snapshot, source)
             .map(|server| server.server_id)
             .filter(|_| {
@@ -373,7 +392,7 @@ impl StepExecutor<'_> {
             if semi_sync_settings_to_copy(snapshot, ordinal, source).is_some() {
                 statements.push(SEMI_SYNC_REPLICA_SQL.to_owned());
             }
-            statements.push(SET_SLAVE_POS_SQL.to_owned());
+            statements.push(set_slave_position_statement(snapshot, ordinal).to_owned());
             statements.push(
                 account
                     .change_master_statement(&host(current_host)?, port)
@@ -382,7 +401,18 @@ impl StepExecutor<'_> {
         }
         statements.push("START SLAVE".to_owned());
 
+        let has_lost_source = upstream_channel(snapshot, ordinal).is_some_and(|channel| {
+            let is_source_gone = !matches!(
+                resolve_channel_source(snapshot, ordinal, channel),
+                ReplicationSource::Pod(old) if responding_server(snapshot, old).is_some()
+            );
+            channel.is_sql_thread_running
+                && channel.delay_seconds == 0
+                && (channel.io_thread != IoThreadState::Yes || is_source_gone)
+        });
         Ok(ChangeSourceStatements {
+            needs_relay_log: has_lost_source
+                && !responding_server(snapshot, source).is_none_or(Server::logs_replicated_writes),
             pod,
             statements,
             has_password: upstream_channel(snapshot, ordinal).is_none(),
@@ -396,6 +426,16 @@ impl StepExecutor<'_> {
         ordinal: Ordinal,
         semi_sync: Option<SemiSyncWaitSettings>,
     ) -> Result<(), ChangeFailure> {
+        if let Some(domain) = unlogged_domain(snapshot, ordinal) {
+            with_statements_timeout(async {
+                let mut connection = self.connect_to_channel(snapshot, ordinal).await?;
+                mark_unlogged_writes(&mut connection, domain).await?;
+                connection.close();
+                Ok(())
+            })
+            .await?;
+        }
+
         execute_idempotent(
             self.api,
             &PodRef::for_member(&snapshot.objects.stateful_set, ordinal),
@@ -565,6 +605,57 @@ pub(super) fn promotion_statements(semi_sync: Option<SemiSyncWaitSettings>) -> V
     statements.extend(semi_sync);
     statements.push("SET GLOBAL read_only = OFF".to_owned());
     statements
+}
+
+/// The GTID domain of a server's own writes, if it has no binary log to record them.
+pub(super) fn unlogged_domain(snapshot: &Snapshot, ordinal: Ordinal) -> Option<u32> {
+    let server = responding_server(snapshot, ordinal).filter(|server| !server.binlog.is_enabled)?;
+    Some(server.gtid_variables.domain)
+}
+
+/// Records in `gtid_slave_pos` that a server is about to accept writes that get no GTIDs. It can be
+/// repeated without harm.
+pub(super) async fn mark_unlogged_writes(
+    connection: &mut SqlConnection,
+    domain: u32,
+) -> Result<(), ChangeFailure> {
+    connection.execute("STOP SLAVE").await?;
+    let position = relay_log::read_slave_position(connection).await?;
+    let marked = position.with_unlogged_writes(domain);
+    connection
+        .execute(&format!("SET GLOBAL gtid_slave_pos = '{marked}'"))
+        .await
+        .map(drop)
+}
+
+fn set_slave_position_statement(snapshot: &Snapshot, ordinal: Ordinal) -> &'static str {
+    let has_changed_id = responding_server(snapshot, ordinal).is_some_and(|server| {
+        let gtids = &server.gtid_variables;
+        !gtids.binlog_pos.matches_in_own_domains(&gtids.current_pos)
+            && gtids.binlog_pos.covers(&gtids.slave_pos)
+    });
+    if has_changed_id {
+        SET_SLAVE_POS_FROM_BINLOG_SQL
+    } else {
+        SET_SLAVE_POS_SQL
+    }
+}
+
+/// The Service `current_host` as the way to `source`, if its pod has no DNS name. `services` are
+/// those that are being pointed to it.
+fn service_as_only_host(
+    snapshot: &Snapshot,
+    current_host: &str,
+    source: Ordinal,
+    services: &[String],
+) -> Option<ReplicationSourceHost> {
+    let service = service_for_host(snapshot, current_host)?;
+    replication_source_host_name(snapshot, current_host, source)
+        .is_none()
+        .then(|| ReplicationSourceHost {
+            name: current_host.to_owned(),
+            needs_repointed_service: services.contains(&service.name),
+        })
 }
 
 /// Returns the name of a server's `master.info` file. For a named replication channel, the file

@@ -6,12 +6,13 @@ use serde_json::{Value, json};
 
 use crate::api::PodRef;
 use crate::api::writes::{ChangeFailure, ResourceKind, apply_json_patch};
-use crate::decide::operation::primary_move::routing::{
-    RoleLabelChange, pending_label_changes, pod_identity_labels,
-};
-use crate::model::kubernetes::RoleLabel;
+use crate::decide::operation::primary_move::routing::{RoleLabelChange, pending_label_changes};
+use crate::model::kubernetes::{RoleLabel, Service};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
+use crate::model::writer_service::{
+    has_contradictory_selector, pod_named_by_selector, selector_for_pod,
+};
 
 use super::drain::kill_client_connections;
 use super::executor::StepExecutor;
@@ -48,19 +49,16 @@ impl StepExecutor<'_> {
             .iter()
             .filter(|service| services.contains(&service.name))
         {
-            let labels = pod_identity_labels(snapshot, from)
-                .into_iter()
-                .zip(pod_identity_labels(snapshot, to));
-            let changes = labels
-                .filter(|((key, _), _)| service.selector.contains_key(*key))
-                .flat_map(|((key, old), (_, new))| {
-                    let path = label_pointer("/spec/selector", key);
-                    [
-                        json!({"op": "test", "path": path, "value": old}),
-                        json!({"op": "replace", "path": path, "value": new}),
-                    ]
-                });
-            let changes: Vec<Value> = changes.collect();
+            match pod_named_by_selector(snapshot, service) {
+                Some(selected) if selected != from && selected != to => {
+                    return Err(ChangeFailure::Conflict);
+                }
+                // It selects the role label, which has moved.
+                None if !has_contradictory_selector(snapshot, service) => continue,
+                _ => {}
+            }
+
+            let changes = selector_changes(service, &selector_for_pod(snapshot, service, to));
             if !changes.is_empty() {
                 apply_json_patch(
                     self.api,
@@ -167,6 +165,30 @@ impl StepExecutor<'_> {
             connection.close();
         }
     }
+}
+
+/// The JSON patch that gives a Service the selector `wanted`. It fails if another client has
+/// changed one of the affected labels.
+fn selector_changes(service: &Service, wanted: &BTreeMap<String, String>) -> Vec<Value> {
+    let path = |key: &str| label_pointer("/spec/selector", key);
+    let mut changes = Vec::new();
+    for (key, old) in &service.selector {
+        let change = match wanted.get(key) {
+            Some(new) if new == old => continue,
+            Some(new) => json!({"op": "replace", "path": path(key), "value": new}),
+            None => json!({"op": "remove", "path": path(key)}),
+        };
+        changes.extend([
+            json!({"op": "test", "path": path(key), "value": old}),
+            change,
+        ]);
+    }
+
+    let added = wanted
+        .iter()
+        .filter(|(key, _)| !service.selector.contains_key(*key));
+    changes.extend(added.map(|(key, new)| json!({"op": "add", "path": path(key), "value": new})));
+    changes
 }
 
 /// Builds the JSON pointer to the label `key`. `labels` is the JSON pointer to the map that

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::api::writes::{ChangeFailure, ResourceKind, create_object, read_object};
 use crate::api::{Api, PodRef};
+use crate::decide::binary_log_setup::lacks_binary_log;
 use crate::decide::helper::{
-    HELPER_CONTAINER_NAME, Helper, ReseedTask, confirm_copy_task_finished,
+    DonorRole, HELPER_CONTAINER_NAME, Helper, ReseedTask, confirm_copy_task_finished,
 };
 use crate::decide::operation::scale::{CREATED_BY_ANNOTATION, build_claim_manifest};
 use crate::decide::route::MemberTrafficEncryption;
@@ -162,7 +163,13 @@ impl StepExecutor<'_> {
 
         let task = ReseedTask::Copy {
             operation_id,
-            is_donor_primary: !is_replica,
+            donor: if is_replica {
+                DonorRole::Replica
+            } else if lacks_binary_log(snapshot, donor) {
+                DonorRole::PrimaryWithoutBinaryLog
+            } else {
+                DonorRole::Primary
+            },
         };
         let helper = self
             .helper_builder(set)

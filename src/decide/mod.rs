@@ -2,6 +2,7 @@
 
 pub mod age;
 pub mod backup;
+pub mod binary_log_setup;
 pub mod bootstrap_election;
 pub mod can_stop;
 pub mod component;

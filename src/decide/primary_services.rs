@@ -7,6 +7,7 @@ use crate::model::fact::Why;
 use crate::model::kubernetes::{LabelledRole, POD_INDEX_LABEL, POD_NAME_LABEL, RoleLabel, Service};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
+use crate::model::writer_service::{has_contradictory_selector, pod_named_by_selector};
 
 /// Returns the names of the Services that select a single pod, by the ordinal of that pod. Services
 /// for readers and per-pod Services for external access are excluded, because they do not follow
@@ -63,12 +64,15 @@ pub fn single_pod_services(snapshot: &Snapshot) -> Result<BTreeMap<Ordinal, Vec<
 }
 
 /// Returns the names of the Services that are meant for the primary. These include Services whose
-/// role label is on no pod, because a recreated pod loses that label.
+/// role label is on no pod, because a recreated pod loses that label, and those whose selector
+/// contradicts itself.
 pub fn primary_services(snapshot: &Snapshot, primary: Ordinal) -> Result<Vec<String>, Why> {
     let is_vacant = |service: &&Service| {
-        ordinal_selected_by_service(snapshot, service).is_none()
+        let has_unused_label = ordinal_selected_by_service(snapshot, service).is_none()
             && selected_primary_label(snapshot, service)
-                .is_some_and(|label| pods_with_label(snapshot, &label).next().is_none())
+                .is_some_and(|label| pods_with_label(snapshot, &label).next().is_none());
+        has_unused_label
+            || (has_contradictory_selector(snapshot, service) && !service.is_for_readers())
     };
     let vacant = services_in_snapshot(snapshot)
         .filter(is_vacant)
@@ -86,18 +90,13 @@ pub fn services_in_snapshot(snapshot: &Snapshot) -> impl Iterator<Item = &Servic
     snapshot.objects.services.as_result().into_iter().flatten()
 }
 
-/// The pod that a Service selects by its name label or its index label.
+/// The pod that a Service of this cluster selects by its name, its index or its StatefulSet.
 pub fn ordinal_selected_by_service(snapshot: &Snapshot, service: &Service) -> Option<Ordinal> {
-    match service.selector.get(POD_NAME_LABEL) {
-        Some(pod) => snapshot.ordinal_of_pod(pod),
-        None => service
-            .selector
-            .get(POD_INDEX_LABEL)
-            .filter(|_| is_service_of_cluster(snapshot, service))?
-            .parse()
-            .ok()
-            .map(Ordinal::new),
-    }
+    pod_named_by_selector(snapshot, service).filter(|_| {
+        service.selector.contains_key(POD_NAME_LABEL)
+            || !snapshot.objects.peer_sets.is_empty()
+            || is_service_of_cluster(snapshot, service)
+    })
 }
 
 /// Returns the primary role label that the Service selects by, if the plugin may move that label to
@@ -130,12 +129,13 @@ fn is_service_of_cluster(snapshot: &Snapshot, service: &Service) -> bool {
 /// Whether `label` marks the primary and the plugin may move it to another pod. It may not if
 /// mariadb-operator manages the labels.
 fn is_movable_primary_label(snapshot: &Snapshot, label: &RoleLabel) -> bool {
+    let has_peers = !snapshot.objects.peer_sets.is_empty();
+    let identifies_set = snapshot.stateful_sets().any(|set| {
+        set.selector.contains_key(&label.key)
+            || (has_peers && set.pod_layout.pod_labels.contains_key(&label.key))
+    });
     label.role == LabelledRole::Primary
-        && !snapshot
-            .objects
-            .stateful_set
-            .selector
-            .contains_key(&label.key)
+        && !identifies_set
         && !manager::operator_manages_role_labels(snapshot)
 }
 

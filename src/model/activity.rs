@@ -15,3 +15,13 @@ pub struct PrimaryClientActivity {
     /// The scheduled events (`CREATE EVENT`) that are enabled.
     pub enabled_events: Vec<String>,
 }
+
+/// The scheduled events that a replica has from its primary. It shows all of them as disabled, so
+/// it is unknown which ones were enabled there.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReplicatedEvents {
+    /// The events, as `SCHEMA.NAME`.
+    pub names: Vec<String>,
+    /// Whether the replica's own `event_scheduler` is ON.
+    pub is_scheduler_on: bool,
+}

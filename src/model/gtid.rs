@@ -14,6 +14,18 @@ pub struct Gtid {
     pub sequence: u64,
 }
 
+/// The server id in a GTID that stands for all writes of a primary without a binary log. No server
+/// has this id.
+const UNLOGGED_SERVER_ID: u32 = 0;
+
+impl Gtid {
+    /// Whether this GTID stands for writes that no binary log has.
+    #[must_use]
+    pub const fn marks_unlogged_writes(self) -> bool {
+        self.server == UNLOGGED_SERVER_ID
+    }
+}
+
 /// A replication position: the last GTID of each domain.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -65,6 +77,25 @@ impl GtidList {
             .all(|(domain, last)| other.0.get(domain) == Some(last))
     }
 
+    /// This position, followed in `domain` by a GTID that stands for writes that no binary log has.
+    ///
+    /// A server without a binary log gives its own writes no GTIDs. With this as its
+    /// `gtid_slave_pos`, it does not seem to have the same data as the servers that stayed behind,
+    /// and it rejects them as replicas once it has a binary log.
+    #[must_use]
+    pub fn with_unlogged_writes(mut self, domain: u32) -> Self {
+        let last = self.0.get(&domain).copied();
+        if !last.is_some_and(Gtid::marks_unlogged_writes) {
+            let marker = Gtid {
+                domain,
+                server: UNLOGGED_SERVER_ID,
+                sequence: last.map_or(0, |last| last.sequence) + 1,
+            };
+            self.0.insert(domain, marker);
+        }
+        self
+    }
+
     /// Merges two positions of one server, keeping the later GTID of each domain.
     #[must_use]
     pub fn max_per_domain(&self, other: &Self) -> Self {
@@ -110,6 +141,7 @@ impl GtidState {
     #[must_use]
     pub fn errant_ranges_after_position(&self, position: &GtidList) -> Vec<ErrantRange> {
         self.ranges_after_source_sequence(|gtid| match position.0.get(&gtid.domain) {
+            Some(reached) if reached.marks_unlogged_writes() => reached.sequence.saturating_sub(1),
             Some(reached) if reached.sequence == gtid.sequence && reached.server != gtid.server => {
                 gtid.sequence.saturating_sub(1)
             }
@@ -156,6 +188,7 @@ impl fmt::Display for ErrantRange {
             last_sequence,
         } = self;
         match first_sequence {
+            _ if *server == UNLOGGED_SERVER_ID => f.write_str("written without a binary log"),
             1 if *last_sequence > 1 => write!(f, "≤{domain}-{server}-{last_sequence}"),
             _ if last_sequence > first_sequence => {
                 write!(f, "{domain}-{server}-{first_sequence}..{last_sequence}")

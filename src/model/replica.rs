@@ -38,8 +38,8 @@ pub struct ReplicationChannel {
     /// Whether the channel replicates by GTID (`Using_Gtid` is `Slave_Pos` or `Current_Pos`).
     pub uses_gtid: bool,
     pub gtid_io_pos: GtidList,
-    /// Whether the replica has applied everything that it has received, judging by the log file and
-    /// position.
+    /// Whether the replica has applied every complete transaction that it has received, judging by
+    /// the log file and position, or by the state of its SQL thread.
     #[serde(default)]
     #[serde(rename = "relayLogApplied")]
     pub is_relay_log_applied: bool,
@@ -78,18 +78,48 @@ pub struct ServerError {
     pub text: String,
 }
 
+impl ServerError {
+    /// Whether this is an error of the client library: no connection, unknown host, or connection
+    /// lost.
+    #[must_use]
+    pub const fn is_network_error(&self) -> bool {
+        matches!(self.code, 2002 | 2003 | 2005 | 2013)
+    }
+}
+
 impl ReplicationChannel {
+    /// The error because of which the IO thread does not receive. A network error only makes the
+    /// thread retry, so on a stopped thread it is left over from before `STOP SLAVE`.
+    #[must_use]
+    pub fn current_io_error(&self) -> Option<&ServerError> {
+        let is_left_over =
+            |error: &ServerError| self.io_thread == IoThreadState::No && error.is_network_error();
+        self.io_error.as_ref().filter(|error| !is_left_over(error))
+    }
+
     /// Whether the channel receives and applies transactions.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.io_thread == IoThreadState::Yes && self.is_sql_thread_running
     }
 
-    /// Whether both the IO thread and the SQL thread are stopped. In this state, starting either
-    /// thread makes a replica that uses GTIDs delete its relay log.
+    /// Whether both the IO thread and the SQL thread are stopped.
     #[must_use]
     pub fn is_stopped(&self) -> bool {
         self.io_thread == IoThreadState::No && !self.is_sql_thread_running
+    }
+
+    /// Whether the server deletes the relay log when one of the threads is started.
+    #[must_use]
+    pub fn discards_relay_log(&self) -> bool {
+        self.uses_gtid && self.is_stopped()
+    }
+
+    /// Whether it is unknown which GTIDs the channel has received. A channel that replicates by
+    /// file and position shows them only when they are applied.
+    #[must_use]
+    pub const fn has_unknown_backlog(&self) -> bool {
+        !self.uses_gtid && !self.is_relay_log_applied
     }
 
     /// The error that stopped the channel, as `: CODE TEXT` for the end of a sentence. Empty if
@@ -152,7 +182,9 @@ impl ReplicationChannel {
             .iter()
             .all(|(received, applied)| {
                 row.contains_key(*received) && row.get(*received) == row.get(*applied)
-            }),
+            }) || columns
+                .text("Slave_SQL_Running_State")
+                .is_ok_and(|state| state.contains("has read all relay log")),
             delay_seconds: columns.number("SQL_Delay")?,
             uses_tls: row
                 .get("Master_SSL_Allowed")

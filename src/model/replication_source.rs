@@ -7,12 +7,14 @@
 use core::net::{IpAddr, Ipv4Addr};
 use std::collections::BTreeSet;
 
+use super::gtid::GtidList;
 use super::kubernetes::{POD_NAME_LABEL, Service};
 use super::member_lookup::responding_server;
 use super::names::Ordinal;
 use super::replica::{IoThreadState, ReplicationChannel};
 use super::server::Server;
 use super::snapshot::Snapshot;
+use super::writer_service::pod_named_by_selector;
 
 /// The server that a replication channel replicates from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -106,6 +108,34 @@ pub fn upstream_channel(snapshot: &Snapshot, replica: Ordinal) -> Option<&Replic
     own_channels
         .next()
         .filter(|_| own_channels.next().is_none())
+}
+
+/// The GTID position up to which a replica has received transactions from its source, whether or
+/// not it has applied them. The replica's own writes are not included.
+#[must_use]
+pub fn received_gtid_position(snapshot: &Snapshot, ordinal: Ordinal, replica: &Server) -> GtidList {
+    let applied = &replica.gtid_variables.slave_pos;
+    upstream_channel(snapshot, ordinal)
+        .filter(|channel| channel.uses_gtid)
+        .map_or_else(
+            || applied.clone(),
+            |channel| applied.max_per_domain(&channel.gtid_io_pos),
+        )
+}
+
+/// The GTID position that a replica can reach by applying its relay log, without receiving anything
+/// more.
+#[must_use]
+pub fn position_after_relay_log(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    replica: &Server,
+) -> GtidList {
+    if upstream_channel(snapshot, ordinal).is_some_and(ReplicationChannel::discards_relay_log) {
+        replica.gtid_variables.slave_pos.clone()
+    } else {
+        received_gtid_position(snapshot, ordinal, replica)
+    }
 }
 
 /// Counts the replicas of the member `ordinal` that are not pods of the StatefulSet.
@@ -227,6 +257,16 @@ impl HostResolution {
                 pods: BTreeSet::from([ordinal]),
                 has_other_endpoints: false,
             });
+        }
+
+        // The pod of the primary may be missing, and so be no endpoint.
+        if let Some(ordinal) = pod_named_by_selector(snapshot, service)
+            .filter(|_| !snapshot.objects.peer_sets.is_empty())
+        {
+            return Self::Pods {
+                pods: BTreeSet::from([ordinal]),
+                has_other_endpoints: false,
+            };
         }
 
         let Ok(slices) = snapshot.objects.endpoint_slices.as_result() else {

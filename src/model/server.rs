@@ -144,6 +144,12 @@ impl Server {
         self.binlog.is_enabled && (self.binlog.logs_replica_updates || !has_sources)
     }
 
+    /// Whether the binary log also has the transactions that the server replicates.
+    #[must_use]
+    pub const fn logs_replicated_writes(&self) -> bool {
+        self.binlog.is_enabled && self.binlog.logs_replica_updates
+    }
+
     /// The position of the last write set that this server has committed.
     #[must_use]
     pub fn galera_position(&self) -> Option<GaleraPosition> {
@@ -278,20 +284,62 @@ impl GtidVariables {
         self.slave_pos.max_per_domain(&self.binlog_pos)
     }
 
+    /// The last transactions that the server has from a source or a copy, and that are not in its
+    /// binary log.
+    fn unlogged_gtids(&self) -> impl Iterator<Item = Gtid> {
+        let replicated = self.slave_pos.0.values().copied();
+        replicated.filter(|gtid| {
+            self.binlog_state.last_sequence(gtid.domain, gtid.server) < gtid.sequence
+        })
+    }
+
+    /// A transaction of this server that a replica at `position` lacks, and that the binary log
+    /// cannot supply.
+    #[must_use]
+    pub fn unlogged_gtid_missing_at(&self, position: &GtidList) -> Option<Gtid> {
+        self.unlogged_gtids().find(|unlogged| {
+            !position.0.get(&unlogged.domain).is_some_and(|reached| {
+                let is_in_log = self
+                    .binlog_state
+                    .last_sequence(reached.domain, reached.server)
+                    > unlogged.sequence;
+                reached == unlogged || (reached.sequence > unlogged.sequence && is_in_log)
+            })
+        })
+    }
+
     /// The transactions of this server that `source` lacks. The result is exact if the source's
     /// binary log goes back far enough. If the source was rebuilt or reset, or does not log what it
-    /// replicates, only transactions beyond its position are found.
+    /// replicates, only transactions beyond what it has replicated are found.
     fn errant_ranges_missing_from(&self, source: &Self) -> Vec<ErrantRange> {
-        let is_logged = |gtid: &Gtid| {
-            source.binlog_state.last_sequence(gtid.domain, gtid.server) >= gtid.sequence
-        };
-        if !source.binlog_state.is_empty() && source.slave_pos.0.values().all(is_logged) {
-            self.binlog_state
-                .errant_ranges_missing_from(&source.binlog_state)
+        let logged = &source.binlog_state;
+        let mut errant = if !logged.is_empty() && source.unlogged_gtids().next().is_none() {
+            self.binlog_state.errant_ranges_missing_from(logged)
         } else {
-            self.binlog_state
-                .errant_ranges_after_position(&source.applied_position())
-        }
+            let unreplicated = self
+                .binlog_state
+                .errant_ranges_after_position(&source.slave_pos);
+            let after_logged = |range: ErrantRange| {
+                let last_logged = logged.last_sequence(range.domain, range.server);
+                (last_logged < range.last_sequence).then(|| ErrantRange {
+                    first_sequence: range.first_sequence.max(last_logged + 1),
+                    ..range
+                })
+            };
+            unreplicated.into_iter().filter_map(after_logged).collect()
+        };
+
+        let applied = self.applied_position().0.into_values();
+        let unlogged_writes = applied.filter(|gtid| {
+            gtid.marks_unlogged_writes() && source.slave_pos.0.get(&gtid.domain) != Some(gtid)
+        });
+        errant.extend(unlogged_writes.map(|gtid| ErrantRange {
+            domain: gtid.domain,
+            server: gtid.server,
+            first_sequence: gtid.sequence,
+            last_sequence: gtid.sequence,
+        }));
+        errant
     }
 }
 

@@ -6,7 +6,7 @@ use crate::api::sql::connection::{ER_LOCK_WAIT_TIMEOUT, SqlConnection};
 use crate::api::sql::xml::SqlValue;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::model::activity::PrimaryClientActivity;
+use crate::model::activity::{PrimaryClientActivity, ReplicatedEvents};
 use crate::model::fact::Fact;
 
 use super::options::unknown_on_timeout;
@@ -21,6 +21,7 @@ const LONG_TRANSACTIONS_QUERY: &str = "SET STATEMENT time_zone = SYSTEM FOR SELE
 const RUNNING_DUMPS_QUERY: &str = "SELECT CONCAT('mariadb-dump in connection ', ID, ' (', USER, ')') FROM information_schema.PROCESSLIST WHERE INFO \
     LIKE 'SELECT /*!40001 SQL_NO_CACHE */%'";
 const ENABLED_EVENTS_QUERY: &str = "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'";
+const REPLICATED_EVENTS_QUERY: &str = "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS WHERE STATUS = 'SLAVESIDE_DISABLED'";
 /// The error code that `BACKUP STAGE` reports after a lock wait timeout.
 const ER_BACKUP_STAGE_FAILED: u32 = 4148;
 /// The maximum number of tables in use that are tested for a client's lock.
@@ -60,6 +61,44 @@ pub async fn read_activity(
             .map_or_else(|failure| Fact::Unknown(failure.into()), Fact::Known)
     })
     .await
+}
+
+/// Reads which scheduled events the replica in `pod` has from its primary.
+pub async fn read_replicated_events(
+    api: &Api,
+    pod: &PodRef,
+    limit: Duration,
+) -> Fact<ReplicatedEvents> {
+    unknown_on_timeout(limit, async {
+        query_replicated_events(api, pod)
+            .await
+            .map_or_else(|failure| Fact::Unknown(failure.into()), Fact::Known)
+    })
+    .await
+}
+
+async fn query_replicated_events(
+    api: &Api,
+    pod: &PodRef,
+) -> Result<ReplicatedEvents, ChangeFailure> {
+    let mut connection = SqlConnection::open_read_only(api, pod).await?;
+    let rows = connection
+        .execute("SELECT @@GLOBAL.event_scheduler")
+        .await?;
+    let scheduler = rows.first().and_then(|row| row.first()?.as_deref());
+
+    // With `event_scheduler=DISABLED`, the query is an error and no event runs.
+    let mut names = Vec::new();
+    if scheduler != Some("DISABLED") {
+        let events = connection.execute(REPLICATED_EVENTS_QUERY).await?;
+        names.extend(events.into_iter().flatten().flatten());
+    }
+
+    connection.close();
+    Ok(ReplicatedEvents {
+        names,
+        is_scheduler_on: scheduler == Some("ON"),
+    })
 }
 
 async fn query_activity(api: &Api, pod: &PodRef) -> Result<PrimaryClientActivity, ChangeFailure> {

@@ -378,3 +378,57 @@ async fn a_loss_that_appears_in_the_middle_is_accepted_by_a_new_failover() {
     .await;
     assert_eq!(world.lock().cluster("db").client_service_target, Some(0));
 }
+
+/// MariaDB's own tutorial leaves its replicas writable.
+#[tokio::test]
+async fn writable_replicas_are_made_read_only_before_the_promotion() {
+    let world = crashed();
+    for ordinal in [0, 2] {
+        let mut world = world.lock();
+        world
+            .cluster("db")
+            .as_replication()
+            .server(ordinal)
+            .read_only = false;
+    }
+
+    let run = played(&world.serve().await, FAILOVER, 0).await;
+
+    let now = stands(&world);
+    assert_eq!(
+        (now.open, now.clients),
+        (vec![0], Some(0)),
+        "{}",
+        run.stderr
+    );
+    assert_eq!(source_of(&world, 2), Some(0));
+}
+
+/// The client of the upgrade was killed, so the journal still names it as the holder of the lock.
+#[tokio::test]
+async fn an_unfinished_upgrade_does_not_delay_a_failover() {
+    let world = second_leads(true);
+    let shared = world.clone();
+    let dying = FakeApiServer::start(move |request| {
+        if shared.lock().cluster("db").image == super::upgrade::NEWER {
+            FakeResponse::error(401, "Unauthorized")
+        } else {
+            shared.respond(request)
+        }
+    });
+    run_quickly(&dying.await, super::upgrade::UPGRADE).await;
+    assert!(unfinished(&world));
+    // The upgrade has moved the primary to the lowest ordinal.
+    world.lock().cluster("db").crash_loop(0);
+
+    let run = played(&world.serve().await, FAILOVER, 0).await;
+
+    let told = one_line(&run.stdout);
+    assert!(
+        told.contains("ends the unfinished `upgrade`")
+            && told.contains("`kubectl mariadb upgrade db --image mariadb:11.8.9`"),
+        "{told}"
+    );
+    assert_eq!(stands(&world).open, [1]);
+    assert!(!unfinished(&world));
+}

@@ -17,20 +17,24 @@ use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::journal::JournalHandle;
 use crate::carry_out::relay_log;
 use crate::carry_out::replication_source::{
-    ChangeSourceStatements, ReplicaLoginPolicy, promotion_statements,
+    ChangeSourceStatements, ReplicaLoginPolicy, mark_unlogged_writes, promotion_statements,
+    unlogged_domain,
 };
-use crate::carry_out::server::{MAX_READ_ONLY_DELAY, SHORT_LOCK_WAIT_SQL, SqlConnection};
+use crate::carry_out::server::{
+    MAX_READ_ONLY_DELAY, SHORT_LOCK_WAIT_SQL, SqlConnection, with_statements_timeout,
+};
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWaitSettings};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::{Plan, Step};
-use crate::decide::operation::switchover::failover::transactions_received_after_position;
+use crate::decide::operation::switchover::failover::{
+    replicas_to_disconnect, transactions_received_after_position, writable_replicas,
+};
 use crate::model::gtid::GtidList;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::replica::ReplicationChannel;
 use crate::model::replication_source::upstream_channel;
 use crate::model::snapshot::Snapshot;
 use crate::observe::activity::describe_long_statements;
@@ -57,6 +61,8 @@ struct PrimaryMoveConnections {
     old_primary: Ordinal,
     new_primary: Ordinal,
     semi_sync_settings: Option<SemiSyncWaitSettings>,
+    /// The GTID domain of the new primary, if it has no binary log.
+    unlogged_domain: Option<u32>,
     connections: BTreeMap<Ordinal, SqlConnection>,
     repoint_statements: BTreeMap<Ordinal, ChangeSourceStatements>,
 }
@@ -154,6 +160,10 @@ impl OperationRunner<'_> {
         let (fenced, servers, kept_source) = self.run_with_heartbeat(handle, preparations).await?;
         fenced?;
         let mut servers = servers?;
+        for replica in writable_replicas(snapshot, primary_move.from) {
+            let statements = [SHORT_LOCK_WAIT_SQL, "SET GLOBAL read_only = ON"];
+            with_statements_timeout(servers.execute_statements(replica, &statements)).await?;
+        }
 
         // Only now is it certain that the old primary sends nothing more. If the new primary is
         // behind, the next check waits for the relay log or elects another replica.
@@ -169,6 +179,11 @@ impl OperationRunner<'_> {
                 "{pod} has not yet applied everything that the replicas have received"
             ))
             .into());
+        }
+
+        for replica in replicas_to_disconnect(snapshot, primary_move) {
+            with_statements_timeout(servers.execute_statements(replica, &["STOP SLAVE IO_THREAD"]))
+                .await?;
         }
 
         // Move the clients first: if the old primary starts again now, they do not reach it.
@@ -316,6 +331,7 @@ impl PrimaryMoveConnections {
             old_primary,
             new_primary,
             semi_sync_settings: primary_move.semi_sync_to_copy,
+            unlogged_domain: unlogged_domain(snapshot, new_primary),
             connections,
             repoint_statements,
         })
@@ -469,11 +485,11 @@ impl PrimaryMoveConnections {
         self.old_primary_position().await == Some(final_position)
     }
 
-    /// The current replication state of a server.
-    async fn read_channel(&mut self, ordinal: Ordinal) -> Option<ReplicationChannel> {
-        relay_log::read_channel_status(self.connections.get_mut(&ordinal)?)
+    /// The GTID position that a replica has received. `None` if it is not known yet.
+    async fn read_received_position(&mut self, ordinal: Ordinal) -> Option<GtidList> {
+        relay_log::read_received_position(self.connections.get_mut(&ordinal)?)
             .await
-            .ok()
+            .ok()?
     }
 
     /// Whether the new primary has received at least as much as every replica. Replicas whose data
@@ -484,9 +500,8 @@ impl PrimaryMoveConnections {
         primary_move: &PrimaryMove,
     ) -> Option<bool> {
         let position = self
-            .read_channel(self.new_primary)
+            .read_received_position(self.new_primary)
             .await?
-            .gtid_io_pos
             .max_per_domain(
                 &responding_server(snapshot, self.new_primary)?
                     .gtid_variables
@@ -506,7 +521,7 @@ impl PrimaryMoveConnections {
             .collect();
         for ordinal in replicas {
             let replica = responding_server(snapshot, ordinal)?;
-            let received = self.read_channel(ordinal).await?.gtid_io_pos;
+            let received = self.read_received_position(ordinal).await?;
             if !transactions_received_after_position(replica, &received, &position).is_empty() {
                 return Some(false);
             }
@@ -568,17 +583,16 @@ impl PrimaryMoveConnections {
 
     /// Promotes the new primary. Returns whether it accepts writes now.
     async fn promote(&mut self) -> bool {
-        matches!(
-            timeout(
-                CATCH_UP_TIMEOUT,
-                self.execute_statements(
-                    self.new_primary,
-                    &promotion_statements(self.semi_sync_settings)
-                )
-            )
-            .await,
-            Ok(Ok(()))
-        )
+        let promotion = async {
+            if let Some(domain) = self.unlogged_domain
+                && let Some(connection) = self.connections.get_mut(&self.new_primary)
+            {
+                mark_unlogged_writes(connection, domain).await?;
+            }
+            let statements = promotion_statements(self.semi_sync_settings);
+            self.execute_statements(self.new_primary, &statements).await
+        };
+        matches!(timeout(CATCH_UP_TIMEOUT, promotion).await, Ok(Ok(())))
     }
 
     /// Closes the client connections to the old primary, so that clients do not stay on a read-only

@@ -265,6 +265,7 @@ fn run_failover(
         to: to.clone(),
         has_external_routing: is_routing_external,
         accepted_loss,
+        interrupted_operation: None,
     });
     begin_promotion(&intent, to, request, &args.cluster_change, process, printer)
 }

@@ -42,7 +42,7 @@ pub use plan::{
     HelperPlan, exclusive_mount_conflict, ordinals_needing_helper, plan_file_reading_helpers,
     plan_position_recovery_helpers, plan_reading_helpers_for_ordinals,
 };
-pub use seeder::ReseedTask;
+pub use seeder::{DonorRole, ReseedTask};
 pub use standalone::standalone_storage_helpers;
 pub use template_error::PodTemplateError;
 pub use trial::BootstrapTestResult;

@@ -18,13 +18,16 @@ begin_at_end() {
   [ -s "$info" ] || info=$seed/xtrabackup_binlog_info
   at=$(tail -n 1 "$info" | cut -f 3)
   [ -n "$at" ] || refuse "the copy contains no GTID position"
+  set_position "$at"
+}
+set_position() { # set_position GTIDS
   find_tool mariadbd
   as=''
   [ "$(id -u)" != 0 ] || { as=--user=mysql && chown -R mysql:mysql "$seed"; }
   {
     echo 'DELETE FROM mysql.gtid_slave_pos;'
-    echo "$at" | tr ',' '\n' | while IFS=- read -r domain server sequence; do
-      echo "INSERT INTO mysql.gtid_slave_pos VALUES ($domain, 1, $server, $sequence);"
+    echo "$1" | tr ',' '\n' | while IFS=- read -r domain server sequence; do
+      [ -z "$domain" ] || echo "INSERT INTO mysql.gtid_slave_pos VALUES ($domain, 1, $server, $sequence);"
     done
   } | "$tool" --defaults-file="$seed/backup-my.cnf" --datadir="$seed" --bootstrap $as || refuse "no server starts on the copy"
 }
@@ -54,10 +57,14 @@ take() {
   # A primary replicates from no server, so the replica keeps its own replication account. A former primary has none, and uses that of the donor
   # from the time when it was a replica.
   [ "$donor" != primary ] || [ ! -s "$datadir/master.info" ] || cp "$datadir/master.info" "$seed/" || refuse "$seed cannot be written"
-  [ -s "$seed/master.info" ] || refuse "the replication source is unknown: neither $datadir nor the donor has a master.info"
+  [ "$donor" = unlogged ] || [ -s "$seed/master.info" ] || refuse "the replication source is unknown: neither $datadir nor the donor has a master.info"
   "$tool" --prepare --target-dir="$seed" || refuse "the copy could not be prepared"
   [ -d "$seed/mysql" ] && [ -e "$seed/ibdata1" ] || refuse "the copy contains no database"
-  [ "$donor" != primary ] || begin_at_end
+  case $donor in
+  primary) begin_at_end ;;
+  # The donor has no binary log, so no position describes the copy: it must not replicate.
+  unlogged) rm -f "$seed/master.info" && set_position '' ;;
+  esac
   rm -f "$seed"/xtrabackup_* "$seed"/mariadb_backup_* "$seed/backup-my.cnf"
   [ "$(id -u)" != 0 ] || chown -R mysql:mysql "$seed" || refuse "the owner of the copy cannot be changed"
   sync

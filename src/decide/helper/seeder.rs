@@ -18,12 +18,21 @@ pub enum ReseedTask<'a> {
     /// Receives a copy from another pod, and stores it beside the old data.
     Copy {
         operation_id: &'a str,
-        is_donor_primary: bool,
+        donor: DonorRole,
     },
     /// The helper replaces the replica's old data by the copy that it has received.
     Install { operation_id: &'a str },
     /// The helper deletes the received copy, and keeps the replica's old data.
     Discard,
+}
+
+/// The role of the server whose data is copied. It decides from where the copy replicates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DonorRole {
+    Replica,
+    Primary,
+    /// The copy has no position, and does not replicate.
+    PrimaryWithoutBinaryLog,
 }
 
 impl HelperBuilder<'_> {
@@ -57,12 +66,12 @@ impl HelperBuilder<'_> {
         match task {
             ReseedTask::Copy {
                 operation_id,
-                is_donor_primary,
+                donor,
             } => {
-                let donor = if is_donor_primary {
-                    "primary"
-                } else {
-                    "replica"
+                let donor = match donor {
+                    DonorRole::Replica => "replica",
+                    DonorRole::Primary => "primary",
+                    DonorRole::PrimaryWithoutBinaryLog => "unlogged",
                 };
                 self.copy_receiving_helper(ordinal, pod, datadir, &["copy", operation_id, donor])
             }

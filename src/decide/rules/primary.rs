@@ -22,6 +22,8 @@ its own. Without mariadb-operator it must also log what it replicates (`log_bin`
 binary log must go back to the position of every delayed replica. All replicas must be read-only and replicate by GTID. The old primary must \
 start read-only, so that it stays a replica after a restart.
 
+`failover` requires only the data: it promotes a replica with any configuration, and its plan says what that costs.
+
 The reasons are listed, with the statements that correct them at runtime. A replica by file and position can change to GTID when it has \
 applied at least one transaction and, if the primary is down, its whole relay log. Or name another server with `--to`.";
 

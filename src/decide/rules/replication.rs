@@ -218,15 +218,16 @@ Before you promote another server, make sure that this one cannot return writabl
 pod from starting. With that setting, `kubectl mariadb restart` and `upgrade` make it writable again after its restart. After any other \
 restart, `status` prints the command that does.";
 
-    NOT_A_CANDIDATE = "MDB345", Warning, "A replica cannot be promoted: its binary log is off or incomplete",
-    "`log_bin` or `log_slave_updates` is OFF on this replica. If it were promoted, the others could not continue from it, because the \
-transactions they still need are not in its binary log; and whether it has transactions of its own cannot be checked.
+    NOT_A_CANDIDATE = "MDB345", Warning, "A replica is a poor candidate for promotion: its binary log is off or incomplete",
+    "`log_bin` or `log_slave_updates` is OFF on this replica. `failover` can promote it, at a cost. Without `log_slave_updates`, servers \
+that are behind it have to be rebuilt. Without `log_bin`, nothing replicates until it is restarted and all others are rebuilt, and whether it \
+has transactions of its own cannot be checked.
 
 Set both in the configuration and restart it. For a replica that only serves reads or backups, this may be intended.";
 
     NO_GTID = "MDB346", Warning, "A replica replicates by file and offset, not by GTID",
-    "`Using_Gtid` is `No`. It works as long as the source stays the same; after a failover it cannot be pointed to another server safely, \
-and its position cannot be compared with others.
+    "`Using_Gtid` is `No`. It works as long as the source stays the same. In a failover, the replica must apply its whole relay log before \
+it can be compared with others, and is changed to GTID. If it is down then and follows a Service, it would read the wrong binary log later.
 
 When it has caught up: `STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID=slave_pos; START SLAVE`, after checking that `gtid_slave_pos` is not \
 empty.";
@@ -297,4 +298,15 @@ GitOps has pointed a Service back to it, or a pod has started writable on a new 
 Commands that depend on the primary change nothing until you choose it: `kubectl mariadb switchover NAME --to POD`. That makes the other \
 servers read-only, points the Services to POD, and attaches the servers that can replicate from it. It deletes no data. Compare \
 `gtid_binlog_state` first: transactions that only another server has are not visible to clients afterwards.";
+
+    PRIMARY_WITHOUT_BINARY_LOG = "MDB361", Error, "The primary has no binary log: nothing replicates",
+    "`log_bin` is OFF on the primary, usually because a failover has promoted a replica that was configured without it. No server can \
+replicate from it: new rows exist on its volume only, and the others serve old rows.
+
+Set `log_bin` and `log_slave_updates` for every pod, and restart the primary. The printed patch adds both to the arguments of the server; if \
+a script starts it, or the StatefulSet comes from Helm or Git, set them there. Pods that are down must run first, because Kubernetes \
+replaces no pod until then: `kubectl mariadb rebuild POD` gives them a copy to start on. Writes stop while the primary restarts.
+
+Afterwards, `kubectl mariadb status` prints the command that restores the roles, and a `rebuild` for every other server. They cannot \
+continue from their old positions, because no binary log has the writes in between.";
 }

@@ -234,6 +234,10 @@ pub struct PodLayout {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "promotingStatement")]
     pub promotion_sql_at_startup: Option<String>,
+    /// Where options for the server can be added to the template. `None` if a script starts the
+    /// server, which may ignore its arguments.
+    #[serde(skip)]
+    pub server_arguments: Option<ServerArguments>,
     /// The settings in the template's command, args and env that would bootstrap a new cluster.
     #[serde(rename = "bootstrapSwitches")]
     pub bootstrap_settings: Vec<String>,
@@ -272,6 +276,14 @@ impl PodLayout {
             .filter(|(_, image)| **image == self.image)
             .map(|(name, _)| name.as_str())
     }
+}
+
+/// The `args` of a container that passes them on to the server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ServerArguments {
+    /// The position of the container among those of the template.
+    pub container_index: usize,
+    pub is_empty: bool,
 }
 
 /// A Helm chart by Bitnami.

@@ -125,3 +125,56 @@ fn the_first_transaction_of_a_new_bitnami_replica_is_not_errant() {
         assert_eq!(!errant.is_empty(), is_errant, "{log} {state}");
     }
 }
+
+fn marked(position: &str) -> String {
+    let position: GtidList = position.parse().unwrap();
+    position.with_unlogged_writes(0).to_string()
+}
+
+fn errant_texts(server: &GtidVariables, source: &GtidVariables) -> Vec<String> {
+    let errant = server.errant_ranges_missing_from(source);
+    errant.iter().map(ToString::to_string).collect()
+}
+
+/// The new primary has replicated up to 100 without logging it, and has written past the old one.
+#[test]
+fn the_last_transactions_of_an_old_primary_are_errant_on_a_source_without_log_slave_updates() {
+    let source = gtids("0-11-500", "0-10-100", "0-11-500");
+
+    let diverged = gtids("0-10-103", "", "0-10-103");
+    assert_eq!(errant_texts(&diverged, &source), ["0-10-101..103"]);
+    assert!(errant_texts(&gtids("0-10-100", "", "0-10-100"), &source).is_empty());
+
+    let missing_at = |position: &str| source.unlogged_gtid_missing_at(&position.parse().unwrap());
+    assert_eq!(missing_at("0-10-100"), None);
+    assert_eq!(missing_at("0-11-300"), None);
+    assert!(missing_at("0-10-99").is_some() && missing_at("0-10-103").is_some());
+}
+
+#[test]
+fn a_server_promoted_without_a_binary_log_differs_from_those_that_stayed_behind() {
+    let position = marked("0-10-100");
+    assert_eq!(
+        (position.as_str(), marked(&position)),
+        ("0-0-101", position.clone())
+    );
+
+    let promoted = gtids("", &position, "");
+    let old_primary = gtids("0-10-101", "", "0-10-101");
+    assert_eq!(errant_texts(&old_primary, &promoted), ["0-10-101"]);
+    assert_eq!(
+        errant_texts(&promoted, &old_primary),
+        ["written without a binary log"]
+    );
+
+    let with_binary_log = gtids("0-11-150", &position, "0-11-150");
+    let left_behind = "0-10-100".parse().unwrap();
+    assert!(
+        with_binary_log
+            .unlogged_gtid_missing_at(&left_behind)
+            .is_some()
+    );
+
+    let rebuilt = gtids("", &position, "");
+    assert!(errant_texts(&rebuilt, &with_binary_log).is_empty());
+}

@@ -1,6 +1,6 @@
 //! The common checks before an operation begins.
 
-use crate::decide::primary_services::single_pod_services;
+use crate::decide::primary_services::{ordinal_selected_by_service, single_pod_services};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::{galera, operations as rules};
 use crate::decide::verdict::compute_verdict;
@@ -8,7 +8,6 @@ use crate::model::fact::Why;
 use crate::model::folders::{FolderContents, StorageMedium};
 use crate::model::gitops::GitOpsOwner;
 use crate::model::kubernetes::{Claim, Pod, UpdateStrategy};
-use crate::model::kubernetes::{POD_INDEX_LABEL, POD_NAME_LABEL};
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;
 use crate::model::other_controllers::{Autoscaler, OtherControllers};
@@ -161,9 +160,7 @@ fn refuse_if_gitops_reverts_selector(
         .filter(|service| {
             // The selector of a Service that selects a role stays as it is.
             primary_services.contains(&service.name)
-                && [POD_NAME_LABEL, POD_INDEX_LABEL]
-                    .iter()
-                    .any(|key| service.selector.contains_key(*key))
+                && ordinal_selected_by_service(snapshot, service).is_some()
         });
     let (name, gitops) =
         services.find_map(|service| Some((&service.name, service.gitops.as_ref()?)))?;

@@ -89,6 +89,7 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
         _ => builder.push_commands_to_start_members(operation, has_stop_record),
     }
     if let Some(operation) = operation {
+        builder.push_command_to_restore_writes(operation);
         builder.push_commands_to_restore_settings(operation);
     }
     builder.push_plugin_command(&["status", &snapshot.target.name]);
@@ -97,6 +98,37 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
         state_lines,
         commands: builder.commands,
     }
+}
+
+/// The commands that do the rest of an operation's work, after a failover has ended it. `set` names
+/// the StatefulSet that was the operation's target.
+#[must_use]
+pub fn commands_to_complete(
+    snapshot: &Snapshot,
+    set: &str,
+    operation: &Operation,
+) -> Vec<NextCommand> {
+    let mut own_view = snapshot.clone();
+    if let Some(peer) = snapshot
+        .objects
+        .peer_sets
+        .iter()
+        .find(|peer| peer.name == set)
+    {
+        let members = std::mem::take(&mut own_view.members).into_iter();
+        own_view.members = members
+            .map(|(ordinal, member)| (ordinal.retarget(&snapshot.target.name, set), member))
+            .collect();
+        own_view.target.name.clone_from(&peer.name);
+        own_view.objects.stateful_set = peer.clone();
+    }
+
+    let mut builder = ManualCommandList {
+        snapshot: &own_view,
+        commands: Vec::new(),
+    };
+    builder.push_commands_to_restore_settings(operation);
+    builder.commands
 }
 
 fn describe_current_spec(snapshot: &Snapshot) -> Vec<String> {
@@ -383,11 +415,9 @@ impl ManualCommandList<'_> {
         }
     }
 
-    /// Adds the commands for everything other than `replicas` and `ordinals.start`: they make
-    /// servers writable, finish the operation's own work, and restore changed settings.
-    fn push_commands_to_restore_settings(&mut self, operation: &Operation) {
+    /// Adds the command that lets clients write again after an interrupted switchover.
+    fn push_command_to_restore_writes(&mut self, operation: &Operation) {
         let snapshot = self.snapshot;
-        let set = &self.snapshot.objects.stateful_set;
         let name = snapshot.target.name.as_str();
         if let Some(primary_move) = operation.task.primary_move()
             && operation.blocked_writes_warning(snapshot).is_some()
@@ -407,6 +437,14 @@ impl ManualCommandList<'_> {
                 "SET GLOBAL read_only=OFF",
             ]);
         }
+    }
+
+    /// Adds the commands that finish the operation's own work, and restore changed settings other
+    /// than `replicas` and `ordinals.start`.
+    fn push_commands_to_restore_settings(&mut self, operation: &Operation) {
+        let snapshot = self.snapshot;
+        let set = &self.snapshot.objects.stateful_set;
+        let name = snapshot.target.name.as_str();
 
         if let Some((_, to)) = operation
             .started_steps

@@ -7,6 +7,7 @@ use crate::model::other_controllers::OtherControllers;
 use crate::model::quantity::Quantity;
 use crate::model::snapshot::Snapshot;
 
+use super::give_up::commands_to_complete;
 use super::journal::Operation;
 use super::task::Task;
 use crate::decide::goal::Goal;
@@ -14,6 +15,7 @@ use crate::decide::operation::checks::preflight::{self, PreflightRequest};
 use crate::decide::operation::galera::{chosen_bootstrap_node, recover, start, stop};
 use crate::decide::operation::operator::suspension;
 use crate::decide::operation::operator_settings;
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::pvc::{expand, prune};
@@ -143,7 +145,7 @@ impl Intent {
     /// Whether this command may replace an unfinished operation. A PVC prune or expansion can
     /// generally be replaced. If no client holds the lock, an upgrade can also be replaced by an
     /// upgrade to another image. Likewise, a failover that has not promoted a server yet can be
-    /// replaced by another failover.
+    /// replaced by another failover. An operation on pods never delays a failover.
     #[must_use]
     pub fn can_replace(&self, unfinished: &Operation) -> bool {
         let supersedes = match (self, &unfinished.task) {
@@ -159,7 +161,33 @@ impl Intent {
             || self.goal() == unfinished.goal
             || unfinished.lock_holder.is_none();
         (unfinished.goal.is_preemptible() && has_priority)
+            || (self.goal() == Goal::Failover && unfinished.yields_to_failover())
             || (supersedes && unfinished.lock_holder.is_none() && !unfinished.is_aborting)
+    }
+
+    /// This command, with what it has to know about the operation that it replaces. `unfinished`
+    /// is that operation, with the name of the StatefulSet in whose journal it is.
+    #[must_use]
+    pub fn replacing(&self, unfinished: Option<&(String, Operation)>, snapshot: &Snapshot) -> Self {
+        let mut intent = self.clone();
+        if let Self::Failover(request) = &mut intent
+            && let Some((set, operation)) = unfinished
+            && operation.yields_to_failover()
+        {
+            let mut newest_first = operation.started_steps.iter().rev();
+            let added_member = newest_first.find_map(|step| match step.action {
+                Action::CreatePvcs { ordinal, .. } => {
+                    Some(ordinal.retarget(set, &snapshot.target.name))
+                }
+                _ => None,
+            });
+            request.interrupted_operation = Some(failover::InterruptedOperation {
+                goal: operation.goal,
+                added_member,
+                remaining_commands: commands_to_complete(snapshot, set, operation),
+            });
+        }
+        intent
     }
 
     /// Decides from the first snapshot whether the operation begins. If it does, the result holds

@@ -13,7 +13,7 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::task::Task;
-use crate::decide::goal::Goal;
+use crate::decide::goal::{Goal, GoalEffect};
 use crate::decide::operation::galera::recover::RecoverProcedure;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
@@ -212,6 +212,19 @@ impl Operation {
             .map_or(id, |step| &step.description)
     }
 
+    /// Whether a failover may end this operation, even while a client carries it out. That client
+    /// stops at its next write to the journal, which precedes every step. The exception is a client
+    /// that may be promoting a server right now.
+    #[must_use]
+    pub fn yields_to_failover(&self) -> bool {
+        let may_be_promoting = self.lock_holder.is_some()
+            && self
+                .task
+                .primary_move()
+                .is_some_and(|primary_move| primary_move.has_begun_promotion);
+        self.goal.effect() == GoalEffect::StopsOrStartsPods && !may_be_promoting
+    }
+
     /// Whether the operation can still be aborted.
     #[must_use]
     pub fn can_abort(&self) -> bool {
@@ -364,14 +377,14 @@ impl Journal {
         }
     }
 
-    /// Whether no operation other than a PVC prune or expansion has run since the journal was in
-    /// the state `earlier`.
+    /// Whether an operation with `goal` may still begin, although it was planned when the journal
+    /// was in the state `earlier`. It may if only operations that yield to it have written since.
     #[must_use]
-    pub fn has_only_pvc_operations_since(&self, earlier: &Self) -> bool {
-        self.current_operation
-            .as_ref()
-            .is_none_or(|operation| operation.goal.is_preemptible())
-            && self.history == earlier.history
+    pub fn can_still_begin(&self, goal: Goal, earlier: &Self) -> bool {
+        self.current_operation.as_ref().is_none_or(|operation| {
+            operation.goal.is_preemptible()
+                || (goal == Goal::Failover && operation.yields_to_failover())
+        }) && self.history == earlier.history
     }
 
     /// Whether the newest operation was an upgrade that ended at a partition, and the rollout is
@@ -438,7 +451,7 @@ impl Journal {
         let step_count = u32::try_from(operation.started_steps.len()).unwrap_or(u32::MAX);
         let paused_upgrade = operation
             .as_upgrade()
-            .filter(|upgrade| upgrade.to.partition > 0);
+            .filter(|upgrade| upgrade.to.partition > 0 || outcome == Outcome::Replaced);
         let lacked_rolling_update_field =
             paused_upgrade.is_some() && operation.memo.original_spec_details.omits_rolling_update;
         let update_strategy_to_restore =

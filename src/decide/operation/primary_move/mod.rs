@@ -13,6 +13,7 @@ mod obstacle;
 pub mod routing;
 #[cfg(test)]
 mod tests;
+mod unlogged;
 mod wait;
 
 use std::collections::BTreeSet;
@@ -36,7 +37,7 @@ use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWaitSe
 pub use obstacle::{
     PrimaryMoveError, PromotionObstacle, find_down_replicas, needs_binlog_start_position,
     replica_repair_commands, replication_source_host_name, why_cannot_replicate_from,
-    why_data_may_differ, why_not_promotable,
+    why_data_may_differ,
 };
 pub use wait::PrimaryMoveWaitReason;
 
@@ -179,6 +180,8 @@ impl PrimaryMove {
                 && replication_progress(snapshot, ordinal, self.to)
                     == ReplicationProgress::NotStarted
                 && own_errant_transactions(other, new).is_none()
+                && (!other.channels.is_empty()
+                    || why_cannot_replicate_from(snapshot, ordinal, self.to).is_none())
         };
         let replicas_to_repoint: Vec<Ordinal> = others
             .into_iter()
@@ -636,7 +639,7 @@ fn has_connected_to_itself(snapshot: &Snapshot, channel: &ReplicationChannel) ->
 
 fn was_stopped_without_error(channel: &ReplicationChannel) -> bool {
     let stopped = channel.io_thread == IoThreadState::No || !channel.is_sql_thread_running;
-    stopped && channel.io_error.is_none() && channel.sql_error.is_none()
+    stopped && channel.current_io_error().is_none() && channel.sql_error.is_none()
 }
 
 fn is_writable_primary(server: &Server) -> bool {
@@ -690,11 +693,12 @@ fn record_new_primary_step(snapshot: &Snapshot, ordinal: Ordinal, from: Ordinal)
     )
 }
 
-/// The transactions that originated on `server` and are missing on `other`. Transactions that
-/// originated elsewhere are ignored, because they may have arrived after `other` was queried.
+/// The transactions that originated on `server` and are missing on `other`. On a replica, those
+/// with another server id are ignored, because they may have arrived after `other` was queried. A
+/// server without a source may have written them itself, since its id can change at every start.
 pub fn own_errant_transactions(server: &Server, other: &Server) -> Option<ErrantRange> {
     server
         .errant_ranges_missing_from(other)
         .into_iter()
-        .find(|errant| errant.server == server.server_id)
+        .find(|errant| errant.server == server.server_id || server.channels.is_empty())
 }

@@ -15,6 +15,7 @@ use crate::model::replication_source::{
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
+use super::unlogged::why_unlogged_transactions_are_missed;
 use super::{own_errant_transactions, responding_server};
 
 /// Why another server cannot be promoted in place of the primary.
@@ -66,18 +67,18 @@ pub fn replication_source_host_name(
     source: Ordinal,
 ) -> Option<String> {
     let pod = snapshot.pod_name(source);
-    let after_set_name = example_host
-        .strip_prefix(&snapshot.target.name)
-        .and_then(|rest| rest.strip_prefix('-'));
-    let domain =
-        after_set_name.map(|rest| rest.trim_start_matches(|digit: char| digit.is_ascii_digit()));
-    if let Some(domain) = domain.filter(|domain| domain.is_empty() || domain.starts_with('.')) {
+    let service = &snapshot.stateful_set_of(source).service_name;
+    let (first_label, domain) =
+        example_host.split_at(example_host.find('.').unwrap_or(example_host.len()));
+    let example_service = snapshot
+        .ordinal_of_pod(first_label)
+        .map(|example| &snapshot.stateful_set_of(example).service_name);
+    if example_service == Some(service) {
         return Some(pod + domain);
     }
 
-    // The example is a Service or an IP address. Every pod also has a name in the StatefulSet's own
-    // Service.
-    let service = &snapshot.objects.stateful_set.service_name;
+    // The example is a Service, an IP address, or a pod with another governing Service. Every pod
+    // also has a name in the Service of its own StatefulSet.
     let has_headless_service = snapshot.objects.services.as_result().is_ok_and(|services| {
         services
             .iter()
@@ -241,7 +242,21 @@ pub fn why_cannot_replicate_from(
     is_replica
         .then(|| why_replica_cannot_be_repointed(snapshot, ordinal))
         .flatten()
+        .filter(|_| !can_change_to_gtid(snapshot, ordinal, source))
         .or_else(|| why_binlog_is_insufficient(snapshot, ordinal, source))
+}
+
+/// Whether a replica knows its position in every GTID domain of `source`. One that replicates by
+/// file and position records the GTIDs that it applies, but not those of the copy that it began
+/// with.
+fn can_change_to_gtid(snapshot: &Snapshot, ordinal: Ordinal, source: Ordinal) -> bool {
+    let both = responding_server(snapshot, ordinal).zip(responding_server(snapshot, source));
+    upstream_channel(snapshot, ordinal).is_some()
+        && both.is_some_and(|(replica, source)| {
+            let applied = &replica.gtid_variables.slave_pos;
+            let mut domains = source.gtid_variables.binlog_pos.0.keys();
+            !applied.is_empty() && domains.all(|domain| applied.0.contains_key(domain))
+        })
 }
 
 /// Whether the GTID position at which each server's binary logs begin has to be queried. It is
@@ -280,11 +295,15 @@ fn why_binlog_is_insufficient(
     ordinal: Ordinal,
     source: Ordinal,
 ) -> Option<String> {
+    if let Some(why) = why_unlogged_transactions_are_missed(snapshot, ordinal, source) {
+        return Some(why);
+    }
+
     let applied = responding_server(snapshot, ordinal)?
         .gtid_variables
         .applied_position();
     let pod = snapshot.pod_name(source);
-    let source = responding_server(snapshot, source)?;
+    let source = responding_server(snapshot, source).filter(|source| source.logs_all_changes())?;
 
     match source
         .binlog
@@ -392,7 +411,7 @@ fn why_replica_setup_is_unsupported(
         ));
     }
 
-    let service = &snapshot.objects.stateful_set.service_name;
+    let service = &snapshot.stateful_set_of(primary).service_name;
     replication_source_host_name(snapshot, host, primary)
         .is_none()
         .then(|| format!("replicates from {host}, and no headless Service {service} provides names of other servers for it"))

@@ -8,18 +8,9 @@ use crate::decide::primary_services::{
     ordinal_selected_by_service, primary_label, primary_services, role_label_of,
     services_in_snapshot, single_pod_services,
 };
-use crate::model::kubernetes::{LabelledRole, POD_INDEX_LABEL, POD_NAME_LABEL, RoleLabel, Service};
+use crate::model::kubernetes::{LabelledRole, RoleLabel, Service};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-
-/// The labels that Kubernetes gives to this pod only, with their values.
-#[must_use]
-pub fn pod_identity_labels(snapshot: &Snapshot, ordinal: Ordinal) -> [(&'static str, String); 2] {
-    [
-        (POD_NAME_LABEL, snapshot.pod_name(ordinal)),
-        (POD_INDEX_LABEL, ordinal.number().to_string()),
-    ]
-}
 
 /// A change of a pod's role label.
 #[derive(Debug, PartialEq, Eq)]

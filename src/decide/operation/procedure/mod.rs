@@ -237,6 +237,8 @@ pub enum PreflightQuery {
     ClientActivity { from: Ordinal, to: Ordinal },
     /// Whether the future replicas can log in to the server that the plan promotes.
     ReplicaLogins,
+    /// Which scheduled events the replica `to` has from the failed primary `from`.
+    ReplicatedEvents { from: Ordinal, to: Ordinal },
     /// Which evictions the PodDisruptionBudgets allow.
     DisruptionBudgets,
 }

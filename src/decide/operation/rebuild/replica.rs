@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::binary_log_setup::lacks_binary_log;
 use crate::decide::disputed_primary::ambiguous_primary_refusal;
 use crate::decide::errant::find_replication_primary;
 use crate::decide::manager;
@@ -23,7 +24,8 @@ use crate::decide::operation::primary_move::{
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::operation::rebuild::replica_checks::{
     bytes_needed_for_copy, choose_donor, copy_obstacle_refusal, find_primary_for_rebuild,
-    lost_replication_account_refusal, replica_loss_token, writable_replica_refusal,
+    lost_replication_account_refusal, missing_binary_log_refusal, replica_loss_token,
+    writable_replica_refusal,
 };
 use crate::decide::operation::rolling::pod_labels::PodLabelsToRestore;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
@@ -125,6 +127,10 @@ fn prepare_replica_rebuild(
             .into());
     }
 
+    if let Some(refusal) = missing_binary_log_refusal(snapshot, ordinal, primary) {
+        return Err(refusal.into());
+    }
+
     if let Some(why) = why_pod_would_not_be_recreated(snapshot, ordinal) {
         let summary = format!(
             "{} would not start again after its rebuild",
@@ -143,7 +149,7 @@ fn prepare_replica_rebuild(
         if let Some(refusal) = copy_obstacle_refusal(request, snapshot, (ordinal, primary), donor) {
             return Err(refusal.into());
         }
-    } else if donor == primary {
+    } else if donor == primary && !lacks_binary_log(snapshot, primary) {
         return Err(lost_replication_account_refusal(snapshot, ordinal).into());
     }
 
@@ -217,9 +223,15 @@ impl Procedure for ReplicaRebuild {
     ) -> OperationSummary {
         let pod = snapshot.pod_name(self.ordinal);
         let primary = snapshot.pod_name(self.primary);
-        OperationSummary::new(format!(
-            "{pod} has a new copy of the data, and replicates from {primary}."
-        ))
+        OperationSummary::new(if lacks_binary_log(snapshot, self.primary) {
+            format!(
+                "{pod} runs on a copy of the data, but does not replicate: {primary} has no binary \
+                 log. `kubectl mariadb status {}` prints the next commands.",
+                snapshot.target.name
+            )
+        } else {
+            format!("{pod} has a new copy of the data, and replicates from {primary}.")
+        })
     }
 
     fn plan_abort(
@@ -513,6 +525,10 @@ fn decide_after_restart(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Decisi
         ));
     }
 
+    if lacks_binary_log(snapshot, primary) {
+        return Decision::Done;
+    }
+
     match replication_progress(snapshot, ordinal, primary) {
         ReplicationProgress::NotStarted => {
             let primary_move = PrimaryMove {
@@ -636,6 +652,12 @@ fn replica_rebuild_notes(
     )];
     if !is_space_known {
         all_notes.push(space_note);
+    }
+    if lacks_binary_log(snapshot, rebuild.primary) {
+        all_notes.push(format!(
+            "{source} has no binary log, so {pod} only starts on the copy and does not replicate. \
+             It needs another rebuild when {source} has one."
+        ));
     }
     all_notes.extend(setup_note);
     all_notes.extend(archive_note);

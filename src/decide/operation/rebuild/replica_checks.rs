@@ -1,5 +1,6 @@
 //! Checks whether a replica can be rebuilt, what that would lose, and which server is copied.
 
+use crate::decide::binary_log_setup::{commands_to_enable_binary_log, lacks_binary_log};
 use crate::decide::disputed_primary::{ambiguous_primary_refusal, make_read_only_command};
 use crate::decide::errant::find_replication_primary;
 use crate::decide::helper::exclusive_mount_conflict;
@@ -99,6 +100,28 @@ pub fn writable_replica_refusal(
         .with_evidence([format!("read_only on {pod}: OFF")])
         .with_evidence(services);
     Some(refusal.with_commands(vec![make_read_only_command(snapshot, ordinal)]))
+}
+
+/// Refuses to replace the data of a running server by a copy that could not replicate. A server
+/// that is down gets such a copy, because the primary cannot be restarted until its pod runs.
+pub fn missing_binary_log_refusal(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    primary: Ordinal,
+) -> Option<Refusal> {
+    responding_server(snapshot, ordinal).filter(|_| lacks_binary_log(snapshot, primary))?;
+    let source = snapshot.pod_name(primary);
+    let summary = format!(
+        "{} could not replicate after a rebuild: the primary {source} has no binary log",
+        snapshot.pod_name(ordinal)
+    );
+    Some(
+        Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+            .with_evidence([format!(
+                "required in the configuration of {source}: log_bin, log_slave_updates=ON"
+            )])
+            .with_commands(commands_to_enable_binary_log(snapshot, primary)),
+    )
 }
 
 /// The refusal to rebuild a replica on a new volume when only the primary could be the donor. The
@@ -299,15 +322,10 @@ pub fn choose_donor(
         }
     }
 
-    let has_binlog =
-        responding_server(snapshot, primary).is_some_and(|server| server.binlog.is_enabled);
-    match member_datadir_state(snapshot, primary).filter(|_| has_binlog) {
+    match member_datadir_state(snapshot, primary) {
         Some(disk) => Ok((primary, &disk.datadir)),
         None => {
-            reasons.push(format!(
-                "{} does not respond, or has no binary log",
-                snapshot.pod_name(primary)
-            ));
+            reasons.push(format!("{} does not respond", snapshot.pod_name(primary)));
             let summary = format!("no server of {} can be copied", snapshot.target.name);
             Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
                 .with_evidence(reasons)

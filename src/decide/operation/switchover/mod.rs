@@ -180,6 +180,10 @@ pub struct FailedPrimary {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "losses")]
     pub accepted_losses: Vec<DataLossToken>,
+    /// What to tell the user about the unfinished operation that the failover has ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "interrupted")]
+    pub interrupted_operation_note: Option<String>,
 }
 
 /// The way in which a switchover is carried out, which depends on the kind of cluster.
@@ -327,12 +331,12 @@ fn resolve_requested_pod(
     let Some(pod) = pod else { return Ok(None) };
     if let Some(ordinal) = snapshot
         .ordinal_of_pod(pod)
-        .filter(|ordinal| set.includes_ordinal(*ordinal))
+        .filter(|ordinal| snapshot.is_desired(*ordinal))
     {
         return Ok(Some(ordinal));
     }
 
-    let pods: Vec<String> = set
+    let pods: Vec<String> = snapshot
         .desired_ordinals()
         .map(|ordinal| snapshot.pod_name(ordinal))
         .collect();
@@ -508,8 +512,6 @@ impl Procedure for Switchover {
         let old = snapshot.pod_name(self.from);
         let new = snapshot.pod_name(self.to);
         let all_respond = snapshot
-            .objects
-            .stateful_set
             .desired_ordinals()
             .all(|ordinal| responding_server(snapshot, ordinal).is_some());
         let others = if all_respond {
@@ -587,6 +589,11 @@ impl Procedure for Switchover {
         }
         if self.failed_primary.is_none() {
             inquiries.push(PreflightQuery::ReplicaLogins);
+        } else {
+            inquiries.push(PreflightQuery::ReplicatedEvents {
+                from: self.from,
+                to: self.to,
+            });
         }
         inquiries
     }

@@ -1,7 +1,7 @@
 //! The scorecards that the user sees for each server before another one becomes the primary.
 
 use crate::decide::operation::plan::ServerScorecard;
-use crate::decide::operation::primary_move::{PromotionObstacle, why_not_promotable};
+use crate::decide::operation::primary_move::PromotionObstacle;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::PRIMARY_BUSY;
 use crate::model::activity::PrimaryClientActivity;
@@ -15,7 +15,9 @@ use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
 use super::candidates::{find_candidate_promotion_obstacle, replicas_by_lag};
-use crate::decide::operation::switchover::failover::last_direct_write_on_replica;
+use crate::decide::operation::switchover::failover::{
+    last_direct_write_on_replica, why_unfit_for_failover,
+};
 
 type ScorecardRows = Vec<(&'static str, String)>;
 
@@ -99,7 +101,7 @@ fn why_not_eligible(
     is_switchover: bool,
 ) -> Option<String> {
     if !is_switchover {
-        return why_not_promotable(snapshot, ordinal, from);
+        return why_unfit_for_failover(snapshot, ordinal, from);
     }
     let Ok(Some(PromotionObstacle::UnfitCandidate(why))) =
         find_candidate_promotion_obstacle(snapshot, from, ordinal, true)
@@ -183,6 +185,7 @@ fn replica_scorecard_rows(
             "",
             "none",
         ),
+        None if !replica.binlog.is_enabled => "unknown without a binary log".to_owned(),
         None => format_truncated_list(
             last_direct_write_on_replica(snapshot, ordinal).as_slice(),
             "",

@@ -1,15 +1,22 @@
 //! The commands that repair findings about replication.
 
+use std::collections::BTreeMap;
+
+use crate::decide::binary_log_setup::{commands_to_enable_binary_log, lacks_binary_log};
 use crate::decide::exit::ServerAvailability;
 use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::replication as rule;
 use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::replication::gtids::transactions_lost_by_primary;
-use crate::model::kubernetes::POD_NAME_LABEL;
+use crate::model::kubernetes::Service;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
+use crate::model::replication_source::upstream_channel;
 
 use crate::model::topology::{ReplicationPrimary, Topology};
+use crate::model::writer_service::{
+    has_contradictory_selector, pod_named_by_selector, selector_for_pod, writer_services,
+};
 
 use super::{affected_ordinals, rebuild_commands};
 
@@ -96,7 +103,17 @@ pub(super) fn replication_repair_commands(
     };
 
     let others = || affected_ordinals(context, finding).filter(|ordinal| *ordinal != primary);
+    let needs_binary_log = [
+        &[&rule::PRIMARY_WITHOUT_BINARY_LOG, &rule::STOPPED],
+        RULES_REQUIRING_CHANGE_MASTER,
+        RULES_REQUIRING_REBUILD,
+    ]
+    .concat()
+    .contains(&finding.rule);
     match *finding.rule {
+        _ if needs_binary_log && lacks_binary_log(context.snapshot, primary) => {
+            commands_to_enable_binary_log(context.snapshot, primary)
+        }
         _ if RULES_REQUIRING_CHANGE_MASTER.contains(&finding.rule) && !has_operator(context) => {
             vec![attach_replicas_command(context, primary)]
         }
@@ -111,6 +128,12 @@ pub(super) fn replication_repair_commands(
                 .into_iter()
                 .collect()
         }
+        rule::STOPPED
+            if !has_operator(context)
+                && others().any(|replica| has_had_other_source(context, replica, primary)) =>
+        {
+            vec![attach_replicas_command(context, primary)]
+        }
         rule::STOPPED => others()
             .map(|replica| start_replica_command(context, replica))
             .collect(),
@@ -120,6 +143,15 @@ pub(super) fn replication_repair_commands(
         rule::SERVICE_ELSEWHERE => commands_to_fix_service_selector(context, primary),
         _ => Vec::new(),
     }
+}
+
+/// Whether a replica was last connected to another server than the primary. `START SLAVE` would
+/// then connect it to the wrong one, or at a position that the primary cannot serve.
+fn has_had_other_source(context: &VerdictContext, replica: Ordinal, primary: Ordinal) -> bool {
+    let primary_id = responding_server(context.snapshot, primary).map(|server| server.server_id);
+    upstream_channel(context.snapshot, replica).is_some_and(|channel| {
+        channel.source_server_id != 0 && Some(channel.source_server_id) != primary_id
+    })
 }
 
 /// Returns the command that makes the other servers replicate from the current primary. It is a
@@ -188,38 +220,37 @@ fn start_replica_command(context: &VerdictContext, replica: Ordinal) -> NextComm
     )
 }
 
-/// Returns the commands that make the Service for writing clients select the primary. They apply
-/// only if there is one such Service, and it selects a read-only replica by pod name.
+/// Returns the commands that make the Services for writers select the primary. They apply to those
+/// that select a read-only replica, or no pod at all.
 fn commands_to_fix_service_selector(
     context: &VerdictContext,
     primary: Ordinal,
 ) -> Vec<NextCommand> {
-    let services = context
-        .snapshot
-        .objects
-        .services
-        .as_result()
-        .map_or(&[][..], Vec::as_slice);
-    let mut by_name = services
-        .iter()
-        .filter(|service| !service.is_headless && !service.is_for_readers())
-        .filter_map(|service| Some((&service.name, service.selector.get(POD_NAME_LABEL)?)));
-    let (Some((service, selected)), None) = (by_name.next(), by_name.next()) else {
-        return Vec::new();
+    let snapshot = context.snapshot;
+    let selects_replica = |service: &Service| {
+        pod_named_by_selector(snapshot, service)
+            .and_then(|ordinal| responding_server(snapshot, ordinal))
+            .is_some_and(|server| server.read_only && !server.channels.is_empty())
     };
 
-    let selects_replica = context
-        .snapshot
-        .ordinal_of_pod(selected)
-        .and_then(|ordinal| responding_server(context.snapshot, ordinal))
-        .is_some_and(|server| server.read_only && !server.channels.is_empty());
-    if has_operator(context) || !selects_replica {
-        return Vec::new();
-    }
+    let patch_command = |service: &Service| {
+        let wanted = selector_for_pod(snapshot, service, primary);
+        let keys = service.selector.keys().chain(wanted.keys());
+        let changes: BTreeMap<&String, Option<&String>> = keys
+            .map(|key| (key, wanted.get(key)))
+            .filter(|(key, value)| service.selector.get(*key) != *value)
+            .collect();
+        let patch = serde_json::json!({"spec": {"selector": changes}});
+        NextCommand::kubectl(&format!(
+            "patch service {} --type=merge -p {patch}",
+            service.name
+        ))
+    };
 
-    let patch =
-        serde_json::json!({"spec": {"selector": {POD_NAME_LABEL: context.pod_name(primary)}}});
-    vec![NextCommand::kubectl(&format!(
-        "patch service {service} --type=merge -p {patch}"
-    ))]
+    writer_services(snapshot)
+        .into_iter()
+        .filter(|service| selects_replica(service) || has_contradictory_selector(snapshot, service))
+        .filter(|_| !has_operator(context))
+        .map(patch_command)
+        .collect()
 }

@@ -123,8 +123,7 @@ impl ChannelContext<'_> {
             .as_ref()
             .filter(|_| !channel.is_sql_thread_running);
         let io_error = channel
-            .io_error
-            .as_ref()
+            .current_io_error()
             .filter(|_| channel.io_thread != IoThreadState::Yes);
         let is_connecting = matches!(
             channel.io_thread,

@@ -39,6 +39,7 @@ pub(super) fn replication_findings(context: &VerdictContext) -> Vec<Finding> {
         Topology::Replication { primary } => {
             let roles = ReplicationRoles::new(context, primary);
             let mut findings = writability_findings(context, &roles, primary);
+            findings.extend(check_primary_has_binary_log(context, &roles));
             findings.extend(channels::channel_findings(context, &roles));
             findings.extend(gtids::gtid_findings(context, &roles));
             findings.extend(role_mismatch_findings(context, &roles));
@@ -553,7 +554,7 @@ fn finding_for_servers<'a>(
     (!names.is_empty()).then(|| finding.with_pods(names))
 }
 
-/// The finding for replicas whose binary log settings prevent their promotion.
+/// The finding for replicas whose binary log settings make their promotion costly.
 fn check_replicas_promotable(
     context: &VerdictContext,
     roles: &ReplicationRoles,
@@ -566,7 +567,10 @@ fn check_replicas_promotable(
     finding_for_servers(
         context,
         &rule::NOT_A_CANDIDATE,
-        ["cannot be promoted", "cannot be promoted"],
+        [
+            "has no complete binary log for a promotion",
+            "have no complete binary log for a promotion",
+        ],
         roles.replicas(context).filter(lacks_binlog),
         |server| {
             let on_off = |is_on: bool| if is_on { "ON" } else { "OFF" };
@@ -579,6 +583,23 @@ fn check_replicas_promotable(
                 ),
             )
         },
+    )
+}
+
+fn check_primary_has_binary_log(
+    context: &VerdictContext,
+    roles: &ReplicationRoles,
+) -> Option<Finding> {
+    let primary = roles.primary_server(context).into_iter();
+    finding_for_servers(
+        context,
+        &rule::PRIMARY_WITHOUT_BINARY_LOG,
+        [
+            "is the primary and has no binary log: nothing replicates",
+            "",
+        ],
+        primary.filter(|(_, server)| !server.binlog.is_enabled),
+        |_| ("log_bin", "OFF".to_owned()),
     )
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::decide::finding::Finding;
 use crate::decide::rules::replication as rule;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
-use crate::model::writer_service::writer_services;
+use crate::model::writer_service::{has_contradictory_selector, writer_services};
 
 use super::ReplicationRoles;
 
@@ -31,12 +31,16 @@ pub(super) fn writer_service_findings(
             .map(|(pod, _)| pod)
             .collect();
         let leads_elsewhere = ready_pods.iter().any(|pod| **pod != primary);
-        if leads_elsewhere {
+        if leads_elsewhere || has_contradictory_selector(context.snapshot, service) {
             let pods: Vec<&String> = ready_pods.into_iter().collect();
-            let summary = format!(
-                "Service {} sends writers to {}; the primary is {primary}",
-                service.name,
+            let endpoints = if pods.is_empty() {
+                "no pod".to_owned()
+            } else {
                 join_with_and(&pods)
+            };
+            let summary = format!(
+                "Service {} sends writers to {endpoints}; the primary is {primary}",
+                service.name
             );
             let selector: Vec<String> = service
                 .selector
@@ -51,7 +55,7 @@ pub(super) fn writer_service_findings(
                     )
                     .with_evidence(
                         format!("ready endpoints of service/{}", service.name),
-                        join_with_and(&pods),
+                        endpoints,
                     )
                     .suggest_kubectl(&format!(
                         "get endpointslices -l kubernetes.io/service-name={}",

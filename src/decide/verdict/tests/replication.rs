@@ -257,6 +257,12 @@ pub(super) fn replication_cases() -> Vec<RuleCase> {
             },
         },
         RuleCase {
+            rule: &rule::PRIMARY_WITHOUT_BINARY_LOG,
+            base,
+            trigger: |snapshot| server_report_mut(snapshot, 0).binlog.is_enabled = false,
+            near_miss: |snapshot| server_report_mut(snapshot, 2).binlog.is_enabled = false,
+        },
+        RuleCase {
             rule: &rule::NO_GTID,
             base,
             trigger: |snapshot| {

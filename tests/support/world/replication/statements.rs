@@ -81,6 +81,12 @@ impl SimReplication {
                 }
                 Ok(())
             }
+            "STOP SLAVE IO_THREAD" => {
+                if let Some(channel) = &mut self.server(ordinal).channel {
+                    (channel.io_state, channel.io_error, channel.lag_seconds) = ("No", None, None);
+                }
+                Ok(())
+            }
             "START SLAVE SQL_THREAD" => {
                 assert!(
                     has_running_thread,

@@ -2,16 +2,21 @@
 
 use std::collections::BTreeSet;
 
+use crate::decide::disputed_primary::make_read_only_command;
 use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::primary_move::{
-    own_errant_transactions, replica_repair_commands, why_cannot_replicate_from, why_not_promotable,
+    own_errant_transactions, replication_source_host_name, why_cannot_replicate_from,
+    why_data_may_differ,
 };
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary as rules;
 use crate::model::gtid::{ErrantRange, Gtid, GtidList, GtidState};
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::replication_source::upstream_channel;
+use crate::model::replication_source::{
+    ReplicationSource, position_after_relay_log, received_gtid_position, resolve_channel_source,
+    service_for_host, upstream_channel,
+};
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
@@ -23,32 +28,6 @@ pub struct FailoverElection {
     pub new_primary: Ordinal,
     pub replicas_with_lost_transactions: BTreeSet<Ordinal>,
     pub data_loss_tokens: Vec<DataLossToken>,
-}
-
-/// The GTID position up to which a replica has received transactions from the old primary, whether
-/// or not it has applied them. The replica's own writes are not included.
-fn received_gtid_position(snapshot: &Snapshot, ordinal: Ordinal, replica: &Server) -> GtidList {
-    let applied = &replica.gtid_variables.slave_pos;
-    upstream_channel(snapshot, ordinal).map_or_else(
-        || applied.clone(),
-        |channel| applied.max_per_domain(&channel.gtid_io_pos),
-    )
-}
-
-/// The GTID position that a replica can reach by applying its relay log, without receiving anything
-/// more.
-pub fn position_after_relay_log(
-    snapshot: &Snapshot,
-    ordinal: Ordinal,
-    replica: &Server,
-) -> GtidList {
-    let loses_relay_log =
-        upstream_channel(snapshot, ordinal).is_some_and(|channel| channel.is_stopped());
-    if loses_relay_log {
-        replica.gtid_variables.slave_pos.clone()
-    } else {
-        received_gtid_position(snapshot, ordinal, replica)
-    }
 }
 
 /// The transactions in `received` that come after `position`. If `replica` has several sources,
@@ -114,19 +93,50 @@ fn responding_servers_except(
     excluded: Ordinal,
 ) -> impl Iterator<Item = (Ordinal, &Server)> {
     let others = snapshot
-        .objects
-        .stateful_set
         .desired_ordinals()
         .filter(move |ordinal| *ordinal != excluded);
     others.filter_map(|ordinal| Some((ordinal, responding_server(snapshot, ordinal)?)))
 }
 
-pub fn unresponsive_replicas(snapshot: &Snapshot, from: Ordinal) -> impl Iterator<Item = Ordinal> {
+fn unresponsive_replicas(snapshot: &Snapshot, from: Ordinal) -> impl Iterator<Item = Ordinal> {
     snapshot
-        .objects
-        .stateful_set
         .desired_ordinals()
         .filter(move |ordinal| *ordinal != from && responding_server(snapshot, *ordinal).is_none())
+}
+
+/// The replicas that replicate by file and position, and still have to apply their relay logs
+/// before they can be compared with others.
+pub fn replicas_with_unknown_backlog(
+    snapshot: &Snapshot,
+    from: Ordinal,
+) -> impl Iterator<Item = Ordinal> {
+    responding_servers_except(snapshot, from)
+        .map(|(ordinal, _)| ordinal)
+        .filter(|ordinal| {
+            upstream_channel(snapshot, *ordinal)
+                .is_some_and(|channel| channel.has_unknown_backlog())
+        })
+}
+
+/// The replicas of which it cannot be found out what they have received, each with the reason.
+pub fn incomparable_replicas(
+    snapshot: &Snapshot,
+    from: Ordinal,
+) -> impl Iterator<Item = (Ordinal, &'static str)> {
+    let cannot_apply = replicas_with_unknown_backlog(snapshot, from).filter(|ordinal| {
+        upstream_channel(snapshot, *ordinal)
+            .is_some_and(|channel| channel.sql_error.is_some() || channel.delay_seconds > 0)
+    });
+    unresponsive_replicas(snapshot, from)
+        .map(|ordinal| (ordinal, "does not respond"))
+        .chain(cannot_apply.map(|ordinal| (ordinal, "cannot apply its relay log now")))
+}
+
+/// The servers other than the old primary that accept writes.
+pub fn writable_replicas(snapshot: &Snapshot, from: Ordinal) -> impl Iterator<Item = Ordinal> {
+    responding_servers_except(snapshot, from)
+        .filter(|(_, server)| !server.read_only)
+        .map(|(ordinal, _)| ordinal)
 }
 
 /// The transactions that replicas have received and that `to` would lack as the primary.
@@ -172,13 +182,30 @@ pub fn unattachable_replicas(
         )),
         None => describe_sql_thread_error(snapshot, ordinal)
             .or_else(|| why_diverged_from_new_primary(snapshot, ordinal, to))
-            .or_else(|| why_cannot_replicate_from(snapshot, ordinal, to)),
+            .or_else(|| why_cannot_replicate_from(snapshot, ordinal, to))
+            .or_else(|| why_new_primary_has_no_host_name(snapshot, ordinal, to)),
     };
 
     responding_servers_except(snapshot, from)
         .filter(|(ordinal, _)| *ordinal != to)
         .filter_map(|(ordinal, _)| Some((ordinal, reason(ordinal)?)))
         .collect()
+}
+
+fn why_new_primary_has_no_host_name(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    to: Ordinal,
+) -> Option<String> {
+    let host = &upstream_channel(snapshot, ordinal)?.source_host;
+    let has_name = replication_source_host_name(snapshot, host, to).is_some()
+        || service_for_host(snapshot, host).is_some();
+    (!has_name).then(|| {
+        format!(
+            "replicates from {host}, and no headless Service provides a name for {}",
+            snapshot.pod_name(to)
+        )
+    })
 }
 
 /// Returns a reason if the server `ordinal`, which has no replication source, has transactions of
@@ -199,8 +226,8 @@ fn why_diverged_from_new_primary(
 }
 
 /// The replicas that can be promoted, best first. They are ranked by least data loss, then by
-/// having no direct writes, then by how many replicas could follow them, then by the smallest relay
-/// log backlog.
+/// having no direct writes, by how many servers could follow them, by the oldest version, and by
+/// the smallest relay log backlog.
 pub fn rank_candidates(snapshot: &Snapshot, from: Ordinal) -> Vec<Ordinal> {
     let mut eligible: Vec<(Ordinal, &Server)> = responding_servers_except(snapshot, from)
         .filter(|(ordinal, _)| why_unfit_for_failover(snapshot, *ordinal, from).is_none())
@@ -224,7 +251,10 @@ pub fn rank_candidates(snapshot: &Snapshot, from: Ordinal) -> Vec<Ordinal> {
         (
             lost,
             last_direct_write_on_replica(snapshot, *ordinal).is_some(),
+            !replica.binlog.is_enabled,
             unattachable_replicas(snapshot, from, *ordinal).len(),
+            !replica.logs_replicated_writes(),
+            (replica.version.major, replica.version.minor),
             backlog,
         )
     });
@@ -233,22 +263,18 @@ pub fn rank_candidates(snapshot: &Snapshot, from: Ordinal) -> Vec<Ordinal> {
 }
 
 /// Elects the best replica, or the requested one. Refuses if none can be promoted, or if a possible
-/// loss was not accepted.
+/// loss was not accepted. `unstarted_member` is a member whose server has never run.
 pub fn elect_new_primary(
     snapshot: &Snapshot,
     from: Ordinal,
     requested: Option<Ordinal>,
     accepted_loss: Option<&DataLossToken>,
+    unstarted_member: Option<Ordinal>,
 ) -> Result<FailoverElection, Refusal> {
     let name = &snapshot.target.name;
     let ranking = rank_candidates(snapshot, from);
-    if responding_servers_except(snapshot, from).any(|(_, replica)| !replica.read_only) {
-        let summary =
-            format!("a replica of {name} is writable, and no server is promoted beside it");
-        return Err(Refusal {
-            summary,
-            ..no_candidate_refusal(snapshot, from, requested)
-        });
+    if let Some(refusal) = writable_rival_refusal(snapshot, from) {
+        return Err(refusal);
     }
 
     let failover_command = |to: Ordinal| format!("failover {name} --to {}", snapshot.pod_name(to));
@@ -265,7 +291,7 @@ pub fn elect_new_primary(
     };
 
     let (data_loss_tokens, reasons): (Vec<DataLossToken>, Vec<String>) =
-        failover_losses(snapshot, from, new_primary)
+        failover_losses(snapshot, from, new_primary, unstarted_member)
             .into_iter()
             .unzip();
     let loss = DataLossToken::join(&data_loss_tokens);
@@ -294,9 +320,25 @@ pub fn elect_new_primary(
         new_primary,
         data_loss_tokens,
         replicas_with_lost_transactions: ahead
-            .chain(unresponsive_replicas(snapshot, from))
+            .chain(incomparable_replicas(snapshot, from).map(|(ordinal, _)| ordinal))
             .collect(),
     })
+}
+
+/// Refuses if a server without a replication source accepts writes: clients may use it as a
+/// primary. A writable replica is no obstacle, because the failover makes it read-only.
+fn writable_rival_refusal(snapshot: &Snapshot, from: Ordinal) -> Option<Refusal> {
+    let (rival, _) = responding_servers_except(snapshot, from)
+        .find(|(_, server)| !server.read_only && server.channels.is_empty())?;
+    let summary = format!(
+        "{} accepts writes and is no replica, so no server is promoted beside it",
+        snapshot.pod_name(rival)
+    );
+    Some(
+        Refusal::new(&rules::NO_PROMOTABLE_REPLICA, summary)
+            .with_commands(vec![make_read_only_command(snapshot, rival)])
+            .suggest_plugin_command(&format!("failover {}", snapshot.target.name)),
+    )
 }
 
 fn no_candidate_refusal(snapshot: &Snapshot, from: Ordinal, requested: Option<Ordinal>) -> Refusal {
@@ -319,11 +361,29 @@ fn no_candidate_refusal(snapshot: &Snapshot, from: Ordinal, requested: Option<Or
         .with_evidence(
             reasons.map(|(ordinal, why)| format!("{} {why}", snapshot.pod_name(ordinal))),
         )
-        .with_commands(replica_repair_commands(snapshot, from))
+        .suggest_plugin_command(&format!("status {}", snapshot.target.name))
 }
 
-fn why_unfit_for_failover(snapshot: &Snapshot, ordinal: Ordinal, from: Ordinal) -> Option<String> {
-    why_not_promotable(snapshot, ordinal, from)
+/// Why a replica cannot replace the failed primary `from`, as a phrase to put after its pod's name.
+/// Only its data counts: a configuration that makes it a poor primary is a warning in the plan.
+pub fn why_unfit_for_failover(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    from: Ordinal,
+) -> Option<String> {
+    let wrong_source = || {
+        let channel = upstream_channel(snapshot, ordinal)?;
+        let source = resolve_channel_source(snapshot, ordinal, channel);
+        (source != ReplicationSource::Pod(from)).then(|| {
+            format!(
+                "replicates from {}, which is not known to be {}",
+                channel.source_host,
+                snapshot.pod_name(from)
+            )
+        })
+    };
+    why_data_may_differ(responding_server(snapshot, ordinal)?)
+        .or_else(wrong_source)
         .or_else(|| describe_sql_thread_error(snapshot, ordinal))
 }
 
@@ -342,15 +402,18 @@ fn failover_losses(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Ordinal,
+    unstarted_member: Option<Ordinal>,
 ) -> Vec<(DataLossToken, String)> {
     let old = snapshot.pod_name(from);
     let new = snapshot.pod_name(to);
     let mut losses = Vec::new();
 
-    for pod in unresponsive_replicas(snapshot, from).map(|ordinal| snapshot.pod_name(ordinal)) {
+    let incomparable = incomparable_replicas(snapshot, from);
+    for (ordinal, why) in incomparable.filter(|(ordinal, _)| Some(*ordinal) != unstarted_member) {
+        let pod = snapshot.pod_name(ordinal);
         losses.push((
             DataLossToken(format!("{pod}:unread")),
-            format!("{pod} does not respond, and may have received more than {new}"),
+            format!("{pod} {why}, and may have received more than {new}"),
         ));
     }
 

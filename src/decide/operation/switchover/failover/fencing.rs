@@ -12,7 +12,7 @@ use crate::model::fact::Why;
 use crate::model::kubernetes::{ContainerState, Node, NodeReady, OUT_OF_SERVICE_TAINT};
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::replica::{IoThreadState, ReplicationChannel};
+use crate::model::replica::{IoThreadState, ReplicationChannel, ServerError};
 use crate::model::replication_source::upstream_channel;
 use crate::model::snapshot::Snapshot;
 
@@ -106,8 +106,6 @@ fn unresponsive_node_refusal(
 /// Whether the primary responds, but a network partition keeps all replicas from connecting to it:
 /// a switchover is not possible then.
 pub fn is_primary_isolated(snapshot: &Snapshot, from: Ordinal) -> bool {
-    /// Errors of the client library: no connection, unknown host, connection lost.
-    const NETWORK_ERROR_CODES: [u32; 4] = [2002, 2003, 2005, 2013];
     /// After a restart of the primary, replicas report a network error until their next attempt:
     /// `MASTER_CONNECT_RETRY` is 60 s by default.
     const RECONNECT_GRACE_PERIOD: Duration = Duration::from_secs(70);
@@ -118,7 +116,7 @@ pub fn is_primary_isolated(snapshot: &Snapshot, from: Ordinal) -> bool {
             && channel
                 .io_error
                 .as_ref()
-                .is_none_or(|error| NETWORK_ERROR_CODES.contains(&error.code))
+                .is_none_or(ServerError::is_network_error)
     };
 
     let mut channels = snapshot

@@ -8,13 +8,14 @@
 mod election;
 mod fencing;
 mod notes;
+mod old_primary;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
 use crate::decide::exit::{ServerAvailability, server_availability};
-use crate::decide::finding::Rule;
+use crate::decide::finding::{NextCommand, Rule};
 use crate::decide::goal::Goal;
 use crate::decide::loss_token::DataLossToken;
 use crate::decide::manager;
@@ -32,6 +33,10 @@ use crate::decide::rules::primary::{NO_PROMOTABLE_REPLICA, PRIMARY_RESPONDS, PRO
 use crate::model::fact::{SqlObstacle, Why};
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
+use crate::model::replica::IoThreadState;
+use crate::model::replication_source::{
+    position_after_relay_log, service_for_host, upstream_channel,
+};
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{ReplicationPrimary, Topology};
 
@@ -40,10 +45,13 @@ use super::{
     promotion_refusal, resolve_requested_pod,
 };
 use election::{
-    FailoverElection, elect_new_primary, position_after_relay_log, rank_candidates,
-    transactions_lost_by_promoting, unattachable_replicas, unresponsive_replicas,
+    FailoverElection, elect_new_primary, incomparable_replicas, rank_candidates,
+    replicas_with_unknown_backlog, transactions_lost_by_promoting, unattachable_replicas,
 };
-pub use election::{last_direct_write_on_replica, transactions_received_after_position};
+pub use election::{
+    last_direct_write_on_replica, transactions_received_after_position, why_unfit_for_failover,
+    writable_replicas,
+};
 use fencing::{fence_old_primary_step, is_primary_isolated, refuse_if_primary_node_unresponsive};
 pub use fencing::{
     has_run_in_current_pod, must_be_fenced, refuse_if_any_node_unresponsive,
@@ -51,6 +59,7 @@ pub use fencing::{
 };
 use notes::failover_notes;
 pub use notes::failover_remarks;
+pub use old_primary::scheduled_events_note;
 
 /// How long the replicas may take to reconnect to an old primary that has come back, and to apply
 /// its remaining transactions.
@@ -68,6 +77,18 @@ pub struct FailoverRequest {
     pub has_external_routing: bool,
     /// The value of `--accept-data-loss`, if the user gave one.
     pub accepted_loss: Option<DataLossToken>,
+    /// The unfinished operation that this failover ends, if there is one.
+    pub interrupted_operation: Option<InterruptedOperation>,
+}
+
+/// An unfinished operation, such as an upgrade, that a failover ends instead of waiting for it.
+#[derive(Clone, Debug)]
+pub struct InterruptedOperation {
+    pub goal: Goal,
+    /// The member whose PVCs the operation has created last.
+    pub added_member: Option<Ordinal>,
+    /// The commands that complete the operation afterwards.
+    pub remaining_commands: Vec<NextCommand>,
 }
 
 impl FailoverRequest {
@@ -124,8 +145,14 @@ pub fn begin_failover(
         return Ok(BeginDecision::Refuse(refusal));
     }
 
-    let elected = resolve_requested_pod(snapshot, request.to.as_ref())
-        .and_then(|to| elect_new_primary(snapshot, from, to, request.accepted_loss.as_ref()));
+    let interrupted = request.interrupted_operation.as_ref();
+    let unstarted_member = interrupted
+        .and_then(|operation| operation.added_member)
+        .filter(|member| !has_run_in_current_pod(snapshot, *member));
+    let elected = resolve_requested_pod(snapshot, request.to.as_ref()).and_then(|to| {
+        let accepted_loss = request.accepted_loss.as_ref();
+        elect_new_primary(snapshot, from, to, accepted_loss, unstarted_member)
+    });
     let FailoverElection {
         new_primary,
         replicas_with_lost_transactions: replicas_with_accepted_loss,
@@ -166,6 +193,7 @@ pub fn begin_failover(
         is_unreachable_from_replicas: is_cut_off,
         accepted_losses: data_loss_tokens,
         unattachable_replicas_with_reasons: primary_move.unattachable_replicas_with_reasons.clone(),
+        interrupted_operation_note: interrupted.map(notes::interrupted_operation_note),
         ..FailedPrimary::default()
     });
 
@@ -236,10 +264,14 @@ pub fn decide_failover(
         ));
     };
 
-    if primary_move.has_begun_promotion || primary_move.is_new_primary_writable(snapshot) {
-        return Ok(decide_to_run_without_confirmation(
-            primary_move.steps_to_finish_without_waiting(snapshot),
-        ));
+    if primary_move.has_promotion_begun(snapshot) {
+        // The old primary may have started again, as writable as its configuration makes it.
+        let steps = read_only_steps(snapshot, writable_replicas(snapshot, to));
+        return Ok(decide_to_run_without_confirmation(if steps.is_empty() {
+            primary_move.steps_to_finish_without_waiting(snapshot)
+        } else {
+            Ok(steps)
+        }));
     }
 
     let mut steps = primary_move.forecast_failover_steps(snapshot);
@@ -255,12 +287,7 @@ pub fn decide_failover(
             return Ok(Decision::Refuse(refusal));
         }
     } else if responding_server(snapshot, from).is_some() {
-        // The old primary is back with all its data before another server was promoted, so the
-        // failover continues as a lossless switchover.
-        return Ok(primary_move.remaining_steps(snapshot).map_or_else(
-            |why| wait_decision(why, REPLICA_CATCH_UP_TIMEOUT),
-            |steps| decide_to_run_without_confirmation(Ok(steps)),
-        ));
+        return Ok(decide_with_returned_primary(snapshot, primary_move));
     } else if let Some(refusal) = refuse_if_primary_node_unresponsive(
         snapshot,
         from,
@@ -271,11 +298,13 @@ pub fn decide_failover(
         return Ok(Decision::Refuse(refusal));
     }
 
-    if let Some(replica) = unresponsive_replicas(snapshot, from)
-        .find(|ordinal| !primary_move.replicas_with_accepted_loss.contains(ordinal))
+    let is_compared =
+        |ordinal: &Ordinal| !primary_move.replicas_with_accepted_loss.contains(ordinal);
+    if let Some((replica, why)) =
+        incomparable_replicas(snapshot, from).find(|(ordinal, _)| is_compared(ordinal))
     {
         let why = format!(
-            "{} does not respond, and may have received more; a new `failover` can accept that loss",
+            "{} {why}, and may have received more; a new `failover` can accept that loss",
             snapshot.pod_name(replica)
         );
         return Ok(wait_decision(why, WRITE_OUTAGE_TIMEOUT));
@@ -284,23 +313,12 @@ pub fn decide_failover(
     let position = position_after_relay_log(snapshot, to, new_primary);
     if is_same_pod && must_be_fenced(snapshot, from) {
         steps.insert(0, fence_old_primary_step(snapshot, from));
+    } else if let Some(replica) = replicas_with_unknown_backlog(snapshot, from).find(is_compared) {
+        steps.insert(0, apply_relay_log_step(snapshot, replica));
     } else if let Some(decision) = reelect_if_behind(snapshot, primary_move) {
         return Ok(decision);
     } else if !new_primary.gtid_variables.slave_pos.covers(&position) {
-        // A step of its own: once the promotion is in the journal, nothing is waited for.
-        let pod = snapshot.pod_name(to);
-        let step = Step::new(
-            format!("apply on {pod}"),
-            format!("let {pod} apply its relay log"),
-            Action::ApplyRelayLog { ordinal: to },
-        );
-        steps.insert(
-            0,
-            Step {
-                skips_confirmation: true,
-                ..step
-            },
-        );
+        steps.insert(0, apply_relay_log_step(snapshot, to));
     }
 
     if let Some(error) = new_primary
@@ -321,7 +339,8 @@ pub fn decide_failover(
         ));
     }
 
-    let notes = failover_notes(snapshot, primary_move, &position);
+    let mut notes = failover_notes(snapshot, primary_move, &position);
+    notes.extend(failed_primary.interrupted_operation_note.clone());
     Ok(if failed_primary.was_new_primary_reelected {
         decide_to_run_without_confirmation(Ok(steps))
     } else {
@@ -332,6 +351,76 @@ pub fn decide_failover(
             ..Plan::default()
         })
     })
+}
+
+/// Applying the relay log is a step of its own: once the promotion is in the journal, nothing is
+/// waited for.
+fn apply_relay_log_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
+    let pod = snapshot.pod_name(ordinal);
+    Step {
+        skips_confirmation: true,
+        ..Step::new(
+            format!("apply on {pod}"),
+            format!("let {pod} apply its relay log"),
+            Action::ApplyRelayLog { ordinal },
+        )
+    }
+}
+
+fn read_only_steps(snapshot: &Snapshot, ordinals: impl Iterator<Item = Ordinal>) -> Vec<Step> {
+    let step = |ordinal| {
+        let pod = snapshot.pod_name(ordinal);
+        Step::new(
+            format!("close {pod}"),
+            format!("make {pod} read-only"),
+            Action::MakeReadOnly { ordinal },
+        )
+    };
+    ordinals.map(step).collect()
+}
+
+/// The replicas that must stop receiving before the Services move. Those that stay behind would
+/// reconnect to the wrong server. Those that follow a Service by file and position would read the
+/// binary log of the new primary at an offset of the old one.
+#[must_use]
+pub fn replicas_to_disconnect(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Vec<Ordinal> {
+    let must_disconnect = |ordinal: &Ordinal| {
+        upstream_channel(snapshot, *ordinal).is_some_and(|channel| {
+            let follows_service_by_file =
+                !channel.uses_gtid && service_for_host(snapshot, &channel.source_host).is_some();
+            // With both threads stopped, a relay log that no other server has would be deleted.
+            let keeps_relay_log = !channel.uses_gtid || channel.is_sql_thread_running;
+            channel.io_thread != IoThreadState::No
+                && keeps_relay_log
+                && (follows_service_by_file || !primary_move.is_future_replica(*ordinal))
+        })
+    };
+
+    let members = snapshot.members.keys().copied();
+    members
+        .filter(|ordinal| ![primary_move.from, primary_move.to].contains(ordinal))
+        .filter(must_disconnect)
+        .collect()
+}
+
+/// Continues as a lossless switchover, because the old primary is back with all its data before
+/// another server was promoted.
+fn decide_with_returned_primary(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Decision {
+    let from = primary_move.from;
+    let steps = read_only_steps(snapshot, writable_replicas(snapshot, from));
+    if !steps.is_empty() {
+        return decide_to_run_without_confirmation(Ok(steps));
+    }
+
+    let mut primary_move = primary_move.clone();
+    if responding_server(snapshot, primary_move.to).is_some_and(|new| !new.binlog.is_enabled) {
+        let reason = (from, "needs a binary log on the new primary".to_owned());
+        primary_move.unattachable_replicas_with_reasons.push(reason);
+    }
+    primary_move.remaining_steps(snapshot).map_or_else(
+        |why| wait_decision(why, REPLICA_CATCH_UP_TIMEOUT),
+        |steps| decide_to_run_without_confirmation(Ok(steps)),
+    )
 }
 
 /// Elects a different replica if the elected one has fallen behind, because the old primary sent
@@ -443,7 +532,7 @@ fn decide_after_promotion(
                 .is_some_and(|since_promotion| since_promotion < OLD_PRIMARY_RETURN_TIMEOUT);
         let why = || {
             format!(
-                "{} is starting, and becomes a replica then; clients can write meanwhile",
+                "{} is starting, and is made read-only then; clients can write meanwhile",
                 snapshot.pod_name(from)
             )
         };

@@ -1,14 +1,19 @@
 //! What the user has to know before and after a failover.
 
+use crate::decide::finding::NextCommand;
 use crate::decide::operation::checks::gates::why_pod_would_not_be_recreated;
 use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::plan::action::PrimaryMove;
-use crate::decide::operation::primary_move::own_errant_transactions;
+use crate::decide::operation::primary_move::{own_errant_transactions, why_cannot_replicate_from};
 use crate::decide::operation::switchover::{FailedPrimary, Switchover};
 use crate::model::gtid::GtidList;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
+
+use super::InterruptedOperation;
+use super::election::writable_replicas;
+use super::old_primary::{old_primary_return_note, starts_read_only};
 
 /// The notes for the plan of a failover. `position` is what the new primary will have applied.
 pub fn failover_notes(
@@ -24,20 +29,108 @@ pub fn failover_notes(
              when {old} is back. If another replica receives more before {old} has stopped, that replica is promoted instead."
         ),
         primary_move.client_routing_note(snapshot),
-        format!(
-            "Scheduled events (`CREATE EVENT`) stay disabled on {new}: which of them ran on {old} cannot be seen now. Enable them there, and \
-             disable them on {old} when it is back."
-        ),
+        old_primary_return_note(snapshot, primary_move),
     ];
 
     let mut all_notes = Vec::from(general_notes);
+    all_notes.extend(writable_replicas_note(snapshot, primary_move.from));
+    all_notes.extend(read_only_at_restart_note(snapshot, primary_move.to));
     all_notes.extend(semi_sync_note(snapshot, primary_move));
-    all_notes.extend(detached_replica_notes(
-        snapshot,
-        &primary_move.unattachable_replicas_with_reasons,
-        primary_move.to,
-    ));
+    match missing_binary_log_note(snapshot, primary_move.to) {
+        Some(note) => all_notes.push(note),
+        None => {
+            all_notes.extend(incomplete_binary_log_note(snapshot, primary_move.to));
+            all_notes.extend(detached_replica_notes(
+                snapshot,
+                &primary_move.unattachable_replicas_with_reasons,
+                primary_move.to,
+            ));
+        }
+    }
     all_notes
+}
+
+fn writable_replicas_note(snapshot: &Snapshot, from: Ordinal) -> Option<String> {
+    let pods: Vec<String> = writable_replicas(snapshot, from)
+        .map(|ordinal| snapshot.pod_name(ordinal))
+        .collect();
+    (!pods.is_empty()).then(|| {
+        format!(
+            "Replicas that accept writes ({}) are made read-only before the promotion.",
+            pods.join(", ")
+        )
+    })
+}
+
+fn read_only_at_restart_note(snapshot: &Snapshot, primary: Ordinal) -> Option<String> {
+    let name = &snapshot.target.name;
+    let pod = snapshot.pod_name(primary);
+    (starts_read_only(snapshot, primary) == Some(true)).then(|| {
+        format!(
+            "{pod} is read-only after every restart, until you run \
+             `kubectl mariadb switchover {name} --to {pod}`."
+        )
+    })
+}
+
+fn missing_binary_log_note(snapshot: &Snapshot, primary: Ordinal) -> Option<String> {
+    responding_server(snapshot, primary).filter(|server| !server.binlog.is_enabled)?;
+    let name = &snapshot.target.name;
+    let pod = snapshot.pod_name(primary);
+    Some(format!(
+        "{pod} has no binary log, so no server can replicate from it: new rows exist on its volume \
+         only, and the other servers keep their old rows. To replicate again, {pod} needs a restart \
+         with log_bin, and every other server a rebuild. `kubectl mariadb status {name}` prints the \
+         commands."
+    ))
+}
+
+fn incomplete_binary_log_note(snapshot: &Snapshot, primary: Ordinal) -> Option<String> {
+    responding_server(snapshot, primary).filter(|server| !server.logs_replicated_writes())?;
+    let pod = snapshot.pod_name(primary);
+    Some(format!(
+        "The binary log of {pod} lacks what it has replicated (log_slave_updates is OFF). A server \
+         that has received less than {pod} cannot catch up, and has to be rebuilt."
+    ))
+}
+
+/// Says that the failover ends an unfinished operation, and how to complete that one afterwards.
+pub fn interrupted_operation_note(operation: &InterruptedOperation) -> String {
+    let quote = |command: &NextCommand| match command {
+        NextCommand::Plugin(words) => Some(format!("`kubectl mariadb {}`", words.join(" "))),
+        NextCommand::Kubectl(words) => {
+            let quoted = words.iter().map(|word| {
+                let is_json = word.starts_with('{');
+                if is_json {
+                    format!("'{word}'")
+                } else {
+                    word.clone()
+                }
+            });
+            Some(format!(
+                "`kubectl {}`",
+                quoted.collect::<Vec<_>>().join(" ")
+            ))
+        }
+        NextCommand::KubectlToFile { .. } => None,
+    };
+    let commands: Vec<String> = operation
+        .remaining_commands
+        .iter()
+        .filter_map(quote)
+        .collect();
+
+    let note = format!(
+        "The failover ends the unfinished `{}`.",
+        operation.goal.command_name()
+    );
+    if commands.is_empty() {
+        return note;
+    }
+    format!(
+        "{note} To complete it when the cluster is healthy, run {}.",
+        commands.join(", then ")
+    )
 }
 
 /// A note on the state of semi-synchronous replication after the failover. The new primary keeps
@@ -84,7 +177,7 @@ fn detached_replica_notes(
                 format!(" {why}, so repair that pod first.")
             });
         format!(
-            "{pod} is left as it is, and does not replicate from {new}: it {why}.{repair_hint} \
+            "{pod} keeps its data, and does not replicate from {new}: it {why}.{repair_hint} \
              `kubectl mariadb rebuild {pod}` replaces its data."
         )
     })
@@ -98,27 +191,36 @@ pub fn failover_remarks(
     switchover: &Switchover,
     failed_primary: &FailedPrimary,
 ) -> Vec<String> {
+    let mut remarks = match missing_binary_log_note(snapshot, switchover.to) {
+        Some(note) => vec![note],
+        None => unattached_server_remarks(snapshot, switchover, failed_primary),
+    };
+
+    if starts_writable(snapshot, switchover.from) {
+        remarks.push(format!(
+            "{} is writable again after every restart: set read_only=ON in its configuration.",
+            snapshot.pod_name(switchover.from)
+        ));
+    }
+    remarks.extend(failed_primary.interrupted_operation_note.clone());
+    remarks
+}
+
+fn unattached_server_remarks(
+    snapshot: &Snapshot,
+    switchover: &Switchover,
+    failed_primary: &FailedPrimary,
+) -> Vec<String> {
     let new = snapshot.pod_name(switchover.to);
     let name = &snapshot.target.name;
-    let absent = snapshot
-        .objects
-        .stateful_set
-        .desired_ordinals()
-        .filter(|ordinal| {
-            *ordinal != switchover.to && responding_server(snapshot, *ordinal).is_none()
-        });
+    let absent = snapshot.desired_ordinals().filter(|ordinal| {
+        *ordinal != switchover.to && responding_server(snapshot, *ordinal).is_none()
+    });
     let absent_remarks = absent.map(|ordinal| {
         let pod = snapshot.pod_name(ordinal);
         let state = if ordinal == switchover.from { "run" } else { "respond" };
         format!(
             "{pod} does not {state}. When it is back, make it a replica of {new}: `kubectl mariadb switchover {name} --to {new}`."
-        )
-    });
-
-    let old = snapshot.pod_name(switchover.from);
-    let writable_remark = starts_writable(snapshot, switchover.from).then(|| {
-        format!(
-            "{old} is writable again after every restart: set read_only=ON in its configuration."
         )
     });
 
@@ -128,7 +230,6 @@ pub fn failover_remarks(
             &failed_primary.unattachable_replicas_with_reasons,
             switchover.to,
         ))
-        .chain(writable_remark)
         .chain(unattached_old_primary_remark(snapshot, switchover))
         .collect()
 }
@@ -154,10 +255,15 @@ fn unattached_old_primary_remark(snapshot: &Snapshot, switchover: &Switchover) -
         ));
     }
 
-    let no_source_remark = || {
-        format!(
+    let no_source_remark = || match why_cannot_replicate_from(
+        snapshot,
+        switchover.from,
+        switchover.to,
+    ) {
+        Some(why) => format!("{old} {why}. `kubectl mariadb rebuild {old}` replaces its data."),
+        None => format!(
             "{old} is back and replicates from no server: `kubectl mariadb status` says how to change that."
-        )
+        ),
     };
     old_primary.channels.is_empty().then(no_source_remark)
 }

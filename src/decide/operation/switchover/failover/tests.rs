@@ -1,9 +1,12 @@
 use super::*;
+use crate::model::activity::ReplicatedEvents;
 use crate::model::binary_log::BinlogStart;
 use crate::model::fact::Fact;
 use crate::model::kubernetes::{ContainerState, NodeReady};
-use crate::model::replica::{IoThreadState, ServerError};
-use crate::model::testing::{healthy_replication, make_unresponsive, server_report_mut};
+use crate::model::replica::ServerError;
+use crate::model::testing::{
+    healthy_replication, make_unresponsive, member_files_mut, server_report_mut,
+};
 
 fn unresponsive_primary() -> Snapshot {
     let mut snapshot = healthy_replication();
@@ -61,6 +64,7 @@ fn election_outcome(
         Ordinal::new(0),
         requested.map(Ordinal::new),
         Some(&DataLossToken(accepted.to_owned())),
+        None,
     );
     elected.map(|elected| elected.new_primary.number())
 }
@@ -164,6 +168,7 @@ fn failover_after_fencing(mut snapshot: Snapshot, accepted: &str) -> (Switchover
         to: None,
         has_external_routing: true,
         accepted_loss: Some(DataLossToken(accepted.to_owned())),
+        interrupted_operation: None,
     };
     let Ok(BeginDecision::Begin(_, failover)) = begin_failover(&request, &snapshot) else {
         panic!("it does not begin")
@@ -234,10 +239,124 @@ fn a_replica_that_was_given_up_is_not_waited_for_when_the_old_primary_returns() 
 }
 
 #[test]
-fn no_server_is_promoted_beside_a_writable_replica() {
+fn only_a_writable_server_without_a_source_prevents_the_promotion() {
     let mut snapshot = unresponsive_primary();
     server_report_mut(&mut snapshot, 2).read_only = false;
+    assert_eq!(election_outcome(&snapshot, None, ""), Ok(1));
+
+    server_report_mut(&mut snapshot, 2).channels.clear();
     assert!(refusal_text(&snapshot, None, "").contains("SET GLOBAL read_only = ON"));
+}
+
+fn plan_notes(snapshot: &Snapshot) -> String {
+    let (failover, snapshot) = failover_after_fencing(snapshot.clone(), "");
+    let failed_primary = failover.failed_primary.as_ref().unwrap();
+    let Ok(Decision::Proceed(plan)) = decide_failover(&snapshot, &failover, failed_primary) else {
+        panic!("there is no plan")
+    };
+    plan.notes.join(" ")
+}
+
+#[test]
+fn a_replica_without_a_binary_log_is_promoted_if_no_other_has_as_much() {
+    let mut snapshot = unresponsive_primary();
+    server_report_mut(&mut snapshot, 1).binlog.is_enabled = false;
+    assert_eq!(election_outcome(&snapshot, None, ""), Ok(2));
+
+    set_received_position(&mut snapshot, 1, "0-10-3520");
+    assert_eq!(election_outcome(&snapshot, None, ""), Ok(1));
+    assert!(plan_notes(&snapshot).contains("db-1 has no binary log"));
+
+    let (failover, _) = failover_after_fencing(snapshot.clone(), "");
+    let primary_move = failover.primary_move.unwrap();
+    assert_eq!(
+        replicas_to_disconnect(&snapshot, &primary_move),
+        [Ordinal::new(2)]
+    );
+}
+
+#[test]
+fn without_log_slave_updates_only_a_replica_that_has_received_as_much_follows() {
+    let mut snapshot = unresponsive_primary();
+    server_report_mut(&mut snapshot, 1)
+        .binlog
+        .logs_replica_updates = false;
+    set_received_position(&mut snapshot, 1, "0-10-3520");
+    let unattachable = unattachable_replicas(&snapshot, Ordinal::new(0), Ordinal::new(1));
+    assert!(unattachable[0].1.contains("logs nothing up to 0-10-3520"));
+
+    set_received_position(&mut snapshot, 2, "0-10-3520");
+    assert_eq!(
+        unattachable_replicas(&snapshot, Ordinal::new(0), Ordinal::new(1)),
+        []
+    );
+}
+
+#[test]
+fn replicas_by_file_and_position_are_compared_when_they_have_applied_everything() {
+    let mut snapshot = unresponsive_primary();
+    for ordinal in [1, 2] {
+        let channel = &mut server_report_mut(&mut snapshot, ordinal).channels[0];
+        (channel.uses_gtid, channel.is_relay_log_applied) = (false, ordinal == 1);
+    }
+    let (failover, mut later) = failover_after_fencing(snapshot.clone(), "");
+    assert_eq!(describe_next(&failover, &later), "apply on db-2");
+
+    let replica = server_report_mut(&mut later, 2);
+    replica.channels[0].is_relay_log_applied = true;
+    replica.gtid_variables.slave_pos = "0-10-3520".parse().unwrap();
+    assert_eq!(describe_next(&failover, &later), "elect db-2");
+
+    server_report_mut(&mut snapshot, 2).channels[0].delay_seconds = 60;
+    assert!(refusal_text(&snapshot, None, "").contains("--accept-data-loss=db-2:unread"));
+}
+
+#[test]
+fn the_plan_says_whether_the_old_primary_returns_writable() {
+    let mut snapshot = unresponsive_primary();
+    snapshot.members.get_mut(&Ordinal::new(0)).unwrap().data_dir = Fact::Unknown(Why::NotRequested);
+    member_files_mut(&mut snapshot, 1).starts_read_only = Some(true);
+    member_files_mut(&mut snapshot, 2).starts_read_only = Some(true);
+    assert!(plan_notes(&snapshot).contains("db-0 may be writable when it is back"));
+
+    member_files_mut(&mut snapshot, 2).starts_read_only = Some(false);
+    assert!(plan_notes(&snapshot).contains("db-0 will be writable when it is back"));
+}
+
+#[test]
+fn scheduled_events_are_named_if_there_are_any() {
+    let note = |names: &[&str]| {
+        let events = ReplicatedEvents {
+            names: names.iter().map(ToString::to_string).collect(),
+            is_scheduler_on: true,
+        };
+        let old_and_new = (Ordinal::new(0), Ordinal::new(1));
+        scheduled_events_note(&unresponsive_primary(), old_and_new, &Fact::Known(events))
+    };
+
+    assert_eq!(note(&[]), None);
+    let note = note(&["shop.tick"]).unwrap();
+    assert!(note.contains("(shop.tick)") && note.contains("db-0 will run"));
+}
+
+#[test]
+fn an_old_primary_that_returns_writable_during_the_promotion_is_made_read_only() {
+    let (mut failover, _) = failover_after_fencing(unresponsive_primary(), "");
+    failover.primary_move.as_mut().unwrap().has_begun_promotion = true;
+    assert_eq!(
+        describe_next(&failover, &healthy_replication()),
+        "close db-0"
+    );
+}
+
+#[test]
+fn a_member_that_a_scale_has_not_started_yet_has_nothing_to_lose() {
+    let mut snapshot = unresponsive_primary();
+    make_unresponsive(&mut snapshot, 2);
+    let elect = |unstarted| elect_new_primary(&snapshot, Ordinal::new(0), None, None, unstarted);
+
+    assert!(elect(None).is_err());
+    assert_eq!(elect(Some(Ordinal::new(2))).unwrap().data_loss_tokens, []);
 }
 
 #[test]
