@@ -50,6 +50,8 @@ struct BudgetSpec {
 #[serde(rename_all = "camelCase", default)]
 struct BudgetStatus {
     disruptions_allowed: u32,
+    desired_healthy: u32,
+    expected_pods: u32,
     observed_generation: i64,
 }
 
@@ -140,6 +142,7 @@ fn budget_into_model(budget: RawDisruptionBudget, pods: &[LabelledObject]) -> Di
         .collect();
     DisruptionBudget {
         disruptions_allowed: status.disruptions_allowed,
+        requires_all_pods: (1..=status.desired_healthy).contains(&status.expected_pods),
         is_status_up_to_date: status.observed_generation >= metadata.generation,
         covered_pods,
         name: metadata.name,

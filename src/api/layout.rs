@@ -1,6 +1,7 @@
 //! How a pod template runs MariaDB: which container, on which volumes, and whether it would
 //! bootstrap a new cluster.
 
+mod bootstrap;
 mod program;
 
 use std::collections::BTreeMap;
@@ -48,6 +49,7 @@ struct TemplateContainer {
     volume_mounts: Vec<VolumeMount>,
     startup_probe: Option<ProbeSpec>,
     liveness_probe: Option<ProbeSpec>,
+    readiness_probe: Option<ProbeSpec>,
     lifecycle: ContainerLifecycle,
 }
 
@@ -306,12 +308,14 @@ pub(super) fn detect_layout(
         shared_pvcs_by_volume,
         server_container: container.name.clone(),
         image: container.image.clone(),
+        start_scripts: bootstrap::find_start_scripts(spec, container, &mounts),
         mounts,
-        bootstrap_settings: find_bootstrap_settings(container),
+        bootstrap_settings: bootstrap::find_bootstrap_settings(container),
         chart: detect_chart(container, labels),
         galera_indicators: find_galera_evidence(container),
         startup_probe: container.startup_probe.as_ref().map(ProbeSpec::to_model),
         liveness_probe: container.liveness_probe.as_ref().map(ProbeSpec::to_model),
+        readiness_probe: container.readiness_probe.as_ref().map(ProbeSpec::to_model),
         // A native sidecar is an init container.
         has_sql_proxy: program::has_sql_proxy_container(&spec.containers)
             || program::has_sql_proxy_container(&spec.init_containers),
@@ -447,62 +451,4 @@ fn volume_source_and_pvc_name(
         }
         Some(_) => (VolumeSource::Remote, None),
     }
-}
-
-/// Lists the settings that make this container bootstrap a new Galera cluster at every start. Each
-/// entry says where the setting is, such as `args: --wsrep-new-cluster`.
-fn find_bootstrap_settings(container: &TemplateContainer) -> Vec<String> {
-    let words = container
-        .command
-        .iter()
-        .map(|word| ("command", word))
-        .chain(container.args.iter().map(|word| ("args", word)));
-    let in_arguments = words.filter_map(|(origin, word)| {
-        find_bootstrap_option(word).map(|switch| format!("{origin}: {switch}"))
-    });
-
-    let in_env = container.env.iter().filter_map(|variable| {
-        let value = variable.value.as_deref()?.trim();
-        let bootstraps = GALERA_BOOTSTRAP_ENV_VARS.contains(&variable.name.as_str())
-            && ["yes", "true", "1"].contains(&value.to_ascii_lowercase().as_str());
-        let switch = if bootstraps {
-            Some(value)
-        } else {
-            find_bootstrap_option(value)
-        };
-        Some(format!("env: {}={}", variable.name, switch?))
-    });
-
-    in_arguments.chain(in_env).collect()
-}
-
-const GALERA_BOOTSTRAP_ENV_VARS: [&str; 2] =
-    ["MARIADB_GALERA_CLUSTER_BOOTSTRAP", "WSREP_NEW_CLUSTER"];
-
-/// Finds an option that bootstraps a Galera cluster, such as `--wsrep-new-cluster`, in an argument
-/// or a script. A script that contains any condition is ignored, except for the `forceBootstrap`
-/// script of Bitnami's chart.
-fn find_bootstrap_option(text: &str) -> Option<&'static str> {
-    // `forceBootstrap` of Bitnami's chart. Its condition only asks for the ordinal.
-    const FORCED_BY_CHART: &str = "export MARIADB_GALERA_CLUSTER_BOOTSTRAP=yes";
-    if text.contains(FORCED_BY_CHART) && text.contains("\"$NODE_ID\" -eq") {
-        return Some(FORCED_BY_CHART);
-    }
-
-    let has_condition = text
-        .split_whitespace()
-        .any(|token| matches!(token, "if" | "case" | "&&" | "||" | "[" | "[["));
-    if has_condition {
-        return None;
-    }
-
-    let mut tokens = text.split(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | ';'));
-    tokens.find_map(|token| match token.replace('_', "-").as_str() {
-        "--wsrep-new-cluster" | "--wsrep-new-cluster=ON" | "--wsrep-new-cluster=1" => {
-            Some("--wsrep-new-cluster")
-        }
-        // An address without members bootstraps a cluster, too.
-        "gcomm://" | "--wsrep-cluster-address=gcomm://" => Some("gcomm://"),
-        _ => None,
-    })
 }

@@ -57,8 +57,6 @@ struct UpdatePolicy {
 /// They are detected from its labels and annotations, and from the autoscalers in its namespace.
 pub async fn find_other_controllers(api: &Api, namespace: &str, set: &Value) -> OtherControllers {
     let metadata = &set["metadata"];
-    let text = |value: &Value| value.as_str().map(str::to_owned);
-    let helm_release = text(&metadata["annotations"]["meta.helm.sh/release-name"]);
     let name = metadata["name"].as_str().unwrap_or_default();
 
     let horizontal = list_autoscalers(api, namespace, HPA_GROUP_AND_RESOURCE, |scaler| {
@@ -74,7 +72,15 @@ pub async fn find_other_controllers(api: &Api, namespace: &str, set: &Value) -> 
     )
     .await;
 
-    let gitops_owner = detect_gitops(metadata).or_else(|| detect_gitops(&owner?["metadata"]));
+    let objects = || {
+        [metadata]
+            .into_iter()
+            .chain(owner.as_ref().map(|owner| &owner["metadata"]))
+    };
+    let gitops_owner = objects().find_map(detect_gitops);
+    let helm_release = objects()
+        .find_map(|metadata| metadata["annotations"]["meta.helm.sh/release-name"].as_str())
+        .map(str::to_owned);
     OtherControllers {
         gitops_owner,
         is_gitops_paused: false,

@@ -237,7 +237,30 @@ pub(super) struct RawMemberClaim {
 struct MemberClaimSpec {
     access_modes: Vec<String>,
     storage_class_name: Option<String>,
+    #[serde(flatten)]
+    origin: VolumeOrigin,
+}
+
+/// The fields of a PVC's spec that say where its data comes from.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct VolumeOrigin {
     volume_name: Option<String>,
+    selector: Option<serde::de::IgnoredAny>,
+    data_source: Option<serde::de::IgnoredAny>,
+    data_source_ref: Option<serde::de::IgnoredAny>,
+}
+
+impl VolumeOrigin {
+    pub(super) fn volume_name(&self) -> Option<String> {
+        self.volume_name.clone().filter(|name| !name.is_empty())
+    }
+
+    /// Whether a PVC in this phase never had a volume, and would get a new, empty one.
+    pub(super) fn is_blank(&self, phase: &str) -> bool {
+        let sources = [self.selector, self.data_source, self.data_source_ref];
+        phase == "Pending" && self.volume_name().is_none() && sources.iter().all(Option::is_none)
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -262,13 +285,14 @@ impl RawMemberClaim {
         let claim = model::Claim {
             name: metadata.name,
             uid: metadata.uid,
+            is_blank: spec.origin.is_blank(&status.phase),
             phase: status.phase,
             deletion_timestamp: metadata.deletion_timestamp,
             owner_pod: owning_pod.map(|pod| pod.name.clone()),
             capacity: status.capacity.remove("storage"),
             storage_class: spec.storage_class_name,
             access_modes: spec.access_modes,
-            volume_name: spec.volume_name.filter(|name| !name.is_empty()),
+            volume_name: spec.origin.volume_name(),
             selected_node: metadata.annotations.selected_node,
             is_node_local: None,
             provisioner: metadata.annotations.provisioner,

@@ -49,7 +49,8 @@ struct RawClaim {
 struct RawClaimSpec {
     resources: ClaimResources,
     storage_class_name: Option<String>,
-    volume_name: Option<String>,
+    #[serde(flatten)]
+    origin: super::raw::VolumeOrigin,
 }
 
 #[derive(Default, Deserialize)]
@@ -102,11 +103,12 @@ impl RawClaim {
             labels: metadata.labels,
             deletion_timestamp: metadata.deletion_timestamp,
             owner_pod: owning_pod.map(|pod| pod.name),
+            is_blank: spec.origin.is_blank(&status.phase),
             phase: status.phase,
             requested_size: spec.resources.requests.remove("storage"),
             capacity: status.capacity.remove("storage"),
             storage_class: spec.storage_class_name.filter(|name| !name.is_empty()),
-            volume_name: spec.volume_name.filter(|name| !name.is_empty()),
+            volume_name: spec.origin.volume_name(),
             conditions: true_conditions.map(|condition| condition.r#type).collect(),
             resize_status: status.allocated_resource_statuses.remove("storage"),
         }

@@ -1,5 +1,7 @@
 //! Creates, changes and deletes objects. The result says whether the change was made.
 
+pub mod ownership;
+
 use kube::api::{DeleteParams, Preconditions, PropagationPolicy};
 use kube::core::Request;
 use kube::core::params::{ListParams, PostParams};
@@ -17,6 +19,7 @@ use super::{Api, ApiRequest, raw};
 
 /// The `fieldManager` name under which Kubernetes records this program's changes to objects.
 const FIELD_MANAGER: &str = "kubectl-mariadb";
+const JSON_PATCH: &str = "application/json-patch+json";
 
 /// The kinds of object that this program creates, changes or deletes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -424,7 +427,7 @@ fn patch_tests_pass(operations: &Value, object: &Value) -> bool {
 }
 
 /// Applies a JSON patch atomically. Fails with [`ChangeFailure::Conflict`] if one of its `test`
-/// operations is false (safety E4).
+/// operations is false (safety E4). Helm may set the changed fields again: see [`ownership`].
 pub async fn apply_json_patch(
     api: &Api,
     resource_kind: ResourceKind,
@@ -434,16 +437,14 @@ pub async fn apply_json_patch(
     dry_run: bool,
 ) -> Result<Value, ChangeFailure> {
     let api_request = resource_kind.api_request("patch", namespace, Some(name));
-    match send_patch(
-        api,
-        api_request,
-        "application/json-patch+json",
-        operations,
-        dry_run,
-    )
-    .await
-    {
-        Ok(stored) => Ok(stored),
+    match send_patch(api, api_request, JSON_PATCH, operations, dry_run).await {
+        Ok(stored) if dry_run => Ok(stored),
+        Ok(stored) => {
+            let release =
+                ownership::release_fields(api, resource_kind, namespace, name, Some(&stored));
+            Box::pin(release).await;
+            Ok(stored)
+        }
         // The API server returns the same message if a test fails and if an operation cannot be
         // applied.
         Err(api_error)

@@ -146,10 +146,7 @@ impl OperationPreparer<'_> {
             .map_err(missing_information_failure)?;
         if let OperationPreview::ReadyToConfirm(ready) = &mut prospect {
             for query in ready.task.preflight_queries(&ready.snapshot) {
-                if let Some(refusal) =
-                    Box::pin(self.run_preflight_query(query, &ready.snapshot, &mut ready.plan))
-                        .await?
-                {
+                if let Some(refusal) = Box::pin(self.run_preflight_query(query, ready)).await? {
                     return Ok(OperationPreview::Refused(refusal));
                 }
             }
@@ -162,9 +159,9 @@ impl OperationPreparer<'_> {
     async fn run_preflight_query(
         &self,
         query: PreflightQuery,
-        snapshot: &Snapshot,
-        plan: &mut Plan,
+        ready: &mut PreparedOperation,
     ) -> Result<Option<Refusal>, Failure> {
+        let (snapshot, plan) = (&ready.snapshot, &mut ready.plan);
         let limit = self.observe_options.pod_timeout;
         Ok(match query {
             PreflightQuery::DonorLogins(member) => {
@@ -210,10 +207,10 @@ impl OperationPreparer<'_> {
                 let budgets = Box::pin(unknown_on_timeout(limit, budgets)).await;
                 plan.notes
                     .extend(concurrent_eviction_note(&budgets, snapshot));
-                budgets
-                    .as_result()
-                    .ok()
-                    .and_then(|budgets| refuse_overlapping_budgets(snapshot, plan, budgets))
+                budgets.as_result().ok().and_then(|budgets| {
+                    ready.adapt_to_budgets(budgets);
+                    refuse_overlapping_budgets(&ready.snapshot, &ready.plan, budgets)
+                })
             }
         })
     }

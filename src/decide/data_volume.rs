@@ -44,7 +44,7 @@ pub fn member_count_from_claims(snapshot: &Snapshot) -> Option<u32> {
     let claims = snapshot.objects.claims.as_result().ok()?;
     let last = claims
         .iter()
-        .filter_map(|claim| set.ordinal_of_claim(&claim.name))
+        .filter_map(|claim| set.ordinal_with_data_in(claim))
         .max();
 
     // Two servers cannot have their data in one folder.

@@ -4,6 +4,7 @@ pub mod age;
 pub mod backup;
 pub mod binary_log_setup;
 pub mod bootstrap_election;
+mod bootstrap_switch;
 pub mod can_stop;
 pub mod component;
 pub mod data_volume;

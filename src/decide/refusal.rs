@@ -3,7 +3,7 @@
 mod commands;
 
 use crate::decide::finding::{Finding, NextCommand, Rule};
-use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
+use crate::decide::rules::galera::{NOT_IN_VIEW, PRIMARY_UNCERTAIN};
 use crate::model::fact::Why;
 
 /// The reason why a command refuses to act on a cluster, with its evidence and the commands to run
@@ -39,7 +39,7 @@ impl Refusal {
             summary,
             evidence: evidence_lines,
             suggested_commands,
-            may_be_transient: rule == &PRIMARY_UNCERTAIN,
+            may_be_transient: [&PRIMARY_UNCERTAIN, &NOT_IN_VIEW].contains(&rule),
         }
     }
 

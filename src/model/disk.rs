@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::bootstrap_switch::SwitchFileOrigins;
 use super::grastate::Grastate;
 use super::gtid::GtidState;
 use super::gvwstate::Gvwstate;
@@ -99,10 +100,12 @@ pub struct DataDirState {
     /// The value of `read_only` at the next start, according to the server's configuration files
     /// and command line. `None` if no server runs or its options cannot be read.
     pub starts_read_only: Option<bool>,
-    /// The settings (flags, configuration file entries, environment variables) that would make this
-    /// container bootstrap a new cluster at its next start.
+    /// The settings (flags, configuration file entries, environment variables) of this
+    /// container that bootstrap a new cluster. `PodSwitches` tells which of them a later start uses.
     #[serde(rename = "bootstrapSwitches")]
     pub bootstrap_settings: Vec<String>,
+    #[serde(skip)]
+    pub switch_file_origins: SwitchFileOrigins,
     /// The certificate that the server's configuration names. `None` if no server runs, none is
     /// configured, or it cannot be read.
     pub certificate: Option<Certificate>,

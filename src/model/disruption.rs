@@ -14,6 +14,10 @@ pub struct DisruptionBudget {
     /// `status.disruptionsAllowed`: how many evictions it allows now.
     #[serde(rename = "allowed")]
     pub disruptions_allowed: u32,
+    /// Whether the budget requires all of its pods, so that it allows no eviction even while all
+    /// are Ready.
+    #[serde(skip)]
+    pub requires_all_pods: bool,
     /// Whether the budget's controller has observed the newest spec, so that `disruptions_allowed`
     /// is up to date.
     #[serde(rename = "current")]

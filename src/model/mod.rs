@@ -3,6 +3,7 @@
 pub mod activity;
 pub mod backup;
 pub mod binary_log;
+pub mod bootstrap_switch;
 pub mod changes;
 pub mod cluster_address;
 pub mod comparison;

@@ -35,6 +35,9 @@ pub struct PvcDetails {
     /// The `PersistentVolume` that the PVC is bound to.
     #[serde(rename = "volume")]
     pub volume_name: Option<String>,
+    /// Whether the PVC never had a volume, and names no source of data for one.
+    #[serde(skip)]
+    pub is_blank: bool,
     /// The types of the conditions that are true, such as `Resizing` or `FileSystemResizePending`.
     pub conditions: Vec<String>,
     /// `status.allocatedResourceStatuses.storage`: how far an expansion is, in the words of

@@ -58,7 +58,7 @@ pub async fn observe_datadirs(
         .as_result()
         .into_iter()
         .flatten()
-        .filter_map(|claim| set.ordinal_of_claim(&claim.name));
+        .filter_map(|claim| set.ordinal_with_data_in(claim));
     let ordinals: BTreeSet<Ordinal> = claimed.chain(snapshot.members.keys().copied()).collect();
 
     for ordinal in fill_ordinal_gaps(&ordinals, set.start_ordinal) {

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 
 use super::{certificate, server};
 use crate::api::{script, sql};
+use crate::model::bootstrap_switch::{ScriptedBootstrap, SwitchFileOrigins};
 use crate::model::disk::{
     DataDirState, DiskSpace, ServerProcess, SstProcess, StateFile, TransferSide,
 };
@@ -66,24 +67,35 @@ pub fn probe_script_with_password(
         .iter()
         .map(|mount| mount.path.as_str())
         .collect();
-    build_probe_script(&mounts, mode, password)
+    let start_scripts: Vec<&str> = layout
+        .start_scripts
+        .paths
+        .iter()
+        .map(String::as_str)
+        .collect();
+    build_probe_script(&mounts, &start_scripts, mode, password)
 }
 
 /// Builds the probe script for a helper pod. `mounts` are the directories that may be or contain
 /// the data directory, the most likely first.
 #[must_use]
 pub fn helper_probe_script(mounts: &[&str]) -> String {
-    build_probe_script(mounts, ProbeMode::VolumeOnly, None)
+    build_probe_script(mounts, &[], ProbeMode::VolumeOnly, None)
 }
 
-fn build_probe_script(mounts: &[&str], mode: ProbeMode, password: Option<&str>) -> String {
-    let mounts = mounts.join(
-        "
-",
-    );
+fn build_probe_script(
+    mounts: &[&str],
+    start_scripts: &[&str],
+    mode: ProbeMode,
+    password: Option<&str>,
+) -> String {
+    let mounts = mounts.join("\n");
+    let script_keywords: Vec<&str> = ScriptedBootstrap::keywords().collect();
     let settings = [
         ("mark", SECTION_MARK),
         ("mounts", &mounts),
+        ("start_scripts", &start_scripts.join("\n")),
+        ("script_keywords", &script_keywords.join("\n")),
         ("sql", &server::status_statements(SECTION_MARK)),
         (
             "view_sql",
@@ -321,8 +333,21 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
         is_waiting_to_open_databases: has_process_flag("unopened"),
         starts_read_only: parse_read_only(sections.text("read-only").trim()),
         bootstrap_settings: sections.nonempty_lines("switches"),
+        switch_file_origins: parse_switch_origins(&sections.nonempty_lines("switch-origins")),
         certificate: certificate::parse_certificate(&sections.text("certificate")),
     })
+}
+
+fn parse_switch_origins(lines: &[String]) -> SwitchFileOrigins {
+    let values = |key: &'static str| lines.iter().filter_map(move |line| line.strip_prefix(key));
+    SwitchFileOrigins {
+        written_by_container: values("container ").map(str::to_owned).collect(),
+        older_than_database: values("older ").map(str::to_owned).collect(),
+        script_file_bootstrap: values("script ")
+            .map(ScriptedBootstrap::from_script)
+            .max()
+            .unwrap_or_default(),
+    }
 }
 
 /// Parses the GTID state at the end of each binary log, by the name of the log. Files that cannot

@@ -1,7 +1,7 @@
 # The check of one pod: first its files, then queries to its server. POSIX sh, after client.sh. Read-only; runs in the database container,
 # or in a helper pod that mounts the volume. Set by the caller: mark (begins every section line), mounts (paths that may contain the data
-# directory, one per line), measures (not empty: the size is measured, too), sql, view_sql and end_sql (the queries), and the
-# variables of client.sh.
+# directory, one per line), measures (not empty: the size is measured, too), sql, view_sql and end_sql (the queries),
+# start_scripts and script_keywords (one per line), and the variables of client.sh.
 # No secret is printed: only the options named here are used from the server's command line.
 # Each process that is started costs the node 1 to 3 ms, so the script prefers builtins of the shell. But `read` reads byte by byte, and for
 # each line bash makes the kernel generate the whole /proc file again: grep reads the files that grow with the number of connections.
@@ -137,13 +137,30 @@ look_at_files() {
   section switches
   printf %s "$flags"
   [ -n "$MARIADB_GALERA_CLUSTER_BOOTSTRAP" ] && [ "$MARIADB_GALERA_CLUSTER_BOOTSTRAP" != no ] && echo "environment MARIADB_GALERA_CLUSTER_BOOTSTRAP"
-  grep -rlsEi '^[[:space:]]*(wsrep[-_]new[-_]cluster[[:space:]]*(=[[:space:]]*"?(on|1|true)"?[[:space:]]*)?|wsrep[-_]cluster[-_]address[[:space:]]*=[[:space:]]*"?gcomm://"?[[:space:]]*)$' \
+  switch_files=$(grep -rlsEi '^[[:space:]]*(wsrep[-_]new[-_]cluster[[:space:]]*(=[[:space:]]*"?(on|1|true)"?[[:space:]]*)?|wsrep[-_]cluster[-_]address[[:space:]]*=[[:space:]]*"?gcomm://"?[[:space:]]*)$' \
     /etc/mysql /etc/my.cnf /etc/my.cnf.d /opt/bitnami/mariadb/conf 2>/dev/null | while IFS= read -r f; do
     # Bitnami's start script sets the address in this file anew at every start, from this variable.
     [ "$f" != /opt/bitnami/mariadb/conf/my.cnf ] || [ -z "$MARIADB_GALERA_CLUSTER_ADDRESS" ] ||
       grep -qi '^[[:space:]]*wsrep[-_]new[-_]cluster' "$f" || continue
     echo "file $f"
-  done
+  done)
+  [ -z "$switch_files" ] || { printf '%s\n' "$switch_files"; look_at_switch_origins; }
+}
+
+# When the files with a bootstrap switch were written, and the keywords of each start script. The scripts themselves may contain secrets.
+look_at_switch_origins() {
+  section switch-origins
+  while read -r _ f; do
+    [ -e /dev/termination-log ] && ! [ /dev/termination-log -nt "$f" ] && echo "container $f"
+    [ "$f" -ot "$datadir/mysql/global_priv.frm" ] && echo "older $f"
+  done <<FILES
+$switch_files
+FILES
+  while IFS= read -r f; do
+    [ -f "$f" ] && printf 'script %s\n' "$(grep -ohsF -e "$script_keywords" "$f" | tr '\n' ';')"
+  done <<SCRIPTS
+$start_scripts
+SCRIPTS
 }
 
 # Whether a stopped server has a replication source, and the GTID state at the end of its binary logs: each .state file after its name.

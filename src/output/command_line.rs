@@ -22,6 +22,9 @@ pub struct InheritedFlags {
     is_all_namespaces: bool,
     /// The value of `--password-from`, which only commands of the plugin accept.
     password_from: Option<String>,
+    /// The running command of the plugin, and the flag with which the user has let it pass the
+    /// check for GitOps tools.
+    gitops_flag: Option<(&'static str, &'static str)>,
 }
 
 impl InheritedFlags {
@@ -88,7 +91,14 @@ impl InheritedFlags {
             namespace: namespace.clone(),
             is_all_namespaces,
             password_from,
+            gitops_flag: None,
         }
+    }
+
+    /// Repeats `flag` in every suggestion of `command`, which would be refused without it. The
+    /// first call counts.
+    pub fn repeat_gitops_flag(&mut self, command: &'static str, flag: &'static str) {
+        self.gitops_flag.get_or_insert((command, flag));
     }
 
     /// Formats a suggested command about a cluster in `namespace` as a line for the user's shell.
@@ -168,6 +178,18 @@ impl InheritedFlags {
             .iter()
             .any(|arg| ["-n", "--namespace", "-A"].contains(&arg.as_str()));
         let mut flags = Vec::new();
+        if let Some((command, flag)) = self.gitops_flag.filter(|_| is_plugin) {
+            let is_same_command =
+                format!("{} ", args.join(" ")).starts_with(&format!("{command} "));
+            let conflicts = |arg: &String| {
+                arg == flag
+                    || (flag == "--follow"
+                        && ["--image", "--gitops-paused"].contains(&arg.as_str()))
+            };
+            if is_same_command && !args.iter().any(conflicts) {
+                flags.push(flag.to_owned());
+            }
+        }
         if let Some(namespace) = namespace.filter(|_| !has_scope) {
             flags.extend(["-n".to_owned(), namespace.to_owned()]);
         }

@@ -207,6 +207,34 @@ async fn nothing_is_left_over_of_a_cluster_that_is_stopped() {
     refused(&operated, "MDB755").await;
 }
 
+/// As a scale-out leaves it whose pod could not be scheduled.
+#[tokio::test]
+async fn a_pvc_that_never_had_a_volume_blocks_no_recovery_and_goes_in_any_state() {
+    for replicas in [3, 0] {
+        let mut cluster = SimCluster::galera("shop", "db", 3).with_controller(false);
+        let mut blank = standalone_claim("data-db-3", &json!({}));
+        blank["spec"]["volumeName"] = json!("");
+        blank["status"] = json!({"phase": "Pending"});
+        cluster.volumes.other_claims.push(blank);
+        cluster.scale(replicas);
+        let world = World::with_clusters([cluster]);
+
+        if replicas == 0 {
+            let refusal = shown(&world, &["galera", "recover", "db"]).await;
+            assert!(refusal.contains("recover db --replicas 3"), "{refusal}");
+            played(
+                &world,
+                &["galera", "recover", "db", "--replicas", "3", "--dry-run"],
+                0,
+            )
+            .await;
+        }
+        let (exit, json) = document(&world, PRUNE).await;
+        assert_eq!((exit, results(&json)), (0, vec![("data-db-3", "deleted")]));
+        assert!(world.lock().helpers.created.is_empty());
+    }
+}
+
 #[tokio::test]
 async fn an_unfinished_operation_and_an_autoscaler_come_first() {
     let world = scaled_in();

@@ -6,7 +6,8 @@ use std::time::Instant;
 use jiff::Timestamp;
 
 use crate::api::sql::connection::ER_LOCK_WAIT_TIMEOUT;
-use crate::api::writes::ChangeFailure;
+use crate::api::writes::ownership::release_fields;
+use crate::api::writes::{ChangeFailure, ResourceKind};
 use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::helper::HelperRunner;
 use crate::carry_out::journal::JournalHandle;
@@ -417,6 +418,21 @@ impl OperationRunner<'_> {
                 )),
                 Err(why) => journal_error_to_operation_end(why),
             };
+        }
+
+        // A command may have been killed between a change and the release of its fields.
+        if (handle.current_or_last_operation())
+            .is_some_and(|ended| ended.memo.helm_release.is_some())
+        {
+            let (namespace, name) = (&self.target.namespace, &self.target.name);
+            Box::pin(release_fields(
+                self.api,
+                ResourceKind::StatefulSets,
+                namespace,
+                name,
+                None,
+            ))
+            .await;
         }
 
         let outcome = if was_aborted {

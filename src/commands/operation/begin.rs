@@ -170,6 +170,9 @@ fn run_upgrade(
         process,
         printer,
         async |context, api, target| {
+            if args.follow {
+                context.flags.repeat_gitops_flag("upgrade", "--follow");
+            }
             upgrade_cluster(context, api, target, &upgrade, is_gitops_paused).await
         },
     )
@@ -452,6 +455,11 @@ pub async fn begin_operation(
 ) -> Result<OperationOutput, Failure> {
     let clock = context.process.clock;
     let pace = context.process.pace;
+    if is_gitops_paused {
+        context
+            .flags
+            .repeat_gitops_flag(intent.goal().command_name(), "--gitops-paused");
+    }
     let messages = OperationMessages::from_intent(target, intent, context.flags.clone());
     let mut preparation = OperationPreparer {
         api,

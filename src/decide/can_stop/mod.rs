@@ -11,6 +11,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::decide::bootstrap_switch::PodSwitches;
 use crate::model::disruption::{DisruptionBudget, LocalVolume};
 use crate::model::fact::Fact;
 use crate::model::galera::GaleraComponents;
@@ -459,20 +460,11 @@ fn check_pvc_being_deleted(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Stop
 /// cluster at its next start.
 fn check_bootstrap_settings(snapshot: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
     let files = snapshot.members.get(&ordinal)?.data_dir.as_result().ok();
-    // A flag of the running server was chosen by its start script for that start only. Files and
-    // the pod template decide the next start.
-    let is_persistent = |switch: &&String| !switch.starts_with("flag ");
-    let pod_switches = files
+    let layout = &snapshot.stateful_set_of(ordinal).pod_layout;
+    let switch = files
         .into_iter()
-        .flat_map(|disk| &disk.bootstrap_settings)
-        .filter(is_persistent);
-    let switch = pod_switches
-        .chain(
-            &snapshot
-                .stateful_set_of(ordinal)
-                .pod_layout
-                .bootstrap_settings,
-        )
+        .flat_map(|disk| PodSwitches::new(layout, disk).lasting)
+        .chain(layout.bootstrap_settings.iter().map(String::as_str))
         .next()?;
 
     Some(StopReason::blocker(format!(

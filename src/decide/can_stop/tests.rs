@@ -32,6 +32,7 @@ fn empty_context() -> PodBudgetsAndVolumes {
 fn context_with_budget(disruptions_allowed: u32) -> PodBudgetsAndVolumes {
     let covered_pods = (0..3).map(|ordinal| format!("db-{ordinal}")).collect();
     let budget = DisruptionBudget {
+        requires_all_pods: false,
         name: "db".into(),
         namespace: "shop".into(),
         disruptions_allowed,

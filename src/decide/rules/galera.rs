@@ -274,7 +274,8 @@ leaves such a file (`1-bootstrap.cnf`) behind when its clean-up fails.";
 bootstrap variable) that no condition guards. All pods share it, and each start uses it again: a container that crashes and restarts \
 bootstraps a cluster of its own, and so does every new pod after a scale-out. On a fresh volume Galera does not refuse.
 
-It was put there for one bootstrap, or by a chart value such as `forceBootstrap`. Remove it from the template now, while the members are \
+It was put there for one bootstrap, or by a chart value: `galera.bootstrap.forceBootstrap` (Bitnami) or `galera.forceSafeToBootstrap` \
+(CloudPirates). Set that value to false with `helm upgrade`, or remove the switch from the template, while the members are \
 together. With an update strategy of RollingUpdate this restarts the pods one by one; check with `status` that each one joins the others, \
 and stop it at once if it does not.";
 
@@ -365,4 +366,11 @@ server. Usually it waits for a running member, which does not exist during an ou
 If only the first ordinal can start alone, the bootstrap pod takes that host name by itself. That requires three members or more, and a \
 data directory that does not depend on the pod name. Otherwise change the pod template so that the container succeeds, run the printed \
 commands, and restore the template when the cluster is healthy. No data is lost by this refusal.";
+
+    STALE_BOOTSTRAP_SWITCH = "MDB258", Info, "A pod still has the bootstrap switch of an earlier start",
+    "An init container or a start script wrote a bootstrap switch into an `emptyDir` for one start. It decides again for a new pod, so \
+`restart`, `upgrade` and evictions are possible.
+
+The file stays as long as the pod. If only the container restarts, after a crash, the server may read it again. Galera then refuses to \
+start (MDB179) until the pod is deleted. `kubectl mariadb restart NAME --pod POD` removes the file now.";
 }

@@ -123,7 +123,10 @@ waits for it.
 
 Either the pod needs a moment (the next probe makes it Ready), or something is wrong with the probe: a password that was changed, a client \
 name that the image no longer has (`mysql` is missing in 11.x images), a timeout below the probe's own start time, a sidecar that is not \
-Ready.";
+Ready. The evidence has the probe and its last output.
+
+`healthcheck.sh` of the official image logs in with `.my-healthcheck.cnf` in the data directory. An SST replaces the accounts with those \
+of the donor, and may not copy that file. Copy it from the data directory of a Ready member.";
 
     READY_DOES_NOT_SERVE = "MDB118", Warning, "A pod is Ready, although its server cannot serve clients",
     "The pod is Ready, so Kubernetes sends clients to it, but its server refuses their statements or does not respond. The readiness probe \
@@ -332,4 +335,11 @@ NAME` lists its steps. Do not change the number of replicas by hand: that would 
 
 If the cluster has failed meanwhile, the operation would wait for it until its time limit. `status` then prints `operation abort --give-up`, \
 which removes the lock so that the cluster can be repaired, and lists what the operation has left undone.";
+
+    NO_POD_READY = "MDB146", Error, "No pod is Ready, although the servers run",
+    "The readiness probe fails in every pod, so Services send clients nowhere. The evidence has the probe and its last output.
+
+`Access denied` usually means that a password was changed in the database, but not in the Secret that the probe reads. Set the old password \
+again. Or put the new one into the Secret and restart the pods, because a container reads its variables only when it starts. Until then, \
+`--password-from` lets this plugin log in. A liveness probe with the same login restarts the server again and again (MDB128).";
 }

@@ -187,6 +187,7 @@ const CRITICAL_RULES: &[&Rule] = &[
     &rules::kubernetes::NO_PODS,
     &rules::kubernetes::SET_BEING_DELETED,
     &rules::kubernetes::NO_SERVER_RUNS,
+    &rules::kubernetes::NO_POD_READY,
     &rules::galera::NO_PRIMARY,
     &rules::galera::ALL_DOWN,
     &rules::galera::SPLIT_BRAIN,

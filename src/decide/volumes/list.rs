@@ -155,6 +155,10 @@ impl LeftoverAssessment {
             return VolumeVerdict::NeededByMissingPod;
         };
 
+        if leftover.is_blank() {
+            return VolumeVerdict::Prunable(super::prune::BLANK_PVC_REASON.to_owned());
+        }
+
         let members = match &self.data_on_all_members {
             Ok(members) => members,
             Err(problems) => {

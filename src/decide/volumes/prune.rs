@@ -45,7 +45,16 @@ pub struct LeftoverVolumes {
     pub is_recorded_as_redundant: bool,
 }
 
+/// Why a blank PVC can be deleted in any state of the members.
+pub const BLANK_PVC_REASON: &str = "it never had a volume";
+
 impl LeftoverVolumes {
+    /// Whether these PVCs never had a volume, and no pod waits for one.
+    #[must_use]
+    pub fn is_blank(&self) -> bool {
+        self.is_unused() && self.claims.iter().all(|claim| claim.is_blank)
+    }
+
     /// Whether it is certain that no pod uses these volumes. The plugin reads only unused volumes.
     #[must_use]
     pub fn is_unused(&self) -> bool {
@@ -155,10 +164,7 @@ pub fn find_leftovers(
 ///
 /// # Errors
 /// If the settings of mariadb-operator are unknown.
-pub fn stateful_set_refusal(
-    snapshot: &Snapshot,
-    stopped: Option<&ClusterStopRecord>,
-) -> Result<Option<Refusal>, Why> {
+pub fn stateful_set_refusal(snapshot: &Snapshot) -> Result<Option<Refusal>, Why> {
     let set = &snapshot.objects.stateful_set;
     let name = &set.name;
     if set.deletion_timestamp.is_some() {
@@ -168,34 +174,6 @@ pub fn stateful_set_refusal(
         )));
     }
 
-    let new_refusal = |summary: String, because: String| {
-        Refusal::new(&DESIRED_MEMBERS_NOT_RUNNING, summary).with_evidence([because])
-    };
-    if let Some(stopped) = stopped {
-        let summary =
-            format!("{name} was stopped, so its volumes may have the only copy of its data");
-        let refusal = new_refusal(
-            summary,
-            format!(
-                "record of the stop: {} by {}",
-                stopped.stopped_at, stopped.stopped_by
-            ),
-        );
-        return Ok(Some(
-            refusal.suggest_plugin_command(&format!("start {name}")),
-        ));
-    }
-
-    if snapshot.desired_member_count() == 0 {
-        let summary = format!(
-            "{name} is scaled to 0: no member runs that could have the data of its volumes"
-        );
-        return Ok(Some(
-            new_refusal(summary, "spec.replicas: 0".to_owned())
-                .suggest_plugin_command(&format!("status {name}")),
-        ));
-    }
-
     if set.observed_generation < set.generation {
         let summary = format!("Kubernetes has not processed the last change of {name} yet");
         let because = format!(
@@ -203,11 +181,43 @@ pub fn stateful_set_refusal(
             set.observed_generation, set.generation
         );
         return Ok(Some(
-            new_refusal(summary, because).suggest_plugin_command(&format!("pvc prune {name}")),
+            Refusal::new(&DESIRED_MEMBERS_NOT_RUNNING, summary)
+                .with_evidence([because])
+                .suggest_plugin_command(&format!("pvc prune {name}")),
         ));
     }
 
     refusals::volume_prune_refusal(snapshot)
+}
+
+/// Refuses to prune volumes with data while the cluster is stopped or scaled to 0.
+#[must_use]
+pub fn no_members_refusal(
+    snapshot: &Snapshot,
+    stopped: Option<&ClusterStopRecord>,
+) -> Option<Refusal> {
+    let name = &snapshot.target.name;
+    let (summary, evidence, command) = match stopped {
+        Some(stopped) => (
+            format!("{name} was stopped, so its volumes may have the only copy of its data"),
+            format!(
+                "record of the stop: {} by {}",
+                stopped.stopped_at, stopped.stopped_by
+            ),
+            "start",
+        ),
+        None if snapshot.desired_member_count() == 0 => (
+            format!(
+                "{name} is scaled to 0: no member runs that could have the data of its volumes"
+            ),
+            "spec.replicas: 0".to_owned(),
+            "status",
+        ),
+        None => return None,
+    };
+
+    let refusal = Refusal::new(&DESIRED_MEMBERS_NOT_RUNNING, summary).with_evidence([evidence]);
+    Some(refusal.suggest_plugin_command(&format!("{command} {name}")))
 }
 
 /// Returns a refusal to prune PVCs if an autoscaler may add members.

@@ -104,6 +104,9 @@ pub struct ClaimReport {
     /// The `persistentVolumeReclaimPolicy` of the PVC's volume.
     #[serde(rename = "reclaim")]
     pub reclaim_policy: Fact<String>,
+    /// Whether the PVC is deleted unread, because it never had a volume.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_blank: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -145,6 +148,7 @@ impl ClaimReport {
             state,
             reason: reason.into(),
             loss_token: None,
+            is_blank: false,
             reclaim_policy,
         }
     }
@@ -172,6 +176,7 @@ impl ClaimReport {
         )
         .then(
             || match self.reclaim_policy.as_result().map(String::as_str) {
+                _ if self.is_blank => "it holds no data".to_owned(),
                 Ok("Retain") => {
                     "its PersistentVolume and the data stay (reclaim policy Retain)".to_owned()
                 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::bootstrap_switch::StartScripts;
 use super::gitops::GitOpsOwner;
 use super::names::Ordinal;
 use super::operator::OperatorApiGroup;
@@ -155,6 +156,14 @@ impl StatefulSet {
             .find_map(ordinal_by_template)
     }
 
+    /// The ordinal whose data a PVC may hold. A blank PVC, as a failed scale-out leaves it, is no
+    /// sign of a member.
+    #[must_use]
+    pub fn ordinal_with_data_in(&self, claim: &Claim) -> Option<Ordinal> {
+        self.ordinal_of_claim(&claim.name)
+            .filter(|_| !claim.is_blank)
+    }
+
     /// The names of the PVCs of one ordinal, according to the claim templates.
     pub fn claim_names(&self, ordinal: Ordinal) -> impl Iterator<Item = String> + use<'_> {
         let pod = ordinal.pod_name(&self.name);
@@ -241,6 +250,8 @@ pub struct PodLayout {
     /// The settings in the template's command, args and env that would bootstrap a new cluster.
     #[serde(rename = "bootstrapSwitches")]
     pub bootstrap_settings: Vec<String>,
+    #[serde(skip)]
+    pub start_scripts: StartScripts,
     /// The Helm chart that created the template, as recognized from its labels, paths and
     /// variables.
     pub chart: Option<Chart>,
@@ -251,6 +262,8 @@ pub struct PodLayout {
     /// The startup probe. The liveness probe does not run until this one has succeeded.
     pub startup_probe: Option<Probe>,
     pub liveness_probe: Option<Probe>,
+    #[serde(skip)]
+    pub readiness_probe: Option<Probe>,
     /// Whether a sidecar such as ProxySQL forwards SQL clients to the server.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "proxied")]
@@ -314,7 +327,7 @@ impl ChartKind {
     }
 }
 
-/// A startup or liveness probe, which decides when the kubelet kills a container.
+/// A probe of a container. A startup or liveness probe decides when the kubelet kills it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Probe {
@@ -399,6 +412,9 @@ pub struct Claim {
     pub access_modes: Vec<String>,
     #[serde(rename = "volume")]
     pub volume_name: Option<String>,
+    /// Whether the PVC never had a volume, and names no source of data for one.
+    #[serde(skip)]
+    pub is_blank: bool,
     /// The node that the scheduler selected for this PVC's volume. The volume is either on that
     /// node's disk, or was provisioned for that node.
     #[serde(default, skip_serializing_if = "Option::is_none")]

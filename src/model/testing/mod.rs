@@ -567,6 +567,7 @@ pub(crate) fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState 
         },
         starts_read_only: Some(galera.is_none()),
         bootstrap_settings: Vec::new(),
+        switch_file_origins: super::bootstrap_switch::SwitchFileOrigins::default(),
         certificate: None,
         binlog_states: BTreeMap::new(),
         has_innodb_binlog: false,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use super::{TEST_SET_NAME, noon};
+use crate::model::bootstrap_switch::StartScripts;
 use crate::model::kubernetes::{
     Claim, Container, ContainerState, Mount, Node, NodeReady, OmittedSpecFields, Pod, PodLayout,
     PodManagement, StatefulSet, UpdateStrategy, VolumeSource,
@@ -89,6 +90,8 @@ pub(crate) fn test_stateful_set(replicas: u32) -> StatefulSet {
                 shared_pvc_name: None,
             }],
             bootstrap_settings: Vec::new(),
+            start_scripts: StartScripts::default(),
+            readiness_probe: None,
             chart: None,
             galera_indicators: Vec::new(),
             other_images: BTreeMap::new(),
@@ -170,6 +173,7 @@ pub(crate) fn bound_claim(ordinal: u32) -> Claim {
         storage_class: Some("standard".to_owned()),
         access_modes: vec!["ReadWriteOnce".to_owned()],
         volume_name: Some(format!("pv-{ordinal}")),
+        is_blank: false,
         selected_node: None,
         is_node_local: None,
         provisioner: None,

@@ -108,3 +108,18 @@ fn without_flags_nothing_is_added() {
         "kubectl mariadb sql -e ''"
     );
 }
+
+#[test]
+fn the_flag_for_gitops_is_repeated_where_the_same_command_accepts_it() {
+    let mut flags = InheritedFlags::default();
+    flags.repeat_gitops_flag("upgrade", "--follow");
+    let printed = |arguments: &str| flags.format_command(&NextCommand::plugin(arguments), "shop");
+
+    assert_eq!(
+        printed("upgrade db --partition 1"),
+        "kubectl mariadb upgrade db --partition 1 --follow"
+    );
+    for arguments in ["upgrade db --image old", "status db"] {
+        assert_eq!(printed(arguments), format!("kubectl mariadb {arguments}"));
+    }
+}

@@ -227,7 +227,9 @@ fn patch_claim(
 /// Deletes a PVC: at once if its pod is gone, otherwise when the pod is.
 pub(super) fn delete_claim(cluster: &mut SimCluster, name: &str, ordinal: u32) {
     cluster.volumes.deleted_claims.push(name.to_owned());
-    let member = cluster.member(ordinal);
+    let Some(member) = cluster.members.get_mut(&ordinal) else {
+        return;
+    };
     if member.pod == PodState::Absent {
         member.has_claim = false;
     } else {

@@ -506,7 +506,7 @@ pub fn refuse_pending_deletion_of_selected_pvcs(
         snapshot
             .objects
             .stateful_set
-            .ordinal_of_claim(&claim.name)
+            .ordinal_with_data_in(claim)
             .is_some_and(&is_selected)
     });
     let doomed_claims: Vec<&Claim> = selected_claims

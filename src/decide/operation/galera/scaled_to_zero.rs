@@ -214,7 +214,7 @@ fn member_count_from_pvcs(snapshot: &Snapshot) -> u32 {
     let set = &snapshot.objects.stateful_set;
     let claims = snapshot.objects.claims.as_result().into_iter().flatten();
     let highest_ordinal = claims
-        .filter_map(|claim| set.ordinal_of_claim(&claim.name))
+        .filter_map(|claim| set.ordinal_with_data_in(claim))
         .filter(|ordinal| ordinal.number() < ORDINAL_LIMIT)
         .max();
     highest_ordinal.map_or(3, |highest_ordinal| {
@@ -230,7 +230,7 @@ fn pvcs_outside_range(snapshot: &Snapshot, range: OrdinalRange) -> Result<Vec<St
     let is_outside_range = |ordinal: Ordinal| !range.ordinals().any(|wanted| wanted == ordinal);
     let claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;
     let outside_claims = claims.iter().filter(|claim| {
-        set.ordinal_of_claim(&claim.name)
+        set.ordinal_with_data_in(claim)
             .is_some_and(is_outside_range)
     });
     Ok(outside_claims

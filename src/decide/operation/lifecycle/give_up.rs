@@ -557,7 +557,7 @@ fn range_of_pods_and_pvcs(set: &StatefulSet, snapshot: &Snapshot) -> OrdinalRang
         .as_result()
         .into_iter()
         .flatten()
-        .filter_map(|claim| set.ordinal_of_claim(&claim.name));
+        .filter_map(|claim| set.ordinal_with_data_in(claim));
     let ordinals: BTreeSet<Ordinal> = claims.chain(set.desired_ordinals()).collect();
 
     let start = ordinals.first().map_or(set.start_ordinal, |first| {

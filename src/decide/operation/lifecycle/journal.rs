@@ -188,9 +188,12 @@ impl Operation {
     #[must_use]
     pub fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
         let task_remarks = self.task.final_remarks(snapshot);
+        let helm_remark = (self.memo.helm_release.as_deref())
+            .and_then(|release| super::helm::helm_values_remark(release, &self.task, snapshot));
         termination::pod_shutdown_time_remark(&self.memo)
             .into_iter()
             .chain(task_remarks)
+            .chain(helm_remark)
             .collect()
     }
 

@@ -4,6 +4,7 @@ pub mod abort;
 pub mod closing;
 pub mod events;
 pub mod give_up;
+mod helm;
 pub mod intent;
 pub mod journal;
 pub mod pacing;

@@ -83,6 +83,7 @@ impl OperationPreview {
         };
 
         journal.inherit_settings_to_restore(&mut memo, &mut task);
+        memo.helm_release.clone_from(&controllers.helm_release);
         Ok(match decide_operation(goal, &task, &snapshot, &memo)? {
             Decision::Done => {
                 let ends_current_operation = journal
@@ -121,6 +122,16 @@ impl OperationPreview {
 }
 
 impl PreparedOperation {
+    /// Adapts the steps to the PodDisruptionBudgets.
+    pub fn adapt_to_budgets(&mut self, budgets: &[DisruptionBudget]) {
+        if self.task.adapt_to_budgets(&self.snapshot, budgets)
+            && let Ok(Decision::Proceed(plan)) =
+                decide_operation(self.goal, &self.task, &self.snapshot, &self.memo)
+        {
+            self.plan.steps = plan.steps;
+        }
+    }
+
     /// The action that will create the bootstrap pod at a later stage, if one will be needed. It is
     /// returned now so that a dry run can confirm that the API server would accept it (safety C3).
     #[must_use]
@@ -181,7 +192,7 @@ fn cluster_changing_refusal(target: &Target, why: &str) -> Refusal {
 fn other_controller_notes(controllers: &OtherControllers) -> Vec<String> {
     let helm = controllers.helm_release.as_ref().map(|release| {
         format!(
-            "It belongs to the Helm release {release}: a `helm upgrade` before the cluster runs again would set replicas back."
+            "It belongs to the Helm release {release}: a `helm upgrade` during this operation would revert its changes."
         )
     });
 
@@ -207,6 +218,10 @@ pub fn concurrent_eviction_note(
     budgets: &Fact<Vec<DisruptionBudget>>,
     snapshot: &Snapshot,
 ) -> Option<String> {
+    if snapshot.members.len() < 2 {
+        return None;
+    }
+
     let name = &snapshot.target.name;
     let first_pod =
         Ordinal::new(snapshot.objects.stateful_set.start_ordinal).pod_name(&snapshot.target.name);

@@ -26,6 +26,7 @@ use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
 use crate::decide::rules::operations as rules;
 use crate::decide::stop_record::ClusterStopRecord;
 use crate::decide::wait_reason::WaitReason;
+use crate::model::bootstrap_switch::OPERATOR_BOOTSTRAP_FILE;
 use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject, OperatorControls};
 use crate::model::ordinal_range::OrdinalRange;
@@ -40,9 +41,6 @@ pub const OPERATOR_SUSPEND_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long to wait for mariadb-operator to recover a Galera cluster. The operator restarts its
 /// recovery after 10 minutes (`clusterBootstrapTimeout`).
 const OPERATOR_RECOVERY_TIMEOUT: Duration = Duration::from_secs(900);
-/// The file in which the operator's agent writes the bootstrap option. The agent removes it when
-/// all pods are Ready.
-const BOOTSTRAP_CONFIG_FILE: &str = "1-bootstrap.cnf";
 
 /// Adds the operator's current settings to the memo of an operation that suspends the operator.
 pub fn with_operator_settings(snapshot: &Snapshot, mut memo: Memo) -> Memo {
@@ -409,7 +407,9 @@ pub fn pending_operator_work(
 
     let pod = pod_with_bootstrap_config(snapshot)
         .filter(|_| OperatorControls::from_mariadb_object(view) == *final_settings)?;
-    Some(format!("{pod} still has the file {BOOTSTRAP_CONFIG_FILE}"))
+    Some(format!(
+        "{pod} still has the file {OPERATOR_BOOTSTRAP_FILE}"
+    ))
 }
 
 fn stays_suspended_note(name: &str) -> String {
@@ -505,7 +505,7 @@ pub fn pod_with_bootstrap_config(snapshot: &Snapshot) -> Option<String> {
         files.is_some_and(|disk| {
             disk.bootstrap_settings
                 .iter()
-                .any(|switch| switch.ends_with(BOOTSTRAP_CONFIG_FILE))
+                .any(|switch| switch.ends_with(OPERATOR_BOOTSTRAP_FILE))
         })
     };
 

@@ -77,6 +77,9 @@ pub struct Memo {
     /// For a scale: the replicas, running or removed earlier, that had no data of their own.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub replicas_without_own_data: BTreeSet<Ordinal>,
+    /// The Helm release to which the cluster belongs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub helm_release: Option<String>,
 }
 
 /// How the StatefulSet's spec was written before the operation, such as which optional fields it
@@ -133,6 +136,7 @@ impl Memo {
             pod_terminations: BTreeMap::new(),
             original_spec_details: OriginalSpecDetails::from_stateful_set(set),
             replicas_without_own_data: BTreeSet::new(),
+            helm_release: None,
         }
     }
 }

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 
 use crate::decide::finding::NextCommand;
 use crate::decide::volumes::report::{PvcOperationOutcome, PvcOperationReport};
+use crate::model::disruption::DisruptionBudget;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -159,6 +160,11 @@ pub trait Procedure {
     /// snapshot.
     fn preflight_queries(&self, _snapshot: &Snapshot) -> Vec<PreflightQuery> {
         Vec::new()
+    }
+
+    /// Adapts a new operation to the PodDisruptionBudgets, and returns whether its plan changes.
+    fn adapt_to_budgets(&mut self, _snapshot: &Snapshot, _budgets: &[DisruptionBudget]) -> bool {
+        false
     }
 
     /// The remarks that are printed when the operation ends.

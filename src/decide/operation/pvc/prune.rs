@@ -13,9 +13,9 @@ use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::volumes::{CHANGED_MEANWHILE, NO_DELETABLE_VOLUME};
 use crate::decide::volumes::prune::{
-    DataOnAllMembers, LeftoverDecision, LeftoverVolumes, autoscaler_refusal,
+    BLANK_PVC_REASON, DataOnAllMembers, LeftoverDecision, LeftoverVolumes, autoscaler_refusal,
     confirm_data_on_all_members, data_on_all_members, decide_leftover, find_leftovers,
-    find_possibly_diverged_leftover, is_same_history, stateful_set_refusal,
+    find_possibly_diverged_leftover, is_same_history, no_members_refusal, stateful_set_refusal,
     unhealthy_cluster_refusal,
 };
 use crate::decide::volumes::report::{
@@ -79,40 +79,35 @@ pub fn begin_prune(
     stop_record: Option<&ClusterStopRecord>,
 ) -> Result<BeginDecision<PruneProcedure>, Why> {
     let set = &snapshot.objects.stateful_set;
-    if let Some(refusal) = stateful_set_refusal(snapshot, stop_record)?
-        .or_else(|| autoscaler_refusal(&set.name, controllers))
+    if let Some(refusal) =
+        stateful_set_refusal(snapshot)?.or_else(|| autoscaler_refusal(&set.name, controllers))
     {
         return Ok(BeginDecision::Refuse(refusal));
     }
 
-    let mut pvc_reports = Vec::new();
-    for leftover in try_find_leftover_volumes(snapshot)? {
-        for claim in &leftover.claims {
-            let reclaim_policy = claim.reclaim_policy(&snapshot.storage.reclaim_policies);
-            let (status, reason) = pods_using_volume(&leftover).map_or(
-                (
-                    ClaimChangeState::WouldRead,
-                    VOLUME_UNREAD_MESSAGE.to_owned(),
-                ),
-                |pods| (ClaimChangeState::Kept, format!("it is used by {pods}")),
-            );
-            pvc_reports.push(ClaimReport {
-                reclaim_policy,
-                ..ClaimReport::new(claim, leftover.ordinal, status, reason)
-            });
-        }
-    }
-
-    let original_member_position = match data_on_all_members(snapshot) {
-        Err(problems) if !pvc_reports.is_empty() => {
-            return Ok(BeginDecision::Refuse(unhealthy_cluster_refusal(
-                snapshot, &problems,
-            )));
-        }
-        members => members.ok(),
-    };
+    let mut leftovers = try_find_leftover_volumes(snapshot)?;
+    let members = data_on_all_members(snapshot);
+    let obstacle = no_members_refusal(snapshot, stop_record).or_else(|| {
+        let problems = members.as_ref().err().filter(|_| !leftovers.is_empty())?;
+        Some(unhealthy_cluster_refusal(snapshot, problems))
+    });
 
     let mut notes = Vec::new();
+    if let Some(refusal) = obstacle {
+        if !leftovers.iter().any(LeftoverVolumes::is_blank) {
+            return Ok(BeginDecision::Refuse(refusal));
+        }
+        if !leftovers.iter().all(LeftoverVolumes::is_blank) {
+            notes.push(format!("The other PVCs are kept. {}.", refusal.summary));
+        }
+        leftovers.retain(LeftoverVolumes::is_blank);
+    }
+
+    let original_member_position = members.ok();
+    let pvc_reports: Vec<ClaimReport> = (leftovers.iter())
+        .flat_map(|leftover| initial_reports(snapshot, leftover))
+        .collect();
+
     if set.deletes_claims_when_scaled {
         let older = if pvc_reports.is_empty() {
             ""
@@ -148,6 +143,25 @@ pub fn begin_prune(
     ))
 }
 
+/// The reports on the PVCs of one ordinal, before any volume is read.
+fn initial_reports(snapshot: &Snapshot, leftover: &LeftoverVolumes) -> Vec<ClaimReport> {
+    let (state, reason) = match pods_using_volume(leftover) {
+        Some(pods) => (ClaimChangeState::Kept, format!("it is used by {pods}")),
+        None if leftover.is_blank() => (ClaimChangeState::WouldDelete, BLANK_PVC_REASON.to_owned()),
+        None => (
+            ClaimChangeState::WouldRead,
+            VOLUME_UNREAD_MESSAGE.to_owned(),
+        ),
+    };
+
+    let reports = leftover.claims.iter().map(|claim| ClaimReport {
+        reclaim_policy: claim.reclaim_policy(&snapshot.storage.reclaim_policies),
+        is_blank: leftover.is_blank(),
+        ..ClaimReport::new(claim, leftover.ordinal, state, &reason)
+    });
+    reports.collect()
+}
+
 fn try_find_leftover_volumes(snapshot: &Snapshot) -> Result<Vec<LeftoverVolumes>, Why> {
     snapshot
         .storage
@@ -180,6 +194,11 @@ impl PruneProcedure {
             .filter(move |item| item.state == status)
     }
 
+    /// Whether all PVCs that remain to be deleted are blank, so that the members do not matter.
+    fn deletes_no_data(&self) -> bool {
+        (self.pvc_reports.iter()).all(|item| item.is_blank || !item.is_unfinished())
+    }
+
     /// Checks that the facts on which the decision to delete the PVC `item` was based still hold.
     fn verify_pvc_still_deletable(
         &self,
@@ -205,8 +224,17 @@ impl PruneProcedure {
                 set.generation
             ));
         }
-        if let Some(refusal) = stateful_set_refusal(snapshot, None)? {
+        if let Some(refusal) = stateful_set_refusal(snapshot)? {
             return Err(refusal.into());
+        }
+
+        let leftovers = try_find_leftover_volumes(snapshot)?;
+        let leftover = (leftovers.iter())
+            .find(|leftover| leftover.claims.iter().any(|claim| claim.uid == item.uid));
+        match leftover.filter(|_| item.is_blank) {
+            Some(leftover) if leftover.is_blank() => return Ok(()),
+            Some(_) => return refuse_changed(format!("{} has a volume or a pod now", item.name)),
+            None => {}
         }
 
         let members = match data_on_all_members(snapshot) {
@@ -221,11 +249,7 @@ impl PruneProcedure {
             return refuse_changed("the members have another history now".to_owned());
         }
 
-        match try_find_leftover_volumes(snapshot)?
-            .iter()
-            .find(|leftover| leftover.claims.iter().any(|claim| claim.uid == item.uid))
-            .map(pods_using_volume)
-        {
+        match leftover.map(pods_using_volume) {
             None => refuse_changed(format!(
                 "the PVC {} was deleted or replaced by another client",
                 item.name
@@ -477,7 +501,7 @@ impl Procedure for PruneProcedure {
     }
 
     fn tolerates_network_partition(&self) -> bool {
-        self.has_begun_deletion
+        self.has_begun_deletion || self.deletes_no_data()
     }
 
     fn verify_stable_between_snapshots(
@@ -486,6 +510,9 @@ impl Procedure for PruneProcedure {
         second: &Snapshot,
         _is_aborting: bool,
     ) -> Result<(), WaitReason> {
+        if self.deletes_no_data() {
+            return Ok(());
+        }
         confirm_data_on_all_members(first, second)
             .map(drop)
             .map_err(|refusal| WaitReason::new(refusal.summary_with_evidence()))
@@ -539,7 +566,10 @@ impl Procedure for PruneProcedure {
         let rereadable = self
             .pvc_reports
             .chunk_by_mut(|a, b| a.ordinal == b.ordinal)
-            .filter(|ordinal_items| ordinal_items[0].state == ClaimChangeState::WouldDelete);
+            .filter(|ordinal_items| {
+                ordinal_items[0].state == ClaimChangeState::WouldDelete
+                    && !ordinal_items[0].is_blank
+            });
         for item in rereadable.flatten() {
             item.state = ClaimChangeState::WouldRead;
         }
@@ -580,6 +610,11 @@ impl Procedure for PruneProcedure {
 
         report.message = match outcome {
             PvcOperationOutcome::NothingToDo => format!("No volume of {name} is left over."),
+            PvcOperationOutcome::Planned | PvcOperationOutcome::RejectedByApiServer
+                if self.deletes_no_data() =>
+            {
+                "Nothing was deleted.".to_owned()
+            }
             PvcOperationOutcome::Planned | PvcOperationOutcome::RejectedByApiServer => {
                 "The contents of the volumes decide. Helper pods would read them first.".to_owned()
             }

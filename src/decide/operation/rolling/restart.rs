@@ -61,6 +61,10 @@ pub struct RestartProcedure {
     #[serde(default, skip_serializing_if = "PodLabelsToRestore::is_empty")]
     #[serde(rename = "labels")]
     pub pod_labels_to_restore: PodLabelsToRestore,
+    /// The pods that are deleted instead of evicted, each with the PodDisruptionBudget that would
+    /// never allow its eviction.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub overridden_budgets: BTreeMap<Ordinal, String>,
 }
 
 impl RestartProcedure {
@@ -158,6 +162,7 @@ pub fn begin_restart(
             topology,
             writable_standalone_server: writable_standalone_ordinal(snapshot, topology),
             pod_labels_to_restore: PodLabelsToRestore::from_snapshot(snapshot),
+            overridden_budgets: BTreeMap::new(),
         },
     ))
 }
@@ -373,6 +378,21 @@ impl Procedure for RestartProcedure {
         vec![PreflightQuery::DisruptionBudgets]
     }
 
+    fn adapt_to_budgets(&mut self, snapshot: &Snapshot, budgets: &[DisruptionBudget]) -> bool {
+        let blocking_budget = |ordinal: &Ordinal| {
+            let pod = snapshot.pod_name(*ordinal);
+            let budget = (budgets.iter())
+                .find(|budget| budget.requires_all_pods && budget.covered_pods.contains(&pod))?;
+            Some((*ordinal, budget.name.clone()))
+        };
+        self.overridden_budgets = self
+            .old_pod_uids
+            .keys()
+            .filter_map(blocking_budget)
+            .collect();
+        !self.overridden_budgets.is_empty()
+    }
+
     fn record_result(&mut self, action: &Action, _results: &ActionResults, _is_aborting: bool) {
         if let Action::RequestOperatorSwitchover { to } = action {
             self.topology = ExpectedTopology::Replication {
@@ -539,9 +559,15 @@ fn restart_pod_step(
     };
 
     let id = format!("restart {pod}");
-    if is_broken {
-        let description =
-            format!("delete {pod}, whose server does not work, and wait {wait_condition}");
+    let reason_to_delete = match restart.overridden_budgets.get(&ordinal) {
+        _ if is_broken => Some("whose server does not work".to_owned()),
+        Some(budget) => Some(format!(
+            "whose eviction the PodDisruptionBudget {budget} never allows"
+        )),
+        None => None,
+    };
+    if let Some(reason) = reason_to_delete {
+        let description = format!("delete {pod}, {reason}, and wait {wait_condition}");
         return Step::new(
             id,
             description,

@@ -255,6 +255,7 @@ fn a_pod_of_several_budgets_is_never_evicted() {
         name: name.to_owned(),
         namespace: snapshot.target.namespace.clone(),
         disruptions_allowed: 1,
+        requires_all_pods: false,
         is_status_up_to_date: true,
         covered_pods: pods.iter().map(|pod| (*pod).to_owned()).collect(),
     };
@@ -274,4 +275,30 @@ fn a_pod_of_several_budgets_is_never_evicted() {
         (refusal.rule.code, &refusal.evidence[..]),
         ("MDB791", &["selected by: one, all".to_owned()][..])
     );
+}
+
+#[test]
+fn a_restart_deletes_the_pods_that_a_budget_would_never_let_it_evict() {
+    let snapshot = healthy_galera();
+    let mut operation = begin_test_operation(&Intent::Restart(None), &snapshot);
+    let budget = |pod: &str, requires_all_pods| DisruptionBudget {
+        name: format!("of-{pod}"),
+        namespace: snapshot.target.namespace.clone(),
+        disruptions_allowed: 0,
+        requires_all_pods,
+        is_status_up_to_date: true,
+        covered_pods: [pod.to_owned()].into(),
+    };
+    let budgets = [budget("db-2", true), budget("db-1", false)];
+    assert!(operation.task.adapt_to_budgets(&snapshot, &budgets));
+
+    let Ok(Decision::Proceed(plan)) = operation.decide_next(&snapshot) else {
+        panic!("no plan")
+    };
+    let descriptions = plan.steps.iter().map(|step| &step.description);
+    let verbs: Vec<&str> = descriptions
+        .filter_map(|text| text.split(' ').next())
+        .collect();
+    assert_eq!(verbs, ["delete", "evict", "evict"]);
+    assert!(plan.steps[0].description.contains("of-db-2"));
 }

@@ -26,7 +26,7 @@ pub(super) fn state_file_findings(context: &VerdictContext) -> Vec<Finding> {
     findings.extend(check_several_safe_to_bootstrap(context));
     findings.extend(check_state_uuids_on_disk(context));
     findings.extend(check_member_ahead_of_cluster(context));
-    findings.extend(bootstrap_setting_findings(context));
+    findings.extend(super::switches::bootstrap_switch_findings(context));
     findings
 }
 
@@ -475,78 +475,4 @@ fn log_evidence_of_being_ahead(
         )),
         LastStartOutcome::NoWriteSetsApplied(_) | LastStartOutcome::AheadOfGroup { .. } => None,
     }
-}
-
-/// Findings for settings that would bootstrap a second cluster.
-fn bootstrap_setting_findings(context: &VerdictContext) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    let template = &context
-        .snapshot
-        .objects
-        .stateful_set
-        .pod_layout
-        .bootstrap_settings;
-    // A flag of the running server came from its start script or from the template, and those
-    // decide the next start. Its environment is that of the template.
-    let is_persistent = |switch: &&String| {
-        !switch.starts_with("flag ") && (template.is_empty() || !switch.starts_with("environment "))
-    };
-
-    // The operator writes `1-bootstrap.cnf` itself, and deletes it when the cluster runs.
-    let is_operator_bootstrapping = context
-        .snapshot
-        .objects
-        .manager
-        .mariadb_object()
-        .is_some_and(|view| {
-            view.status.is_condition_false("GaleraReady")
-                || view.status.condition("GaleraConfigured").is_none()
-        });
-    let is_in_use =
-        |switch: &&String| is_operator_bootstrapping && switch.ends_with("/1-bootstrap.cnf");
-    let leftover_switches = |disk: &DataDirState| -> Vec<String> {
-        disk.bootstrap_settings
-            .iter()
-            .filter(is_persistent)
-            .filter(|switch| !is_in_use(switch))
-            .cloned()
-            .collect()
-    };
-
-    let pods_with_switches: Vec<(Ordinal, Vec<String>)> = context
-        .pods()
-        .filter_map(|(ordinal, _)| {
-            Some((ordinal, leftover_switches(context.data_dir_state(ordinal)?)))
-        })
-        .filter(|(_, switches)| !switches.is_empty())
-        .collect();
-
-    if !pods_with_switches.is_empty() {
-        let names = context.pod_names(pods_with_switches.iter().map(|(ordinal, _)| *ordinal));
-        let mut finding = Finding::new(
-            &rule::BOOTSTRAP_SWITCH,
-            format!("a bootstrap switch is left on in {}", join_with_and(&names)),
-        );
-        for (ordinal, switches) in &pods_with_switches {
-            finding = finding.with_evidence(
-                format!("bootstrap switch of {}", context.pod_name(*ordinal)),
-                switches.join("; "),
-            );
-        }
-        findings.push(finding.with_pods(names));
-    }
-
-    if !template.is_empty() {
-        let finding = Finding::new(
-            &rule::BOOTSTRAP_IN_TEMPLATE,
-            "the pod template bootstraps a new cluster at every start",
-        )
-        .with_evidence(
-            format!("template of statefulset/{}", context.snapshot.target.name),
-            template.join("; "),
-        );
-        findings.push(finding);
-    }
-
-    findings
 }

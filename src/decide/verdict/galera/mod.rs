@@ -3,6 +3,7 @@
 mod files;
 mod load;
 mod members;
+mod switches;
 mod transfer;
 
 pub(super) use load::check_mixed_versions;

@@ -65,7 +65,7 @@ pub(in crate::decide::verdict) fn with_newest_event(
     }
 }
 
-fn with_event(context: &VerdictContext, finding: Finding, event: &Event) -> Finding {
+pub(super) fn with_event(context: &VerdictContext, finding: Finding, event: &Event) -> Finding {
     let ago = event
         .last_seen_at
         .map(|last| format!(", {} ago", format_age(context.snapshot.taken_at, last)))
@@ -270,6 +270,15 @@ pub(in crate::decide::verdict) fn is_liveness_failing(
     context: &VerdictContext,
     ordinal: Ordinal,
 ) -> bool {
+    current_probe_failure(context, ordinal, "liveness").is_some()
+}
+
+/// The newest event about a failure of this probe since the member's container was started.
+pub(super) fn current_probe_failure<'a>(
+    context: &VerdictContext<'a>,
+    ordinal: Ordinal,
+    probe_kind: &str,
+) -> Option<&'a Event> {
     let object = format!("Pod/{}", context.pod_name(ordinal));
     let is_from_this_run = |event: &Event| {
         let age = event
@@ -279,9 +288,8 @@ pub(in crate::decide::verdict) fn is_liveness_failing(
             .is_some_and(|(age, running)| age <= running)
     };
     newest_event(context, &object, |event| {
-        is_probe_failure(event, "liveness") && is_from_this_run(event)
+        is_probe_failure(event, probe_kind) && is_from_this_run(event)
     })
-    .is_some()
 }
 
 /// The finding for a pod that is scheduled, but whose volume is not attached or mounted.

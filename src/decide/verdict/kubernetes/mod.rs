@@ -5,6 +5,7 @@ pub(super) mod events;
 mod nodes;
 mod operation;
 mod pods;
+mod readiness;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
@@ -45,7 +46,7 @@ pub(super) fn kubernetes_findings(context: &VerdictContext) -> Vec<Finding> {
         findings.extend(events::check_volume_attachment(context, ordinal, pod));
     }
 
-    findings.extend(pods::readiness_findings(context));
+    findings.extend(readiness::readiness_findings(context));
     findings.extend(sets.filter_map(|set| check_rollout_state(context, set)));
     findings
 }

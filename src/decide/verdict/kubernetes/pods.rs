@@ -1,5 +1,4 @@
-//! Pods and their containers: why a server does not run, and where readiness and the server
-//! disagree.
+//! Pods and their containers: why a server does not run.
 
 use jiff::Timestamp;
 
@@ -7,9 +6,7 @@ use crate::decide::age::{format_age, format_seconds, seconds_since};
 use crate::decide::exit::ServerAvailability;
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::kubernetes as rule;
-use crate::decide::verdict::context::{
-    VerdictContext, describe_process, join_with_and, singular_or_plural,
-};
+use crate::decide::verdict::context::{VerdictContext, describe_process};
 use crate::decide::verdict::storage;
 use crate::model::fact::Why;
 use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Pod};
@@ -23,7 +20,7 @@ const FAILED_START_WINDOW_SECS: i64 = 120;
 
 /// Seconds that Kubernetes is given to catch up: to remove a pod after its grace period, or to mark
 /// a healthy one Ready.
-const KUBELET_TOLERANCE_SECS: i64 = 30;
+pub(super) const KUBELET_TOLERANCE_SECS: i64 = 30;
 
 /// The finding that says why the server of this pod does not respond, as far as Kubernetes knows.
 pub(super) fn check_pod(context: &VerdictContext, ordinal: Ordinal, pod: &Pod) -> Option<Finding> {
@@ -423,54 +420,6 @@ pub(super) fn check_recent_restart(
             ))
             .with_pods([name]),
     )
-}
-
-/// Findings for pods whose readiness disagrees with the state of their server.
-pub(super) fn readiness_findings(context: &VerdictContext) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    let pods = || {
-        context
-            .pods()
-            .filter(|(_, pod)| pod.deletion_timestamp.is_none())
-    };
-    let unready = pods().filter(|(ordinal, pod)| {
-        !pod.is_ready && context.can_serve_clients(*ordinal) == Some(true)
-    });
-    for (ordinal, pod) in unready {
-        let is_overdue =
-            container_age_secs(context, ordinal).is_some_and(|age| age > KUBELET_TOLERANCE_SECS);
-        if is_overdue {
-            findings.push(
-                Finding::new(
-                    &rule::HEALTHY_BUT_NOT_READY,
-                    format!("{} is not Ready, although its server is healthy", pod.name),
-                )
-                .with_evidence(format!("condition Ready of pod/{}", pod.name), "False")
-                .suggest_kubectl(&format!("describe pod {}", pod.name))
-                .with_pods([&pod.name]),
-            );
-        }
-    }
-
-    let not_serving: Vec<&String> = pods()
-        .filter(|(ordinal, pod)| pod.is_ready && context.can_serve_clients(*ordinal) == Some(false))
-        .map(|(_, pod)| &pod.name)
-        .collect();
-    if !not_serving.is_empty() {
-        let names = join_with_and(&not_serving);
-        let is = singular_or_plural(&not_serving, "is", "are");
-        let server = singular_or_plural(&not_serving, "its server does", "their servers do");
-        let mut finding = Finding::new(
-            &rule::READY_DOES_NOT_SERVE,
-            format!("{names} {is} Ready, although {server} not serve clients"),
-        );
-        for pod in &not_serving {
-            finding = finding.with_evidence(format!("condition Ready of pod/{pod}"), "True");
-        }
-        findings.push(finding.with_pods(not_serving));
-    }
-
-    findings
 }
 
 /// Seconds since the database container was started.

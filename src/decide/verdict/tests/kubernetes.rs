@@ -144,6 +144,37 @@ fn a_liveness_probe_is_blamed_for_a_kill_only_after_enough_failures() {
     }
 }
 
+const PROBE_OUTPUT: &str = "Readiness probe failed: Access denied for user 'root'";
+
+fn fail_readiness_probe(snapshot: &mut Snapshot, container_age: i64) {
+    make_unready(snapshot, container_age);
+    container_of(snapshot, 0).is_ready = false;
+    add_event(snapshot, "Pod/db-0", "Unhealthy", PROBE_OUTPUT, 5);
+}
+
+#[test]
+fn a_healthy_member_that_is_not_ready_has_its_probe_named_without_the_password() {
+    let mut snapshot = healthy_galera();
+    fail_readiness_probe(&mut snapshot, 60);
+    snapshot.objects.stateful_set.pod_layout.readiness_probe = Some(Probe {
+        initial_delay_seconds: 0,
+        period_seconds: 5,
+        failure_threshold: 3,
+        handler: ProbeHandler::Exec("mariadb-admin -uroot -p'top secret' status".to_owned()),
+    });
+
+    let mut findings = compute_verdict(&snapshot).findings.into_iter();
+    let finding = findings
+        .find(|finding| finding.rule == &rule::HEALTHY_BUT_NOT_READY)
+        .unwrap();
+    let values: Vec<&str> = finding
+        .evidence
+        .iter()
+        .map(|evidence| evidence.value.as_str())
+        .collect();
+    assert_eq!(values, ["False", "mariadb-admin -uroot …", PROBE_OUTPUT]);
+}
+
 pub(super) fn kubernetes_cases() -> Vec<RuleCase> {
     vec![
         RuleCase {
@@ -328,6 +359,12 @@ pub(super) fn kubernetes_cases() -> Vec<RuleCase> {
             base: single_server_snapshot,
             trigger: |snapshot| make_unready(snapshot, 60),
             near_miss: |snapshot| make_unready(snapshot, 10),
+        },
+        RuleCase {
+            rule: &rule::NO_POD_READY,
+            base: single_server_snapshot,
+            trigger: |snapshot| fail_readiness_probe(snapshot, 60),
+            near_miss: |snapshot| fail_readiness_probe(snapshot, 10),
         },
         RuleCase {
             rule: &rule::READY_DOES_NOT_SERVE,

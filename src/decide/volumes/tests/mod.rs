@@ -51,6 +51,7 @@ fn bound_volume(name: &str) -> PvcDetails {
         volume_name: Some(format!("pv-{name}")),
         conditions: Vec::new(),
         resize_status: None,
+        is_blank: false,
     }
 }
 
@@ -286,19 +287,20 @@ fn no_volume_is_left_over_while_the_desired_members_do_not_run() {
     for (change, expected) in changes {
         let mut snapshot = healthy_galera();
         change(&mut snapshot);
+        let refusal = stateful_set_refusal(&snapshot).unwrap();
         assert_eq!(
-            refusal_code(stateful_set_refusal(&snapshot, None).unwrap()),
+            refusal_code(refusal.or_else(|| super::prune::no_members_refusal(&snapshot, None))),
             expected
         );
     }
 
     let wants_more = operator_cluster_with(|view| view.spec.replicas = 5);
     assert_eq!(
-        refusal_code(stateful_set_refusal(&wants_more, None).unwrap()),
+        refusal_code(stateful_set_refusal(&wants_more).unwrap()),
         Some("MDB755")
     );
     assert_eq!(
-        refusal_code(stateful_set_refusal(&operator_cluster_with(|_| {}), None).unwrap()),
+        refusal_code(stateful_set_refusal(&operator_cluster_with(|_| {})).unwrap()),
         None
     );
     let mut unread = operator_cluster_with(|_| {});
@@ -306,7 +308,7 @@ fn no_volume_is_left_over_while_the_desired_members_do_not_run() {
     unread.objects.manager =
         ClusterManager::detect(&unread.objects.stateful_set, Fact::Unknown(why.clone()));
     assert_eq!(
-        stateful_set_refusal(&unread, None),
+        stateful_set_refusal(&unread),
         Err(why),
         "the desired number is unknown"
     );

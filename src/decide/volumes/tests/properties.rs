@@ -216,6 +216,7 @@ fn bound_claim(number: usize) -> PvcDetails {
         volume_name: None,
         conditions: Vec::new(),
         resize_status: None,
+        is_blank: false,
     }
 }
 

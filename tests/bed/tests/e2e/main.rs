@@ -10,6 +10,7 @@ mod backup;
 mod backup_faults;
 mod backup_schedule;
 mod catalogue;
+mod charts;
 mod contents;
 mod contract;
 mod copies;

@@ -56,6 +56,7 @@ use pods::{
     has_newest_pod_template, outdated_pods, pods_failing_to_start, pods_with_new_image,
     template_image,
 };
+pub use versions::image_repository;
 
 /// The state of a rolling upgrade, as the journal stores it. Holds only what cannot be read from
 /// the cluster later.
@@ -359,11 +360,15 @@ impl Procedure for Upgrade {
                 Some(command) => completion.suggest_plugin_command(&command),
                 None => completion,
             },
-            Some(below) => completion.suggest_plugin_command(&format!(
-                "upgrade {} --partition {}",
-                set.name,
-                set.start_ordinal + below
-            )),
+            Some(below) => {
+                let next = UpgradeRequest {
+                    image: None,
+                    partition: Some(set.start_ordinal + below),
+                    allows_lts_skip: self.allows_lts_skip,
+                };
+                let flags = next.command_line_flags();
+                completion.suggest_plugin_command(&format!("upgrade {}{flags}", set.name))
+            }
         }
     }
 

@@ -52,10 +52,14 @@ pub fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Optio
 
     let (ordinal, original) = members.min_by(|(_, one), (_, other)| one.cmp(other))?;
     let skipped = Version::lts_series_between(original, &version);
+    // Once a member runs the new series, a refusal would only keep the versions mixed.
+    let has_begun =
+        (upgrade.original_versions.values()).any(|own| own.series() == version.series());
     // In a Galera cluster, members of both versions run side by side meanwhile. A single server or
     // a replica may skip a series.
     if skipped.is_empty()
         || upgrade.allows_lts_skip
+        || has_begun
         || !matches!(upgrade.topology, ExpectedTopology::Galera { .. })
     {
         return None;
@@ -113,7 +117,7 @@ pub fn other_containers_note(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<S
 }
 
 /// An image without its tag and digest.
-fn image_repository(image: &str) -> &str {
+pub fn image_repository(image: &str) -> &str {
     let name = image.split('@').next().unwrap_or(image);
     match name.rsplit_once(':') {
         // A port belongs to the registry.

@@ -1,9 +1,11 @@
 use crate::decide::rules::galera as rule;
 use crate::decide::verdict::ClusterState;
+use crate::model::bootstrap_switch::ScriptedBootstrap;
 use crate::model::disk::{ServerProcess, SstProcess, StateFile, TransferSide};
 use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::grastate::Grastate;
 use crate::model::kubernetes::{ContainerState, Event, PodManagement, Probe, ProbeHandler};
+use crate::model::kubernetes::{Mount, VolumeSource};
 use crate::model::names::Ordinal;
 use crate::model::position::GaleraPosition;
 use crate::model::recovered::LastStartOutcome;
@@ -293,6 +295,14 @@ pub(super) fn galera_cases() -> Vec<RuleCase> {
             },
         },
         RuleCase {
+            rule: &rule::STALE_BOOTSTRAP_SWITCH,
+            base: healthy_galera,
+            trigger: |snapshot| write_switch_by_script(snapshot, ScriptedBootstrap::Conditional),
+            near_miss: |snapshot| {
+                write_switch_by_script(snapshot, ScriptedBootstrap::Unconditional);
+            },
+        },
+        RuleCase {
             rule: &rule::BOOTSTRAP_IN_TEMPLATE,
             base: healthy_galera,
             trigger: |snapshot| {
@@ -551,4 +561,16 @@ fn set_gcache_range(snapshot: &mut Snapshot, last: u64, first: u64) {
         galera_state_mut(snapshot, ordinal).status.last_committed = Some(last);
         galera_state_mut(snapshot, ordinal).status.cached_downto = Some(first);
     }
+}
+
+fn write_switch_by_script(snapshot: &mut Snapshot, script: ScriptedBootstrap) {
+    member_files_mut(snapshot, 0).bootstrap_settings = vec!["file /made/first.cnf".to_owned()];
+    let layout = &mut snapshot.objects.stateful_set.pod_layout;
+    layout.start_scripts.inline_bootstrap = script;
+    layout.mounts.push(Mount {
+        path: "/made".to_owned(),
+        volume: "made".to_owned(),
+        source: VolumeSource::EmptyDir,
+        shared_pvc_name: None,
+    });
 }

@@ -37,7 +37,12 @@ pub enum Habit {
     InitNeedsMember,
     /// No startup probe, and a liveness probe that kills a Galera joiner after 40 s.
     ShortLiveness,
+    /// The start script bootstraps by writing an option file into an `emptyDir`.
+    SwitchInFile,
 }
+
+/// The folder of the option file that [`Habit::SwitchInFile`] writes.
+const GENERATED_CONFIG_DIR: &str = "/etc/mysql/generated";
 
 impl Habit {
     /// The name of the StatefulSet that [`Self::SecondSet`] adds.
@@ -75,6 +80,7 @@ impl Habit {
             Self::SecondSet => "second_set",
             Self::InitNeedsMember => "init_needs_member",
             Self::ShortLiveness => "short_liveness",
+            Self::SwitchInFile => "switch_in_file",
         }
     }
 
@@ -82,7 +88,11 @@ impl Habit {
     pub(super) fn kind(self) -> ClusterKind {
         if matches!(
             self,
-            Self::OffsetOrdinals | Self::SecondSet | Self::InitNeedsMember | Self::ShortLiveness
+            Self::OffsetOrdinals
+                | Self::SecondSet
+                | Self::InitNeedsMember
+                | Self::ShortLiveness
+                | Self::SwitchInFile
         ) {
             ClusterKind::Galera
         } else {
@@ -136,6 +146,7 @@ impl Habit {
         let line = match self {
             Self::CustomPort => "port=3307\n".to_owned(),
             Self::DatadirConfig => format!("datadir={CUSTOM_DATADIR}\n"),
+            Self::SwitchInFile => format!("!includedir {GENERATED_CONFIG_DIR}/\n"),
             Self::TlsRequired => "require_secure_transport=ON\n".to_owned(),
             _ => String::new(),
         };
@@ -150,6 +161,10 @@ impl Habit {
         files["start.sh"] = json!(match self {
             Self::DatadirArgument => script.replace(server, &format!("{server} --datadir={CUSTOM_DATADIR}")),
             Self::NoPassword => script.replace(server, &format!("{file} {server}")),
+            Self::SwitchInFile => script.replace(
+                "args=\"$args --wsrep-new-cluster\"",
+                &format!("printf '[galera]\\nwsrep_new_cluster=ON\\n' >{GENERATED_CONFIG_DIR}/first.cnf"),
+            ),
             Self::ShellWrapper => script.replace(
                 &format!("{server}\n"),
                 "docker-entrypoint.sh mariadbd &\nserver=$!\ntrap 'kill $server' TERM INT\nwait $server || wait $server\n",
@@ -185,6 +200,10 @@ impl Habit {
                 json!({"name": self.layout().claim_name, "emptyDir": {}}),
             ),
             Self::InitNeedsMember => add_waiting_init_container(pod),
+            Self::SwitchInFile => push_item(
+                &mut server["volumeMounts"],
+                json!({"name": "scratch", "mountPath": GENERATED_CONFIG_DIR, "subPath": "generated"}),
+            ),
             Self::ShortLiveness => {
                 server["startupProbe"] = Value::Null;
                 server["livenessProbe"]["initialDelaySeconds"] = json!(25);

@@ -6,6 +6,7 @@ use bed::testing::shape::{
 
 use super::{Body, KEEPS, SPOILS, group, habit_groups};
 use crate::apart;
+use crate::charts;
 use crate::copies;
 use crate::disturbed;
 use crate::documents;
@@ -161,6 +162,21 @@ fn operations(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
                 SPOILS,
                 recover::outside::other_set_stopped_last,
             )],
+        ),
+        group(
+            ClusterShape::habit(Habit::SwitchInFile, one),
+            &[
+                (
+                    "charts::restart_after_install",
+                    SPOILS,
+                    charts::restart_after_install,
+                ),
+                (
+                    "charts::apply_after_scale",
+                    SPOILS,
+                    charts::apply_after_scale,
+                ),
+            ],
         ),
         group(
             ClusterShape::habit(Habit::InitNeedsMember, one),

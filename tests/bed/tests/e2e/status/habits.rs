@@ -79,7 +79,7 @@ fn prove(stage: &TestStage, habit: Habit) -> Result<()> {
                 .context("TCP without TLS is let in")?;
             (format!("{refused:#}"), "3159")
         }
-        Habit::SecondSet | Habit::InitNeedsMember | Habit::ShortLiveness => {
+        Habit::SecondSet | Habit::InitNeedsMember | Habit::ShortLiveness | Habit::SwitchInFile => {
             anyhow::bail!("{} has trials of its own", habit.name())
         }
     };

@@ -1,0 +1,73 @@
+//! The values that a Helm release needs after an operation, so that `helm upgrade` keeps its result.
+
+#[cfg(test)]
+mod tests;
+
+use crate::model::kubernetes::{ChartKind, PodLayout};
+use crate::model::snapshot::Snapshot;
+
+use super::task::Task;
+use crate::decide::operation::rolling::upgrade::image_repository;
+
+/// The remark that names the value to change in `release`, if the task has changed one.
+pub(super) fn helm_values_remark(
+    release: &str,
+    task: &Task,
+    snapshot: &Snapshot,
+) -> Option<String> {
+    let (value, subject) = match task {
+        Task::Upgrade(upgrade) => {
+            let has_image_values = upgrade.to.operator_update_strategy.is_none();
+            let value = image_value(&upgrade.from.image, &upgrade.to.image, has_image_values);
+            (value, "image")
+        }
+        Task::Switchover(_) => return selector_remark(release, task),
+        _ => {
+            let layout = &snapshot.objects.stateful_set.pod_layout;
+            let value = replicas_value(layout, task.desired_member_count()?);
+            (value, "number of pods")
+        }
+    };
+
+    Some(format!(
+        "Set {value} in the values of the Helm release {release}: otherwise the next `helm \
+         upgrade` restores the old {subject}."
+    ))
+}
+
+/// No value of a chart moves a Service to another pod.
+fn selector_remark(release: &str, task: &Task) -> Option<String> {
+    let services = &task.primary_move()?.primary_service_names;
+    (!services.is_empty()).then(|| {
+        format!(
+            "The next `helm upgrade` of the release {release} restores the chart's selector of \
+             Service {}. Before it, make sure that this selector matches the primary.",
+            services.join(" and ")
+        )
+    })
+}
+
+/// `has_image_values` is false for a `MariaDB` object, whose image is one string.
+fn image_value(from: &str, to: &str, has_image_values: bool) -> String {
+    let new_tag = (to.strip_prefix(image_repository(from)))
+        .and_then(|rest| rest.strip_prefix(':'))
+        .filter(|tag| !tag.contains(['@', '/']));
+    match new_tag {
+        _ if !has_image_values => format!("the image to {to}"),
+        Some(tag) => format!("image.tag to \"{tag}\""),
+        None => format!("the image (image.registry, .repository, .tag and .digest) to {to}"),
+    }
+}
+
+fn replicas_value(layout: &PodLayout, replicas: u32) -> String {
+    // The variable with which the chart of CloudPirates switches Galera on.
+    let is_cloud_pirates =
+        (layout.galera_indicators.iter()).any(|sign| sign == "env: MARIADB_GALERA_CLUSTER");
+    let name = match layout.chart.as_ref().map(|chart| chart.kind) {
+        Some(ChartKind::BitnamiGalera) => "replicaCount",
+        Some(ChartKind::Bitnami) => "secondary.replicaCount",
+        None if is_cloud_pirates => "galera.replicaCount",
+        None => "the number of pods (often replicaCount or replicas)",
+    };
+    format!("{name} to {replicas}")
+}
