@@ -271,12 +271,13 @@ ask_server() {
   [ -e "$datadir/mysql/wsrep_cluster_members.frm" ] && view=$view_sql
   exec 3>&1
   # A TLS handshake takes longer than all queries together, so a socket is first used without TLS. If that login is denied, log_in tries
-  # others, but only once per session: each denied login is a line in the server's log.
+  # others. Once all were denied, the session does not try them again: each denied login is a line in the server's log. A login that was
+  # chosen while the database was being initialised may be denied later.
   [ -n "$tls_known" ] || tls=${socket:+--loose-skip-ssl}
   errors=$(run_client $tls)
-  if [ -z "$tls_known" ] && is_denied "$errors"; then
-    tls_known=yes
-    if log_in; then errors=$(run_client $tls); else tls=${socket:+--loose-skip-ssl}; fi
+  if [ "$tls_known" != denied ] && is_denied "$errors"; then
+    tls_known=yes is_system_account=''
+    if log_in; then errors=$(run_client $tls); else tls_known=denied tls=${socket:+--loose-skip-ssl}; fi
   fi
   exec 3>&-
   section "sql-end ${given:+given}"
