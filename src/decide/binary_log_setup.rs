@@ -59,8 +59,8 @@ pub fn commands_to_enable_binary_log(snapshot: &Snapshot, primary: Ordinal) -> V
 }
 
 /// The options for a complete binary log. An old primary keeps the name of its log, which may have
-/// transactions that no other server has.
-fn binary_log_options(snapshot: &Snapshot) -> [String; 2] {
+/// transactions that no other server has, and must not be writable after the restart.
+fn binary_log_options(snapshot: &Snapshot) -> [String; 3] {
     let mut members = snapshot.members.keys();
     let basename = members.find_map(|ordinal| {
         let binlog = &responding_server(snapshot, *ordinal)?.binlog;
@@ -72,10 +72,11 @@ fn binary_log_options(snapshot: &Snapshot) -> [String; 2] {
     [
         format!("--log-bin={}", basename.unwrap_or("mariadb-bin")),
         "--log-slave-updates".to_owned(),
+        "--read-only=ON".to_owned(),
     ]
 }
 
-fn append_options_patch(arguments: ServerArguments, options: [String; 2]) -> Value {
+fn append_options_patch(arguments: ServerArguments, options: [String; 3]) -> Value {
     let path = format!(
         "/spec/template/spec/containers/{}/args",
         arguments.container_index
@@ -88,3 +89,6 @@ fn append_options_patch(arguments: ServerArguments, options: [String; 2]) -> Val
         .map(|option| json!({"op": "add", "path": format!("{path}/-"), "value": option}))
         .collect()
 }
+
+#[cfg(test)]
+mod tests;

@@ -70,6 +70,10 @@ pub struct Server {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "foldsNames")]
     pub has_case_insensitive_names: bool,
+    /// Whether `@@event_scheduler` is ON. Events can write although the server is read-only.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "eventScheduler")]
+    pub is_event_scheduler_on: bool,
 }
 
 /// A replica as its source lists it.

@@ -22,6 +22,7 @@ const VARIABLE_NAMES: &[&str] = &[
     "bind_address",
     "binlog_storage_engine",
     "datadir",
+    "event_scheduler",
     "gtid_binlog_pos",
     "gtid_binlog_state",
     "gtid_current_pos",
@@ -219,6 +220,9 @@ pub fn parse_server(
         has_case_insensitive_names: variables
             .optional_value("lower_case_table_names")
             .is_some_and(|value| value != "0"),
+        is_event_scheduler_on: variables
+            .optional_value("event_scheduler")
+            .is_some_and(|value| value == "ON"),
     })
 }
 

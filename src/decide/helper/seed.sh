@@ -18,6 +18,8 @@ begin_at_end() {
   [ -s "$info" ] || info=$seed/xtrabackup_binlog_info
   at=$(tail -n 1 "$info" | cut -f 3)
   [ -n "$at" ] || refuse "the copy contains no GTID position"
+  # The file and offset in master.info belong to other data, or to the binary log of another server. 2 is slave_pos.
+  sed -i 's/^using_gtid=0$/using_gtid=2/' "$seed/master.info" || refuse "$seed cannot be written"
   set_position "$at"
 }
 set_position() { # set_position GTIDS

@@ -303,10 +303,10 @@ servers read-only, points the Services to POD, and attaches the servers that can
     "`log_bin` is OFF on the primary, usually because a failover has promoted a replica that was configured without it. No server can \
 replicate from it: new rows exist on its volume only, and the others serve old rows.
 
-Set `log_bin` and `log_slave_updates` for every pod, and restart the primary. The printed patch adds both to the arguments of the server; if \
+Set `log_bin`, `log_slave_updates` and `read_only` for every pod, and restart the primary. The printed patch adds them to the arguments of the server; if \
 a script starts it, or the StatefulSet comes from Helm or Git, set them there. Pods that are down must run first, because Kubernetes \
-replaces no pod until then: `kubectl mariadb rebuild POD` gives them a copy to start on. Writes stop while the primary restarts.
+replaces no pod until then: `kubectl mariadb rebuild POD` gives them a copy to start on. Writes stop until the roles are restored.
 
-Afterwards, `kubectl mariadb status` prints the command that restores the roles, and a `rebuild` for every other server. They cannot \
+Afterwards, `kubectl mariadb status` prints the command that restores the roles, as after every later restart of the primary, and a `rebuild` for every other server. They cannot \
 continue from their old positions, because no binary log has the writes in between.";
 }

@@ -471,6 +471,7 @@ pub(crate) fn writable_server(ordinal: u32) -> Server {
         folders: BTreeMap::new(),
         client_access: ClientAccessSettings::default(),
         has_case_insensitive_names: false,
+        is_event_scheduler_on: false,
     }
 }
 

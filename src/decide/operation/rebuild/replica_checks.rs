@@ -3,6 +3,7 @@
 use crate::decide::binary_log_setup::{commands_to_enable_binary_log, lacks_binary_log};
 use crate::decide::disputed_primary::{ambiguous_primary_refusal, make_read_only_command};
 use crate::decide::errant::find_replication_primary;
+use crate::decide::finding::NextCommand;
 use crate::decide::helper::exclusive_mount_conflict;
 use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::primary_move::{ReplicationProgress, replication_progress};
@@ -191,6 +192,18 @@ pub fn copy_obstacle_refusal(
     };
     let mut refusal = Refusal::new(&SERVER_DIVERGED, summary)
         .with_evidence([format!("deleted by a rebuild: {}", lost_transactions.0)]);
+    // While the events of an old primary run, the loss grows before it can be accepted.
+    if responding_server(snapshot, ordinal)
+        .is_some_and(|server| server.is_event_scheduler_on && server.channels.is_empty())
+    {
+        let stop_events = "SET GLOBAL event_scheduler = OFF";
+        return Some(
+            refusal
+                .with_evidence([format!("event_scheduler on {pod_name}: ON")])
+                .with_commands(vec![NextCommand::sql_write(name, &pod_name, stop_events)])
+                .suggest_plugin_command(&format!("rebuild {pod_name}")),
+        );
+    }
     if responds {
         refusal = refusal.suggest_plugin_command(&format!(
             "backup errant {pod_name} --to {pod_name}-errant.sql"

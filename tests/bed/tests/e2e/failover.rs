@@ -265,6 +265,36 @@ pub fn killed(stage: &TestStage) -> Result<()> {
     Ok(())
 }
 
+/// The replicas replicate by file and position, and have not applied their relay logs.
+pub fn by_file_position(stage: &TestStage) -> Result<()> {
+    let old = primary_ordinal(stage)?;
+    for replica in [(old + 1) % 3, (old + 2) % 3] {
+        let by_file = "STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID=no; START SLAVE";
+        stage.cluster.sql(replica, by_file)?;
+    }
+
+    let outage = Outage::begin(stage)?;
+    let pod = stage.cluster.pod(outage.old)?;
+    let volume = stage
+        .faults
+        .host_path(pod.node()?, &stage.cluster.volume_path(outage.old)?)?;
+    for replica in outage.replicas {
+        stage.cluster.sql(replica, "STOP SLAVE SQL_THREAD")?;
+    }
+    thread::sleep(Duration::from_millis(300));
+    fs::rename(volume.join("ib_logfile0"), volume.join("redo"))?;
+    stage.faults.kill_server(&pod)?;
+
+    let promoted = outage.promote(|| run_expecting_exit(stage, FAILOVER, 0))?;
+    fs::rename(volume.join("redo"), volume.join("ib_logfile0"))?;
+    outage
+        .end(
+            "the primary of replicas by file and position is killed",
+            &promoted,
+        )
+        .map(drop)
+}
+
 /// The pod is deleted, and its successor cannot be created. One replica has received little, and
 /// the other one has applied little.
 pub fn deleted(stage: &TestStage) -> Result<()> {

@@ -78,7 +78,15 @@ pub fn last_direct_write_on_replica(snapshot: &Snapshot, ordinal: Ordinal) -> Op
         .0
         .iter()
         .copied()
-        .filter(|gtid| gtid.server == replica.server_id);
+        .filter(|gtid| gtid.server == replica.server_id)
+        .filter(|gtid| {
+            !replica.is_setup_transaction(&ErrantRange {
+                domain: gtid.domain,
+                server: gtid.server,
+                first_sequence: 1,
+                last_sequence: gtid.sequence,
+            })
+        });
     own_gtids.find(|gtid| {
         !GtidState(vec![*gtid])
             .errant_ranges_after_position(&received)

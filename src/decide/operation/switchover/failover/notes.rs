@@ -9,6 +9,7 @@ use crate::decide::operation::switchover::{FailedPrimary, Switchover};
 use crate::model::gtid::GtidList;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
+use crate::model::replication_source::upstream_channel;
 use crate::model::snapshot::Snapshot;
 
 use super::InterruptedOperation;
@@ -23,9 +24,12 @@ pub fn failover_notes(
 ) -> Vec<String> {
     let old = snapshot.pod_name(primary_move.from);
     let new = snapshot.pod_name(primary_move.to);
+    let backlog = upstream_channel(snapshot, primary_move.to)
+        .filter(|channel| channel.has_unknown_backlog())
+        .map_or("", |_| ", and what is in its relay log");
     let general_notes = [
         format!(
-            "{new} has everything up to {position}. What {old} has committed after that is lost for clients; it can be saved to a file \
+            "{new} has everything up to {position}{backlog}. What {old} has committed after that is lost for clients; it can be saved to a file \
              when {old} is back. If another replica receives more before {old} has stopped, that replica is promoted instead."
         ),
         primary_move.client_routing_note(snapshot),

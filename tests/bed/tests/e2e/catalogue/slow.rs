@@ -639,6 +639,11 @@ fn switchovers(version: MariadbSeries) -> Vec<TestGroup> {
             ("failover::hung", KEEPS, failover::hung),
             ("failover::backlog", KEEPS, failover::backlog),
             ("failover::killed", KEEPS, failover::killed),
+            (
+                "failover::by_file_position",
+                KEEPS,
+                failover::by_file_position,
+            ),
             ("failover::deleted", KEEPS, failover::deleted),
             ("failover::partitioned", KEEPS, failover::partitioned),
             ("failover::node_off", SPOILS, failover::node_off),
