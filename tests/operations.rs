@@ -30,6 +30,7 @@ mod replaced_pods;
 mod replica;
 mod replica_logins;
 mod restore;
+mod roles;
 mod scale;
 mod screens;
 mod seeding;

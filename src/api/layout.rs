@@ -217,6 +217,26 @@ impl TemplateSpec {
         })
     }
 
+    /// Searches the `postStart` hooks for an SQL statement that is written to the binary log even
+    /// if it changes nothing.
+    fn find_logged_statement(&self) -> Option<String> {
+        const STATEMENTS: [&str; 5] = [
+            "GRANT",
+            "CREATE USER",
+            "ALTER USER",
+            "CREATE DATABASE",
+            "FLUSH PRIVILEGES",
+        ];
+
+        let containers = self.containers.iter();
+        let hooks = containers.flat_map(|container| &container.lifecycle.post_start.exec.command);
+        let script: String = hooks.map(|word| word.to_uppercase() + " ").collect();
+        STATEMENTS
+            .into_iter()
+            .find(|statement| script.contains(statement) && !script.contains("SQL_LOG_BIN"))
+            .map(str::to_owned)
+    }
+
     /// The name of the node that the template pins every pod to, if any.
     fn pinned_node(&self) -> Option<String> {
         let by_label = self.node_selector.get(HOSTNAME_LABEL).cloned();
@@ -300,6 +320,7 @@ pub(super) fn detect_layout(
             .collect(),
         promotion_sql_at_startup: spec.find_promotion_statement(),
         server_arguments: spec.find_server_arguments(container),
+        logged_sql_at_startup: spec.find_logged_statement(),
         has_pre_stop_hook: container.lifecycle.pre_stop.is_some(),
         has_subpath_per_pod: container
             .volume_mounts

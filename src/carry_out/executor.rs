@@ -303,13 +303,14 @@ impl StepExecutor<'_> {
                 Box::pin(demote_server(self.api, &PodRef::for_member(set, *ordinal))).await?;
             }
             Action::BeginPrimaryMove { primary_move } if !dry_run => {
-                Box::pin(self.ensure_account_readable(snapshot, primary_move.to)).await?;
+                Box::pin(self.prepare_primary_move(snapshot, primary_move)).await?;
             }
             Action::RepointReplicas { ordinals, source } if !dry_run => {
                 Box::pin(self.repoint_replicas(snapshot, ordinals, *source)).await?;
             }
             Action::FinishPrimaryMove { ordinal, from } if !dry_run => {
                 Box::pin(self.move_events(snapshot, *from, *ordinal)).await?;
+                Box::pin(self.restore_declared_sources(snapshot, *ordinal)).await?;
             }
             Action::PromoteReplica {
                 ordinal,

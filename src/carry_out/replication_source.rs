@@ -8,12 +8,16 @@ use futures::future::{join_all, try_join_all};
 use crate::api::sql::connection::RESET_SQL_MODE;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::plan::action::{PrimaryMove, SemiSyncWaitSettings};
+use crate::decide::operation::primary_move::declared_source::declared_source_hosts;
 use crate::decide::operation::primary_move::logins::FailedReplicaLogin;
 use crate::decide::operation::primary_move::{
-    replication_source_host_name, semi_sync_settings_to_copy,
+    ReplicationProgress, replication_progress, replication_source_host_name,
+    semi_sync_settings_to_copy,
 };
 use crate::decide::primary_services::single_pod_services;
+use crate::model::gtid::GtidList;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::replica::IoThreadState;
@@ -37,12 +41,8 @@ use super::source_host::{PlannedReplicaLogin, ReplicationSourceHost};
 pub(super) const MASTER_INFO_SCRIPT: &str = include_str!("follow.sh");
 /// The time limit for reading or writing `master.info`.
 pub(super) const MASTER_INFO_TIMEOUT: Duration = Duration::from_secs(20);
-/// Sets `gtid_slave_pos` on a former primary, so that it starts replicating after the last
-/// transaction that it has written or applied.
-const SET_SLAVE_POS_SQL: &str = "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos";
-/// The same for a server that has started with a new server id: `gtid_current_pos` ignores what it
-/// wrote with an earlier one.
-const SET_SLAVE_POS_FROM_BINLOG_SQL: &str = "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_binlog_pos";
+/// Selects the last GTIDs that a server has logged, and those that it has applied as a replica.
+const GTID_POSITIONS_QUERY: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.gtid_slave_pos";
 /// Makes a former primary a semi-sync replica. It would otherwise wait for a replica of its own
 /// after each transaction that it applies.
 const SEMI_SYNC_REPLICA_SQL: &str =
@@ -183,12 +183,31 @@ pub(super) async fn read_master_info(
     Ok(MasterInfo(file.to_vec()))
 }
 
+/// Reads `gtid_binlog_pos` and `gtid_slave_pos` of a server.
+pub(super) async fn read_gtid_positions(
+    connection: &mut SqlConnection,
+) -> Result<(GtidList, GtidList), ChangeFailure> {
+    let rows = connection.execute(GTID_POSITIONS_QUERY).await?;
+    let position = |column: usize| {
+        let value = rows.first()?.get(column)?;
+        value
+            .as_deref()
+            .unwrap_or_default()
+            .parse::<GtidList>()
+            .ok()
+    };
+    position(0).zip(position(1)).ok_or_else(|| {
+        ChangeFailure::Rejected("the server did not report its GTID positions".to_owned())
+    })
+}
+
 /// The statements that make a server replicate from another one.
 pub(super) struct ChangeSourceStatements {
     pod: String,
     statements: Vec<String>,
-    /// Whether one of the statements contains the password of the replication account.
-    has_password: bool,
+    /// Whether the server has no source yet. It is then given a position to start from, and one of
+    /// the statements contains the password of the replication account.
+    is_new_replica: bool,
     /// The server id of the new source. It is only set if the replica connects through a Service
     /// that still points to another server.
     awaited_server_id: Option<u32>,
@@ -222,6 +241,14 @@ impl ChangeSourceStatements {
             )));
         }
 
+        if self.is_new_replica {
+            // `gtid_current_pos` would leave out what the server wrote under an earlier server id.
+            let (logged, applied) = read_gtid_positions(connection).await?;
+            let position = quote_string(&applied.max_per_domain(&logged).to_string());
+            connection
+                .execute(&format!("SET GLOBAL gtid_slave_pos = {position}"))
+                .await?;
+        }
         for statement in &self.statements {
             connection
                 .execute(statement)
@@ -271,7 +298,7 @@ impl ChangeSourceStatements {
     /// code.
     fn redact_password(&self, failure: ChangeFailure) -> ChangeFailure {
         match failure {
-            ChangeFailure::SqlError { code, .. } if self.has_password => {
+            ChangeFailure::SqlError { code, .. } if self.is_new_replica => {
                 ChangeFailure::Rejected(format!(
                     "the server of {} rejected the change (error {code})",
                     self.pod
@@ -378,11 +405,7 @@ impl StepExecutor<'_> {
 
         let mut statements = select_channel_statements(snapshot, owner);
         if let Some(channel) = upstream_channel(snapshot, ordinal) {
-            let host = quote_string(&host(&channel.source_host)?);
-            statements.push("STOP SLAVE".to_owned());
-            statements.push(format!(
-                "CHANGE MASTER TO MASTER_HOST={host}, MASTER_USE_GTID=slave_pos"
-            ));
+            statements.extend(change_host_statements(&host(&channel.source_host)?));
         } else {
             let account = account.map_err(|failure| {
                 explain_unknown_account(&pod, &snapshot.pod_name(source), failure)
@@ -392,7 +415,6 @@ impl StepExecutor<'_> {
             if semi_sync_settings_to_copy(snapshot, ordinal, source).is_some() {
                 statements.push(SEMI_SYNC_REPLICA_SQL.to_owned());
             }
-            statements.push(set_slave_position_statement(snapshot, ordinal).to_owned());
             statements.push(
                 account
                     .change_master_statement(&host(current_host)?, port)
@@ -415,9 +437,52 @@ impl StepExecutor<'_> {
                 && !responding_server(snapshot, source).is_none_or(Server::logs_replicated_writes),
             pod,
             statements,
-            has_password: upstream_channel(snapshot, ordinal).is_none(),
+            is_new_replica: upstream_channel(snapshot, ordinal).is_none(),
             awaited_server_id,
         })
+    }
+
+    /// Points the replicas of `primary` to the Service that their pod template names. A replica that
+    /// cannot log in to the primary through it keeps the name of the pod.
+    pub(super) async fn restore_declared_sources(
+        &self,
+        snapshot: &Snapshot,
+        primary: Ordinal,
+    ) -> Result<(), ChangeFailure> {
+        let restore = async |(replica, host): (Ordinal, &str)| {
+            let has_other_host = upstream_channel(snapshot, replica)
+                .is_some_and(|channel| channel.source_host != host);
+            let progress = replication_progress(snapshot, replica, primary);
+            if !has_other_host || progress != ReplicationProgress::Replicating {
+                return Ok(());
+            }
+
+            let login = PlannedReplicaLogin {
+                api: self.api,
+                snapshot,
+                replica,
+                source: primary,
+                account: &read_replication_account(self.api, snapshot, replica).await?,
+            };
+            let deadline = Instant::now() + SERVICE_ROUTING_TIMEOUT;
+            while login.log_in_to_source(host, true).await.is_err() {
+                if Instant::now() >= deadline {
+                    return Ok(());
+                }
+                tokio::time::sleep(RECONNECT_PAUSE).await;
+            }
+
+            let mut statements = select_channel_statements(snapshot, replica);
+            statements.extend(change_host_statements(host));
+            statements.push("START SLAVE".to_owned());
+            let pod = PodRef::for_member(snapshot.stateful_set_of(replica), replica);
+            execute_idempotent(self.api, &pod, &statements).await
+        };
+
+        let replicas = declared_source_hosts(snapshot, primary);
+        try_join_all(replicas.into_iter().map(restore))
+            .await
+            .map(drop)
     }
 
     pub(super) async fn promote_server(
@@ -468,9 +533,25 @@ impl StepExecutor<'_> {
             .map_err(|error| error.into_change_failure(&format!("master.info of {}", pod.name)))
     }
 
+    /// Prepares a move of the primary while clients can still write. If the start script may remove
+    /// the old primary's source at a restart, the replication account is saved on the new primary.
+    pub(super) async fn prepare_primary_move(
+        &self,
+        snapshot: &Snapshot,
+        primary_move: &PrimaryMove,
+    ) -> Result<(), ChangeFailure> {
+        self.ensure_account_readable(snapshot, primary_move.to)
+            .await?;
+        if starts_writable(snapshot, primary_move.from) {
+            // Without the copy, the account is read from another replica.
+            self.save_master_info(snapshot, primary_move.to).await.ok();
+        }
+        Ok(())
+    }
+
     /// Fails if the replication account for the server `ordinal` cannot be read. Call this before
     /// writes are blocked, so that a failure does not affect clients.
-    pub(super) async fn ensure_account_readable(
+    async fn ensure_account_readable(
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
@@ -591,6 +672,15 @@ pub(super) fn select_channel_statements(snapshot: &Snapshot, replica: Ordinal) -
     statements
 }
 
+/// Builds the statements that stop a replica and give it another source, with the same account.
+fn change_host_statements(host: &str) -> [String; 2] {
+    let host = quote_string(host);
+    [
+        "STOP SLAVE".to_owned(),
+        format!("CHANGE MASTER TO MASTER_HOST={host}, MASTER_USE_GTID=slave_pos"),
+    ]
+}
+
 /// Builds the statements that promote a fully caught-up replica: they end its replication and make
 /// it writable. Run [`select_channel_statements`] first.
 pub(super) fn promotion_statements(semi_sync: Option<SemiSyncWaitSettings>) -> Vec<String> {
@@ -626,19 +716,6 @@ pub(super) async fn mark_unlogged_writes(
         .execute(&format!("SET GLOBAL gtid_slave_pos = '{marked}'"))
         .await
         .map(drop)
-}
-
-fn set_slave_position_statement(snapshot: &Snapshot, ordinal: Ordinal) -> &'static str {
-    let has_changed_id = responding_server(snapshot, ordinal).is_some_and(|server| {
-        let gtids = &server.gtid_variables;
-        !gtids.binlog_pos.matches_in_own_domains(&gtids.current_pos)
-            && gtids.binlog_pos.covers(&gtids.slave_pos)
-    });
-    if has_changed_id {
-        SET_SLAVE_POS_FROM_BINLOG_SQL
-    } else {
-        SET_SLAVE_POS_SQL
-    }
 }
 
 /// The Service `current_host` as the way to `source`, if its pod has no DNS name. `services` are

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use crate::api::script::{CLIENT_SHELL_FUNCTIONS, shell_quote};
 use crate::api::{Api, PodRef};
 use crate::decide::operation::primary_move::logins::{FailedReplicaLogin, pod_host_names};
-use crate::model::member_lookup::responding_server;
+use crate::model::member_lookup::{member_pod, responding_server};
 use crate::model::names::Ordinal;
 use crate::model::replica_login::{LOGIN_TEST_STATEMENTS, LoginError, ReplicaLogin};
 use crate::model::replication_source::service_for_host;
@@ -61,21 +61,25 @@ impl PlannedReplicaLogin<'_> {
             needs_repointed_service,
         };
 
-        let Some((usual_name, others)) = names.split_first() else {
-            return Err(failed(LoginError::Unknown(
-                "the pod has no DNS name".to_owned(),
-            )));
+        // Without a headless Service, the pod has only its address, which is no lasting source.
+        let address = member_pod(self.snapshot, self.source).and_then(|pod| pod.ip.as_ref());
+        let no_name = LoginError::Unknown("the pod has no DNS name".to_owned());
+        let (usual_name, error) = match names.split_first() {
+            None => (address.ok_or_else(|| failed(no_name.clone()))?, no_name),
+            Some((usual_name, others)) => {
+                let error = match self.log_in_to_source(usual_name, true).await {
+                    Ok(_) => return Ok(source_host(usual_name, false)),
+                    Err(error) if error.depends_on_host_name() => error,
+                    Err(error) => return Err(failed(error)),
+                };
+                let logins = others.iter().map(|name| self.log_in_to_source(name, true));
+                let mut results = others.iter().zip(join_all(logins).await);
+                if let Some((name, _)) = results.find(|(_, login)| login.is_ok()) {
+                    return Ok(source_host(name, false));
+                }
+                (usual_name, error)
+            }
         };
-
-        let error = match self.log_in_to_source(usual_name, true).await {
-            Ok(_) => return Ok(source_host(usual_name, false)),
-            Err(error) if error.depends_on_host_name() => error,
-            Err(error) => return Err(failed(error)),
-        };
-        let logins = join_all(others.iter().map(|name| self.log_in_to_source(name, true))).await;
-        if let Some((name, _)) = others.iter().zip(logins).find(|(_, login)| login.is_ok()) {
-            return Ok(source_host(name, false));
-        }
 
         let service = service_for_host(self.snapshot, current_host);
         if service.is_none_or(|service| !services.contains(&service.name)) {
@@ -97,7 +101,12 @@ impl PlannedReplicaLogin<'_> {
         }
     }
 
-    async fn log_in_to_source(&self, host: &str, verify: bool) -> Result<ReplicaLogin, LoginError> {
+    /// Logs in to `host`, and checks that it leads to the new source.
+    pub(super) async fn log_in_to_source(
+        &self,
+        host: &str,
+        verify: bool,
+    ) -> Result<ReplicaLogin, LoginError> {
         let login = self.log_in(host, verify).await?;
         match responding_server(self.snapshot, self.source) {
             Some(source) if source.server_id != login.server_id => {

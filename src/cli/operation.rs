@@ -133,8 +133,8 @@ pub struct RestartArgs {
 /// primary select the new one. If a server does not catch up in time, the old primary is made
 /// writable again.
 ///
-/// If --to names the current primary, servers that do not replicate from it are attached, such as
-/// the old primary after a failover.
+/// If --to names the current primary, the roles are restored, for example after restarts or a
+/// failover: it becomes the only writable server, and the others are attached to it.
 ///
 /// On a cluster of mariadb-operator, the operator moves the primary. On a Galera cluster, where
 /// every member is writable, only the Services that select a single member change. Clients keep

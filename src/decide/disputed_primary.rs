@@ -9,18 +9,35 @@ use crate::model::writer_service::{selected_pod, writer_services};
 
 use super::finding::{Finding, NextCommand};
 use super::manager;
+use super::roles::restore_roles_arguments;
 use super::rules;
 
 /// Returns the candidates if several servers could be the replication primary. `None` if there is
-/// no such conflict, or if the servers replicate in a ring.
+/// no such conflict, or if the servers replicate in a ring in which all or none accept writes.
 #[must_use]
 pub fn ambiguous_primary_candidates(snapshot: &Snapshot) -> Option<Vec<Ordinal>> {
+    let ring = replication_ring(snapshot);
+    let is_read_only_ring =
+        ring.len() > 1 && ring.iter().all(|pod| !accepts_writes(snapshot, *pod));
+    choosable_primaries(snapshot).filter(|_| !is_read_only_ring)
+}
+
+/// The servers among which `switchover --to` chooses, if several could be the primary. `None` if
+/// there is no such conflict. A ring of writable servers is no conflict, because it may be intended.
+#[must_use]
+pub fn choosable_primaries(snapshot: &Snapshot) -> Option<Vec<Ordinal>> {
+    let ring = replication_ring(snapshot);
+    let is_writable_ring = ring.len() > 1 && ring.iter().all(|pod| accepts_writes(snapshot, *pod));
     match Topology::from_snapshot(snapshot) {
         Topology::Replication {
             primary: ReplicationPrimary::Ambiguous(candidates),
-        } if replication_ring(snapshot).is_empty() => Some(candidates.into_iter().collect()),
+        } if !is_writable_ring => Some(candidates.into_iter().collect()),
         _ => None,
     }
+}
+
+fn accepts_writes(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+    responding_server(snapshot, ordinal).is_some_and(|server| !server.read_only)
 }
 
 /// Returns the finding that several servers could be the primary, with the evidence for each and
@@ -138,11 +155,9 @@ fn switchover_commands(snapshot: &Snapshot, mut candidates: Vec<Ordinal>) -> Vec
             && candidates.len() == 1
             && responding_server(snapshot, **pod).is_some_and(|server| !server.read_only)
     });
-    let switchovers = candidates.iter().map(|pod| {
-        let name = &snapshot.target.name;
-        let pod = snapshot.pod_name(*pod);
-        NextCommand::plugin(&format!("switchover {name} --to {pod}"))
-    });
+    let switchovers = candidates
+        .iter()
+        .map(|pod| NextCommand::plugin(&restore_roles_arguments(snapshot, *pod)));
 
     to_fence
         .map(|pod| make_read_only_command(snapshot, *pod))

@@ -22,6 +22,7 @@ pub mod primary_services;
 pub mod recover;
 pub mod refusal;
 pub mod restore;
+pub mod roles;
 pub mod route;
 pub mod rules;
 pub mod schedules;

@@ -122,6 +122,17 @@ impl ReplicationChannel {
         !self.uses_gtid && !self.is_relay_log_applied
     }
 
+    /// The error that has ended one of the channel's threads. The server does not start that thread
+    /// again by itself.
+    #[must_use]
+    pub fn fatal_error(&self) -> Option<&ServerError> {
+        let sql_error = self.sql_error.as_ref();
+        let io_error = self.current_io_error();
+        sql_error
+            .filter(|_| !self.is_sql_thread_running)
+            .or(io_error.filter(|_| self.io_thread == IoThreadState::No))
+    }
+
     /// The error that stopped the channel, as `: CODE TEXT` for the end of a sentence. Empty if
     /// there is none.
     #[must_use]

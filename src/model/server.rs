@@ -191,7 +191,7 @@ impl Server {
 
         let mut errant = self
             .gtid_variables
-            .errant_ranges_missing_from(&source.gtid_variables);
+            .errant_ranges_missing_from(&source.gtid_variables, source.binlog.logs_replica_updates);
         errant.retain(|errant| {
             !(self.may_predate_source_binlog(errant, source) && predates_log(errant))
         });
@@ -214,7 +214,7 @@ impl Server {
     #[must_use]
     pub fn needs_source_binlog_start(&self, source: &Self) -> bool {
         self.gtid_variables
-            .errant_ranges_missing_from(&source.gtid_variables)
+            .errant_ranges_missing_from(&source.gtid_variables, source.binlog.logs_replica_updates)
             .iter()
             .any(|errant| self.may_predate_source_binlog(errant, source))
     }
@@ -315,9 +315,15 @@ impl GtidVariables {
     /// The transactions of this server that `source` lacks. The result is exact if the source's
     /// binary log goes back far enough. If the source was rebuilt or reset, or does not log what it
     /// replicates, only transactions beyond what it has replicated are found.
-    fn errant_ranges_missing_from(&self, source: &Self) -> Vec<ErrantRange> {
+    fn errant_ranges_missing_from(
+        &self,
+        source: &Self,
+        logs_replica_updates: bool,
+    ) -> Vec<ErrantRange> {
         let logged = &source.binlog_state;
-        let mut errant = if !logged.is_empty() && source.unlogged_gtids().next().is_none() {
+        let is_log_complete = source.unlogged_gtids().next().is_none()
+            && (logs_replica_updates || source.slave_pos.is_empty());
+        let mut errant = if !logged.is_empty() && is_log_complete {
             self.binlog_state.errant_ranges_missing_from(logged)
         } else {
             let unreplicated = self

@@ -112,7 +112,7 @@ async fn an_old_primary_that_returns_late_is_made_a_replica_unless_it_has_rows_o
             }
         }
         let attach = ["switchover", "db", "--to", "db-0", "-y"];
-        let run = played(&server, &attach, if own == 0 { 0 } else { 5 }).await;
+        let run = played(&server, &attach, 0).await;
         if own == 0 {
             assert_eq!(
                 stands(&world),
@@ -129,7 +129,8 @@ async fn an_old_primary_that_returns_late_is_made_a_replica_unless_it_has_rows_o
                 again.stdout
             );
         } else {
-            let told = one_line(&run.stdout);
+            assert_eq!(stands(&world).open, [0]);
+            let told = one_line(&played(&server, &attach, 5).await.stdout);
             assert!(
                 told.contains("MDB800") && told.contains("db-1 has transactions that db-0 lacks"),
                 "{told}"

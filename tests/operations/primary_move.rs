@@ -188,7 +188,7 @@ async fn no_switchover_while_the_primary_stays() {
 #[tokio::test]
 async fn without_a_possible_switchover_nothing_changes() {
     type Wrong = (fn(&mut SimCluster), &'static str, &'static str);
-    let wrong: [Wrong; 3] = [
+    let wrong: [Wrong; 2] = [
         // `status` reports this already: the Service sends writers to a replica.
         (
             |cluster| cluster.client_service_target = Some(0),
@@ -199,11 +199,6 @@ async fn without_a_possible_switchover_nothing_changes() {
             |cluster| cluster.client_service_target = None,
             "MDB739",
             "no Service selects db-1",
-        ),
-        (
-            |cluster| cluster.member(1).starts_read_only = Some(false),
-            "MDB742",
-            "read_only",
         ),
     ];
     for (change, code, why) in wrong {
@@ -263,8 +258,8 @@ async fn one_that_stops_applying_is_not_promoted() {
         world.lock().cluster("db").as_replication().lagging_replica =
             Some(LaggingReplica { ordinal: 0, error });
         let server = serve(&world, &Fates::default()).await;
-        let run = run_quickly(&server, &[UPGRADE, &["--timeout", "4s"]].concat()).await;
-        assert_eq!(run.exit_code, 6, "{}{}", run.stdout, run.stderr);
+        let run = run_quickly(&server, UPGRADE).await;
+        assert_eq!(run.exit_code, 5, "{}{}", run.stdout, run.stderr);
         let now = stands(&world);
         assert_eq!(
             (now.open, now.clients, now.image.as_str()),

@@ -69,7 +69,7 @@ async fn what_cannot_be_done_is_refused_before_anything_changes() {
         &'static str,
         &'static str,
     );
-    let wrong: [Wrong; 6] = [
+    let wrong: [Wrong; 5] = [
         (
             |_| {},
             &["--expected-primary", "db-0"],
@@ -87,12 +87,6 @@ async fn what_cannot_be_done_is_refused_before_anything_changes() {
             &[],
             "MDB795",
             "--routing external",
-        ),
-        (
-            |cluster| cluster.member(1).starts_read_only = Some(false),
-            &[],
-            "MDB742",
-            "after its next restart",
         ),
         (
             |cluster| cluster.as_replication().stop_sql_thread(2),
@@ -227,7 +221,7 @@ async fn a_replica_that_does_not_run_is_left_out_and_attached_later() {
     assert_eq!(stands(&world), with(OLD, 0), "{}", run.stderr);
 }
 
-/// No client can write during the wait, so the old primary becomes writable again.
+/// No client could write during a wait, so the old primary becomes writable again at once.
 #[tokio::test]
 async fn a_replica_that_stops_applying_is_not_promoted() {
     for way in [RESUME, ABORT] {
@@ -236,8 +230,9 @@ async fn a_replica_that_stops_applying_is_not_promoted() {
         world.lock().cluster("db").as_replication().lagging_replica =
             Some(LaggingReplica { ordinal: 0, error });
         let server = serve(&world, &Fates::default()).await;
-        let run = run_quickly(&server, &[SWITCHOVER, &["--timeout", "4s"]].concat()).await;
-        assert_eq!(run.exit_code, 6, "{}{}", run.stdout, run.stderr);
+        let run = run_quickly(&server, SWITCHOVER).await;
+        assert_eq!(run.exit_code, 5, "{}{}", run.stdout, run.stderr);
+        assert!(run.stdout.contains("error 1032"), "{}", run.stdout);
         let now = stands(&world);
         assert_eq!(
             (now.open, now.clients),

@@ -690,15 +690,15 @@ impl OperationRunner<'_> {
         ))
     }
 
-    /// Ends the operation loop with a refusal. If the operation has changed nothing yet, it is also
-    /// closed in the journal, because there is nothing to resume or abort.
+    /// Ends the operation loop with a refusal. If there is nothing to resume or abort, the
+    /// operation is also closed in the journal.
     async fn end_with_refusal(
         &self,
         handle: &mut JournalHandle<'_>,
         operation: &Operation,
         refusal: Refusal,
     ) -> OperationEnd {
-        if !operation.has_changed_nothing() {
+        if !operation.is_ended_by(&refusal) {
             return release_lock(handle, OperationEnd::Refused(refusal)).await;
         }
 

@@ -18,7 +18,7 @@ use crate::carry_out::journal::JournalHandle;
 use crate::carry_out::relay_log;
 use crate::carry_out::replication_source::{
     ChangeSourceStatements, ReplicaLoginPolicy, mark_unlogged_writes, promotion_statements,
-    unlogged_domain,
+    read_gtid_positions, unlogged_domain,
 };
 use crate::carry_out::server::{
     MAX_READ_ONLY_DELAY, SHORT_LOCK_WAIT_SQL, SqlConnection, with_statements_timeout,
@@ -51,9 +51,6 @@ const DISCONNECT_ROUNDS: u32 = 3;
 const DISCONNECT_INTERVAL: Duration = Duration::from_millis(500);
 /// Asks whether a replica is connected to its source and applies what it receives.
 const SLAVE_RUNNING_QUERY: &str = "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'SLAVE_RUNNING'";
-/// Selects two GTID positions of a server: the end of its binary log, and the position from which
-/// it would replicate.
-const GTID_POSITION_QUERY: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.gtid_current_pos";
 
 /// An open connection to each server, and the statements that make the other servers replicate from
 /// the new primary.
@@ -392,30 +389,11 @@ impl PrimaryMoveConnections {
     }
 
     /// Reads the GTID position at the end of the old primary's binary log. Returns `None` if it
-    /// cannot be read, or if the server could not start replicating from that position.
+    /// cannot be read, or is empty: an empty position would be reached at once.
     async fn old_primary_position(&mut self) -> Option<GtidList> {
-        let rows = self
-            .connections
-            .get_mut(&self.old_primary)?
-            .execute(GTID_POSITION_QUERY)
-            .await
-            .ok()?;
-        let [logged, current] = rows.first()?.as_slice() else {
-            return None;
-        };
-
-        let parse_gtids = |value: &Option<String>| {
-            value
-                .as_deref()
-                .unwrap_or_default()
-                .parse::<GtidList>()
-                .ok()
-        };
-        let logged = parse_gtids(logged)?;
-        let current = parse_gtids(current)?;
-
-        // An empty position would be reached at once.
-        (!logged.is_empty() && logged.matches_in_own_domains(&current)).then_some(logged)
+        let connection = self.connections.get_mut(&self.old_primary)?;
+        let (logged, _) = read_gtid_positions(connection).await.ok()?;
+        Some(logged).filter(|logged| !logged.is_empty())
     }
 
     /// Waits until the other servers have applied everything, then points the Services and all

@@ -22,7 +22,7 @@ fn default_suggested_command(rule: &Rule, name: &str) -> NextCommand {
         operations::TEMPLATE_BOOTSTRAPS
         | operations::KILLED_AT_STOP
         | operations::START_UNPROVEN => NextCommand::kubectl(&format!("edit statefulset {name}")),
-        operations::UNPAUSABLE_CONTROLLER | operations::REPLICA_RESTARTS_WRITABLE => {
+        operations::UNPAUSABLE_CONTROLLER => {
             NextCommand::kubectl(&format!("describe statefulset {name}"))
         }
         operations::NO_TEMPLATE => NextCommand::kubectl(&format!("edit mariadb {name}")),

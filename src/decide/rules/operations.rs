@@ -298,12 +298,8 @@ not upgraded yet stay as they are, and need nothing.";
     "Its configuration does not set `read_only`: it is ON only because it was set at runtime. After a restart the replica would accept \
 writes, and what clients write there reaches no other server.
 
-Set `read_only=ON` in the configuration of every server that is or becomes a replica; the primary is made writable at runtime. A ConfigMap \
-that is mounted as a folder reaches the running pods within two minutes, and then the command works. If an init container or a start \
-script writes the configuration, or it is mounted with `subPath`, a pod gets it only when it is replaced: `kubectl delete pod POD`, one \
-replica at a time, the next one when `kubectl mariadb status` shows that the replica replicates from the primary again.
-
-If the replicas may be writable, make them writable first (`SET GLOBAL read_only=0` on each). Then they are restarted as they are.";
+Earlier versions of the plugin refused `restart`, `upgrade` and `switchover` with this code. These commands now warn in their plan, and \
+`restart` and `upgrade` make the replica read-only again after its start. `status` reports the risk as MDB343.";
 
     GRACE_PERIOD_EXCEEDED = "MDB743", Error, "A pod did not stop within its grace period",
     "Kubernetes asks a server to stop, and kills it at the end of its pod's grace period (`terminationGracePeriodSeconds`, default 30 s). \

@@ -18,9 +18,8 @@ command again.";
 
     NO_PROMOTABLE_REPLICA = "MDB794", Error, "No replica can become the primary",
     "The new primary must have exactly the data of the old one: one source, no filter, no delay, no skipped errors and no transactions of \
-its own. Without mariadb-operator it must also log what it replicates (`log_bin` and `log_slave_updates`, which require a restart), and its \
-binary log must go back to the position of every delayed replica. All replicas must be read-only and replicate by GTID. The old primary must \
-start read-only, so that it stays a replica after a restart.
+its own. In a switchover, a replica without a binary log is promoted only if `--to` names it, because that ends all replication. Its log \
+must go back to the position of every delayed replica. A replica by file and position must have applied a transaction.
 
 `failover` requires only the data: it promotes a replica with any configuration, and its plan says what that costs.
 
@@ -112,4 +111,19 @@ For a TLS error, every DNS name of the pod was tried, and the Service through wh
 `*.SERVICE` for the headless Service to the certificate, and run `FLUSH SSL` on each server. If access is denied, the account may exist on \
 the old primary only, or for some addresses only: create it on the primary for all pods, with `GRANT REPLICATION SLAVE`, so that it \
 replicates. Without a connection, check the NetworkPolicies: every pod must reach every other one.";
+
+    REPLICATION_BROKEN = "MDB815", Error, "A replica has stopped at an error that does not clear",
+    "The operation was waiting for this replica, but an error has ended one of its replication threads, and the server does not retry. So \
+the operation does not wait any longer.
+
+Error 1950 right after a start means that a start script or a `postStart` hook has written on the replica, for example with `GRANT`. It \
+does that again after every start, also after a rebuild. Let the script run `SET sql_log_bin=0` first, or skip its statements on a server \
+that has a replication source. Then run `kubectl mariadb rebuild POD`. For other errors, `kubectl mariadb status` prints the repair.";
+
+    PRIMARY_UNWRITABLE = "MDB816", Error, "The server is the primary, but clients cannot write there",
+    "`switchover --to` names the current primary, which makes it the only writable server. Here that would not help, or would not be safe: \
+the server does not respond, another setting than `read_only` blocks writes, its pod is not Ready, or mariadb-operator controls its role. \
+Or it lacks transactions that a replica has received from it: its volume was lost or restored, and new writes would hide that (MDB356).
+
+The reason is listed, and `kubectl mariadb status` prints the repair.";
 }

@@ -17,11 +17,10 @@ mariadb-operator does this itself (`autoFailover`). Never change the primary of 
 with error 1290. Usual causes: a switchover that stopped halfway, a configuration with `read_only=1` after a restart (a promotion at \
 runtime does not survive it), an operator that is stuck.
 
-Find out whether a switchover is under way before you change anything. If none is, and no other server is or was writable meanwhile: `SET \
-GLOBAL read_only=0` on this server restores service. Never make an old primary writable again after another one has accepted writes.
+`kubectl mariadb switchover NAME --to POD` with the pod of the primary makes it the only writable server, and attaches the others. On a \
+single server, run `SET GLOBAL read_only=0`. Never make an old primary writable again after another one has accepted writes.
 
-Replicas that accept writes do not help: what is written on them reaches no other server. Make them read-only (`SET GLOBAL read_only=1`), \
-each by its own name: `kubectl mariadb sql --on POD --write`.
+Replicas that accept writes do not help: what is written on them reaches no other server.
 
 Accounts with `READ_ONLY ADMIN` or all privileges can write all the time.";
 
@@ -30,9 +29,9 @@ Accounts with `READ_ONLY ADMIN` or all privileges can write all the time.";
 write goes to one history only, and the two cannot be merged by replication. Usual cause: after a failover the old primary came back \
 writable, because `read_only` was not in its configuration.
 
-Make the wrong one read-only at once: `SET GLOBAL read_only=1`, and take it out of the Service. The correct one is the server that the \
-replicas replicate from and the clients use. Then compare the `gtid_binlog_state` of both to see which transactions only the wrong one \
-has. If there are any, save them with `mariadb-binlog`, and run `kubectl mariadb rebuild POD`; do not attach it by force.";
+The correct one is the server that the replicas replicate from and the clients use. `kubectl mariadb switchover NAME --to POD` with its pod \
+makes the others read-only, moves their Services, and attaches them. A server with transactions of its own is not attached: save them with \
+`kubectl mariadb backup errant POD`, and run `kubectl mariadb rebuild POD`.";
 
     INDEPENDENT = "MDB304", Error, "Independent servers in one StatefulSet: nothing replicates",
     "The StatefulSet has several servers. Each of them accepts writes, and none replicates from another or is in a Galera cluster. A \
@@ -202,20 +201,21 @@ diverges without an error, and has to be rebuilt.
 Run `SET GLOBAL read_only=1` now, and set `read_only=1` in its configuration: a value that is set at runtime is gone after a restart. \
 `super_read_only` does not exist in MariaDB.";
 
-    RESTARTS_WRITABLE = "MDB343", Error, "A replica would be writable after a restart",
+    RESTARTS_WRITABLE = "MDB343", Warning, "A replica would be writable after a restart",
     "The server is read-only now, but only because that was set at runtime: its own start configuration has `read_only` off, so its next \
 start makes it writable. If it was the primary before, it would restart as a primary, and with a start script or Service that chooses by \
 ordinal, clients would write to it: two primaries.
 
-Set `read_only=1` in the configuration of all servers, and make the primary writable at runtime (`SET GLOBAL read_only=0`).";
+`kubectl mariadb restart` and `upgrade` make it read-only again. After any other restart, `kubectl mariadb switchover NAME --to POD` with \
+the pod of the primary restores the roles. To remove the risk, set `read_only=1` in the configuration of all servers, or switch over to the \
+server that the configuration makes the primary.";
 
     PRIMARY_STARTS_WRITABLE = "MDB344", Info, "The primary would be writable after a restart",
     "The start configuration of the primary has `read_only` off, so after a crash it comes back as a primary, which is what you want as \
 long as it is the only one. After a failover it is not: the old primary then returns writable while the new one is writable, too, and \
 accepts writes of clients that still reach it (seen on 10.11).
 
-Before you promote another server, make sure that this one cannot return writable: set `read_only=1` in its configuration, or prevent its \
-pod from starting. With that setting, `kubectl mariadb restart` and `upgrade` make it writable again after its restart. After any other \
+To prevent that, set `read_only=1` in its configuration. With that setting, `kubectl mariadb restart` and `upgrade` make it writable again after its restart. After any other \
 restart, `status` prints the command that does.";
 
     NOT_A_CANDIDATE = "MDB345", Warning, "A replica is a poor candidate for promotion: its binary log is off or incomplete",

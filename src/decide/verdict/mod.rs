@@ -29,7 +29,6 @@ use super::rules;
 use context::{VerdictContext, join_with_and};
 
 pub use missing_statefulset::verdict_without_statefulset;
-pub(in crate::decide) use replication::gtids::transactions_lost_by_primary as lost_by_primary;
 
 /// The state of a cluster, in one word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize)]

@@ -247,6 +247,10 @@ pub struct PodLayout {
     /// server, which may ignore its arguments.
     #[serde(skip)]
     pub server_arguments: Option<ServerArguments>,
+    /// An SQL statement of a `postStart` hook that is written to the binary log, such as `GRANT`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "loggedStatement")]
+    pub logged_sql_at_startup: Option<String>,
     /// The settings in the template's command, args and env that would bootstrap a new cluster.
     #[serde(rename = "bootstrapSwitches")]
     pub bootstrap_settings: Vec<String>,

@@ -100,12 +100,16 @@ fn errant_transactions_are_found_by_what_the_source_can_show() {
         (gtids("0-11-3600", "0-12-3599", "0-11-3600"), ""),
     ] {
         let errant: Vec<String> = old_primary
-            .errant_ranges_missing_from(&source)
+            .errant_ranges_missing_from(&source, true)
             .iter()
             .map(ToString::to_string)
             .collect();
         assert_eq!(errant.join(","), expected, "{source:?}");
     }
+
+    // Server 11 was a replica of server 12 without log_slave_updates, and has written since.
+    let unlogged = gtids("0-11-3600", "0-11-3600", "0-11-3600");
+    assert_eq!(old_primary.errant_ranges_missing_from(&unlogged, false), []);
 }
 
 #[test]
@@ -132,7 +136,7 @@ fn marked(position: &str) -> String {
 }
 
 fn errant_texts(server: &GtidVariables, source: &GtidVariables) -> Vec<String> {
-    let errant = server.errant_ranges_missing_from(source);
+    let errant = server.errant_ranges_missing_from(source, true);
     errant.iter().map(ToString::to_string).collect()
 }
 

@@ -81,6 +81,7 @@ pub(crate) fn test_stateful_set(replicas: u32) -> StatefulSet {
             has_pre_stop_hook: false,
             promotion_sql_at_startup: None,
             server_arguments: None,
+            logged_sql_at_startup: None,
             server_container: "mariadb".to_owned(),
             image: "mariadb:10.11".to_owned(),
             mounts: vec![Mount {

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use crate::decide::refusal::Refusal;
+use crate::decide::rules::primary::REPLICATION_BROKEN;
 use crate::failure::Exit;
 use crate::model::names::Target;
 use crate::output::CommandOutput;
@@ -80,6 +81,8 @@ impl CommandOutput for RefusalOutput {
 
         let state = if self.is_operation_unfinished {
             "The operation is unfinished."
+        } else if self.code == REPLICATION_BROKEN.code {
+            "The operation has ended."
         } else {
             "Nothing was changed."
         };

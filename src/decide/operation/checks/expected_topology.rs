@@ -26,7 +26,7 @@ use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{ReplicationPrimary, Topology, all_replicas_follow};
 
-use super::writable_replicas::{read_only_replica_step, starts_writable};
+use super::writable_replicas::starts_writable;
 use crate::decide::operation::checks::operator_primary::restore_semi_sync_timeout_step;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
@@ -347,16 +347,15 @@ impl ExpectedTopology {
             .map(|reason| format!("{}: {}", snapshot.pod_name(ordinal), reason.text))
     }
 
-    /// The step that corrects a setting left wrong by a restart or a switchover: a replica that is
-    /// writable, or a semi-sync timeout that is still lowered. Used by `upgrade` and `restart`.
+    /// The step that corrects a setting that a restart or a switchover has left wrong on a cluster of
+    /// mariadb-operator: a replica that is writable, or a semi-sync timeout that is still lowered.
     #[must_use]
     pub fn settings_correction_step(
         self,
         snapshot: &Snapshot,
         is_restarted: impl Fn(&Ordinal) -> bool,
     ) -> Option<Step> {
-        read_only_replica_step(snapshot, self, &is_restarted)
-            .or_else(|| self.make_replica_read_only_step(snapshot, &is_restarted))
+        self.make_replica_read_only_step(snapshot, &is_restarted)
             .or_else(|| restore_semi_sync_timeout_step(snapshot))
     }
 }
@@ -546,8 +545,6 @@ fn verify_replication_runs(
         )));
     }
 
-    // A replica that is writable by its configuration was so before; otherwise its restart would
-    // have been refused.
     if !replica.read_only && !starts_writable(snapshot, ordinal) {
         return Err(WaitReason::new(format!(
             "{name} accepts writes, although {source} is the primary"

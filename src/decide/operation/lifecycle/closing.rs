@@ -11,6 +11,8 @@ use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::procedure::OperationSummary;
 use crate::decide::operation::procedure::undo::step_to_restore_retention_policy;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::primary::REPLICATION_BROKEN;
 use crate::decide::stop_record::ClusterStopRecord;
 
 impl Operation {
@@ -30,6 +32,14 @@ impl Operation {
         }
 
         self.task.completion_summary(snapshot, stop_record)
+    }
+
+    /// Whether `refusal` ends the operation, instead of leaving it to be resumed or aborted. A broken
+    /// replica does, because its repair is another operation, which needs the lock.
+    #[must_use]
+    pub fn is_ended_by(&self, refusal: &Refusal) -> bool {
+        self.has_changed_nothing()
+            || (refusal.rule == &REPLICATION_BROKEN && self.task.primary_move().is_none())
     }
 
     /// Returns the steps that restore the original settings after a refusal ends the operation.

@@ -10,6 +10,7 @@ use crate::model::snapshot::Snapshot;
 use super::abort::{drop_unavailable_commands, plan_operation_abort};
 use super::journal::Operation;
 use crate::decide::goal::Goal;
+use crate::decide::manager;
 use crate::decide::operation::checks::gates::is_member_joining;
 use crate::decide::operation::decide_operation;
 use crate::decide::operation::plan::action::{Action, PrimaryMove, RequiredSnapshots};
@@ -73,6 +74,14 @@ impl Operation {
             }
             RequiredSnapshots::TwoWithDelayBetween
                 if bootstraps && step.action.only_starts_members() =>
+            {
+                RequiredSnapshots::TwoConsecutive
+            }
+            // Clients can write on a replica that has started writable until this step has run.
+            RequiredSnapshots::TwoWithDelayBetween
+                if step.skips_confirmation
+                    && matches!(step.action, Action::MakeReadOnly { .. })
+                    && !manager::operator_manages_replication_roles(snapshot) =>
             {
                 RequiredSnapshots::TwoConsecutive
             }

@@ -38,8 +38,8 @@ pub struct PrimaryMove {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "away")]
     pub down_replicas: BTreeSet<Ordinal>,
-    /// In a failover: the replicas that cannot replicate from the new primary and are left
-    /// unchanged, each with the reason.
+    /// The servers that cannot replicate from the new primary and are left unchanged,
+    /// each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "detached")]
     pub unattachable_replicas_with_reasons: Vec<(Ordinal, String)>,
@@ -280,8 +280,8 @@ pub enum Action {
         #[serde(rename = "handover")]
         primary_move: PrimaryMove,
     },
-    /// Moves the scheduled events of `from` to the new primary, and records in the journal that the
-    /// switchover has ended.
+    /// Moves the scheduled events of `from` to the new primary, gives replicas the source that their
+    /// pod template names, and records in the journal that the switchover has ended.
     #[serde(rename = "handedOver")]
     FinishPrimaryMove {
         ordinal: Ordinal,

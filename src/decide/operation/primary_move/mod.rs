@@ -8,8 +8,11 @@
 //! makes the old primary writable before anything else, because that depends on no other server.
 
 mod abort;
+pub mod broken_replica;
+pub mod declared_source;
 pub mod logins;
 mod obstacle;
+mod restart_forecast;
 pub mod routing;
 #[cfg(test)]
 mod tests;
@@ -31,14 +34,16 @@ use crate::model::replication_source::{
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
+use crate::decide::operation::checks::writable_replicas::is_competing_writer;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWaitSettings};
 
 pub use obstacle::{
     PrimaryMoveError, PromotionObstacle, find_down_replicas, needs_binlog_start_position,
-    replica_repair_commands, replication_source_host_name, why_cannot_replicate_from,
-    why_data_may_differ,
+    replica_repair_commands, replication_source_host_name, why_cannot_attach,
+    why_cannot_replicate_from, why_data_may_differ,
 };
+pub use restart_forecast::restart_forecast_notes;
 pub use wait::PrimaryMoveWaitReason;
 
 use obstacle::{find_promotion_obstacle, no_primary_service_obstacle};
@@ -101,7 +106,17 @@ impl PrimaryMove {
             return Err(promotion_obstacle);
         }
 
+        let has_no_binlog =
+            responding_server(snapshot, to).is_some_and(|new| !new.binlog.is_enabled);
+        let unattachable = snapshot
+            .desired_ordinals()
+            .filter(|ordinal| has_no_binlog && *ordinal != to)
+            .filter_map(|ordinal| {
+                Some((ordinal, why_cannot_replicate_from(snapshot, ordinal, to)?))
+            });
+
         Ok(Self {
+            unattachable_replicas_with_reasons: unattachable.collect(),
             down_replicas,
             semi_sync_to_copy: semi_sync_settings_to_copy(snapshot, from, to),
             ..Self::new(from, to)
@@ -266,9 +281,13 @@ impl PrimaryMove {
     pub fn record_move_start_step(&self, snapshot: &Snapshot) -> Step {
         let old = snapshot.pod_name(self.from);
         let new = snapshot.pod_name(self.to);
-        let description = format!(
-            "note in the journal that {new} is to replace {old}; the others can log in to {new} as replicas"
-        );
+        let login_clause = if self.future_replicas(snapshot).is_empty() {
+            String::new()
+        } else {
+            format!("; the others can log in to {new} as replicas")
+        };
+        let description =
+            format!("note in the journal that {new} is to replace {old}{login_clause}");
         Step::new(
             format!("hand over to {new}"),
             description,
@@ -290,6 +309,10 @@ impl PrimaryMove {
 
         ensure_no_other_server_writable(snapshot, &[self.from, self.to], self.to)?;
         let old = require_responding_server(snapshot, self.from)?;
+        if let Some(step) = self.return_cut_off_replicas_step(snapshot, old, new) {
+            return Ok(vec![step]);
+        }
+
         let mut steps = Vec::new();
         match (is_writable_primary(old), is_writable_primary(new)) {
             (true, true) => {
@@ -343,6 +366,38 @@ impl PrimaryMove {
 
         steps.push(record_new_primary_step(snapshot, self.to, self.from));
         Ok(steps)
+    }
+
+    /// The step that points replicas back to the old primary, if they were pointed to the new one
+    /// too early. Without `log_slave_updates`, that does not pass on what the old primary has written
+    /// since, for example after an interrupted switchover made it writable again.
+    fn return_cut_off_replicas_step(
+        &self,
+        snapshot: &Snapshot,
+        old: &Server,
+        new: &Server,
+    ) -> Option<Step> {
+        if new.logs_all_changes() {
+            return None;
+        }
+
+        let is_cut_off = |ordinal: &Ordinal| {
+            let lacks_writes = responding_server(snapshot, *ordinal).is_some_and(|replica| {
+                let applied = replica.gtid_variables.applied_position();
+                !old.read_only || !applied.covers(&old.gtid_variables.binlog_pos)
+            });
+            *ordinal != self.from
+                && lacks_writes
+                && replication_progress(snapshot, *ordinal, self.to)
+                    != ReplicationProgress::NotStarted
+        };
+        let mut replicas = self.future_replicas(snapshot);
+        replicas.retain(is_cut_off);
+
+        (!replicas.is_empty()).then(|| Step {
+            skips_confirmation: true,
+            ..self.reversed().repoint_replicas_step(snapshot, replicas)
+        })
     }
 
     #[must_use]
@@ -405,18 +460,17 @@ impl PrimaryMove {
         snapshot: &Snapshot,
         old: &Server,
     ) -> Result<(), PrimaryMoveWaitReason> {
-        let old_position = &old.gtid_variables.binlog_pos;
+        // The log of a rebuilt server is empty until it has written or applied a transaction.
+        let old_position = match &old.gtid_variables.binlog_pos {
+            logged if logged.is_empty() => &old.gtid_variables.slave_pos,
+            logged => logged,
+        };
         let source = snapshot.pod_name(self.from);
         // After a physical restore, the binary logs are empty until the first write.
         let has_written_nothing =
             old.binlog.is_enabled && old.gtid_variables.current_pos.is_empty();
         if old_position.is_empty() && !has_written_nothing {
             return Err(PrimaryMoveWaitReason::UnknownGtidPosition {
-                old_primary: source,
-            });
-        }
-        if !old_position.matches_in_own_domains(&old.gtid_variables.current_pos) {
-            return Err(PrimaryMoveWaitReason::CurrentPosDiffersFromBinlog {
                 old_primary: source,
             });
         }
@@ -560,10 +614,8 @@ fn ensure_no_other_server_writable(
     excluded: &[Ordinal],
     ordinal: Ordinal,
 ) -> Result<(), PrimaryMoveWaitReason> {
-    let is_writable = |other: &Ordinal| {
-        !excluded.contains(other)
-            && responding_server(snapshot, *other).is_some_and(|server| !server.read_only)
-    };
+    let is_writable =
+        |other: &Ordinal| !excluded.contains(other) && is_competing_writer(snapshot, *other);
 
     match snapshot
         .expected_members()

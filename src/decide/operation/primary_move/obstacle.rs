@@ -4,19 +4,20 @@
 use std::collections::BTreeSet;
 
 use crate::decide::finding::NextCommand;
+use crate::decide::operation::checks::writable_replicas::is_competing_writer;
+use crate::decide::primary_services::primary_services;
 use crate::model::fact::Fact;
 use crate::model::fact::Why;
-use crate::model::gtid::Gtid;
 use crate::model::kubernetes::POD_NAME_LABEL;
 use crate::model::names::Ordinal;
 use crate::model::replication_source::{
-    ReplicationSource, resolve_channel_source, upstream_channel,
+    ReplicationSource, resolve_channel_source, service_for_host, upstream_channel,
 };
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
+use super::responding_server;
 use super::unlogged::why_unlogged_transactions_are_missed;
-use super::{own_errant_transactions, responding_server};
 
 /// Why another server cannot be promoted in place of the primary.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,8 +28,6 @@ pub enum PromotionObstacle {
     UnfitCandidate(String),
     /// The old primary or another replica prevents the promotion.
     BlockedByOtherServer(String),
-    /// The old primary would accept writes after its next restart.
-    OldPrimaryStartsWritable(String),
 }
 
 impl PromotionObstacle {
@@ -37,8 +36,7 @@ impl PromotionObstacle {
         match self {
             Self::NoPrimaryService(why)
             | Self::UnfitCandidate(why)
-            | Self::BlockedByOtherServer(why)
-            | Self::OldPrimaryStartsWritable(why) => why,
+            | Self::BlockedByOtherServer(why) => why,
         }
     }
 }
@@ -135,14 +133,21 @@ pub(super) fn find_promotion_obstacle(
                 PromotionObstacle::BlockedByOtherServer(why)
             });
         };
+        let setup_obstacle = why_replica_blocks_switchover(snapshot, ordinal, from);
         if ordinal == to {
-            if let Some(why) = why_not_promotable(snapshot, ordinal, from) {
+            if let Some(why) = setup_obstacle.or_else(|| why_data_may_differ(replica)) {
                 return Some(PromotionObstacle::UnfitCandidate(format!("{pod} {why}")));
             }
-        } else if let Some(why) = why_replica_setup_is_unsupported(snapshot, ordinal, replica, from)
-        {
+        } else if let Some(why) = setup_obstacle {
             return Some(PromotionObstacle::BlockedByOtherServer(format!(
                 "{pod} {why}"
+            )));
+        } else if replica.is_delayed()
+            && responding_server(snapshot, to).is_some_and(|new| !new.logs_all_changes())
+        {
+            return Some(PromotionObstacle::UnfitCandidate(format!(
+                "{new} does not log what it replicates (log_slave_updates), so the delayed replica \
+                 {pod} would miss transactions"
             )));
         } else if let Some(why) =
             why_binlog_is_insufficient(snapshot, ordinal, to).filter(|_| replica.is_delayed())
@@ -153,52 +158,87 @@ pub(super) fn find_promotion_obstacle(
         }
     }
 
-    let both = responding_server(snapshot, to).zip(responding_server(snapshot, from));
-    if let Some(errant) = both.and_then(|(new, old)| own_errant_transactions(new, old)) {
+    let Some((new_server, old_server)) =
+        responding_server(snapshot, to).zip(responding_server(snapshot, from))
+    else {
+        let why = format!("{old} does not respond");
+        return Some(PromotionObstacle::BlockedByOtherServer(why));
+    };
+
+    // The candidate may have had another server id when it wrote.
+    let mut errant = new_server
+        .errant_ranges_missing_from(old_server)
+        .into_iter();
+    if let Some(errant) = errant.find(|errant| errant.server != old_server.server_id) {
         let why = format!(
             "{new} has transactions that {old} lacks ({errant}): the others would never get them"
         );
         return Some(PromotionObstacle::UnfitCandidate(why));
     }
 
-    if !responding_server(snapshot, from).is_some_and(can_continue_as_replica) {
-        let why = format!(
-            "gtid_current_pos of {old} is not the last position in its binary log, so it could not continue from there as a replica"
-        );
-        return Some(PromotionObstacle::BlockedByOtherServer(why));
-    }
-
-    let files = snapshot
-        .members
-        .get(&from)
-        .and_then(|member| member.data_dir.as_result().ok());
-    match files.and_then(|disk| disk.starts_read_only) {
-        Some(true) => None,
-        Some(false) => Some(PromotionObstacle::OldPrimaryStartsWritable(format!(
-            "read_only at the next start of {old}, by its configuration: OFF"
-        ))),
-        None => Some(PromotionObstacle::BlockedByOtherServer(format!(
-            "it is unknown whether the configuration of {old} starts it read-only"
-        ))),
-    }
+    (!can_continue_as_replica(old_server, new_server)).then(|| {
+        PromotionObstacle::BlockedByOtherServer(format!(
+            "gtid_slave_pos of {old} is ahead of its binary log and of {new}, so it could not \
+             continue from there as a replica"
+        ))
+    })
 }
 
-/// The reason why this replica of `primary` cannot be promoted even if it has caught up, as a
-/// phrase to put after its pod's name.
-pub fn why_not_promotable(
+/// The reason why a replica of `primary` cannot take part in a switchover.
+///
+/// A replica by file and position can, if it has a GTID position: the server keeps `gtid_slave_pos`
+/// up to date all the same, and the replica continues from there by GTID.
+fn why_replica_blocks_switchover(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     primary: Ordinal,
 ) -> Option<String> {
-    let replica = responding_server(snapshot, ordinal)?;
-    let logs_replicated_writes = replica.binlog.is_enabled && replica.binlog.logs_replica_updates;
-    let unlogged_reason = || {
-        "does not log what it replicates (log_slave_updates), so no server could replicate from it"
-            .to_owned()
+    if is_competing_writer(snapshot, ordinal) {
+        return Some("is not read-only".to_owned());
+    }
+    let Some(channel) = upstream_channel(snapshot, ordinal) else {
+        return Some("does not replicate from exactly one server of the cluster".to_owned());
     };
-    why_replica_setup_is_unsupported(snapshot, ordinal, replica, primary)
-        .or_else(|| why_data_may_differ(replica))
-        .or_else(|| (!logs_replicated_writes).then(unlogged_reason))
+
+    let applied = &responding_server(snapshot, ordinal)?
+        .gtid_variables
+        .slave_pos;
+    let logged = &responding_server(snapshot, primary)?
+        .gtid_variables
+        .binlog_pos;
+    let unknown_domain = logged
+        .0
+        .keys()
+        .find(|domain| !applied.0.contains_key(domain));
+    match unknown_domain.filter(|_| !channel.uses_gtid) {
+        Some(domain) => Some(format!(
+            "replicates by file and position, and has no GTID position until it has applied a \
+             transaction of domain {domain}"
+        )),
+        None => why_source_is_unsupported(snapshot, ordinal, primary),
+    }
+}
+
+/// The reason why a server that does not replicate from `primary` must not be attached to it, as a
+/// phrase to put after its pod's name.
+#[must_use]
+pub fn why_cannot_attach(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    primary: Ordinal,
+) -> Option<String> {
+    let server = responding_server(snapshot, ordinal)?;
+
+    // It receives nothing from the primary, so its additional transactions are its own.
+    let errant = server.errant_ranges_missing_from(responding_server(snapshot, primary)?);
+    if let Some(errant) = errant.first() {
+        let primary = snapshot.pod_name(primary);
+        return Some(format!("has transactions that {primary} lacks ({errant})"));
+    }
+    if server.gtid_variables.applied_position().is_empty() {
+        return Some("has no GTID position, so what its data holds is not known".to_owned());
+    }
+    why_cannot_replicate_from(snapshot, ordinal, primary)
 }
 
 /// The reason why a replica's data may differ from its primary's even when it has caught up, if
@@ -365,43 +405,23 @@ pub fn replica_repair_commands(snapshot: &Snapshot, primary: Ordinal) -> Vec<Nex
     commands
 }
 
-/// Whether the primary could become a replica without losing or repeating transactions. This
-/// requires its `gtid_current_pos` to match the end of its binary log.
-///
-/// The two GTIDs may differ if both come from the primary's own writes, because they are read at
-/// different moments while clients write.
-fn can_continue_as_replica(primary: &Server) -> bool {
-    let is_same_position = |last: &Gtid, current: &Gtid| {
-        current == last || (last.server == primary.server_id && current.server == primary.server_id)
-    };
-
-    let current = &primary.gtid_variables.current_pos.0;
-    primary
-        .gtid_variables
-        .binlog_pos
+/// Whether the old primary could continue as a replica of `new` without losing or repeating
+/// transactions. It continues after the last GTID that it has written or applied, so `new` must
+/// know that GTID. It does not if the binary log of the old primary was reset after its promotion.
+fn can_continue_as_replica(old: &Server, new: &Server) -> bool {
+    let mut applied = old.gtid_variables.applied_position();
+    let logged = &old.gtid_variables.binlog_pos;
+    applied
         .0
-        .iter()
-        .all(|(domain, last)| {
-            current
-                .get(domain)
-                .is_some_and(|current| is_same_position(last, current))
-        })
+        .retain(|domain, last| logged.0.get(domain).is_some_and(|logged| logged != last));
+    new.gtid_variables.applied_position().covers(&applied)
 }
 
-/// Describes what is not supported in the replication setup of a replica.
-fn why_replica_setup_is_unsupported(
+fn why_source_is_unsupported(
     snapshot: &Snapshot,
     ordinal: Ordinal,
-    replica: &Server,
     primary: Ordinal,
 ) -> Option<String> {
-    if !replica.read_only {
-        return Some("is not read-only".to_owned());
-    }
-    if let Some(why) = why_replica_cannot_be_repointed(snapshot, ordinal) {
-        return Some(why);
-    }
-
     let channel = upstream_channel(snapshot, ordinal)?;
     let host = &channel.source_host;
     if resolve_channel_source(snapshot, ordinal, channel) != ReplicationSource::Pod(primary) {
@@ -411,9 +431,12 @@ fn why_replica_setup_is_unsupported(
         ));
     }
 
+    // A Service that moves with the primary needs no names of pods.
+    let follows_primary = service_for_host(snapshot, host).is_some_and(|service| {
+        primary_services(snapshot, primary).is_ok_and(|names| names.contains(&service.name))
+    });
     let service = &snapshot.stateful_set_of(primary).service_name;
-    replication_source_host_name(snapshot, host, primary)
-        .is_none()
+    (replication_source_host_name(snapshot, host, primary).is_none() && !follows_primary)
         .then(|| format!("replicates from {host}, and no headless Service {service} provides names of other servers for it"))
 }
 

@@ -46,11 +46,6 @@ pub enum PrimaryMoveWaitReason {
     },
     #[error("the GTID position of {old_primary} is not known")]
     UnknownGtidPosition { old_primary: String },
-    #[error(
-        "gtid_current_pos of {old_primary} is not the last position in its binary log, so it could not \
-         continue from there"
-    )]
-    CurrentPosDiffersFromBinlog { old_primary: String },
     #[error("{replica} has not applied all that {old_primary} has written")]
     ReplicaBehind {
         replica: String,

@@ -18,6 +18,7 @@ use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{PlanningBlocker, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::primary_move::broken_replica::broken_replica_refusal;
 use crate::decide::operation::primary_move::{
     ReplicationProgress, replication_progress, why_data_may_differ,
 };
@@ -537,8 +538,11 @@ fn decide_after_restart(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Decisi
             };
             run_unconfirmed(primary_move.repoint_replicas_step(snapshot, vec![ordinal]))
         }
+        // mariadb-operator may still configure the replica again.
         ReplicationProgress::ConfiguredButNotRunning(why) => {
-            wait_decision(why, POD_STARTUP_TIMEOUT)
+            broken_replica_refusal(snapshot, [ordinal])
+                .filter(|_| !manager::operator_manages_replication_roles(snapshot))
+                .map_or_else(|| wait_decision(why, POD_STARTUP_TIMEOUT), Decision::Refuse)
         }
         ReplicationProgress::Replicating => {
             match verify_lag_within(snapshot, ordinal, MAX_LAG_SECONDS) {

@@ -3,5 +3,6 @@
 pub mod pod_labels;
 pub mod restart;
 pub mod restarted_primary;
+pub mod restarted_replicas;
 pub mod termination;
 pub mod upgrade;

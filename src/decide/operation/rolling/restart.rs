@@ -22,6 +22,7 @@ use super::pod_labels::PodLabelsToRestore;
 use super::restarted_primary::{
     RestartedPrimary, still_read_only_note, writable_standalone_ordinal,
 };
+use super::restarted_replicas::{WritableReplicas, refuse_if_replica_is_broken};
 use super::termination::refuse_if_pod_was_killed;
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, POD_STARTUP_TIMEOUT, permanent_start_failure,
@@ -29,7 +30,6 @@ use crate::decide::operation::checks::expected_topology::{
 use crate::decide::operation::checks::gates::{
     check_external_changes, refuse_if_bootstrapped_alone,
 };
-use crate::decide::operation::checks::writable_replicas;
 use crate::decide::operation::operator_settings::wait_for_operator_object;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
@@ -58,6 +58,8 @@ pub struct RestartProcedure {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "singleWriter")]
     pub writable_standalone_server: Option<Ordinal>,
+    #[serde(default, skip_serializing_if = "WritableReplicas::is_empty")]
+    pub writable_replicas: WritableReplicas,
     #[serde(default, skip_serializing_if = "PodLabelsToRestore::is_empty")]
     #[serde(rename = "labels")]
     pub pod_labels_to_restore: PodLabelsToRestore,
@@ -147,13 +149,6 @@ pub fn begin_restart(
         return Ok(BeginDecision::Refuse(refusal));
     }
 
-    let pending_pods: Vec<Ordinal> = old_pod_uids.keys().copied().collect();
-    if let Some(refusal) =
-        writable_replicas::refuse_if_replica_turns_writable(snapshot, topology, &pending_pods)
-    {
-        return Ok(BeginDecision::Refuse(refusal));
-    }
-
     Ok(BeginDecision::begin_from_snapshot(
         snapshot,
         RestartProcedure {
@@ -161,6 +156,7 @@ pub fn begin_restart(
             requested_pod,
             topology,
             writable_standalone_server: writable_standalone_ordinal(snapshot, topology),
+            writable_replicas: WritableReplicas::from_snapshot(snapshot, topology),
             pod_labels_to_restore: PodLabelsToRestore::from_snapshot(snapshot),
             overridden_budgets: BTreeMap::new(),
         },
@@ -356,9 +352,12 @@ impl Procedure for RestartProcedure {
         second: &Snapshot,
         _is_aborting: bool,
     ) -> Result<(), WaitReason> {
-        // Replicas may be unable to catch up until the primary has its label.
+        // Replicas may be unable to catch up until labels and roles are restored.
         if is_restarting_broken_primary(second, self)
             || !self.restore_labels_and_writes_steps(second).is_empty()
+            || self
+                .writable_replicas
+                .needs_correction(second, self.topology)
         {
             Ok(())
         } else {
@@ -434,7 +433,12 @@ fn decide_restart(
     let correction = restart
         .restore_labels_and_writes_steps(snapshot)
         .into_iter()
-        .next();
+        .next()
+        .or_else(|| {
+            restart
+                .writable_replicas
+                .correction_step(snapshot, restart.topology, is_restarted)
+        });
     if let Some(step) = correction.or_else(|| {
         restart
             .topology
@@ -447,7 +451,12 @@ fn decide_restart(
     }
 
     if let Err(why) = verify_healthy_for_restart(restart.topology, snapshot, &broken_pods) {
-        return Ok(wait_decision(why, POD_STARTUP_TIMEOUT));
+        let command = format!("restart {}", snapshot.target.name);
+        let command = (!pending_pods.is_empty()).then_some(command.as_str());
+        return Ok(
+            refuse_if_replica_is_broken(snapshot, restart.topology, command)
+                .map_or_else(|| wait_decision(why, POD_STARTUP_TIMEOUT), Decision::Refuse),
+        );
     }
     let Some(next_pod) = pending_pods.first() else {
         return Ok(Decision::Done);
@@ -492,10 +501,11 @@ fn decide_restart(
         .topology
         .operator_switchover_warning(snapshot, &pending_pods)
         .into_iter()
-        .chain(writable_replicas::writable_replicas_note(
-            snapshot,
-            restart.topology,
-        ))
+        .chain(
+            restart
+                .writable_replicas
+                .plan_notes(snapshot, restart.topology, &pending_pods),
+        )
         .collect();
     Ok(refuse_if_pod_was_killed(
         snapshot,

@@ -3,15 +3,15 @@
 
 use crate::decide::errant::find_replication_primary;
 use crate::decide::operation::plan::waiting::wait_decision;
-use crate::decide::verdict::lost_by_primary;
+use crate::decide::roles::{replica_ahead_of_primary, restore_roles_arguments};
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::all_replicas_follow;
+use crate::model::topology::{all_replicas_follow, replication_ring};
 
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::{ExpectedTopology, POD_STARTUP_TIMEOUT};
-use crate::decide::operation::checks::writable_replicas::starts_writable;
+use crate::decide::operation::checks::writable_replicas::is_competing_writer;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{Decision, Step};
 
@@ -56,14 +56,32 @@ impl RestartedPrimary {
     }
 
     /// The step that makes the primary writable if it has restarted read-only and is still the
-    /// primary.
+    /// primary. It also ends the replication that a start script has set up there.
     pub fn make_writable_step_if_needed(self, snapshot: &Snapshot) -> Option<Step> {
-        let is_read_only =
-            responding_server(snapshot, self.0).is_some_and(|server| server.read_only);
-        (is_read_only
-            && !self.is_stopping(snapshot)
-            && self.reason_to_stay_read_only(snapshot).is_none())
-        .then(|| self.forecast_make_writable_step(snapshot))
+        let server = responding_server(snapshot, self.0)?;
+        if self.is_stopping(snapshot) || self.reason_to_stay_read_only(snapshot).is_some() {
+            return None;
+        }
+
+        let step = self.forecast_make_writable_step(snapshot);
+        if self.replicates_from_own_replica(snapshot) {
+            let pod = snapshot.pod_name(self.0);
+            return Some(Step {
+                description: format!("end the replication of {pod}, and make it writable again"),
+                action: Action::PromoteReplica {
+                    ordinal: self.0,
+                    semi_sync_to_apply: None,
+                },
+                ..step
+            });
+        }
+        server.read_only.then_some(step)
+    }
+
+    /// Whether the primary replicates from itself or from one of its replicas. A start script that
+    /// attaches every ordinal but the first causes that.
+    fn replicates_from_own_replica(self, snapshot: &Snapshot) -> bool {
+        replication_ring(snapshot).contains(&self.0)
     }
 
     /// Decides how an abort makes the restarted primary writable: it either waits for the server to
@@ -122,10 +140,10 @@ impl RestartedPrimary {
                 "{} accepts writes",
                 snapshot.pod_name(other_writer)
             ))
-        } else if has_source || !is_primary {
+        } else if (has_source || !is_primary) && !self.replicates_from_own_replica(snapshot) {
             Some("it may not be the primary any more".to_owned())
         } else {
-            let (replica, gtids) = lost_by_primary(snapshot, self.0).into_iter().next()?;
+            let (replica, gtids) = replica_ahead_of_primary(snapshot, self.0)?;
             Some(format!(
                 "it has lost {gtids}, which {} has",
                 snapshot.pod_name(replica)
@@ -136,13 +154,8 @@ impl RestartedPrimary {
     /// A writable server other than the primary, if any. Replicas that are configured to be
     /// writable are ignored.
     fn other_writable_server(self, snapshot: &Snapshot) -> Option<Ordinal> {
-        snapshot.members.keys().copied().find(|other| {
-            *other != self.0
-                && responding_server(snapshot, *other).is_some_and(|server| {
-                    !server.read_only
-                        && (server.channels.is_empty() || !starts_writable(snapshot, *other))
-                })
-        })
+        let mut members = snapshot.members.keys().copied();
+        members.find(|other| *other != self.0 && is_competing_writer(snapshot, *other))
     }
 }
 
@@ -178,8 +191,13 @@ pub fn still_read_only_note(snapshot: &Snapshot, topology: ExpectedTopology) -> 
 
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(ordinal);
+    let command = if topology.primary().is_some() {
+        restore_roles_arguments(snapshot, ordinal)
+    } else {
+        format!("sql {name} --on {pod} --write --execute 'SET GLOBAL read_only = OFF'")
+    };
     Some(format!(
         "{pod} is read-only, as it was before, so no server accepts writes. To change that, run \
-         `kubectl mariadb sql {name} --on {pod} --write --execute 'SET GLOBAL read_only = OFF'`."
+         `kubectl mariadb {command}`."
     ))
 }

@@ -1,5 +1,6 @@
 //! Chooses the replica that becomes the primary in a planned switchover.
 
+use crate::decide::binary_log_setup::lacks_binary_log;
 use crate::decide::goal::Goal;
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::replica_lag_seconds;
@@ -17,7 +18,8 @@ use crate::model::snapshot::Snapshot;
 
 use super::{SwitchoverRequest, promotion_refusal};
 
-/// Chooses the requested server, or else the eligible replica with the least lag.
+/// Chooses the requested server, or else the eligible replica with the least lag. Replicas that log
+/// what they replicate are preferred.
 ///
 /// # Errors
 /// No server can be promoted, or a required fact is not known.
@@ -44,8 +46,22 @@ pub fn choose_new_primary(
     }
 
     let mut reasons = Vec::new();
-    for ordinal in replicas_by_lag(snapshot, from) {
+    let mut candidates = replicas_by_lag(snapshot, from);
+    // Replicas that are down can continue later only from a server that has logged everything.
+    candidates.sort_by_key(|ordinal| {
+        responding_server(snapshot, *ordinal).is_none_or(|replica| !replica.logs_all_changes())
+    });
+    let mut unlogged_candidate = None;
+    for ordinal in candidates {
         match obstacle_of(ordinal)? {
+            // Its promotion ends all replication, so the user has to name it.
+            None if lacks_binary_log(snapshot, ordinal) => {
+                unlogged_candidate.get_or_insert(ordinal);
+                reasons.push(format!(
+                    "{} has no binary log, so no server could replicate from it",
+                    snapshot.pod_name(ordinal)
+                ));
+            }
             None => return Ok(ordinal),
             Some(obstacle @ PromotionObstacle::UnfitCandidate(_)) => {
                 reasons.push(obstacle.reason().to_owned());
@@ -59,9 +75,23 @@ pub fn choose_new_primary(
         "no replica of {} can become the primary",
         snapshot.target.name
     );
-    Err(Refusal::new(&NO_PROMOTABLE_REPLICA, summary)
-        .with_evidence(reasons)
-        .with_commands(replica_repair_commands(snapshot, from))
+    let refusal = Refusal::new(&NO_PROMOTABLE_REPLICA, summary).with_evidence(reasons);
+    let Some(ordinal) = unlogged_candidate else {
+        let repairs = replica_repair_commands(snapshot, from);
+        return Err(refusal.with_commands(repairs).into());
+    };
+
+    let name = &snapshot.target.name;
+    let explicit_request = SwitchoverRequest {
+        to: Some(snapshot.pod_name(ordinal)),
+        ..request.clone()
+    };
+    Err(refusal
+        .with_evidence([format!(
+            "to keep replication, set log_bin for every pod and run `kubectl mariadb restart {name}` \
+             first; with --to, one is promoted as it is"
+        )])
+        .suggest_plugin_command(&format!("switchover {name}{}", explicit_request.command_line_flags()))
         .into())
 }
 

@@ -4,18 +4,18 @@
 //! The other servers become read-only, and the named one is promoted, which the journal records. No
 //! data is deleted: a server with transactions of its own stays apart until it is rebuilt.
 
-use crate::decide::disputed_primary::{ambiguous_primary_candidates, servers_ahead_of};
-use crate::decide::operation::plan::action::Action;
+use crate::decide::disputed_primary::{choosable_primaries, servers_ahead_of};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
-use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::{NO_PROMOTABLE_REPLICA, PRIMARY_MAY_RUN};
 use crate::model::fact::Why;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
+use crate::model::topology::replication_ring;
 
-use super::{Switchover, SwitchoverMethod, attach};
+use super::roles::unwritable_primary_refusal;
+use super::{Switchover, SwitchoverMethod};
 use crate::decide::operation::switchover::failover::{
     must_be_fenced, refuse_if_primary_maybe_running,
 };
@@ -26,10 +26,12 @@ use crate::decide::operation::switchover::failover::{
 pub fn begin_resolving_primary_conflict(
     snapshot: &Snapshot,
     chosen: Ordinal,
+    has_external_routing: bool,
 ) -> Result<Option<BeginDecision<Switchover>>, Why> {
-    let has_no_source =
-        responding_server(snapshot, chosen).is_some_and(|server| server.channels.is_empty());
-    let Some(mut rivals) = ambiguous_primary_candidates(snapshot).filter(|_| has_no_source) else {
+    let is_no_replica = responding_server(snapshot, chosen)
+        .is_some_and(|server| server.channels.is_empty())
+        || replication_ring(snapshot).contains(&chosen);
+    let Some(mut rivals) = choosable_primaries(snapshot).filter(|_| is_no_replica) else {
         return Ok(None);
     };
     if !rivals.contains(&chosen) {
@@ -42,10 +44,14 @@ pub fn begin_resolving_primary_conflict(
             return Ok(Some(BeginDecision::Refuse(refusal)));
         }
     }
+    if let Some(refusal) = unwritable_primary_refusal(snapshot, chosen) {
+        return Ok(Some(BeginDecision::Refuse(refusal)));
+    }
 
     let from = rivals.first().copied().unwrap_or(chosen);
     let switchover = Switchover {
         resolves_primary_conflict: true,
+        keeps_services: has_external_routing,
         ..Switchover::new(from, chosen, SwitchoverMethod::AttachReplicas)
     };
     Ok(Some(BeginDecision::begin_from_snapshot(
@@ -85,48 +91,4 @@ fn competing_primary_refusal(
             .suggest_plugin_command(&format!("{retry_command} {name}"))
     });
     Ok(refuse_if_primary_maybe_running(snapshot, rival, &retry_command)?.or(unfenced_refusal))
-}
-
-/// Plans how to resolve a conflict between several apparent primaries: make the others read-only,
-/// promote the chosen server, then make the others replicate from it.
-pub fn decide_primary_conflict_resolution(
-    snapshot: &Snapshot,
-    switchover: &Switchover,
-) -> Decision {
-    let primary = switchover.to;
-    let pod = snapshot.pod_name(switchover.to);
-    let decision = attach::decide_attaching_replicas(snapshot, primary);
-    if switchover.is_promotion_done_or_requested || responding_server(snapshot, primary).is_none() {
-        return decision;
-    }
-
-    let mut plan = match decision {
-        Decision::Proceed(plan) => plan,
-        _ => Plan::default(),
-    };
-    let read_only_step_count = plan
-        .steps
-        .iter()
-        .take_while(|step| matches!(step.action, Action::MakeReadOnly { .. }))
-        .count();
-    let promotion = Step::new(
-        format!("promote {pod}"),
-        format!("make {pod} writable, and record in the journal that it is the primary"),
-        Action::PromoteReplica {
-            ordinal: primary,
-            semi_sync_to_apply: None,
-        },
-    );
-    plan.steps
-        .insert(read_only_step_count, promotion.into_irreversible());
-
-    let unresponsive = snapshot
-        .members
-        .keys()
-        .filter(|other| responding_server(snapshot, **other).is_none());
-    plan.notes.extend(unresponsive.map(|other| {
-        let other = snapshot.pod_name(*other);
-        format!("{other} does not respond, and may have transactions that {pod} lacks.")
-    }));
-    Decision::Proceed(plan)
 }

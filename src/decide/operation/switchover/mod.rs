@@ -4,7 +4,7 @@
 //! In a plain replication cluster, the plugin reconfigures each server ([`super::primary_move`]).
 //! mariadb-operator moves the primary of its clusters itself, when the `MariaDB` object asks for
 //! it. In a Galera cluster every member is writable, so only the clients move. If the requested
-//! server is the primary already, the servers that do not replicate from it are attached to it.
+//! server is the primary already, the roles of all servers are restored ([`roles`]).
 
 mod attach;
 mod candidates;
@@ -14,6 +14,7 @@ mod galera;
 mod operator;
 pub mod outcome;
 pub mod refusals;
+mod roles;
 pub mod scorecard;
 #[cfg(test)]
 mod tests;
@@ -30,16 +31,20 @@ use crate::decide::rules::primary as rules;
 use crate::model::fact::Why;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
+use crate::model::replication_source::upstream_channel;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{ReplicationPrimary, Topology};
 
+use super::primary_move::broken_replica::broken_replica_refusal;
+use super::primary_move::declared_source::declared_source_note;
 use super::primary_move::{
     PrimaryMoveError, WRITE_OUTAGE_TIMEOUT, down_replicas_note, find_down_replicas,
-    own_errant_transactions, routing,
+    own_errant_transactions, restart_forecast_notes, routing,
 };
+use crate::decide::binary_log_setup::lacks_binary_log;
 use crate::decide::goal::Goal;
 use crate::decide::manager;
-use crate::decide::operation::checks::expected_topology::ExpectedTopology;
+use crate::decide::operation::checks::expected_topology::{ExpectedTopology, verify_still_primary};
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
@@ -132,6 +137,10 @@ pub struct Switchover {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "settlesDispute")]
     pub resolves_primary_conflict: bool,
+    /// Whether a switchover to the current primary leaves the Services as they are (`--routing
+    /// external`).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_services: bool,
 }
 
 /// The state of closing the client connections to the Galera member that received the writes before
@@ -207,8 +216,8 @@ pub enum SwitchoverMethod {
     /// mariadb-operator does the switchover.
     #[serde(rename = "operator")]
     DelegateToOperator {},
-    /// The requested server is already the primary. The switchover only makes the other servers
-    /// replicate from it, where they do not yet.
+    /// The requested server is already the primary. The switchover makes it the only writable
+    /// server, and attaches the others.
     #[serde(rename = "strays")]
     AttachReplicas,
 }
@@ -226,7 +235,11 @@ pub fn begin_switchover(
     // With `--expected-primary`, the user relies on a primary that is certain.
     if let Some(chosen) = to
         .filter(|_| is_replication_without_operator(snapshot) && request.expected_primary.is_none())
-        && let Some(beginning) = dispute::begin_resolving_primary_conflict(snapshot, chosen)?
+        && let Some(beginning) = dispute::begin_resolving_primary_conflict(
+            snapshot,
+            chosen,
+            request.has_external_routing,
+        )?
     {
         return Ok(beginning);
     }
@@ -250,18 +263,8 @@ pub fn begin_switchover(
         ));
     }
 
-    let is_plain = is_replication_without_operator(snapshot);
     if to == Some(from) {
-        let nothing_to_do = || {
-            Ok(BeginDecision::NothingToDo(format!(
-                "{pod} is the primary of {name} already"
-            )))
-        };
-        return if is_plain {
-            attach::begin_attaching_replicas(snapshot, from)
-        } else {
-            nothing_to_do()
-        };
+        return Ok(roles::begin_restoring_roles(snapshot, from, request));
     }
 
     if let Err(why) = ensure_all_caught_up(
@@ -327,7 +330,6 @@ fn resolve_requested_pod(
     snapshot: &Snapshot,
     pod: Option<&String>,
 ) -> Result<Option<Ordinal>, Refusal> {
-    let set = &snapshot.objects.stateful_set;
     let Some(pod) = pod else { return Ok(None) };
     if let Some(ordinal) = snapshot
         .ordinal_of_pod(pod)
@@ -342,7 +344,7 @@ fn resolve_requested_pod(
         .collect();
     let refusal = Refusal::new(
         &rules::NO_PROMOTABLE_REPLICA,
-        format!("{pod} is not a pod of {}", set.name),
+        format!("{pod} is not a pod of {}", snapshot.target.name),
     );
     Err(refusal.with_evidence([format!("its pods: {}", pods.join(", "))]))
 }
@@ -402,6 +404,7 @@ impl Switchover {
             promotion_started_at: None,
             connection_drain: None,
             resolves_primary_conflict: false,
+            keeps_services: false,
         }
     }
 
@@ -431,7 +434,10 @@ impl Switchover {
     /// One note for each server that was to be attached to the primary, and cannot be.
     fn unattached_server_notes(&self, snapshot: &Snapshot) -> Vec<String> {
         match self.method {
-            SwitchoverMethod::AttachReplicas => attach::unattached_server_notes(snapshot, self.to),
+            SwitchoverMethod::AttachReplicas => roles::left_behind_notes(snapshot, self.to),
+            SwitchoverMethod::ReconfigureServers { .. } if self.failed_primary.is_none() => {
+                Vec::from_iter(failover::missing_binary_log_note(snapshot, self.to))
+            }
             _ => Vec::new(),
         }
     }
@@ -622,8 +628,15 @@ impl Procedure for Switchover {
         ));
         if let Some(failed) = &self.failed_primary {
             lines.extend(failover::failover_remarks(snapshot, self, failed));
+        } else if self.is_promotion_done_or_requested
+            && matches!(self.method, SwitchoverMethod::ReconfigureServers { .. })
+        {
+            lines.extend(restart_forecast_notes(snapshot, self.to));
         }
         lines.extend(self.unattached_server_notes(snapshot));
+        if self.method == SwitchoverMethod::AttachReplicas {
+            lines.extend(roles::direct_write_notes(snapshot, self.to));
+        }
         lines
     }
 
@@ -700,26 +713,26 @@ fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Dec
         SwitchoverMethod::DelegateToOperator { .. } => {
             return Ok(operator::decide_operator_switchover(snapshot, switchover));
         }
-        SwitchoverMethod::AttachReplicas if switchover.resolves_primary_conflict => {
-            return Ok(dispute::decide_primary_conflict_resolution(
-                snapshot, switchover,
-            ));
-        }
         SwitchoverMethod::AttachReplicas => {
-            return Ok(attach::decide_attaching_replicas(snapshot, switchover.to));
+            return Ok(roles::decide_restoring_roles(snapshot, switchover));
         }
     };
 
     if switchover.is_promotion_done_or_requested {
-        let health = switchover
-            .target_topology(snapshot)
-            .and_then(|formation| formation.verify_healthy(snapshot, &switchover.down_replicas));
+        let health = if lacks_binary_log(snapshot, switchover.to) {
+            verify_still_primary(snapshot, switchover.to, true)
+        } else {
+            switchover
+                .target_topology(snapshot)
+                .and_then(|formation| formation.verify_healthy(snapshot, &switchover.down_replicas))
+        };
         let health =
             health.and_then(|()| Ok(routing::ensure_endpoints_updated(snapshot, switchover.to)?));
-        return Ok(health.map_or_else(
-            |why| wait_decision(why, CONVERGENCE_TIMEOUT),
-            |()| Decision::Done,
-        ));
+        let wait_or_refuse = |why| {
+            broken_replica_refusal(snapshot, snapshot.members.keys().copied())
+                .map_or_else(|| wait_decision(why, CONVERGENCE_TIMEOUT), Decision::Refuse)
+        };
+        return Ok(health.map_or_else(wait_or_refuse, |()| Decision::Done));
     }
 
     if let Some(primary_move) = &switchover.primary_move {
@@ -728,7 +741,7 @@ fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Dec
                 steps,
                 ..Plan::default()
             }),
-            Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
+            Err(why) => primary_move.wait_or_refuse(snapshot, why),
         });
     }
 
@@ -744,7 +757,8 @@ fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Dec
         }
     };
 
-    let mut steps = vec![primary_move.record_move_start_step(snapshot)];
+    let mut steps = writable_replica_steps(snapshot, from);
+    steps.push(primary_move.record_move_start_step(snapshot));
     match primary_move.remaining_steps(snapshot) {
         Ok(remaining) => steps.extend(remaining),
         Err(why) => return Ok(wait_decision(why, WRITE_OUTAGE_TIMEOUT)),
@@ -757,11 +771,48 @@ fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Dec
         to,
         &primary_move.down_replicas,
     ));
+    notes.extend(failover::missing_binary_log_note(snapshot, to));
+    notes.extend(change_to_gtid_note(snapshot, &primary_move));
+    notes.extend(declared_source_note(snapshot, to));
+    notes.extend(restart_forecast_notes(snapshot, to));
     Ok(Decision::Proceed(Plan {
         steps,
         notes,
         ..Plan::default()
     }))
+}
+
+/// The steps that make the replicas of `primary` read-only, so that nothing is written on them while
+/// the roles change.
+fn writable_replica_steps(snapshot: &Snapshot, primary: Ordinal) -> Vec<Step> {
+    let is_writable_replica = |ordinal: &Ordinal| {
+        *ordinal != primary
+            && responding_server(snapshot, *ordinal).is_some_and(|server| !server.read_only)
+    };
+    snapshot
+        .expected_members()
+        .map(|(ordinal, _)| ordinal)
+        .filter(is_writable_replica)
+        .map(|ordinal| attach::demotion_step(snapshot, ordinal, primary))
+        .collect()
+}
+
+/// The note about replicas that replicate by file and position until the switchover.
+fn change_to_gtid_note(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Option<String> {
+    let pods: Vec<String> = primary_move
+        .future_replicas(snapshot)
+        .into_iter()
+        .filter(|ordinal| {
+            upstream_channel(snapshot, *ordinal).is_some_and(|channel| !channel.uses_gtid)
+        })
+        .map(|ordinal| snapshot.pod_name(ordinal))
+        .collect();
+    (!pods.is_empty()).then(|| {
+        format!(
+            "{} will replicate by GTID instead of by file and position.",
+            pods.join(" and ")
+        )
+    })
 }
 
 /// The next step of an abort: the old server becomes the primary again, unless the new one may

@@ -2,15 +2,10 @@
 
 use crate::decide::disputed_primary::ambiguous_primary_refusal;
 use crate::decide::goal::Goal;
-use crate::decide::manager;
-use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::primary_move::{PromotionObstacle, replica_repair_commands};
 use crate::decide::refusal::Refusal;
-use crate::decide::rules::operations::{
-    CHANGED_OUTSIDE, REPLICA_RESTARTS_WRITABLE, UNSUPPORTED_TOPOLOGY,
-};
+use crate::decide::rules::operations::{CHANGED_OUTSIDE, UNSUPPORTED_TOPOLOGY};
 use crate::decide::rules::primary as rules;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{ReplicationPrimary, Topology};
@@ -37,45 +32,15 @@ pub fn promotion_refusal(
                     goal.command_name()
                 ))
         }
-        PromotionObstacle::OldPrimaryStartsWritable(_) => {
-            let summary =
-                format!("{old} would be a replica, and would accept writes after its next restart");
-            Refusal::new(&REPLICA_RESTARTS_WRITABLE, summary).with_evidence(because)
-        }
         PromotionObstacle::UnfitCandidate(_) | PromotionObstacle::BlockedByOtherServer(_) => {
             Refusal::new(
                 &rules::NO_PROMOTABLE_REPLICA,
                 format!("{new} cannot become the primary"),
             )
             .with_evidence(because)
-            .with_evidence(describe_missing_server_settings(snapshot, from, to))
             .with_commands(replica_repair_commands(snapshot, from))
         }
     }
-}
-
-/// The missing settings that a switchover needs and that require a restart. They are listed
-/// together, so that the user learns all of them at once.
-fn describe_missing_server_settings(
-    snapshot: &Snapshot,
-    from: Ordinal,
-    to: Ordinal,
-) -> impl Iterator<Item = String> {
-    let logs_replicated_writes = responding_server(snapshot, to)
-        .is_none_or(|new| new.binlog.is_enabled && new.binlog.logs_replica_updates);
-    let missing = [
-        (!logs_replicated_writes, to, "log_bin, log_slave_updates=ON"),
-        (starts_writable(snapshot, from), from, "read_only=ON"),
-    ];
-    let missing = missing.into_iter().filter(|(is_missing, ..)| {
-        *is_missing && !manager::operator_manages_replication_roles(snapshot)
-    });
-    missing.map(|(_, ordinal, setting)| {
-        format!(
-            "required in the configuration of {}: {setting}",
-            snapshot.pod_name(ordinal)
-        )
-    })
 }
 
 /// The refusal for a StatefulSet in which no server is the primary of the others.

@@ -89,18 +89,12 @@ fn the_eligible_replica_with_the_least_lag_is_chosen() {
     server_report_mut(&mut unlogged, 2)
         .binlog
         .logs_replica_updates = false;
-    assert_eq!(chosen(&unlogged), 1, "no server could replicate from db-2");
+    assert_eq!(chosen(&unlogged), 1, "db-1 logs what it replicates");
 
     server_report_mut(&mut unlogged, 1)
         .binlog
         .logs_replica_updates = false;
-    let refusal = why_not_begun(&unlogged, SwitchoverRequest::default());
-    assert!(
-        refusal.starts_with("MDB794")
-            && refusal.contains("db-1 does not log")
-            && refusal.contains("db-2 does not log"),
-        "{refusal}"
-    );
+    assert_eq!(chosen(&unlogged), 2);
 
     let request_for = |pod: &str| SwitchoverRequest {
         to: Some(pod.to_owned()),
@@ -327,5 +321,116 @@ fn an_operator_is_not_given_a_replica_with_other_data() {
         why.contains("db-1 has a replication delay")
             && why.contains("db-2 has transactions that db-0 lacks"),
         "{why}"
+    );
+}
+
+fn request_for_primary() -> SwitchoverRequest {
+    SwitchoverRequest {
+        to: Some("db-0".to_owned()),
+        ..SwitchoverRequest::default()
+    }
+}
+
+fn steps_to_restore_roles(snapshot: &Snapshot) -> Vec<String> {
+    let operation = begin_test_switchover(snapshot, request_for_primary());
+    next_step_ids(snapshot, &operation)
+}
+
+#[test]
+fn a_switchover_to_the_primary_makes_it_the_only_writable_server() {
+    let mut snapshot = with_service_selecting(healthy_replication(), "db-2");
+    server_report_mut(&mut snapshot, 0).read_only = true;
+    server_report_mut(&mut snapshot, 1).read_only = false;
+    assert_eq!(
+        steps_to_restore_roles(&snapshot),
+        ["close db-1", "open db-0", "lead clients to db-0"]
+    );
+
+    let request = SwitchoverRequest {
+        has_external_routing: true,
+        ..request_for_primary()
+    };
+    let operation = begin_test_switchover(&snapshot, request);
+    assert_eq!(
+        next_step_ids(&snapshot, &operation),
+        ["close db-1", "open db-0"]
+    );
+
+    snapshot.objects.services = Fact::Unknown(Why::Forbidden("list services".to_owned()));
+    assert_eq!(
+        steps_to_restore_roles(&snapshot),
+        ["close db-1", "open db-0"]
+    );
+}
+
+#[test]
+fn a_primary_that_a_start_script_has_made_a_replica_is_promoted_again() {
+    let mut snapshot = with_service_selecting(healthy_replication(), "db-0");
+    let mut channel = server_report_mut(&mut snapshot, 2).channels[0].clone();
+    channel.source_host = channel.source_host.replacen("db-0", "db-1", 1);
+    channel.source_server_id = server_report_mut(&mut snapshot, 1).server_id;
+    let primary = server_report_mut(&mut snapshot, 0);
+    (primary.read_only, primary.channels) = (true, vec![channel]);
+    assert_eq!(steps_to_restore_roles(&snapshot), ["promote db-0"]);
+
+    server_report_mut(&mut snapshot, 1).read_only = false;
+    assert_eq!(
+        steps_to_restore_roles(&snapshot),
+        ["close db-1", "promote db-0"]
+    );
+}
+
+#[test]
+fn a_primary_on_which_clients_cannot_write_is_never_reported_as_fine() {
+    let refusal_after = |change: &dyn Fn(&mut Snapshot)| {
+        let mut snapshot = healthy_replication();
+        change(&mut snapshot);
+        let why = why_not_begun(&snapshot, request_for_primary());
+        assert!(why.starts_with("MDB816"), "{why}");
+        why
+    };
+
+    let down = refusal_after(&|snapshot| crate::model::testing::make_unresponsive(snapshot, 0));
+    assert!(down.contains("db-0 does not respond"));
+    let blocked = refusal_after(&|snapshot| {
+        server_report_mut(snapshot, 0).client_access.tx_read_only = true;
+    });
+    assert!(blocked.contains("tx_read_only"));
+
+    // It has started on a new volume with another server id, and the replicas have no binary log.
+    let emptied = refusal_after(&|snapshot| {
+        for ordinal in 0..3 {
+            let gtid = &mut server_report_mut(snapshot, ordinal).gtid_variables;
+            (gtid.binlog_pos, gtid.binlog_state) = Default::default();
+        }
+        let primary = server_report_mut(snapshot, 0);
+        (primary.read_only, primary.server_id) = (true, 777);
+        primary.gtid_variables.slave_pos = "".parse().unwrap();
+    });
+    assert!(emptied.contains("it has lost"), "{emptied}");
+}
+
+#[test]
+fn a_replica_without_a_binary_log_is_promoted_only_by_name() {
+    let mut snapshot = with_service_selecting(healthy_replication(), "db-0");
+    for replica in [1, 2] {
+        server_report_mut(&mut snapshot, replica).binlog.is_enabled = false;
+    }
+    let refusal = why_not_begun(&snapshot, SwitchoverRequest::default());
+    assert!(refusal.contains("db-2 has no binary log"), "{refusal}");
+
+    let request = SwitchoverRequest {
+        to: Some("db-1".to_owned()),
+        ..SwitchoverRequest::default()
+    };
+    let steps = next_step_ids(&snapshot, &begin_test_switchover(&snapshot, request));
+    assert_eq!(
+        steps[1..],
+        [
+            "close db-0",
+            "lead clients to db-1",
+            "promote db-1",
+            "note db-1"
+        ]
     );
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::decide::binary_log_setup::{commands_to_enable_binary_log, lacks_binary_log};
 use crate::decide::exit::ServerAvailability;
 use crate::decide::finding::{Finding, NextCommand, Rule};
+use crate::decide::roles::restore_roles_arguments;
 use crate::decide::rules::replication as rule;
 use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::replication::gtids::transactions_lost_by_primary;
@@ -157,9 +158,7 @@ fn has_had_other_source(context: &VerdictContext, replica: Ordinal, primary: Ord
 /// Returns the command that makes the other servers replicate from the current primary. It is a
 /// `switchover` to that same primary.
 fn attach_replicas_command(context: &VerdictContext, primary: Ordinal) -> NextCommand {
-    let name = &context.snapshot.target.name;
-    let pod = context.pod_name(primary);
-    NextCommand::plugin(&format!("switchover {name} --to {pod}"))
+    NextCommand::plugin(&restore_roles_arguments(context.snapshot, primary))
 }
 
 /// Returns the command that makes the primary writable, if that is safe. All other servers must be

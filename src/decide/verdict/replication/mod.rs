@@ -6,10 +6,9 @@ mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::disputed_primary::{
-    ambiguous_primary_finding, make_read_only_command, servers_ahead_of,
-};
+use crate::decide::disputed_primary::{ambiguous_primary_finding, make_read_only_command};
 use crate::decide::finding::{Finding, NextCommand, Rule};
+use crate::decide::roles::{replica_ahead_of_primary, restore_roles_arguments};
 use crate::decide::rules::replication as rule;
 use crate::model::names::Ordinal;
 use crate::model::replica::ReplicationChannel;
@@ -17,7 +16,7 @@ use crate::model::replication_source::{
     ReplicationSource, external_replica_count, resolve_channel_source,
 };
 use crate::model::server::Server;
-use crate::model::topology::{ReplicationPrimary, Topology, replication_ring};
+use crate::model::topology::{PrimaryEvidence, ReplicationPrimary, Topology, replication_ring};
 
 use super::galera::check_mixed_versions;
 use crate::decide::exit::ServerAvailability;
@@ -241,6 +240,9 @@ fn writability_findings(
             with_role_evidence(context, Finding::new(&rule::TWO_WRITABLE, summary), roles);
         finding.next_commands = match (&dispute, roles.primary) {
             (Some(dispute), _) => dispute.next_commands.clone(),
+            (None, Some(primary)) if can_restore_roles(context, primary) => {
+                restore_roles_commands(context, primary)
+            }
             (None, Some(primary)) => {
                 let others = roles
                     .writable_servers
@@ -311,7 +313,7 @@ fn writability_findings(
                 )
             };
             Finding {
-                next_commands: make_writable_commands(context, ordinal),
+                next_commands: restore_roles_commands(context, ordinal),
                 ..Finding::new(&rule::PRIMARY_READ_ONLY, summary)
             }
         }
@@ -332,10 +334,18 @@ fn writability_findings(
                     .suggest_plugin_command(&format!("failover {}", context.snapshot.target.name))
             }
         }
-        (None, _) => Finding::new(
-            &rule::NO_PRIMARY,
-            "no primary: no server that responds accepts writes",
-        ),
+        (None, _) => Finding {
+            next_commands: PrimaryEvidence::from_snapshot(context.snapshot)
+                .intended_primary()
+                .filter(|intended| replication_ring(context.snapshot).contains(intended))
+                .map_or_else(Vec::new, |intended| {
+                    restore_roles_commands(context, intended)
+                }),
+            ..Finding::new(
+                &rule::NO_PRIMARY,
+                "no primary: no server that responds accepts writes",
+            )
+        },
     };
 
     let mut finding = with_role_evidence(context, finding, roles);
@@ -346,34 +356,32 @@ fn writability_findings(
     findings
 }
 
-/// Returns the commands that make a read-only primary the only writable server. Empty if
-/// mariadb-operator or an unfinished operation controls the roles. Also empty if another server has
-/// transactions that the primary lacks.
-fn make_writable_commands(context: &VerdictContext, primary: Ordinal) -> Vec<NextCommand> {
+/// Whether `primary` may be made the only writable server. It may not if mariadb-operator or an
+/// unfinished operation controls the roles, or if it has lost transactions that a replica has.
+fn can_restore_roles(context: &VerdictContext, primary: Ordinal) -> bool {
     let objects = &context.snapshot.objects;
     let journal = objects.journal_summary.as_result();
-    let has_source =
-        |(ordinal, server): (Ordinal, &Server)| ordinal == primary && !server.channels.is_empty();
-    if objects.manager.mariadb_object().is_some()
-        || journal.is_ok_and(|journal| journal.unfinished_operation.is_some())
-        || context.responding_servers().any(has_source)
-        || !servers_ahead_of(context.snapshot, primary).is_empty()
-    {
+    objects.manager.mariadb_object().is_none()
+        && !journal.is_ok_and(|journal| journal.unfinished_operation.is_some())
+        && replica_ahead_of_primary(context.snapshot, primary).is_none()
+}
+
+/// The command that makes `primary` the only writable server, if that is safe.
+fn restore_roles_commands(context: &VerdictContext, primary: Ordinal) -> Vec<NextCommand> {
+    if !can_restore_roles(context, primary) {
         return Vec::new();
     }
 
-    let name = &context.snapshot.target.name;
-    let pod = context.pod_name(primary);
-    context
-        .responding_servers()
-        .filter(|(_, server)| !server.read_only)
-        .map(|(ordinal, _)| make_read_only_command(context.snapshot, ordinal))
-        .chain([NextCommand::sql_write(
+    vec![if context.topology == Topology::SingleServer {
+        let name = &context.snapshot.target.name;
+        NextCommand::sql_write(
             name,
-            &pod,
+            &context.pod_name(primary),
             "SET GLOBAL read_only = OFF",
-        )])
-        .collect()
+        )
+    } else {
+        NextCommand::plugin(&restore_roles_arguments(context.snapshot, primary))
+    }]
 }
 
 /// Adds `read_only` and the sources of every server as evidence.
@@ -675,7 +683,7 @@ fn check_single_server_read_only(context: &VerdictContext) -> Option<Finding> {
         format!("{name} is read-only: no server accepts writes"),
     );
     let mut finding = finding.with_evidence(format!("read_only on {name}"), "ON");
-    finding.next_commands = make_writable_commands(context, ordinal);
+    finding.next_commands = restore_roles_commands(context, ordinal);
     Some(finding.with_pods([name]))
 }
 

@@ -234,3 +234,62 @@ pub fn certificate_names_the_service(stage: &TestStage) -> Result<()> {
         "attached the replicas through that Service",
     )
 }
+
+/// The configuration starts db-0 writable and the others read-only.
+pub fn roles_by_ordinal(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let run = |args: &[&str]| {
+        run_expecting_exit(
+            stage,
+            &[args, &["--yes", LONG_POD_TIMEOUT_FLAG]].concat(),
+            0,
+        )
+    };
+    let script = cluster.get_object("configmap/db")?["data"]["start.sh"].take();
+    let server = "exec docker-entrypoint.sh mariadbd";
+    let by_ordinal = format!("{server} $([ \"$(hostname)\" != db-0 ] || echo --read-only=OFF)");
+    let script = script
+        .as_str()
+        .unwrap_or_default()
+        .replace(server, &by_ordinal);
+    let patch = json!({"data": {"start.sh": script}});
+    cluster.kubectl(&["patch", "configmap", "db", "-p", &patch.to_string()])?;
+    run(&["restart", "db", "--pod", "db-0"])?;
+
+    let writers = start_writers(stage)?;
+    let to_db1 = ["switchover", "db", "--to", "db-1"];
+    let ended = run(&to_db1)?;
+    ensure!(
+        stdout_contains(&ended, "a restart of db-0 makes that replica writable"),
+        "{}",
+        describe_output(&ended)
+    );
+    run(&["restart", "db"])?;
+    ensure_primary_is(stage, 1)?;
+
+    cluster.kubectl(&["delete", "pod", "db-0", "db-1"])?;
+    wait_until("both are back", 3 * DEFAULT_WAIT_TIMEOUT, || {
+        let ready = [
+            "wait",
+            "--for=condition=Ready",
+            "--timeout=5s",
+            "pod/db-0",
+            "pod/db-1",
+        ];
+        cluster.kubectl(&ready).map(drop)
+    })?;
+    stage.expect_status(&ExpectedStatus {
+        exit_code: 3,
+        required_codes: &["MDB302", "MDB342"],
+        ..ExpectedStatus::default()
+    })?;
+    run(&to_db1)?;
+
+    let written = writers.stop()?;
+    ensure_primary_is(stage, 1)?;
+    oracle::check_final_state(cluster, &written.acknowledged)?;
+    stage.record_message(
+        "the configuration ties the roles to ordinals, and pods restart after a switchover",
+        "restored the roles with one command",
+    )
+}

@@ -13,7 +13,6 @@ use bed::testing::writers::{WriteTarget, Writers};
 use mysql::prelude::Queryable as _;
 use serde_json::json;
 
-use crate::documents::split_shell_words;
 use crate::operations::{describe_output, run_expecting_exit, stdout_contains};
 use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
 use crate::upgrade::{LONG_POD_TIMEOUT_FLAG, ensure_primary_is};
@@ -159,24 +158,13 @@ pub fn other_replicas(stage: &TestStage) -> Result<()> {
         )
     };
     change("MASTER_USE_GTID = no")?;
-    let refusal = refused(stage, "db-1", "by file and position")?;
-    for command in refusal
-        .stdout
-        .lines()
-        .filter_map(|line| line.strip_prefix("  → kubectl mariadb "))
-    {
-        let ended = stage.plugin.run(
-            &split_shell_words(command)
-                .iter()
-                .map(String::as_str)
-                .collect::<Vec<_>>(),
-        )?;
-        ensure!(
-            ended.code == Some(0),
-            "{command}: {}",
-            describe_output(&ended)
-        );
-    }
+    let ended = switchover(stage, "db-1", 0)?;
+    ensure!(
+        ended.stderr.contains("db-2 will replicate by GTID"),
+        "{}",
+        describe_output(&ended)
+    );
+    switchover(stage, "db-0", 0)?;
     change("MASTER_DELAY = 3600")?;
     thread::sleep(Duration::from_secs(2));
     refused(stage, "db-2", "has a replication delay of 3600 s")?;

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use super::super::seeding::REPLICATION_PASSWORD;
 use super::{GtidServer, ReplicaChannel, SimReplication, SqlError};
 
+const SET_SLAVE_POS: &str = "SET GLOBAL gtid_slave_pos = ";
+
 const SLAVE_RUNNING_ERROR: SqlError = (
     1198,
     "This operation cannot be performed as you have a running slave ''; run STOP SLAVE '' first",
@@ -54,16 +56,22 @@ impl SimReplication {
                 self.make_writable(ordinal);
                 Ok(())
             }
-            "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos" | "RESET SLAVE ALL"
-                if has_running_thread =>
+            text if has_running_thread
+                && (text == "RESET SLAVE ALL" || text.starts_with(SET_SLAVE_POS)) =>
             {
                 Err(SLAVE_RUNNING_ERROR)
             }
-            "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos" => {
-                let newest = self.server(ordinal).last_logged_gtid();
-                self.server(ordinal)
-                    .applied
-                    .extend(newest.map(|(domain, id, sequence)| (domain, (id, sequence))));
+            text if text.starts_with(SET_SLAVE_POS) => {
+                let gtids = text[SET_SLAVE_POS.len()..].trim_matches('\'').split(',');
+                let applied = gtids.filter_map(|gtid| {
+                    let (domain, rest) = gtid.split_once('-')?;
+                    let (id, sequence) = rest.split_once('-')?;
+                    Some((
+                        domain.parse().ok()?,
+                        (id.parse().ok()?, sequence.parse().ok()?),
+                    ))
+                });
+                self.server(ordinal).applied = applied.collect();
                 Ok(())
             }
             "RESET SLAVE ALL" => {
@@ -137,10 +145,10 @@ impl SimReplication {
 
     fn query_values(&self, ordinal: u32, text: &str) -> Option<Vec<String>> {
         let variables = self.variables(ordinal);
-        if text == "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.gtid_current_pos" {
+        if text == "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.gtid_slave_pos" {
             return Some(vec![
                 variables["gtid_binlog_pos"].clone(),
-                variables["gtid_current_pos"].clone(),
+                variables["gtid_slave_pos"].clone(),
             ]);
         }
         if text.contains("VARIABLE_NAME = 'SLAVE_RUNNING'") {

@@ -354,8 +354,12 @@ fn what_cannot_be_moved_is_refused_before_anything_is_done() {
         obstacle_after(&|snapshot| change(&mut server_report_mut(snapshot, 1).channels[0]))
     };
     assert!(
-        obstacle_with_channel(|channel| channel.uses_gtid = false)
-            .contains("does not replicate by GTID")
+        obstacle_after(&|snapshot| {
+            let replica = server_report_mut(snapshot, 1);
+            replica.channels[0].uses_gtid = false;
+            replica.gtid_variables.slave_pos = "".parse().unwrap();
+        })
+        .contains("has no GTID position")
     );
     assert!(
         obstacle_with_channel(|channel| channel.delay_seconds = 60)
@@ -405,38 +409,12 @@ fn what_cannot_be_moved_is_refused_before_anything_is_done() {
             .contains("no headless Service db provides")
     );
 
-    let with_current_pos = |position: &str| {
-        let mut snapshot = cluster_with_primary_service();
-        server_report_mut(&mut snapshot, 0)
-            .gtid_variables
-            .current_pos = position.parse().unwrap();
-        snapshot
-    };
-    for wrong in ["0-11-9", ""] {
-        let obstacle = move_to_db1(&with_current_pos(wrong)).unwrap_err();
-        assert!(
-            obstacle.reason().contains("gtid_current_pos of db-0"),
-            "{obstacle:?}"
-        );
-    }
-
-    // A client wrote between two queries to the server. When no client can write any more, the
-    // positions must be equal.
-    let mut written = with_current_pos("0-10-3513");
-    let primary_move = move_to_db1(&written).unwrap();
-    server_report_mut(&mut written, 0).read_only = true;
     assert!(
-        remaining_step_ids(&primary_move, &written)
-            .unwrap_err()
-            .to_string()
-            .contains("gtid_current_pos of db-0")
-    );
-
-    assert!(
-        obstacle_after(
-            &|snapshot| server_report_mut(snapshot, 1).binlog.logs_replica_updates = false
-        )
-        .contains("log_slave_updates")
+        obstacle_after(&|snapshot| {
+            server_report_mut(snapshot, 0).gtid_variables.slave_pos = "0-12-9000".parse().unwrap();
+        })
+        .contains("gtid_slave_pos of db-0 is ahead"),
+        "its binary log was reset"
     );
 
     let mut without_services = cluster_with_primary_service();

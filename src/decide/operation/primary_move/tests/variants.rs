@@ -263,3 +263,47 @@ fn a_replica_with_a_filter_of_its_own_is_not_copied() {
     );
     datadir_if_copyable(&snapshot, Ordinal::new(1)).unwrap();
 }
+
+#[test]
+fn file_positions_and_a_changed_server_id_do_not_prevent_a_switchover() {
+    let mut snapshot = cluster_with_primary_service();
+    for replica in [1, 2] {
+        server_report_mut(&mut snapshot, replica).channels[0].uses_gtid = false;
+    }
+    let old = server_report_mut(&mut snapshot, 0);
+    (old.server_id, old.gtid_variables.current_pos) = (777, "".parse().unwrap());
+
+    let primary_move = move_to_db1(&snapshot).unwrap();
+    server_report_mut(&mut snapshot, 0).read_only = true;
+    assert_eq!(
+        remaining_step_ids(&primary_move, &snapshot).unwrap()[0],
+        "follow db-1"
+    );
+}
+
+#[test]
+fn without_log_slave_updates_no_replica_is_left_with_a_gap() {
+    let mut snapshot = cluster_with_primary_service();
+    server_report_mut(&mut snapshot, 1)
+        .binlog
+        .logs_replica_updates = false;
+    let primary_move = move_to_db1(&snapshot).unwrap();
+
+    let mut delayed = snapshot.clone();
+    server_report_mut(&mut delayed, 2).channels[0].delay_seconds = 60;
+    let obstacle = move_to_db1(&delayed).unwrap_err();
+    assert!(obstacle.reason().contains("the delayed replica db-2"));
+
+    // An interrupted switchover has made db-0 writable again.
+    let channel = &mut server_report_mut(&mut snapshot, 2).channels[0];
+    channel.source_host = channel.source_host.replacen("db-0", "db-1", 1);
+    assert_eq!(
+        remaining_step_ids(&primary_move, &snapshot).unwrap(),
+        ["follow db-0"]
+    );
+
+    let gtid = &mut server_report_mut(&mut snapshot, 2).gtid_variables;
+    (gtid.slave_pos, gtid.binlog_pos) = ("0-10-9".parse().unwrap(), "0-10-9".parse().unwrap());
+    let why = why_cannot_replicate_from(&snapshot, Ordinal::new(2), Ordinal::new(1));
+    assert!(why.unwrap().contains("log_slave_updates"));
+}

@@ -32,6 +32,7 @@ use super::pod_labels::PodLabelsToRestore;
 use super::restarted_primary::{
     RestartedPrimary, still_read_only_note, writable_standalone_ordinal,
 };
+use super::restarted_replicas::WritableReplicas;
 use super::termination::refuse_if_pod_was_killed;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::decide::operation::checks::gates::{refuse_if_bootstrapped_alone, wait_for_controller};
@@ -108,6 +109,8 @@ pub struct Upgrade {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "singleWriter")]
     pub writable_standalone_server: Option<Ordinal>,
+    #[serde(default, skip_serializing_if = "WritableReplicas::is_empty")]
+    pub writable_replicas: WritableReplicas,
     #[serde(default, skip_serializing_if = "PodLabelsToRestore::is_empty")]
     #[serde(rename = "labels")]
     pub pod_labels_to_restore: PodLabelsToRestore,
@@ -240,9 +243,7 @@ pub fn begin_upgrade(
             .suggest_plugin_command(&format!("status {}", set.name));
         return Ok(BeginDecision::Refuse(refusal));
     }
-    if let Some(refusal) =
-        pods::unsafe_pod_replacement_refusal(snapshot, &topology, &outdated, &broken, &to)
-    {
+    if let Some(refusal) = pods::unsafe_pod_replacement_refusal(snapshot, &outdated, &broken, &to) {
         return Ok(BeginDecision::Refuse(refusal));
     }
     if let Some(refusal) = pods::status_error_refusal(snapshot).filter(|_| broken.is_empty()) {
@@ -272,6 +273,7 @@ pub fn begin_upgrade(
         primary_move: None,
         members_with_upgraded_tables: BTreeSet::new(),
         writable_standalone_server: writable_standalone_ordinal(snapshot, topology),
+        writable_replicas: WritableReplicas::from_snapshot(snapshot, topology),
         pod_labels_to_restore: PodLabelsToRestore::from_snapshot(snapshot),
     };
 
@@ -452,7 +454,13 @@ impl Procedure for Upgrade {
             // After the promotion, the stored formation no longer describes the servers.
             Some(primary_move) if primary_move.has_promotion_begun(second) => return Ok(()),
             Some(primary_move) => primary_move.ensure_no_new_writes(first, second)?,
-            // Replicas may be unable to catch up until the primary has its label.
+            // Replicas may be unable to catch up until labels and roles are restored.
+            None if self
+                .writable_replicas
+                .needs_correction(second, self.topology) =>
+            {
+                return Ok(());
+            }
             None if !self
                 .pod_labels_to_restore
                 .steps_to_restore_labels(second)

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::decide::binary_log_setup::lacks_binary_log;
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, POD_STARTUP_TIMEOUT, permanent_start_failure,
@@ -12,7 +13,8 @@ use crate::decide::operation::plan::waiting::{
 };
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::primary_move::PrimaryMoveError;
-use crate::decide::operation::primary_move::{PromotionObstacle, WRITE_OUTAGE_TIMEOUT};
+use crate::decide::operation::primary_move::PromotionObstacle;
+use crate::decide::operation::rolling::restarted_replicas::refuse_if_replica_is_broken;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::member_lookup::responding_server;
@@ -49,7 +51,7 @@ impl UpgradePlanner<'_> {
                 Ok(switchover_steps) => {
                     self.plan_after_switchover(primary_move, [steps, switchover_steps].concat())
                 }
-                Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
+                Err(why) => primary_move.wait_or_refuse(self.snapshot, why),
             };
         }
 
@@ -69,6 +71,11 @@ impl UpgradePlanner<'_> {
         .or_else(|| restarted_primary?.make_writable_step_if_needed(snapshot))
         .or_else(|| {
             upgrade
+                .writable_replicas
+                .correction_step(snapshot, upgrade.topology, was_restarted)
+        })
+        .or_else(|| {
+            upgrade
                 .topology
                 .settings_correction_step(snapshot, was_restarted)
         });
@@ -80,7 +87,13 @@ impl UpgradePlanner<'_> {
         }
 
         if let Err(why) = upgrade.topology.verify_healthy(snapshot, &broken) {
-            return wait_decision(why, POD_STARTUP_TIMEOUT);
+            let command = format!(
+                "upgrade {} --image {}",
+                snapshot.target.name, self.target.image
+            );
+            let command = (!self.outdated_pods.is_empty()).then_some(command.as_str());
+            return refuse_if_replica_is_broken(snapshot, upgrade.topology, command)
+                .map_or_else(|| wait_decision(why, POD_STARTUP_TIMEOUT), Decision::Refuse);
         }
 
         let primary = upgrade
@@ -103,6 +116,13 @@ impl UpgradePlanner<'_> {
             Err(PrimaryMoveError::Obstacle(obstacle)) => Decision::Refuse(
                 primary_before_replicas_refusal(snapshot, from, to, &obstacle),
             ),
+            Ok(_) if lacks_binary_log(snapshot, to) => {
+                let why = format!("{} has no binary log", snapshot.pod_name(to));
+                let obstacle = PromotionObstacle::UnfitCandidate(why);
+                Decision::Refuse(primary_before_replicas_refusal(
+                    snapshot, from, to, &obstacle,
+                ))
+            }
             Ok(primary_move) => match primary_move.remaining_steps(snapshot) {
                 Err(why) => wait_decision(why, CONVERGENCE_TIMEOUT),
                 Ok(switchover_steps) => {
@@ -347,22 +367,18 @@ fn primary_before_replicas_refusal(
     let old = snapshot.pod_name(from);
     let new = snapshot.pod_name(to);
     let name = &snapshot.target.name;
-    let refusal = match obstacle {
-        PromotionObstacle::OldPrimaryStartsWritable(_) => {
-            let summary =
-                format!("{old} would become a replica, and would accept writes after its restart");
-            Refusal::new(&rules::REPLICA_RESTARTS_WRITABLE, summary)
+    let summary =
+        format!("the primary {old} would be newer than {new}, and {new} cannot be promoted first");
+    let command = match obstacle {
+        PromotionObstacle::NoPrimaryService(_) => {
+            format!("switchover {name} --to {new} --routing external")
         }
-        _ => {
-            let summary = format!(
-                "the primary {old} would be newer than {new}, and {new} cannot be promoted first"
-            );
-            Refusal::new(&rules::PRIMARY_NOT_LAST, summary)
-                .suggest_plugin_command(&format!("status {name}"))
-        }
+        _ => format!("status {name}"),
     };
 
-    refusal.with_evidence([obstacle.reason().to_owned()])
+    Refusal::new(&rules::PRIMARY_NOT_LAST, summary)
+        .with_evidence([obstacle.reason().to_owned()])
+        .suggest_plugin_command(&command)
 }
 
 fn set_image_and_partition_step(

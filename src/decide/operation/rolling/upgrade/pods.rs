@@ -19,10 +19,7 @@ use crate::model::version::Version;
 
 use super::{Upgrade, stages, versions};
 use crate::decide::manager;
-use crate::decide::operation::checks::expected_topology::{
-    ExpectedTopology, permanent_start_failure,
-};
-use crate::decide::operation::checks::writable_replicas;
+use crate::decide::operation::checks::expected_topology::permanent_start_failure;
 use crate::decide::operation::plan::action_results::ImageTestResult;
 
 /// Whether the pod of this ordinal was created from the newest template.
@@ -231,18 +228,12 @@ pub fn required_switchover_from_and_to(
 /// again.
 pub fn unsafe_pod_replacement_refusal(
     snapshot: &Snapshot,
-    topology: &ExpectedTopology,
     outdated: &[Ordinal],
     broken: &BTreeSet<Ordinal>,
     target: &RolloutSettings,
 ) -> Option<Refusal> {
     let set = &snapshot.objects.stateful_set;
     let name = &set.name;
-    if let Some(refusal) =
-        writable_replicas::refuse_if_replica_turns_writable(snapshot, *topology, outdated)
-    {
-        return Some(refusal);
-    }
 
     // The other new pods would be replaced again, and the partition could not release them one at a
     // time.
@@ -424,10 +415,11 @@ pub fn upgrade_notes(snapshot: &Snapshot, upgrade: &Upgrade, outdated: &[Ordinal
             .operator_switchover_warning(snapshot, outdated),
     );
     notes.extend(external_replicas_note(snapshot, upgrade, outdated));
-    notes.extend(writable_replicas::writable_replicas_note(
-        snapshot,
-        upgrade.topology,
-    ));
+    notes.extend(
+        upgrade
+            .writable_replicas
+            .plan_notes(snapshot, upgrade.topology, outdated),
+    );
     notes.extend(ist_or_sst_note(snapshot, outdated, crosses_series));
     if let Some(probe) = &set.pod_layout.liveness_probe
         && set.pod_layout.startup_probe.is_none()

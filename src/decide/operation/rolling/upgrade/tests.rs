@@ -62,6 +62,8 @@ fn upgrade_between(before: [&str; 3], to: &str) -> Upgrade {
         possibly_applied_rollout_settings: vec![rollout_of("db:old", 0)],
         members_with_upgraded_tables: BTreeSet::new(),
         writable_standalone_server: None,
+        writable_replicas:
+            crate::decide::operation::rolling::restarted_replicas::WritableReplicas::default(),
         pod_labels_to_restore: super::PodLabelsToRestore::default(),
     }
 }

@@ -59,6 +59,7 @@ pub use fencing::{
 };
 use notes::failover_notes;
 pub use notes::failover_remarks;
+pub use notes::missing_binary_log_note;
 pub use old_primary::scheduled_events_note;
 
 /// How long the replicas may take to reconnect to an old primary that has come back, and to apply

@@ -77,7 +77,8 @@ fn read_only_at_restart_note(snapshot: &Snapshot, primary: Ordinal) -> Option<St
     })
 }
 
-fn missing_binary_log_note(snapshot: &Snapshot, primary: Ordinal) -> Option<String> {
+/// Says what it costs if `primary` has no binary log, and how to replicate again.
+pub fn missing_binary_log_note(snapshot: &Snapshot, primary: Ordinal) -> Option<String> {
     responding_server(snapshot, primary).filter(|server| !server.binlog.is_enabled)?;
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(primary);

@@ -701,6 +701,7 @@ fn switchovers(version: MariadbSeries) -> Vec<TestGroup> {
                     SPOILS,
                     roles::certificate_names_the_service,
                 ),
+                ("roles::roles_by_ordinal", SPOILS, roles::roles_by_ordinal),
                 (
                     "roles::labels_survive_a_restart",
                     SPOILS,
