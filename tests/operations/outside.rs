@@ -52,27 +52,29 @@ fn was_bootstrapped(world: &SharedWorld, name: &str) -> bool {
         .is_empty()
 }
 
-/// Runs a recovery until it has started the two pods of `joining` after a bootstrap elsewhere. The
-/// command would wait for them forever: in this world, no member joins another StatefulSet.
-async fn recover_until_started(
-    server: &FakeApiServer,
-    world: &SharedWorld,
-    arguments: &[&str],
-    joining: &str,
-) {
+/// Checks that a recovery bootstraps one StatefulSet, and then starts the two pods of `joining`. In
+/// this world no member joins another StatefulSet, so both are deleted to end the wait for that.
+async fn assert_recovers_from_the_other_set(world: &SharedWorld, arguments: &[&str], joining: &str) {
+    let server = serve(world, &Fates::default()).await;
     let bootstrapping = if joining == "db" { "other" } else { "db" };
-    let has_started =
-        || was_bootstrapped(world, bootstrapping) && world.lock().cluster(joining).replicas == 2;
-    let started = async {
-        while !has_started() {
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        }
+    let has_started = || {
+        was_bootstrapped(world, bootstrapping)
+            && world.lock().cluster(joining).replicas == 2
+            && !unfinished(world)
     };
 
-    tokio::select! {
-        run = played(server, arguments, 0) => panic!("it did not wait: {}", run.stdout),
-        () = started => {}
+    let mut recovery = std::pin::pin!(run_quickly(&server, arguments));
+    while !has_started() {
+        tokio::select! {
+            run = &mut recovery => panic!("it ended early: {}{}", run.stdout, run.stderr),
+            () = tokio::time::sleep(std::time::Duration::from_millis(20)) => {}
+        }
     }
+
+    let has_second_cluster = was_bootstrapped(world, joining);
+    world.lock().clusters.clear();
+    recovery.await;
+    assert!(!has_second_cluster);
 }
 
 #[tokio::test]
@@ -101,7 +103,7 @@ async fn the_set_that_stopped_last_is_recovered_first() {
         );
 
         if own_hosts.contains("other") {
-            recover_until_started(&server, &world, RECOVER_FROM_ZERO, "db").await;
+            assert_recovers_from_the_other_set(&world, RECOVER_FROM_ZERO, "db").await;
         } else {
             let refused = played(&server, RECOVER_FROM_ZERO, 5).await;
             let advice = "wsrep_cluster_address of db contains other-0.other.shop";
@@ -117,8 +119,8 @@ async fn the_set_that_stopped_last_is_recovered_first() {
                 "{}",
                 recovered.stderr
             );
+            assert!(was_bootstrapped(&world, "other") && !was_bootstrapped(&world, "db"));
         }
-        assert!(was_bootstrapped(&world, "other") && !was_bootstrapped(&world, "db"));
     }
 }
 
@@ -173,10 +175,8 @@ async fn after_a_crash_of_both_sets_the_most_advanced_member_is_bootstrapped() {
     own.as_galera().add_outside_member();
     other.as_galera().add_outside_member();
     let world = World::with_clusters([own, other]);
-    let server = serve(&world, &Fates::default()).await;
 
-    recover_until_started(&server, &world, RECOVER, "other").await;
-    assert!(!was_bootstrapped(&world, "other"));
+    assert_recovers_from_the_other_set(&world, RECOVER, "other").await;
 }
 
 #[tokio::test]

@@ -208,7 +208,7 @@ Find out why it does not respond (the finding MDB9xx beside this one shows how i
 elsewhere, a pod that was started by hand for a bootstrap, or the last incarnation of a pod that was just restarted. It counts for the \
 quorum and accepts writes.
 
-If it is intended (a cluster of two StatefulSets), nothing is wrong, but the counts here include what is not shown. If you do not know it, \
+If it is intended (members in another namespace), nothing is wrong, but the counts here include what is not shown. If you do not know it, \
 find it by its address.";
 
     NO_QUORUM_MARGIN = "MDB223", Warning, "One more loss stops all writes",

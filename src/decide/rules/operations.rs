@@ -167,8 +167,8 @@ Set the image back with the command that is printed, start the cluster, and upgr
 down gracefully and none has `safe_to_bootstrap: 1`, another one stopped later. They may still be Primary, or have rows that no pod here \
 has. A bootstrap in this StatefulSet would create a second cluster, or erase those rows when the others join.
 
-Members in another StatefulSet are queried, or read if it is scaled to 0, and the refusal prints the commands for the order that loses \
-nothing. Other members, such as servers outside of Kubernetes, only you can check. If one of them is Primary or has the highest seqno, \
+`galera recover` stops and reads the other StatefulSets by itself, if `wsrep_cluster_address` names them. Otherwise the refusal prints \
+the commands for the order that loses nothing. Other members, such as servers outside of Kubernetes, only you can check. If one of them is Primary or has the highest seqno, \
 start the pods of this StatefulSet after it: they join. If none runs, `kubectl mariadb galera bootstrap POD` with the printed \
 `--accept-data-loss` gives up what only they have.";
 
