@@ -156,7 +156,13 @@ impl StepExecutor<'_> {
                 operation_id,
             } => {
                 let created_pvc_uids_by_name = self
-                    .create_claims(set, *ordinal, *size_source_ordinal, operation_id, dry_run)
+                    .create_claims(
+                        snapshot,
+                        *ordinal,
+                        *size_source_ordinal,
+                        operation_id,
+                        dry_run,
+                    )
                     .await?;
                 return Ok(ActionResults {
                     created_pvc_uids_by_name,

@@ -606,7 +606,7 @@ pub(super) async fn find_failed_logins(
 /// Chooses the server from which to read the replication account for `replica`. It is the first of
 /// these that is replicating: `replica` itself, `source`, any other member. If none is, it is
 /// `source`, which may have saved the account when it was promoted.
-fn server_with_replication_account(
+pub(super) fn server_with_replication_account(
     snapshot: &Snapshot,
     replica: Ordinal,
     source: Ordinal,
@@ -619,7 +619,7 @@ fn server_with_replication_account(
         .unwrap_or(source)
 }
 
-async fn read_replication_account(
+pub(super) async fn read_replication_account(
     api: &Api,
     snapshot: &Snapshot,
     ordinal: Ordinal,

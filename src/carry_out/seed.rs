@@ -10,7 +10,8 @@ use crate::decide::helper::{
 };
 use crate::decide::operation::scale::{CREATED_BY_ANNOTATION, build_claim_manifest};
 use crate::decide::route::MemberTrafficEncryption;
-use crate::model::kubernetes::{Pod, StatefulSet};
+use crate::model::kubernetes::Pod;
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
@@ -20,6 +21,7 @@ use super::in_pod::{self, PodScriptError, run_script};
 use super::relay::{MissingPodIp, RelayEndpoint, RelayError, relay_between_pods};
 use super::replication_source::{
     MASTER_INFO_SCRIPT, MASTER_INFO_TIMEOUT, MasterInfo, master_info_file_name, read_master_info,
+    read_replication_account, server_with_replication_account,
 };
 
 const DONOR_SCRIPT: &str = include_str!("donor.sh");
@@ -48,21 +50,26 @@ impl StepExecutor<'_> {
     /// `like`. PVCs that an earlier attempt has created are reused.
     pub(super) async fn create_claims(
         &self,
-        set: &StatefulSet,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
         like: Ordinal,
         mark: &str,
         dry_run: bool,
     ) -> Result<BTreeMap<String, String>, ChangeFailure> {
+        let set = &snapshot.objects.stateful_set;
         let namespace = &set.namespace;
+        let model_templates = || snapshot.stateful_set_of(like).server_claim_templates();
         let pod = ordinal.pod_name(&set.name);
         let mut created_uids = BTreeMap::new();
         for template in set.server_claim_templates() {
+            // A peer StatefulSet may have other names for its templates.
+            let same_name = model_templates().find(|name| *name == template);
+            let model_template = same_name.or(model_templates().next()).unwrap_or(template);
             let model_claim = read_object(
                 self.api,
                 ResourceKind::Claims,
                 namespace,
-                &format!("{template}-{}", like.pod_name(&set.name)),
+                &format!("{model_template}-{}", like.pod_name(&set.name)),
             )
             .await?;
             let new_claim =
@@ -119,21 +126,13 @@ impl StepExecutor<'_> {
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let set = &snapshot.objects.stateful_set;
+        let seed_donor = self.seed_donor(snapshot, donor, datadir)?;
         let helper = self
             .helper_builder(set)
-            .new_member_seeding_helper(ordinal, datadir)
+            .new_member_seeding_helper(ordinal, datadir, seed_donor.role)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
-        let seed_donor = SeedDonor {
-            api: self.api,
-            pod: PodRef::for_member(set, donor),
-            ip: donor_ip(snapshot, donor)?,
-            member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
-            datadir,
-            is_replica: true,
-            master_info_file: master_info_file_name(snapshot, donor),
-        };
-        self.copy_to_helper(set, &seed_donor, &helper, dry_run)
+        self.copy_to_helper(snapshot, &seed_donor, &helper, dry_run)
             .await
     }
 
@@ -149,54 +148,59 @@ impl StepExecutor<'_> {
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let set = &snapshot.objects.stateful_set;
-        let donor_server = snapshot
-            .members
-            .get(&donor)
-            .and_then(|member| member.server.as_result().ok());
-        let is_replica = donor_server.map(|server| !server.channels.is_empty());
-        let is_replica = is_replica.ok_or_else(|| {
-            ChangeFailure::OutcomeUnknown(format!(
-                "{} does not respond now",
-                donor.pod_name(&set.name)
-            ))
-        })?;
-
+        let seed_donor = self.seed_donor(snapshot, donor, datadir)?;
         let task = ReseedTask::Copy {
             operation_id,
-            donor: if is_replica {
-                DonorRole::Replica
-            } else if lacks_binary_log(snapshot, donor) {
-                DonorRole::PrimaryWithoutBinaryLog
-            } else {
-                DonorRole::Primary
-            },
+            donor: seed_donor.role,
         };
         let helper = self
             .helper_builder(set)
             .reseed_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir, task)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
-        let seed_donor = SeedDonor {
+        self.copy_to_helper(snapshot, &seed_donor, &helper, dry_run)
+            .await
+    }
+
+    fn seed_donor<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+        donor: Ordinal,
+        datadir: &'a str,
+    ) -> Result<SeedDonor<'a>, ChangeFailure> {
+        let server = responding_server(snapshot, donor).ok_or_else(|| {
+            let pod = snapshot.pod_name(donor);
+            ChangeFailure::OutcomeUnknown(format!("{pod} does not respond now"))
+        })?;
+        let role = if !server.channels.is_empty() {
+            DonorRole::Replica
+        } else if lacks_binary_log(snapshot, donor) {
+            DonorRole::PrimaryWithoutBinaryLog
+        } else {
+            DonorRole::Primary
+        };
+
+        Ok(SeedDonor {
             api: self.api,
-            pod: PodRef::for_member(set, donor),
+            ordinal: donor,
+            pod: PodRef::for_member(snapshot.stateful_set_of(donor), donor),
             ip: donor_ip(snapshot, donor)?,
             member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
             datadir,
-            is_replica,
+            role,
             master_info_file: master_info_file_name(snapshot, donor),
-        };
-        self.copy_to_helper(set, &seed_donor, &helper, dry_run)
-            .await
+        })
     }
 
     /// Makes a server send its data to a helper pod.
     async fn copy_to_helper(
         &self,
-        set: &StatefulSet,
+        snapshot: &Snapshot,
         seed_donor: &SeedDonor<'_>,
         helper: &Helper,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
+        let set = &snapshot.objects.stateful_set;
         let Some(runner) = self
             .prepare_helpers(set, std::slice::from_ref(helper), dry_run)
             .await?
@@ -204,12 +208,16 @@ impl StepExecutor<'_> {
             return Ok(());
         };
 
-        // A primary may still know what it replicated from: a former primary without an account
-        // needs that.
-        let master_info = if seed_donor.is_replica {
+        // The account for a copy of the primary is that of any replica, or the one that the primary
+        // had as a replica. Without either, the receiver may still have its own.
+        let master_info = if seed_donor.role == DonorRole::Replica {
             Some(seed_donor.read_master_info().await?)
         } else {
-            seed_donor.read_master_info().await.ok()
+            let holder =
+                server_with_replication_account(snapshot, seed_donor.ordinal, seed_donor.ordinal);
+            read_replication_account(self.api, snapshot, holder)
+                .await
+                .ok()
         };
         ensure_log_confirms_copy(
             runner
@@ -285,13 +293,12 @@ fn ensure_log_confirms_copy(
 /// The server whose data is copied to another member's volume.
 struct SeedDonor<'a> {
     api: &'a Api,
+    ordinal: Ordinal,
     pod: PodRef,
     ip: &'a str,
     member_traffic_encryption: MemberTrafficEncryption,
     datadir: &'a str,
-    /// Whether the donor is a replica. If so, its replication settings are copied along with its
-    /// data.
-    is_replica: bool,
+    role: DonorRole,
     master_info_file: String,
 }
 

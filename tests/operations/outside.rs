@@ -54,7 +54,11 @@ fn was_bootstrapped(world: &SharedWorld, name: &str) -> bool {
 
 /// Checks that a recovery bootstraps one StatefulSet, and then starts the two pods of `joining`. In
 /// this world no member joins another StatefulSet, so both are deleted to end the wait for that.
-async fn assert_recovers_from_the_other_set(world: &SharedWorld, arguments: &[&str], joining: &str) {
+async fn assert_recovers_from_the_other_set(
+    world: &SharedWorld,
+    arguments: &[&str],
+    joining: &str,
+) {
     let server = serve(world, &Fates::default()).await;
     let bootstrapping = if joining == "db" { "other" } else { "db" };
     let has_started = || {

@@ -1,6 +1,7 @@
 //! Commands that run one operation after the other on the StatefulSets of a cluster. Each operation
 //! has its own plan and journal, so an interrupted command leaves what `operation resume` continues.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use crate::api::Api;
@@ -132,36 +133,36 @@ pub(super) async fn recover_cluster(
         return Ok(output);
     }
 
-    // The StatefulSets with an unfinished recovery. The last one is the one that ran last.
-    let mut begun = vec![target.clone()];
-    let second_attempts = std::iter::once(target).chain(others.iter().map(RecoveryStage::target));
-    let second_attempts = second_attempts
-        .take(others.len())
-        .cloned()
-        .map(RecoveryStage::Resume);
-    for stage in others.iter().cloned().chain(second_attempts) {
+    let first = RecoveryStage {
+        target: target.clone(),
+        request: request.clone(),
+    };
+    // Only the last of the others has compared all volumes, so the rest get a second attempt.
+    let second_attempts = std::iter::once(&first).chain(&others).take(others.len());
+    let mut current = &first.target;
+    let mut unfinished = BTreeSet::new();
+    for stage in others.iter().chain(second_attempts) {
         if !waits_for_other_sets(&output) || context.interrupt_count.get() > 0 {
             break;
         }
+        if matches!(&output, OperationOutput::Refused(refusal) if refusal.is_operation_unfinished) {
+            unfinished.insert(current);
+        }
 
         show_stage_result(context, &output);
-        begun.retain(|set| set != stage.target());
-        begun.push(stage.target().clone());
-        output = match stage {
-            RecoveryStage::Begin(set, request) => {
-                let intent = Intent::Recover(request);
-                Box::pin(begin_operation(
-                    context,
-                    api,
-                    &set,
-                    &intent,
-                    is_gitops_paused,
-                ))
-                .await?
-            }
-            RecoveryStage::Resume(set) => {
-                Box::pin(resume_operation(command_line, context, api, &set, false)).await?
-            }
+        current = &stage.target;
+        output = if unfinished.remove(current) {
+            Box::pin(resume_operation(command_line, context, api, current, false)).await?
+        } else {
+            let intent = Intent::Recover(stage.request.clone());
+            Box::pin(begin_operation(
+                context,
+                api,
+                current,
+                &intent,
+                is_gitops_paused,
+            ))
+            .await?
         };
     }
     if !output.is_completed() {
@@ -169,17 +170,13 @@ pub(super) async fn recover_cluster(
     }
 
     show_stage_result(context, &output);
-    begun.pop();
-    for set in &begun {
+    for set in unfinished {
         let aborted = Box::pin(resume_operation(command_line, context, api, set, true)).await?;
         if !aborted.is_completed() {
             return Ok(aborted);
         }
     }
-    if let Some(replicas) = request
-        .member_count_from_user
-        .filter(|_| begun.contains(target))
-    {
+    if let Some(replicas) = request.member_count_from_user.filter(|_| current != target) {
         start_stateful_set(api, target, replicas).await?;
     }
 
@@ -190,8 +187,7 @@ pub(super) async fn recover_cluster(
 }
 
 fn waits_for_other_sets(output: &OperationOutput) -> bool {
-    matches!(output, OperationOutput::Refused(refusal)
-        if refusal.code == MEMBERS_ELSEWHERE.code && refusal.is_operation_unfinished)
+    matches!(output, OperationOutput::Refused(refusal) if refusal.code == MEMBERS_ELSEWHERE.code)
 }
 
 fn show_stage_result(context: &mut OperationContext<'_>, output: &OperationOutput) {

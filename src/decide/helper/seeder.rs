@@ -35,6 +35,16 @@ pub enum DonorRole {
     PrimaryWithoutBinaryLog,
 }
 
+impl DonorRole {
+    const fn script_argument(self) -> &'static str {
+        match self {
+            Self::Replica => "replica",
+            Self::Primary => "primary",
+            Self::PrimaryWithoutBinaryLog => "unlogged",
+        }
+    }
+}
+
 impl HelperBuilder<'_> {
     /// Builds a helper that fills the data directory of a new member with a copy from another
     /// server.
@@ -42,8 +52,10 @@ impl HelperBuilder<'_> {
         &self,
         ordinal: Ordinal,
         datadir: &str,
+        donor: DonorRole,
     ) -> Result<Helper, PodTemplateError> {
-        let mut helper = self.copy_receiving_helper(ordinal, None, datadir, &["new"])?;
+        let task = ["new", "", donor.script_argument()];
+        let mut helper = self.copy_receiving_helper(ordinal, None, datadir, &task)?;
 
         // The new volume is created where this pod runs, and the member must be able to run there,
         // too: usually on another node than the others.
@@ -68,11 +80,7 @@ impl HelperBuilder<'_> {
                 operation_id,
                 donor,
             } => {
-                let donor = match donor {
-                    DonorRole::Replica => "replica",
-                    DonorRole::Primary => "primary",
-                    DonorRole::PrimaryWithoutBinaryLog => "unlogged",
-                };
+                let donor = donor.script_argument();
                 self.copy_receiving_helper(ordinal, pod, datadir, &["copy", operation_id, donor])
             }
             ReseedTask::Install { operation_id } => self.data_writing_helper(

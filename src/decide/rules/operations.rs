@@ -354,9 +354,9 @@ StatefulSet by hand.";
     NO_SEED = "MDB749", Error, "A new replica cannot be given a copy of the data",
     "A new pod of a replicating cluster would start with an empty data directory. Unless the primary still has every binary log since its \
 first day, such a replica stops with error 1236, or has less data than the others without any error. So each new replica first gets a \
-volume with a copy of another replica, before its pod exists: `mariadb-backup` streams the copy from pod to pod, \
-with the `master.info` of the source. The source must replicate from the primary over one channel, by GTID, without a delay, and log what \
-it replicates. The image must contain `mariadb-backup` and `mbstream`, as the official one does.
+volume with a copy of another server, before its pod exists: `mariadb-backup` streams the copy from pod to pod. That server is a \
+replica that replicates over one channel, by GTID and without a delay, or else the primary. The replication account is taken from the \
+`master.info` of a replica, so there must be one. The image must contain `mariadb-backup` and `mbstream`, as the official one does.
 
 After its start, the new replica must replicate: with a `server_id` of its own (most start scripts derive it from the ordinal), both \
 threads running, and no error. What is missing is listed. `kubectl mariadb operation abort NAME` removes the replica again.

@@ -16,7 +16,11 @@ fn a_seed_helper_writes_only_to_the_new_volume() {
         pod_template: &template,
     };
     let helper = template
-        .new_member_seeding_helper(Ordinal::new(3), "/var/lib/mysql")
+        .new_member_seeding_helper(
+            Ordinal::new(3),
+            "/var/lib/mysql",
+            crate::decide::helper::DonorRole::Replica,
+        )
         .unwrap();
 
     assert_eq!(

@@ -1,9 +1,12 @@
-//! Chooses the replica whose data a new replica gets.
+//! Chooses the server whose data a new replica gets.
+
+use std::cmp::Reverse;
 
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::model::fact::Why;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
+use crate::model::replication_source::upstream_channel;
 use crate::model::snapshot::Snapshot;
 
 /// The reason why a replica's data cannot be copied to seed a new replica. The message is printed
@@ -24,6 +27,12 @@ pub enum UnfitDonorReason {
     Delayed { seconds: u64 },
     #[error("log_slave_updates is OFF, so a copy of it would not log what it replicates either")]
     LogSlaveUpdatesOff,
+    #[error("it has no binary log")]
+    NoBinaryLog,
+    #[error(
+        "it is the primary, and there is no replica whose replication account a copy could use"
+    )]
+    NoReplicationAccount,
     #[error("its pod has no address")]
     NoPodAddress,
     #[error("its data directory is unknown: {0}")]
@@ -49,32 +58,36 @@ impl NoSeedDonor {
     }
 }
 
-/// Chooses the existing replica with the highest ordinal that can be copied, and returns its
-/// ordinal and the path of its data directory. The primary is never chosen, to spare it the load.
+/// Chooses the server to copy, and returns its ordinal and the path of its data directory. That is
+/// the existing replica with the highest ordinal that can be copied, preferably of the same
+/// StatefulSet. To spare it the load, the primary is chosen only if there is none.
 ///
 /// # Errors
-/// Why no replica can be copied.
+/// Why no server can be copied.
 pub fn choose_seed_donor(
     snapshot: &Snapshot,
     formation: ExpectedTopology,
     first_new_ordinal: u32,
 ) -> Result<(Ordinal, &str), NoSeedDonor> {
-    let mut pods_and_unfit_reasons = Vec::new();
-    let ordinals: Vec<Ordinal> = snapshot
-        .objects
-        .stateful_set
+    let mut replicas: Vec<Ordinal> = snapshot
         .desired_ordinals()
-        .filter(|ordinal| ordinal.number() < first_new_ordinal)
-        .collect();
-
-    for ordinal in ordinals
-        .into_iter()
-        .rev()
+        .filter(|ordinal| ordinal.peer_set().is_some() || ordinal.number() < first_new_ordinal)
         .filter(|ordinal| formation.primary() != Some(*ordinal))
-    {
+        .collect();
+    replicas.sort_by_key(|ordinal| (ordinal.peer_set(), Reverse(ordinal.number())));
+
+    let mut pods_and_unfit_reasons = Vec::new();
+    for ordinal in replicas {
         match datadir_if_copyable(snapshot, ordinal) {
             Ok(datadir) => return Ok((ordinal, datadir)),
             Err(obstacle) => pods_and_unfit_reasons.push((snapshot.pod_name(ordinal), obstacle)),
+        }
+    }
+
+    if let Some(primary) = formation.primary() {
+        match primary_datadir_if_copyable(snapshot, primary) {
+            Ok(datadir) => return Ok((primary, datadir)),
+            Err(obstacle) => pods_and_unfit_reasons.push((snapshot.pod_name(primary), obstacle)),
         }
     }
 
@@ -124,6 +137,29 @@ pub fn datadir_if_copyable(
         return Err(UnfitDonorReason::LogSlaveUpdatesOff);
     }
 
+    datadir_if_reachable(snapshot, ordinal)
+}
+
+/// The data directory of the primary, or the reason why a copy of it could not replicate.
+fn primary_datadir_if_copyable(
+    snapshot: &Snapshot,
+    primary: Ordinal,
+) -> Result<&str, UnfitDonorReason> {
+    let server = responding_server(snapshot, primary).ok_or(UnfitDonorReason::Unresponsive)?;
+    if !server.binlog.is_enabled {
+        return Err(UnfitDonorReason::NoBinaryLog);
+    }
+    if !snapshot
+        .desired_ordinals()
+        .any(|other| upstream_channel(snapshot, other).is_some())
+    {
+        return Err(UnfitDonorReason::NoReplicationAccount);
+    }
+
+    datadir_if_reachable(snapshot, primary)
+}
+
+fn datadir_if_reachable(snapshot: &Snapshot, ordinal: Ordinal) -> Result<&str, UnfitDonorReason> {
     let member = &snapshot.members[&ordinal];
     member
         .pod

@@ -35,7 +35,10 @@ pub fn prepare_seeding(
     let topology = match ExpectedTopology::from_snapshot(snapshot, "scale-out", &BTreeSet::new())? {
         // The replicas of this server were removed earlier, and are added again.
         ExpectedTopology::SingleServer => {
-            let primary = Ordinal::new(current.start);
+            let primary = snapshot
+                .desired_ordinals()
+                .next()
+                .unwrap_or(Ordinal::new(current.start));
             let server = responding_server(snapshot, primary)
                 .ok_or_else(|| Why::Failed("the only server does not respond".to_owned()))?;
             ExpectedTopology::Replication {
@@ -61,17 +64,30 @@ pub fn prepare_seeding(
         && let Err(no_donor) = choose_seed_donor(snapshot, topology, current.end())
     {
         let name = &snapshot.target.name;
-        let summary = format!("no replica of {name} can be copied for a new one");
+        let summary = format!("no server of {name} can be copied for a new replica");
         let refusal = Refusal::new(&rules::NO_SEED, summary)
             .with_evidence(no_donor.describe_unfit_replicas());
         let reuse_command = format!("scale {name} --replicas {} --reuse-pvcs", request.replicas);
-        return Err(refusal
-            .suggest_plugin_command(&if volumes_exist {
-                reuse_command
-            } else {
-                format!("status {name}")
-            })
-            .into());
+        let refusal = if volumes_exist {
+            refusal.suggest_plugin_command(&reuse_command)
+        } else if snapshot
+            .objects
+            .stateful_set
+            .pod_layout
+            .declared_source_host
+            .is_some()
+        {
+            let caveat = "the pods set up replication themselves, which is complete only if the primary has never purged a binary log";
+            refusal
+                .with_evidence([caveat.to_owned()])
+                .suggest_kubectl(&format!(
+                    "scale statefulset {name} --replicas={}",
+                    request.replicas
+                ))
+        } else {
+            refusal.suggest_plugin_command(&format!("status {name}"))
+        };
+        return Err(refusal.into());
     }
 
     if let Some(refusal) = unbound_claims_refusal(snapshot, request.replicas, current)? {
@@ -232,8 +248,13 @@ fn add_replica_steps(
         ));
     }
     if !are_claims_created || !seeding.seeded_ordinals.contains(&ordinal) {
+        let settings = if seeding.topology.primary() == Some(donor) {
+            ""
+        } else {
+            " and the replication settings"
+        };
         let description = format!(
-            "copy the data and the replication settings of {source} to {pod} with mariadb-backup, from pod to pod"
+            "copy the data{settings} of {source} to {pod} with mariadb-backup, from pod to pod"
         );
         let action = Action::SeedVolume {
             ordinal,
@@ -362,7 +383,7 @@ fn seeding_notes(
             format!(", up to {} MiB", data_bytes >> 20)
         });
         notes.push(format!(
-            "The data is copied from {}{size}. That server stays in service and continues to replicate. The copy goes from pod to pod \
+            "The data is copied from {}{size}. That server stays in service. The copy goes from pod to pod \
              unencrypted, as an SST does; the password of the replication account goes through the API server.",
             snapshot.pod_name(donor)
         ));

@@ -12,21 +12,11 @@ use crate::model::names::{Ordinal, Target};
 use crate::model::outside::{MembersOutsideStatefulSet, OtherStatefulSet};
 use crate::model::snapshot::Snapshot;
 
-/// One attempt to recover the cluster from the members of one StatefulSet.
+/// The recovery of the cluster from the members of one StatefulSet.
 #[derive(Clone, Debug)]
-pub enum RecoveryStage {
-    Begin(Target, RecoveryRequest),
-    /// Continues a recovery that was refused before the other StatefulSets were read.
-    Resume(Target),
-}
-
-impl RecoveryStage {
-    #[must_use]
-    pub const fn target(&self) -> &Target {
-        match self {
-            Self::Begin(target, _) | Self::Resume(target) => target,
-        }
-    }
+pub struct RecoveryStage {
+    pub target: Target,
+    pub request: RecoveryRequest,
 }
 
 /// The recoveries of the cluster's other StatefulSets. There are none if the user has to decide:
@@ -56,7 +46,8 @@ pub fn other_recovery_stages(
                 .filter(|_| is_scaled_to_zero),
             holds_traffic: false,
         };
-        Some(RecoveryStage::Begin(snapshot.target.clone(), request))
+        let target = snapshot.target.clone();
+        Some(RecoveryStage { target, request })
     };
 
     let sets = outside.other_stateful_sets.iter();

@@ -1,6 +1,7 @@
 //! Which pods have to be replaced, and why that may be refused.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::decide::data_volume::node_holding_data;
 use crate::decide::exit::database_container;
@@ -21,6 +22,9 @@ use super::{Upgrade, stages, versions};
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::permanent_start_failure;
 use crate::decide::operation::plan::action_results::ImageTestResult;
+
+/// How long a primary may keep listing a replica whose pod is gone.
+const STALE_REPLICA_TIME: Duration = Duration::from_secs(120);
 
 /// Whether the pod of this ordinal was created from the newest template.
 pub fn has_newest_pod_template(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
@@ -444,7 +448,14 @@ fn external_replicas_note(
         .topology
         .primary()
         .filter(|primary| outdated.contains(primary))?;
-    let replicas = external_replica_count(snapshot, primary);
+    // With a new server id at each start, a restarted replica is listed twice for a while.
+    let has_just_started = |ordinal: &Ordinal| {
+        *ordinal != primary
+            && responding_server(snapshot, *ordinal)
+                .is_some_and(|it| it.uptime < STALE_REPLICA_TIME)
+    };
+    let restarted_count = snapshot.desired_ordinals().filter(has_just_started).count();
+    let replicas = external_replica_count(snapshot, primary).saturating_sub(restarted_count);
     (replicas > 0).then(|| {
         let pod = snapshot.pod_name(primary);
         let image = &upgrade.to.image;

@@ -291,13 +291,6 @@ fn each_refusal_to_scale_has_its_reason() {
         galera_state_mut(&mut snapshot, 0).status.recv_queue = 400;
         snapshot
     };
-    let by_position = || {
-        let mut snapshot = healthy_replication();
-        for ordinal in 1..3 {
-            server_report_mut(&mut snapshot, ordinal).channels[0].uses_gtid = false;
-        }
-        snapshot
-    };
     let stopped = || {
         let mut snapshot = healthy_replication();
         server_report_mut(&mut snapshot, 1).channels[0].is_sql_thread_running = false;
@@ -333,12 +326,6 @@ fn each_refusal_to_scale_has_its_reason() {
             "MDB748",
         ),
         ("independent servers", independent(), scale_to(2), "MDB748"),
-        (
-            "a new replica of none that can be copied",
-            by_position(),
-            scale_to(4),
-            "MDB749",
-        ),
         (
             "a new replica beside one that does not run",
             stopped(),

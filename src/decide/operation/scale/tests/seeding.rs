@@ -123,3 +123,21 @@ fn each_new_replica_gets_a_volume_a_copy_and_a_pod_in_this_order() {
     ) = (4, [("data-db-3".to_owned(), "another".to_owned())].into());
     assert!(delete_unused_claims_steps(&with_claim, scale).is_empty());
 }
+
+#[test]
+fn the_primary_is_copied_if_no_replica_can_be() {
+    let donor_of = |snapshot: &Snapshot| {
+        let new_scale = try_begin_scale(&scale_to(4), snapshot).unwrap();
+        let steps = next_plan(snapshot, &new_scale).unwrap().steps;
+        steps.into_iter().find_map(|step| match step.action {
+            Action::SeedVolume { donor, .. } => Some(snapshot.pod_name(donor)),
+            _ => None,
+        })
+    };
+
+    let mut snapshot = healthy_replication();
+    for (by_position, expected) in [(2, "db-1"), (1, "db-0")] {
+        server_report_mut(&mut snapshot, by_position).channels[0].uses_gtid = false;
+        assert_eq!(donor_of(&snapshot).as_deref(), Some(expected));
+    }
+}
