@@ -500,16 +500,17 @@ const NEEDS_NOTHING: [&str; 2] = ["version", "completion"];
 /// grants that one), every Deployment of every namespace.
 const NOT_GRANTED: [&str; 2] = ["secrets", "deployments"];
 
-/// The permissions on the backup objects of mariadb-operator. The simulated cluster does not run
-/// these objects, so the trial `backup_schedule::by_the_operator` checks this list.
-fn operator_backup_permissions() -> BTreeSet<Permission> {
-    let resources = [
-        ("backups", ["get", "create", "patch", "delete"]),
-        ("physicalbackups", ["get", "create", "patch", "delete"]),
-        ("restores", ["get", "list", "create", "delete"]),
+/// The permissions on objects of mariadb-operator that the simulated cluster does not run. The
+/// trial `backup_schedule::by_the_operator` checks those on backups.
+fn unmeasured_operator_permissions() -> BTreeSet<Permission> {
+    let resources: [(&str, &[&str]); 4] = [
+        ("backups", &["get", "create", "patch", "delete"]),
+        ("physicalbackups", &["get", "create", "patch", "delete"]),
+        ("restores", &["get", "list", "create", "delete"]),
+        ("mariadbs/status", &["patch"]),
     ];
-    let on_resource = |(resource, verbs): (&'static str, [&'static str; 4])| {
-        verbs.map(|verb| Permission {
+    let on_resource = |(resource, verbs): (&'static str, &'static [&'static str])| {
+        verbs.iter().map(move |&verb| Permission {
             group: "k8s.mariadb.com".to_owned(),
             resource: resource.to_owned(),
             verb,
@@ -624,7 +625,7 @@ async fn the_page_has_the_measured_permissions() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/rbac.md");
     let before = std::fs::read_to_string(&path).unwrap_or_default();
     let mut page = String::from(HEAD);
-    let mut all = operator_backup_permissions();
+    let mut all = unmeasured_operator_permissions();
     // Two or three of them wait for second checks.
     let mut tables = stream::iter(COMMANDS)
         .map(async |command| (command, table(command, &before).await))
@@ -798,10 +799,12 @@ const MIDDLE: &str = "
 `status --watch` requires the same as `wait`, `--settled` the same as `status`. Without the verb `watch` they list every ten seconds.
 
 With mariadb-operator, `backup create --to backup/NAME` and `backup schedule` get, create, patch and delete its `backups` and
-`physicalbackups`, and `restore --method operator` gets, lists, creates and deletes `restores`. The roles below grant that.
+`physicalbackups`, and `restore --method operator` gets, lists, creates and deletes `restores`. `scale`, `pvc expand` and `failover` need
+what they need without the operator, and patch `mariadbs`; `failover` also patches `mariadbs/status`. The roles below grant that.
 
 Who may exec into a database pod can do anything in it: grant that only to those who are on call. Passwords stay in the container. A
-command reads a Secret only if `--password-from` names it, or the bucket of a `backup/NAME` that is read. The roles below leave Secrets out: grant `get` on this one Secret
+command reads a Secret only if `--password-from` names it, if a server rejects its container's outdated copy of it, or for the bucket of a
+`backup/NAME` that is read. The roles below leave Secrets out: grant `get` on this one Secret
 (`resourceNames`), not on all.
 
 `version` and `status` show the version of mariadb-operator only to users who may list Deployments in all namespaces. The roles leave that

@@ -493,6 +493,33 @@ async fn a_password_comes_from_the_secret_that_is_named_and_goes_through_stdin_o
     );
 }
 
+#[tokio::test]
+async fn a_rotated_password_comes_from_the_secret_of_the_pod() {
+    let world = World::with_clusters(galera(|_| {}));
+    let metadata = serde_json::json!({ "name": "db-root", "namespace": "shop" });
+    world.lock().secrets =
+        vec![serde_json::json!({ "metadata": metadata, "data": { "password": "aXQncyE=" } })];
+    world.lock().cluster("db").has_password_secret = true;
+    let server = world.serve().await;
+    assert_eq!(run_plugin(&server, STATUS).await.exit_code, 0);
+    assert!(!server.log().render().contains("secrets"));
+
+    for ordinal in 0..2 {
+        world.lock().cluster("db").member(ordinal).sql = SqlBehavior::RequiresPassword(r"it'\''s!");
+    }
+    let rotated = run_plugin(&server, STATUS).await;
+    assert!(
+        rotated.stdout.starts_with("Healthy: 3 of 3"),
+        "{}",
+        rotated.stdout
+    );
+    assert!(!server.log().render().contains("it's!"));
+
+    world.lock().denied_permissions.insert("get secrets");
+    let forbidden = run_plugin(&server, STATUS).await;
+    assert!(forbidden.stdout.contains("secrets"), "{}", forbidden.stdout);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_password_that_no_container_knows_is_asked_for_at_a_terminal() {
     let world = World::with_clusters(galera(|_| {}));

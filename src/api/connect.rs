@@ -17,6 +17,7 @@ use super::credential::{CredentialPlugin, PluginCredential};
 use super::flags::ConnectionFlags;
 use super::kubeconfig::{self, ResolvedKubeconfig};
 use super::log::LogLayer;
+use super::secret::SecretPasswords;
 use super::{Api, proxy};
 
 /// Where the service account of a pod is mounted.
@@ -97,6 +98,7 @@ pub async fn connect(
         request_timeout: flags.request_timeout,
         log,
         password: None,
+        secret_passwords: SecretPasswords::default(),
     })
 }
 

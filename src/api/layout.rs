@@ -2,6 +2,7 @@
 //! bootstrap a new cluster.
 
 mod bootstrap;
+mod password;
 mod program;
 
 use std::collections::BTreeMap;
@@ -45,6 +46,7 @@ struct TemplateContainer {
     command: Vec<String>,
     args: Vec<String>,
     env: Vec<EnvVar>,
+    env_from: Vec<password::EnvSource>,
     ports: Vec<ContainerPort>,
     volume_mounts: Vec<VolumeMount>,
     startup_probe: Option<ProbeSpec>,
@@ -108,10 +110,12 @@ impl ProbeSpec {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct EnvVar {
     name: String,
     // Absent if the value is from a Secret, a ConfigMap or a field.
     value: Option<String>,
+    value_from: Option<password::ValueSource>,
 }
 
 #[derive(Deserialize)]
@@ -341,6 +345,7 @@ pub(super) fn detect_layout(
         has_sql_proxy: program::has_sql_proxy_container(&spec.containers)
             || program::has_sql_proxy_container(&spec.init_containers),
         declared_source_host: find_declared_source_host(container),
+        root_password_secrets: password::find_root_password_secrets(container),
         pinned_node: spec.pinned_node(),
         pod_labels: template.metadata.labels.clone(),
     })

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use client_provider::{ActiveClient, ClientProvider};
 use error::ApiError;
 use log::RequestLog;
+use secret::SecretPasswords;
 
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Ordinal;
@@ -66,6 +67,7 @@ pub struct Api {
     log: RequestLog,
     /// The password of the database servers' root account, if the user provided one.
     password: Option<Arc<Password>>,
+    secret_passwords: SecretPasswords,
 }
 
 /// A database password. It is only ever sent through the stdin of an exec, never in argv or in a
@@ -197,6 +199,20 @@ impl Api {
     #[must_use]
     pub fn password(&self) -> Option<&Password> {
         self.password.as_deref()
+    }
+
+    /// The password with which to log in to the server in `pod`: the one that the user provided, or
+    /// one from a Secret that the server has accepted. `None`: the container's own.
+    #[must_use]
+    pub fn password_for(&self, pod: &PodRef) -> Option<Arc<Password>> {
+        self.password
+            .clone()
+            .or_else(|| self.secret_passwords.get(pod))
+    }
+
+    #[must_use]
+    pub const fn secret_passwords(&self) -> &SecretPasswords {
+        &self.secret_passwords
     }
 
     /// The address of the API server, for messages.

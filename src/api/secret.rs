@@ -2,6 +2,7 @@
 //! permission to read them.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,12 +11,37 @@ use serde::Deserialize;
 use crate::failure::{Failure, FailureKind};
 use crate::model::secret_key::SecretKey;
 
-use super::{Api, ApiRequest, Password};
+use super::{Api, ApiRequest, Password, PodRef};
 
 #[derive(Deserialize)]
 struct RawSecret {
     #[serde(default)]
     data: BTreeMap<String, String>,
+}
+
+/// The root passwords from Secrets, for the pods whose container has an outdated one. A password is
+/// only ever sent to the pod that names its Secret. Clones share the passwords.
+#[derive(Clone, Default)]
+pub struct SecretPasswords(Arc<Mutex<BTreeMap<PodRef, Arc<Password>>>>);
+
+impl SecretPasswords {
+    pub(super) fn get(&self, pod: &PodRef) -> Option<Arc<Password>> {
+        self.lock().get(pod).cloned()
+    }
+
+    pub fn remember(&self, pod: &PodRef, password: Password) {
+        self.lock().insert(pod.clone(), Arc::new(password));
+    }
+
+    /// Returns whether there was a password for this pod.
+    #[must_use]
+    pub fn forget(&self, pod: &PodRef) -> bool {
+        self.lock().remove(pod).is_some()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PodRef, Arc<Password>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// Reads the database password from the Secret that `--password-from` names, and returns `api` with
@@ -36,17 +62,24 @@ pub async fn with_password_from_secret(
         return Err(Failure::new(FailureKind::Usage, message));
     }
 
-    let namespace = api.namespace().to_owned();
-    let encoded = read_base64_value(&api, key, "--password-from").await?;
-    match decode_password(&encoded) {
-        Some(password) => Ok(api.with_password(Password(password))),
-        None => {
-            let message = format!(
-                "{key} in namespace {namespace} contains no password: it is empty, or not one line of text"
-            );
-            Err(Failure::new(FailureKind::NotFound, message))
-        }
-    }
+    let password = read_password(&api, api.namespace(), key, "--password-from").await?;
+    Ok(api.with_password(password))
+}
+
+/// Reads a password from a Secret. `named_by` is what names the Secret, for error messages.
+pub async fn read_password(
+    api: &Api,
+    namespace: &str,
+    key: &SecretKey,
+    named_by: &str,
+) -> Result<Password, Failure> {
+    let encoded = read_base64_value(api, namespace, key, named_by).await?;
+    decode_password(&encoded).map(Password).ok_or_else(|| {
+        let message = format!(
+            "{key} in namespace {namespace} contains no password: it is empty, or not one line of text"
+        );
+        Failure::new(FailureKind::NotFound, message)
+    })
 }
 
 /// Reads one key of a Secret in the current namespace. `named_by` is the flag or field that names
@@ -56,18 +89,22 @@ pub async fn read_secret_key(
     key: &SecretKey,
     named_by: &str,
 ) -> Result<Vec<u8>, Failure> {
-    let encoded = read_base64_value(api, key, named_by).await?;
+    let encoded = read_base64_value(api, api.namespace(), key, named_by).await?;
     let invalid = |_| Failure::new(FailureKind::Other, format!("{key} is not valid base64"));
     STANDARD.decode(encoded).map_err(invalid)
 }
 
-async fn read_base64_value(api: &Api, key: &SecretKey, named_by: &str) -> Result<String, Failure> {
-    let namespace = api.namespace().to_owned();
+async fn read_base64_value(
+    api: &Api,
+    namespace: &str,
+    key: &SecretKey,
+    named_by: &str,
+) -> Result<String, Failure> {
     let api_request = ApiRequest {
         verb: "get",
         api_group_path: "/api/v1",
         resource: "secrets",
-        namespace: Some(&namespace),
+        namespace: Some(namespace),
         name: Some(&key.name),
     };
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::failure::FailureKind;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
-use crate::model::operator::{BackupKind, OperatorApiGroup};
+use crate::model::operator::{BackupKind, MariaDbObject, OperatorApiGroup};
 
 use super::error::ApiError;
 use super::objects::{list_objects, operator_group_path};
@@ -356,6 +356,30 @@ pub async fn apply_merge_patch(
     .map_err(ChangeFailure::from)
 }
 
+/// Merges `status` into the status of a `MariaDB` object.
+pub async fn patch_mariadb_status(
+    api: &Api,
+    object: &MariaDbObject,
+    status: &Value,
+    dry_run: bool,
+) -> Result<(), ChangeFailure> {
+    let kind = ResourceKind::MariaDbs(object.api_group);
+    let api_request = ApiRequest {
+        resource: "mariadbs/status",
+        ..kind.api_request("patch", &object.namespace, Some(&object.name))
+    };
+    let patch = json!({"metadata": {"uid": object.uid}, "status": status});
+    send_patch(
+        api,
+        api_request,
+        "application/merge-patch+json",
+        &patch,
+        dry_run,
+    )
+    .await?;
+    Ok(())
+}
+
 /// Identifies one version of an object's spec, by the object's uid and generation.
 #[derive(Clone, Copy, Debug)]
 pub struct ObservedSpecVersion<'a> {
@@ -483,8 +507,12 @@ async fn send_patch(
 ) -> Result<Value, ApiError> {
     let dry_run_query = if dry_run { "&dryRun=All" } else { "" };
     let path = api_request.collection_path()?;
+    let subresource = api_request
+        .resource
+        .find('/')
+        .map_or("", |slash| &api_request.resource[slash..]);
     let uri = format!(
-        "{path}/{}?fieldManager={FIELD_MANAGER}{dry_run_query}",
+        "{path}/{}{subresource}?fieldManager={FIELD_MANAGER}{dry_run_query}",
         api_request.name.unwrap_or_default()
     );
     let request = http::Request::patch(uri)

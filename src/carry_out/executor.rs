@@ -2,6 +2,7 @@
 //! E4).
 
 mod bootstrap;
+mod operator;
 mod spec_edits;
 mod state_files;
 mod trials;
@@ -26,7 +27,8 @@ use super::drain::drain_connections;
 use super::helper::HelperRunner;
 use super::safe_to_bootstrap::clear_safe_to_bootstrap;
 use super::server::{
-    demote_server, make_writable, run_mariadb_upgrade, set_galera_weight, set_semi_sync_timeout,
+    demote_server, make_writable, reset_binary_log, run_mariadb_upgrade, set_galera_weight,
+    set_semi_sync_timeout,
 };
 use bootstrap::BootstrapPodRequest;
 
@@ -295,6 +297,19 @@ impl StepExecutor<'_> {
             Action::SetOperatorReplicaCount { to, .. } => {
                 self.set_operator_replicas(snapshot, *to, dry_run).await?;
             }
+            Action::RecordOperatorPrimary { ordinal } => {
+                Box::pin(self.record_operator_primary(snapshot, *ordinal, dry_run)).await?;
+            }
+            Action::SetOperatorStorageSize { size } => {
+                Box::pin(self.set_operator_storage_size(snapshot, size, dry_run)).await?;
+            }
+            Action::ResetBinaryLog { ordinal } if !dry_run => {
+                Box::pin(reset_binary_log(
+                    self.api,
+                    &PodRef::for_member(set, *ordinal),
+                ))
+                .await?;
+            }
             Action::FencePod { ordinal } => {
                 Box::pin(self.fence_pod(snapshot, *ordinal, dry_run)).await?;
             }
@@ -427,6 +442,7 @@ impl StepExecutor<'_> {
             | Action::MakeReadOnly { .. }
             | Action::BeginPrimaryMove { .. }
             | Action::FinishPrimaryMove { .. }
+            | Action::ResetBinaryLog { .. }
             | Action::SetSemiSyncTimeout { .. }
             | Action::SetQuorumWeight { .. }
             | Action::DrainConnections { .. }

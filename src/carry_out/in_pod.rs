@@ -65,15 +65,17 @@ pub(super) fn script_variable_assignments(variables: &[(&str, &str)]) -> String 
     shell_assignments(&[variables, &[("done", DONE_LINE)]].concat())
 }
 
-/// Builds a script that can send SQL to the server of its container. It defines `variables` and
+/// Builds a script that can send SQL to the server in `pod`. It defines `variables` and
 /// `functions`, and ends with `call`.
 pub(super) fn build_sql_script(
     api: &Api,
+    pod: &PodRef,
     variables: &[(&str, &str)],
     functions: &[&str],
     call: &str,
 ) -> String {
-    let password = api.password().map(Password::reveal).unwrap_or_default();
+    let password = api.password_for(pod);
+    let password = password.as_deref().map_or("", Password::reveal);
     build_plain_script(
         &[&[("given", password), ("given_user", "")], variables].concat(),
         &[&[CLIENT_SHELL_FUNCTIONS], functions].concat(),

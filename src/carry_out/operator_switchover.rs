@@ -5,7 +5,6 @@ use std::future::pending;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use serde_json::json;
 
 use crate::api::PodRef;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
@@ -49,15 +48,10 @@ impl StepExecutor<'_> {
             .mariadb_object()
             .ok_or(ChangeFailure::NotFound)?;
         let is_galera = view.spec.mode == ClusterMode::Galera;
-        let field = if is_galera {
-            "galera/primary/podIndex"
-        } else {
-            "replication/primary/podIndex"
-        };
         let request_move = || {
             self.edit_mariadb_spec(
                 snapshot,
-                |spec| spec::set_field(spec, field, json!(to.number())),
+                |spec| spec::set_operator_primary(spec, view.spec.mode, to.number()),
                 dry_run,
             )
         };

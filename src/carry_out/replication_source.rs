@@ -644,6 +644,7 @@ fn master_info_script(
 
     Ok(in_pod::build_sql_script(
         api,
+        &PodRef::for_member(&snapshot.objects.stateful_set, ordinal),
         &[
             ("home", datadir),
             ("source_file", &master_info_file_name(snapshot, ordinal)),

@@ -306,6 +306,7 @@ impl SeedDonor<'_> {
     fn build_script(&self, settings: &[(&str, &str)], call: &str) -> String {
         in_pod::build_sql_script(
             self.api,
+            &self.pod,
             &[
                 &[
                     ("home", self.datadir),

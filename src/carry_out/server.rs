@@ -30,7 +30,7 @@ pub(super) async fn run_mariadb_upgrade(
     pod: &PodRef,
     datadir: &str,
 ) -> Result<(), ChangeFailure> {
-    let script = build_sql_script(api, &[("home", datadir)], &[UPGRADE_SCRIPT], "convert");
+    let script = build_sql_script(api, pod, &[("home", datadir)], &[UPGRADE_SCRIPT], "convert");
     let result = run_script(api, pod, script.as_bytes(), UPGRADE_TIMEOUT).await;
     result
         .map(drop)
@@ -39,6 +39,10 @@ pub(super) async fn run_mariadb_upgrade(
 
 pub(super) async fn make_writable(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure> {
     execute_idempotent(api, pod, &["SET GLOBAL read_only = OFF"]).await
+}
+
+pub(super) async fn reset_binary_log(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure> {
+    execute_idempotent(api, pod, &["RESET MASTER"]).await
 }
 
 /// Sets `pc.weight` of the Galera member in `pod`.

@@ -4,8 +4,9 @@ use serde_json::{Value, json};
 
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::operation::plan::memo::OriginalSpecDetails;
-use crate::model::operator::{MariaDbSpec, OperatorControls};
+use crate::model::operator::{ClusterMode, MariaDbSpec, OperatorControls};
 use crate::model::ordinal_range::OrdinalRange;
+use crate::model::quantity::Quantity;
 
 /// Why a spec cannot be edited.
 #[derive(Debug, thiserror::Error)]
@@ -84,6 +85,45 @@ pub fn set_operator_controls(
             json!(pod),
         )?,
         None => remove_field(spec, "/galera/recovery", "forceClusterBootstrapInPod"),
+    }
+    Ok(())
+}
+
+/// Sets `replicas` in the spec of a `MariaDB` object, and allows an even number of Galera members
+/// if necessary.
+pub fn set_operator_replicas(spec: &mut Value, mode: ClusterMode, replicas: u32) -> SpecEditResult {
+    if mode == ClusterMode::Galera && replicas.is_multiple_of(2) {
+        set_field(spec, "replicasAllowEvenNumber", json!(true))?;
+    }
+    set_field(spec, "replicas", json!(replicas))
+}
+
+/// Sets the requested primary in the spec of a `MariaDB` object.
+pub fn set_operator_primary(spec: &mut Value, mode: ClusterMode, pod_index: u32) -> SpecEditResult {
+    let path = if mode == ClusterMode::Galera {
+        "galera/primary/podIndex"
+    } else {
+        "replication/primary/podIndex"
+    };
+    set_field(spec, path, json!(pod_index))
+}
+
+/// Raises each size of the volumes that the spec of a `MariaDB` object has. If the two differed,
+/// the operator would replace the claim template by its default one.
+pub fn raise_operator_storage_size(spec: &mut Value, size: &Quantity) -> SpecEditResult {
+    for path in [
+        "storage/size",
+        "storage/volumeClaimTemplate/resources/requests/storage",
+    ] {
+        let is_smaller = |current: &Value| {
+            let current = current
+                .as_str()
+                .and_then(|text| text.parse::<Quantity>().ok());
+            current.is_none_or(|current| current.bytes < size.bytes)
+        };
+        if spec.pointer(&format!("/{path}")).is_some_and(is_smaller) {
+            set_field(spec, path, json!(size.to_string()))?;
+        }
     }
     Ok(())
 }

@@ -51,6 +51,11 @@ pub struct DataDirState {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "logged")]
     pub binlog_states: BTreeMap<String, GtidState>,
+    /// What a stopped replica has received from its source, according to its relay logs. Empty if
+    /// they do not show it.
+    #[serde(default, skip_serializing_if = "GtidState::is_empty")]
+    #[serde(rename = "received")]
+    pub received_gtid_state: GtidState,
     /// Whether the binary log is stored in InnoDB (`*.ibb`, 12.3 and later); checked only while no
     /// server runs.
     ///

@@ -125,6 +125,21 @@ impl GtidState {
             .map_or(0, |gtid| gtid.sequence)
     }
 
+    /// This state with `gtids` added. The later GTID of each domain and server is kept.
+    #[must_use]
+    pub fn merged_with<'a>(&self, gtids: impl IntoIterator<Item = &'a Gtid>) -> Self {
+        let mut merged = self.0.clone();
+        for gtid in gtids {
+            let is_same_origin =
+                |known: &&mut Gtid| (known.domain, known.server) == (gtid.domain, gtid.server);
+            match merged.iter_mut().find(is_same_origin) {
+                Some(known) => known.sequence = known.sequence.max(gtid.sequence),
+                None => merged.push(*gtid),
+            }
+        }
+        Self(merged)
+    }
+
     /// The transactions in this state that `source` lacks, found by comparing sequence numbers for
     /// each domain and server. This works with and without `gtid_strict_mode`.
     ///

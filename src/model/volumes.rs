@@ -186,6 +186,9 @@ impl fmt::Display for StoredData {
         match self {
             Self::Empty => f.write_str("empty"),
             Self::StoppedAtGaleraPosition { uuid, seqno, .. } => write!(f, "{uuid}:{seqno}"),
+            Self::StoppedAtBinlogPosition(logs) if logs.values().all(GtidState::is_empty) => {
+                f.write_str("no logged transaction")
+            }
             Self::StoppedAtBinlogPosition(logs) => {
                 let logs: Vec<String> = logs.values().map(ToString::to_string).collect();
                 f.write_str(&logs.join("; "))

@@ -6,9 +6,10 @@ use tokio::sync::Semaphore;
 use crate::api::exec::{ExecOutcome, exec_until_line};
 use crate::api::objects::OwnedPod;
 use crate::api::script::SCRIPT_LOADER_ARGV;
+use crate::api::secret::read_password;
 use crate::api::{Api, Password, PodRef};
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::{Pod, StatefulSet};
+use crate::model::kubernetes::{Pod, PodLayout, StatefulSet};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
@@ -53,12 +54,6 @@ pub(super) async fn observe_members(
     }
 
     let layout = &snapshot.objects.stateful_set.pod_layout;
-    let script = probe::probe_script_with_password(
-        layout,
-        ProbeMode::Once,
-        api.password().map(Password::reveal),
-    );
-
     let checks = snapshot
         .members
         .iter()
@@ -72,7 +67,6 @@ pub(super) async fn observe_members(
                     .map_or_else(|| snapshot.pod_name(*ordinal), |pod| pod.name.clone()),
                 container: layout.server_container.clone(),
             };
-            let script = script.as_bytes();
             async move {
                 // The semaphore is never closed.
                 let _permit = match permits {
@@ -81,11 +75,59 @@ pub(super) async fn observe_members(
                 };
                 (
                     *ordinal,
-                    sample_pod(api, &pod, script, observe_options).await,
+                    sample_member(api, &pod, layout, observe_options).await,
                 )
             }
         });
     join_all(checks).await
+}
+
+/// Checks the pod of a member. If its server rejects the container's root password, the Secret
+/// that the pod names is tried: a container keeps its variables when the password is rotated.
+pub(super) async fn sample_member(
+    api: &Api,
+    pod: &PodRef,
+    layout: &PodLayout,
+    observe_options: ObserveOptions,
+) -> PodSample {
+    let sample_with = |password: Option<&Password>| {
+        let password = password.map(Password::reveal);
+        let script = probe::probe_script_with_password(layout, ProbeMode::Once, password);
+        async move { Box::pin(sample_pod(api, pod, script.as_bytes(), observe_options)).await }
+    };
+
+    let mut sample = sample_with(api.password_for(pod).as_deref()).await;
+    if sample.is_password_rejected() && api.secret_passwords().forget(pod) {
+        sample = sample_with(None).await;
+    }
+    if !sample.is_password_rejected() || api.password().is_some() {
+        return sample;
+    }
+
+    let mut secret_problem = None;
+    for key in &layout.root_password_secrets {
+        match Box::pin(read_password(api, &pod.namespace, key, "the pod")).await {
+            Ok(password) => {
+                let second_sample = sample_with(Some(&password)).await;
+                if !second_sample.is_password_rejected() {
+                    api.secret_passwords().remember(pod, password);
+                    return second_sample;
+                }
+                secret_problem = Some(format!("it also rejects the password in {key}"));
+                break;
+            }
+            Err(failure) => {
+                secret_problem.get_or_insert(failure.message);
+            }
+        }
+    }
+
+    if let (Fact::Unknown(Why::SqlUnavailable { message, .. }), Some(problem)) =
+        (&mut sample.server, secret_problem)
+    {
+        *message = format!("{message}; {problem}");
+    }
+    sample
 }
 
 pub(super) async fn sample_pod(

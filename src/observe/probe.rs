@@ -137,6 +137,17 @@ pub struct PodSample {
 }
 
 impl PodSample {
+    #[must_use]
+    pub const fn is_password_rejected(&self) -> bool {
+        matches!(
+            self.server,
+            Fact::Unknown(Why::SqlUnavailable {
+                obstacle: SqlObstacle::WrongPassword,
+                ..
+            })
+        )
+    }
+
     /// A sample in which everything is unknown, for one reason.
     #[must_use]
     pub fn unknown(why: &Why) -> Self {
@@ -316,6 +327,11 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
                 .to_owned()
         }),
         binlog_states: parse_binlog_states(&sections.nonempty_lines("logged")),
+        received_gtid_state: sections
+            .nonempty_lines("received")
+            .join(",")
+            .parse()
+            .unwrap_or_default(),
         has_innodb_binlog: sections.text("innodb-log").trim() == "yes",
         has_replication_source: sections.text("follows").trim() == "yes",
         disk_space: parse_df_output(&sections.text("space"))?,

@@ -176,6 +176,27 @@ look_at_logs() {
   done
 }
 
+# The GTID state of a stopped replica's source, as far as the replica has received it: the last GTID of each domain and server in its relay
+# logs. Nothing is printed unless they were read completely and contain a list of the source's earlier GTIDs.
+look_at_relay_logs() {
+  section received
+  [ -s "$datadir/master.info" ] && [ -r "$datadir/relay-log.info" ] || return 0
+  { read -r f && read -r f; } <"$datadir/relay-log.info" || return 0
+  f=${f##*/}
+  reader=$(command -v mariadb-binlog || command -v mysqlbinlog) || return 0
+  { timeout 20 "$reader" --no-defaults --base64-output=decode-rows "$datadir/${f%.*}".[0-9]* && echo complete; } 2>/dev/null | awk '
+    function note(gtid, part, key) {
+      if (split(gtid, part, "-") != 3) return
+      key = part[1] "-" part[2]
+      if (part[3] + 0 >= last[key] + 0) last[key] = part[3]
+    }
+    /^#[0-9].*\tGtid list \[/ { has_list = in_list = 1; sub(/.*\[/, "# ") }
+    in_list { in_list = !/]/; gsub(/[],]/, ""); note($2) }
+    /^#[0-9].*\tGTID [0-9]/ { sub(/.*\tGTID /, ""); note($1) }
+    { is_complete = $0 == "complete" }
+    END { if (has_list && is_complete) for (key in last) print key "-" last[key] }' 2>/dev/null
+}
+
 # The SST script that runs beside the server: role, method, seconds since its start, address; then the KiB to send or already received.
 look_at_transfer() {
   section transfer
@@ -331,6 +352,7 @@ MOUNTS
   look_at_process
   look_at_files
   look_at_logs
+  look_at_relay_logs
   section size
   measure
   section sql-end none

@@ -109,10 +109,7 @@ type Change = (&'static str, &'static [&'static str], fn(&mut SimCluster));
 
 #[tokio::test]
 async fn what_makes_a_scale_unsafe_is_refused_and_the_object_is_not_changed() {
-    let changes: [Change; 7] = [
-        ("MDB776", TO_4, |cluster| {
-            cluster.edit_operator_spec(|spec| drop(spec["replication"]["replica"].take()));
-        }),
+    let changes: [Change; 6] = [
         ("MDB774", TO_4, |cluster| {
             cluster.edit_operator_spec(|spec| spec["suspend"] = true.into());
         }),

@@ -184,14 +184,6 @@ async fn what_is_refused_says_what_to_do() {
         told(&played(&server, TO_1, 5).await, &server)
     );
 
-    let operated = World::with_clusters([SimCluster::galera("shop", "db", 3)
-        .with_controller(false)
-        .with_active_operator()]);
-    let server = serve(&operated, &Fates::default()).await;
-    insta::assert_snapshot!(
-        "scale_operated",
-        played(&server, TO_5, 5).await.snapshot_text(&server)
-    );
     let single = World::with_clusters([SimCluster::replication("shop", "db", 1)]);
     let server = single.serve().await;
     insta::assert_snapshot!(
@@ -413,7 +405,51 @@ fn pruning() -> SharedWorld {
     World::with_clusters([cluster])
 }
 
-const PLAYS: [Play; 4] = [
+fn operated(cluster: SimCluster) -> SharedWorld {
+    World::with_clusters([cluster.with_active_operator()])
+}
+
+/// An operator is not left suspended, and its object has the number of the StatefulSet.
+fn assert_operator_agrees(world: &SharedWorld, context: &str) {
+    let mut world = world.lock();
+    let cluster = world.cluster("db");
+    if let Some(operator) = &cluster.operator {
+        assert_ne!(operator.spec["suspend"], true, "{context}");
+        assert_eq!(operator.spec["replicas"], cluster.replicas, "{context}");
+    }
+}
+
+#[tokio::test]
+async fn galera_of_the_operator_is_scaled_while_the_operator_is_suspended() {
+    let world = operated(cluster(false));
+    let server = serve(&world, &Fates::default()).await;
+    let out = played(&server, TO_5, 0).await;
+    insta::assert_snapshot!("scale_operated", told(&out, &server));
+    assert_eq!(standing(&world), of(5, false));
+    assert_operator_agrees(&world, "out");
+
+    played(&server, TO_3, 0).await;
+    assert_eq!(standing(&world), of(3, false));
+    assert_operator_agrees(&world, "in");
+    assert!(played(&server, TO_5, 5).await.stdout.contains("MDB751"));
+    assert_operator_agrees(&world, "refused");
+}
+
+const PLAYS: [Play; 6] = [
+    Play {
+        world: || operated(cluster(false)),
+        args: TO_5,
+        before: 3,
+        after: 5,
+        deletes: false,
+    },
+    Play {
+        world: || operated(grown()),
+        args: TO_3,
+        before: 5,
+        after: 3,
+        deletes: false,
+    },
     Play {
         world: || deleting(grown()),
         args: TO_1,
@@ -504,6 +540,7 @@ impl Play {
             standing(&world)
         );
         assert!(!unfinished(&world), "{cut}: something is left");
+        assert_operator_agrees(&world, &cut);
         assert_eq!(remade(&world)[0], 0, "{cut}: the lowest was touched");
         back
     }
@@ -532,12 +569,13 @@ async fn a_scale_that_dies_after_any_change_can_be_resumed() {
 }
 
 #[tokio::test]
-async fn a_scale_that_dies_after_any_change_can_be_aborted_until_a_volume_is_deleted() {
+async fn a_scale_that_dies_after_any_change_can_be_aborted_until_an_irreversible_step() {
     for play in PLAYS {
         let (back, forward) = play.cut_everywhere(Fate::Dies, ABORT).await;
-        let deletes = play.args == PRUNE;
+        let has_operator = (play.world)().lock().cluster("db").operator.is_some();
+        let is_irreversible = play.args == PRUNE || has_operator;
         assert!(
-            back > 0 && (forward > 0) == deletes,
+            back > 0 && (forward > 0) == is_irreversible,
             "{:?}: {back} aborted, {forward} not",
             play.args
         );
@@ -582,7 +620,7 @@ async fn what_others_have_left_there_meanwhile_is_read_like_the_rest() {
         assert!(world.lock().helpers.created.len() > read, "{told}");
         true
     };
-    for play in &PLAYS[2..] {
+    for play in &PLAYS[4..] {
         let cuts = interruption_points(play.changes().await)
             .into_iter()
             .map(|number| cut(play, number));

@@ -71,9 +71,14 @@ async fn what_cannot_grow_is_refused_before_anything_changes() {
     let going = cluster();
     going.lock().cluster("db").member(2).is_claim_deleted = true;
     refused(&going, EXPAND, "MDB761").await;
+}
+
+#[tokio::test]
+async fn the_operator_is_told_the_size_after_the_volumes_have_grown() {
     let operated =
         World::with_clusters([SimCluster::galera("shop", "db", 3).with_passive_operator()]);
-    insta::assert_snapshot!("operator", shown(&operated, EXPAND).await);
+    let dry_run = [EXPAND, &["--dry-run"]].concat();
+    insta::assert_snapshot!("operator", shown(&operated, &dry_run).await);
     assert_eq!(operated.lock().cluster("db").volumes.size_gi(0), (1, 1));
 }
 

@@ -47,6 +47,18 @@ pub struct SqlLogin {
     pub database: Option<String>,
 }
 
+impl SqlLogin {
+    /// Adds the password that is known for `pod`, if this login names no account and no password.
+    fn with_root_password_for(&self, api: &Api, pod: &PodRef) -> Self {
+        let root_password = api.password_for(pod).filter(|_| self.user.is_none());
+        let root_password = root_password.map(|password| password.reveal().to_owned());
+        Self {
+            password: self.password.clone().or(root_password),
+            ..self.clone()
+        }
+    }
+}
+
 impl fmt::Debug for SqlLogin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Login")
@@ -175,9 +187,8 @@ impl ClientSession {
                 pipeline: None,
             };
 
-            session
-                .duplex
-                .queue_stdin(client_script(login, on_error).as_bytes());
+            let script = client_script(&login.with_root_password_for(api, pod), on_error);
+            session.duplex.queue_stdin(script.as_bytes());
             if read_only {
                 session.send_statement("SET SESSION autocommit = 1");
                 session.send_statement("SET SESSION TRANSACTION READ ONLY");

@@ -55,6 +55,7 @@ pub async fn save_errant_transactions(
         .collect();
     let script = in_pod::build_sql_script(
         api,
+        pod,
         &[("to", "")],
         &[SEND_BACKUP_SCRIPT, SEND_ERRANT_TRANSACTIONS_SCRIPT],
         &format!("errant {}", start_gtids.join(" ")),

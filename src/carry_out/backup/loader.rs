@@ -54,7 +54,7 @@ pub async fn load_statements(
         }
     });
 
-    let script = in_pod::build_sql_script(api, &[], &[LOADER_SCRIPT], "load_statements");
+    let script = in_pod::build_sql_script(api, pod, &[], &[LOADER_SCRIPT], "load_statements");
     match run_script_with_input(api, pod, &script, &mut batches, in_pod::DONE_LINE).await {
         Ok(()) => Ok(()),
         Err(ScriptInputError::InputUnavailable(error)) => Err(error.into()),

@@ -275,6 +275,7 @@ impl<'a> BackupTask<'a> {
         ];
         Ok(in_pod::build_sql_script(
             api,
+            pod,
             &settings,
             &[PHYSICAL_COPY_SCRIPT, SEND_BACKUP_SCRIPT, DUMP_SCRIPT],
             &commands,

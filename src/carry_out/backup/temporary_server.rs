@@ -246,6 +246,7 @@ impl TemporaryServer {
             })?,
             script: in_pod::build_sql_script(
                 api,
+                &pod,
                 &extra_settings,
                 &[PHYSICAL_COPY_SCRIPT, SEND_BACKUP_SCRIPT],
                 function,
@@ -270,6 +271,7 @@ impl TemporaryServer {
     pub(super) fn build_script(&self, extra_settings: &[(&str, &str)], function: &str) -> String {
         in_pod::build_sql_script(
             &self.api,
+            &self.pod,
             &[&[("volume", TEMPORARY_SERVER_PATH)], extra_settings].concat(),
             &[
                 LOAD_SQL_SCRIPT,

@@ -82,18 +82,6 @@ impl StepExecutor<'_> {
         self.edit_stateful_set(set, change, dry_run).await.map(drop)
     }
 
-    /// Sets `replicas` in the `MariaDB` object. It never uses the scale subresource, which skips
-    /// the operator's webhook (safety F4a).
-    pub(super) async fn set_operator_replicas(
-        &self,
-        snapshot: &Snapshot,
-        replicas: u32,
-        dry_run: bool,
-    ) -> Result<(), ChangeFailure> {
-        let change = |spec: &mut Value| spec::set_field(spec, "replicas", json!(replicas));
-        self.edit_mariadb_spec(snapshot, change, dry_run).await
-    }
-
     pub(super) async fn set_operator_controls(
         &self,
         snapshot: &Snapshot,

@@ -143,3 +143,36 @@ fn optional_objects_around_a_field_are_made() {
     assert_eq!(spec, expected);
     assert!(set_field(&mut spec, "name/first", json!(1)).is_err());
 }
+
+#[test]
+fn both_sizes_of_the_operators_storage_are_raised_and_none_is_lowered() {
+    let storage = |size: &str, requested: &str| {
+        let template = json!({"resources": {"requests": {"storage": requested}}});
+        json!({"storage": {"size": size, "volumeClaimTemplate": template}})
+    };
+    for (mut spec, expected) in [
+        (storage("1Gi", "1Gi"), storage("2Gi", "2Gi")),
+        (storage("3Gi", "1Gi"), storage("3Gi", "2Gi")),
+        (
+            json!({"storage": {"size": "1Gi"}}),
+            json!({"storage": {"size": "2Gi"}}),
+        ),
+    ] {
+        raise_operator_storage_size(&mut spec, &"2Gi".parse().unwrap()).unwrap();
+        assert_eq!(spec, expected);
+    }
+}
+
+#[test]
+fn an_even_number_has_to_be_allowed_only_for_galera() {
+    for (mode, replicas, is_flag_set) in [
+        (ClusterMode::Galera, 4, true),
+        (ClusterMode::Galera, 5, false),
+        (ClusterMode::Replication, 4, false),
+    ] {
+        let mut spec = json!({"replicas": 3});
+        set_operator_replicas(&mut spec, mode, replicas).unwrap();
+        assert_eq!(spec["replicas"], replicas);
+        assert_eq!(spec["replicasAllowEvenNumber"] == true, is_flag_set);
+    }
+}

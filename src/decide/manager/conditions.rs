@@ -1,6 +1,6 @@
 //! Whether mariadb-operator is idle, as the conditions and the status of the `MariaDB` object show.
 
-use crate::model::operator::{Condition, MariaDbObject};
+use crate::model::operator::{ClusterMode, Condition, MariaDbObject};
 use crate::model::snapshot::Snapshot;
 
 /// The conditions of the `MariaDB` object that show whether the operator is idle. Each is False
@@ -13,6 +13,11 @@ const REPLICATION_OPERATOR_TASK_CONDITIONS: [&str; 6] = [
     "PrimarySwitched",
     "ReplicaRecovered",
 ];
+
+/// The conditions of the `MariaDB` object that mariadb-operator sets to False while it is changing
+/// a Galera cluster or a single server.
+const GALERA_OPERATOR_TASK_CONDITIONS: [&str; 4] =
+    ["GaleraReady", "Updated", "StorageResized", "BackupRestored"];
 
 /// Lists what makes it unsafe to continue scaling while the operator creates a replica, as texts
 /// for a "waiting: …" progress message. Pod readiness is not checked, because it matters only
@@ -51,6 +56,10 @@ pub fn scale_blockers(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<String> 
 /// Lists the signs that mariadb-operator is still busy, as texts for a "waiting: …" progress
 /// message. A change must not begin until the list is empty.
 pub fn operator_busy_reasons(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<String> {
+    if view.spec.mode != ClusterMode::Replication {
+        return unmet_conditions(view, &GALERA_OPERATOR_TASK_CONDITIONS).collect();
+    }
+
     let mut reasons = scale_blockers(snapshot, view);
     reasons.extend(unmet_conditions(view, &["ScaledOut"]));
     reasons.extend(describe_condition_unless_true(view, "Ready"));

@@ -2,10 +2,12 @@
 //! do not read the manager of a snapshot themselves: they ask this module.
 
 pub mod conditions;
+pub mod max_scale;
 pub mod rebuild;
 pub mod refusals;
 pub mod replica_backup;
 pub mod rollout;
+pub mod storage;
 
 use crate::model::manager::OperatorObjects;
 use crate::model::operator::{ClusterMode, MariaDbObject, OperatorControls};
@@ -31,6 +33,12 @@ pub fn mariadb_object(snapshot: &Snapshot) -> Option<&MariaDbObject> {
 #[must_use]
 pub fn operator_manages_replication_roles(snapshot: &Snapshot) -> bool {
     mariadb_object(snapshot).is_some()
+}
+
+/// Whether mariadb-operator owns the StatefulSet and is not suspended.
+#[must_use]
+pub fn is_operator_active(snapshot: &Snapshot) -> bool {
+    mariadb_object(snapshot).is_some_and(|view| !view.spec.is_suspended)
 }
 
 /// Whether mariadb-operator may write the role labels of pods.

@@ -81,6 +81,16 @@ fn operator_update_strategy(view: &MariaDbObject) -> &str {
         .unwrap_or("ReplicasFirstPrimaryLast")
 }
 
+/// Whether all pods are replaced without a further command when the operator changes their
+/// template.
+#[must_use]
+pub fn operator_restarts_outdated_pods(view: &MariaDbObject) -> bool {
+    match operator_update_strategy(view) {
+        PARTITION_AWARE_UPDATE_STRATEGY => view.spec.partition.unwrap_or(0) == 0,
+        strategy => strategy == "ReplicasFirstPrimaryLast",
+    }
+}
+
 /// Describes a change that the operator has not applied to the StatefulSet yet, as text for a
 /// "waiting: …" progress message.
 #[must_use]
@@ -169,8 +179,7 @@ pub fn ensure_partition_is_respected(snapshot: &Snapshot) -> Result<RolloutSetti
     Ok(rollout)
 }
 
-/// Refuses if the operator would not apply a change of its `MariaDB` object, or if a MaxScale moves
-/// the primary.
+/// Refuses if the operator would not apply a change of its `MariaDB` object.
 fn operator_rollout_refusal(snapshot: &Snapshot, view: &MariaDbObject) -> Option<Refusal> {
     let name = &snapshot.target.name;
     let refuse = |summary: String| Some(Refusal::new(&rules::NO_PARTITION_CONTROL, summary));
@@ -195,12 +204,6 @@ fn operator_rollout_refusal(snapshot: &Snapshot, view: &MariaDbObject) -> Option
                 view.name
             ))
         });
-    }
-
-    if view.spec.max_scale_ref.is_some() {
-        return refuse(format!(
-            "a MaxScale moves the primary of {name}: that is not supported"
-        ));
     }
 
     None

@@ -53,6 +53,16 @@ pub fn decide_operation(
     snapshot: &Snapshot,
     memo: &Memo,
 ) -> Result<Decision, Why> {
+    match task {
+        Task::Switchover(failover) if goal == Goal::Failover => {
+            return operator::failover::decide_failover_around_operator(snapshot, memo, failover);
+        }
+        Task::Scale(scale) if memo.original_operator_settings.is_some() => {
+            return operator::scale::suspended::decide_suspended_scale(snapshot, memo, scale);
+        }
+        _ => {}
+    }
+
     let decision =
         operator_settings::suspend_operator_first(snapshot, memo, task.decide(snapshot, memo)?);
     if !goal.resumes_operator() {

@@ -77,7 +77,7 @@ of both, and make the object agree (`replication.primary.podIndex`). During a sw
 `-primary` Service reach no server, or one that refuses their statements.
 
 The operator moves it by itself (`primary.autoFailover`) when the pod loses readiness, which takes some 35 s if the server hangs, and only \
-while GaleraReady is True. If it does not: set `galera.primary.podIndex` to a pod that serves.";
+while GaleraReady is True. If it does not: `kubectl mariadb failover NAME` sets `galera.primary.podIndex` to a pod that serves.";
 
     SWITCHING = "MDB511", Warning, "A switchover of the operator is in progress",
     "The condition PrimarySwitched is False: the operator has made the primary read-only, and waits until all replicas have everything. \

@@ -257,7 +257,7 @@ strategy `OnDelete` there is no partition, and every pod that restarts for any r
 above 1, Kubernetes stops several pods at once.
 
 On a cluster of mariadb-operator, the operator applies image and partition. It does not while it is suspended or has the update strategy \
-`Never`, and clusters with a MaxScale are not supported.
+`Never`.
 
 Run the command that is printed. A new update strategy alone restarts no pod, as long as all pods are of the newest revision.";
 
@@ -317,15 +317,12 @@ applies only from its second stop on, and as a change of the template it replace
 ended. On a StatefulSet of your own, set `updateStrategy.rollingUpdate.partition` to the number of replicas in the same change: then no \
 pod is replaced by it, and `kubectl mariadb upgrade NAME` replaces them one at a time.";
 
-    OPERATOR_SCALES = "MDB745", Error, "mariadb-operator scales this cluster itself",
-    "The StatefulSet belongs to a `MariaDB` object, and only changes to that object last. The operator does not scale Galera one member at \
-a time: it adds or removes all pods of the difference at once, allows only odd numbers (unless `replicasAllowEvenNumber` is set), and then \
-restarts every other member, because their configuration lists all members. So this command cannot do it step by step. A replicating \
-cluster has at least two servers, and one that was created without replication has one.
+    OPERATOR_SCALES = "MDB745", Error, "mariadb-operator does not accept this number of servers",
+    "The StatefulSet belongs to a `MariaDB` object, and only changes to that object last. With Galera or replication, the operator requires \
+at least two servers. An object without either has one: a second pod would be another database.
 
-The command that is printed changes `spec.replicas` of the `MariaDB` object. Never use `kubectl scale`, which skips the operator's checks \
-and can leave it unable to reconcile. Before that, every member must be healthy, and no volume of an earlier member may exist at a new \
-ordinal. Wait until the object shows Ready and Updated, and still does some seconds later.";
+To turn a single server into a cluster, create a new `MariaDB` object with replication or Galera, and restore a backup into it. Never use \
+`kubectl scale`, which skips the operator's checks and can leave it unable to reconcile.";
 
     TO_ZERO = "MDB746", Error, "Scaling to 0 is a stop",
     "With replicas at 0 the database is down, and the member that stopped last must start first. `scale` does not record which one that \
@@ -427,7 +424,8 @@ be left: `kubectl mariadb pvc list NAME` shows it. Delete it before the next att
 
     NO_TEMPLATE = "MDB776", Error, "mariadb-operator has no backup template for a new replica",
     "A new replica needs a copy of the data. mariadb-operator makes one if `spec.replication.replica.bootstrapFrom` of the `MariaDB` \
-object names a `PhysicalBackup` as a template for the backup that it then takes. Without that, it ends in ScaleOutError.
+object names a `PhysicalBackup` as a template for the backup that it then takes. Without that, it ends in ScaleOutError. A `scale` \
+that begins without a template copies the data itself.
 
 Create a `PhysicalBackup` that never runs by itself (`spec.schedule: {cron: '0 3 1 1 *', suspend: true}`, `spec.mariaDbRef` with the name \
 of the cluster, `spec.storage` that every node can reach, preferably S3), name it in the object (`bootstrapFrom: \
@@ -438,8 +436,8 @@ of the cluster, `spec.storage` that every node can reach, preferably S3), name i
 ScaleOutError. Objects of an earlier scale-out are in the way, too: the `PhysicalBackup` NAME-pb-scaleout and the PVC of that name. The \
 operator would restore the old backup, and on local disks the PVC ties the next backup's pod to one node forever.
 
-`kubectl mariadb pvc prune NAME` shows what volumes of earlier replicas contain, and deletes them. What is left of a backup has nothing \
-that the cluster lacks; the commands that are printed delete it.";
+`kubectl mariadb pvc prune NAME` shows what volumes of earlier replicas contain, and deletes them; `scale` does the same with \
+`--prune-pvcs`. What is left of a backup has nothing that the cluster lacks; the commands that are printed delete it.";
 
     CANNOT_HOLD_TRAFFIC = "MDB778", Error, "Clients cannot be kept away from the bootstrap node alone",
     "With --hold-traffic, the pod that bootstraps the cluster never becomes Ready, so no Service sends clients to it until you have \

@@ -80,7 +80,10 @@ replace its data by a copy: `kubectl mariadb rebuild POD`.";
 MaxScale does it. While it changes the cluster in another way (an update, a restore, a recovery, a resized volume), its switchover can \
 stop halfway, with the primary read-only.
 
-The reason is listed. Wait until the operator has finished, or run the command that is printed, then run this one again.";
+The reason is listed. Wait until the operator has finished, or run the command that is printed, then run this one again.
+
+With a MaxScale, the printed command has MaxScale move the primary instead. It follows the operator's source, and was not tested against \
+a MaxScale.";
 
     CANNOT_REBUILD_REPLICA = "MDB802", Error, "The replica cannot be rebuilt now",
     "`rebuild` gives a replica a new copy of the data. The copy comes from another replica, or from the primary if there is none, by \

@@ -10,7 +10,8 @@ If the primary can come back soon, let it: nothing is lost. Kubernetes restarts 
 `kubectl mariadb failover NAME` promotes the replica that has received most, once it is certain that the old primary does not run. What \
 only the old primary has committed is missing then, until it is read there.
 
-mariadb-operator does this itself (`autoFailover`). Never change the primary of its clusters by SQL.";
+mariadb-operator may do this itself (`autoFailover`). If it does not, `failover` works on its clusters, too. Never change their primary by \
+SQL.";
 
     PRIMARY_READ_ONLY = "MDB302", Error, "The primary is read-only: no server accepts writes",
     "The server that the replicas replicate from (or the only server) responds and has `read_only` ON, so writes of ordinary accounts fail \

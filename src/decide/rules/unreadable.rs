@@ -20,11 +20,12 @@ or use a context of a user who has it. Check it with `kubectl auth can-i get pod
 
     WRONG_PASSWORD = "MDB903", Warning, "The server rejects the password of its container",
     "The password is taken inside the container, from its environment or from the file that a `_FILE` variable names, and the server \
-rejects it with error 1045. The server runs, but the plugin cannot log in.
+rejects it with error 1045. The server runs, but the plugin cannot log in. A container keeps its variables when the password is rotated, \
+so the plugin also tries the Secret that the pod names. That requires permission to `get` this Secret.
 
 Usual causes: the Secret was changed after the database was initialised (the official image uses it only then), the password was changed \
-by SQL, or a state transfer brought the accounts of the donor. Put the correct password into the Secret and restart the pods one at a \
-time, or set the server's password to the one in the Secret.";
+by SQL, or a state transfer brought the accounts of the donor. Put the correct password into the Secret, or set the server's password to \
+the one in the Secret. `--password-from secret/NAME:KEY` takes the password from another Secret.";
 
     NO_PASSWORD = "MDB904", Warning, "The container has no root password",
     "Neither the environment of the container nor the files that it names contain a root password, and the server accepts no login without \

@@ -93,8 +93,8 @@ For smaller volumes, give each member a new, smaller volume and a new copy of th
 patches every PVC with the label of its storage, also those of ordinals that are gone, deletes the StatefulSet without its pods, and \
 creates it again with the larger template. A PVC that was expanded in another way would have another size than the object says.
 
-The command that is printed raises it. This cannot be undone: the webhook refuses a smaller size. With a storage class that does not allow \
-expansion, the operator fails forever. Failover and recovery wait until the expansion is complete.";
+Only earlier releases of this plugin refuse for that reason. `kubectl mariadb pvc expand NAME --size SIZE` now expands the PVCs one at a \
+time, and then raises the size in the object.";
 
     CLAIM_NOT_EXPANDABLE = "MDB761", Error, "A PVC cannot be expanded now",
     "Before anything changes, every PVC of the cluster's members must exist, be bound to a volume, have a storage class, not be marked for \

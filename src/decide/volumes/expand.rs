@@ -58,7 +58,7 @@ pub fn decide_expansion(
     classes: &[(&str, Fact<Option<StorageClass>>)],
     size: &Quantity,
 ) -> Result<ExpansionDecision, Why> {
-    if let Some(refusal) = stateful_set_refusal(snapshot, size) {
+    if let Some(refusal) = stateful_set_refusal(snapshot) {
         return Ok(ExpansionDecision::Refuse(refusal));
     }
 
@@ -155,7 +155,7 @@ fn no_claim_template_refusal(snapshot: &Snapshot, size: &Quantity) -> Refusal {
 }
 
 /// Refuses if the StatefulSet is being deleted, or if its owner sets the size.
-fn stateful_set_refusal(snapshot: &Snapshot, size: &Quantity) -> Option<Refusal> {
+fn stateful_set_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     let set = &snapshot.objects.stateful_set;
     let name = &set.name;
     if set.deletion_timestamp.is_some() {
@@ -165,7 +165,7 @@ fn stateful_set_refusal(snapshot: &Snapshot, size: &Quantity) -> Option<Refusal>
         ));
     }
 
-    refusals::volume_expansion_refusal(snapshot, size)
+    refusals::volume_expansion_refusal(snapshot)
 }
 
 fn expansion_obstacle(volume: &PvcDetails) -> Option<String> {

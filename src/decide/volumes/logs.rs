@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::model::disk::DataDirState;
 use crate::model::fact::Why;
 use crate::model::gtid::{ErrantRange, Gtid, GtidList, GtidState};
 use crate::model::names::Ordinal;
@@ -16,8 +17,8 @@ use crate::model::topology::{ReplicationPrimary, Topology};
 const POD_PLACEHOLDER: &str = "{pod}";
 
 /// The transactions that the running servers of a replication cluster have. The binary log on a
-/// left-over volume is compared with them. No transaction is missed, because all servers log what
-/// they replicate.
+/// left-over volume is compared with them, and its relay log if the servers do not log what they
+/// replicate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BinlogHistory {
     /// The primary's binary log state: its last GTID for each domain and server id.
@@ -29,6 +30,9 @@ pub struct BinlogHistory {
     /// The base name of the binary log, such as `binlog`, with `{pod}` in place of the pod's name.
     #[serde(rename = "name")]
     pub log_name: String,
+    /// Whether a server runs without `log_slave_updates`, as those of mariadb-operator do.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub omits_replicated_changes: bool,
 }
 
 /// Why the binary log on a volume cannot be compared with the running servers.
@@ -39,7 +43,9 @@ pub enum IncomparableBinlog {
     ServerUnresponsive(Why),
     #[error("it is unknown which server is the primary, so there is no log to compare with")]
     UnknownPrimary,
-    #[error("the servers do not log what they replicate, so no log can be compared")]
+    #[error("a server has no binary log, so no log can be compared")]
+    BinlogDisabled,
+    #[error("the servers do not log what they replicate, and its relay log does not show that")]
     ReplicatedChangesNotLogged,
     #[error(
         "the servers store their binary log in InnoDB, and no file of a stopped server shows the \
@@ -103,16 +109,16 @@ impl BinlogHistory {
             .and_then(|ordinal| Some((ordinal, *servers.get(&ordinal)?)))
             .ok_or(IncomparableBinlog::UnknownPrimary)?;
 
-        let logs_too_little =
-            |server: &&Server| !server.binlog.is_enabled || !server.binlog.logs_replica_updates;
-        if servers.values().any(logs_too_little) {
-            return Err(IncomparableBinlog::ReplicatedChangesNotLogged);
+        if servers.values().any(|server| !server.binlog.is_enabled) {
+            return Err(IncomparableBinlog::BinlogDisabled);
         }
         if servers.values().any(|server| server.binlog.is_in_innodb) {
             return Err(IncomparableBinlog::StoredInInnodb);
         }
 
-        let logged = &primary.gtid_variables.binlog_state;
+        let applied = primary.gtid_variables.slave_pos.0.values();
+        let unlogged = applied.filter(|_| !primary.binlog.logs_replica_updates);
+        let logged = &primary.gtid_variables.binlog_state.merged_with(unlogged);
         let is_logged =
             |gtid: &Gtid| logged.last_sequence(gtid.domain, gtid.server) >= gtid.sequence;
         if logged.is_empty() || !primary.gtid_variables.slave_pos.0.values().all(is_logged) {
@@ -155,31 +161,38 @@ impl BinlogHistory {
                 primary_binlog_state: logged.clone(),
                 replica_positions,
                 log_name: name.clone(),
+                omits_replicated_changes: servers
+                    .values()
+                    .any(|server| !server.binlog.logs_replica_updates),
             }),
             _ => Err(IncomparableBinlog::DifferentNames(names)),
         }
     }
 
-    /// The last state of the binary log on the volume of `pod`. Only a log with the name that the
-    /// servers use now counts, because a server forgets its old log when the name or the folder
-    /// changes.
+    /// The transactions on the volume of `pod`. Only a binary log with the name that the servers
+    /// use now counts, because a server forgets its old log when the name or the folder changes.
     ///
     /// # Errors
-    /// If that log is missing or empty.
-    pub fn final_log_state<'a>(
+    /// If the logs on the volume do not show them.
+    pub fn final_log_state(
         &self,
         pod: &str,
-        logs_on_volume: &'a BTreeMap<String, GtidState>,
-    ) -> Result<&'a GtidState, IncomparableBinlog> {
+        files: &DataDirState,
+    ) -> Result<GtidState, IncomparableBinlog> {
         let log_name = self.log_name.replace(POD_PLACEHOLDER, pod);
+        let received = &files.received_gtid_state;
 
-        match logs_on_volume.get(&log_name) {
-            Some(state) if state.is_empty() => Err(IncomparableBinlog::EmptyOnVolume { log_name }),
-            Some(state) => Ok(state),
+        match files.binlog_states.get(&log_name) {
             None => Err(IncomparableBinlog::MissingOnVolume {
                 expected_name: log_name,
-                found_names: logs_on_volume.keys().cloned().collect(),
+                found_names: files.binlog_states.keys().cloned().collect(),
             }),
+            Some(_) if self.omits_replicated_changes && received.is_empty() => {
+                Err(IncomparableBinlog::ReplicatedChangesNotLogged)
+            }
+            Some(state) if self.omits_replicated_changes => Ok(state.merged_with(&received.0)),
+            Some(state) if state.is_empty() => Err(IncomparableBinlog::EmptyOnVolume { log_name }),
+            Some(state) => Ok(state.clone()),
         }
     }
 

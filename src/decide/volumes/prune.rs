@@ -511,21 +511,24 @@ pub fn decide_leftover(
         leftover
             .data_dir_state
             .as_result()
-            .map(StoredData::from_stopped_server),
+            .map(|files| (StoredData::from_stopped_server(files), files)),
         member_data,
     ) {
-        (Ok(StoredData::Empty), _) => {
+        (Ok((StoredData::Empty, _)), _) => {
             return LeftoverDecision::Delete {
                 reason: "it is empty".to_owned(),
                 accepted_loss: None,
             };
         }
         (
-            Ok(StoredData::StoppedAtGaleraPosition {
-                uuid,
-                seqno,
-                was_sole_member,
-            }),
+            Ok((
+                StoredData::StoppedAtGaleraPosition {
+                    uuid,
+                    seqno,
+                    was_sole_member,
+                },
+                _,
+            )),
             survivors,
         ) => match compare_galera_position(uuid, seqno, was_sole_member, isolated, survivors) {
             VolumeRedundancy::Redundant(reason) => {
@@ -537,15 +540,15 @@ pub fn decide_leftover(
             VolumeRedundancy::MayBeUnique(reason) => (reason, format!("{uuid}:{seqno}")),
         },
         (
-            Ok(StoredData::StoppedAtBinlogPosition(found)),
+            Ok((StoredData::StoppedAtBinlogPosition(_), files)),
             DataOnAllMembers::Replication { binlog_history },
-        ) => match binlog_history.final_log_state(&leftover.pod, &found) {
+        ) => match binlog_history.final_log_state(&leftover.pod, files) {
             Err(why) => (
                 format!("its transactions are unknown: {why}"),
                 loss_id_for_unknown_position(leftover),
             ),
             Ok(state) => {
-                let lacking = binlog_history.missing_ranges(state);
+                let lacking = binlog_history.missing_ranges(&state);
                 if lacking.is_empty() {
                     let reason =
                         format!("every member has all transactions of its log, up to {state}");
@@ -564,7 +567,7 @@ pub fn decide_leftover(
             }
         },
         (
-            Ok(logged @ StoredData::StoppedAtBinlogPosition(_)),
+            Ok((logged @ StoredData::StoppedAtBinlogPosition(_), _)),
             DataOnAllMembers::NotComparable(why),
         ) => (
             format!(
@@ -572,11 +575,14 @@ pub fn decide_leftover(
             ),
             loss_id_for_unknown_position(leftover),
         ),
-        (Ok(logged @ StoredData::StoppedAtBinlogPosition(_)), DataOnAllMembers::Galera { .. }) => (
+        (
+            Ok((logged @ StoredData::StoppedAtBinlogPosition(_), _)),
+            DataOnAllMembers::Galera { .. },
+        ) => (
             format!("its log ended with {logged}, and the members have no log to compare it with"),
             loss_id_for_unknown_position(leftover),
         ),
-        (Ok(StoredData::Unknown(why)), _) => (
+        (Ok((StoredData::Unknown(why), _)), _) => (
             format!("its position is unknown: {why}"),
             loss_id_for_unknown_position(leftover),
         ),

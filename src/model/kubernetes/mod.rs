@@ -11,6 +11,7 @@ use super::bootstrap_switch::StartScripts;
 use super::gitops::GitOpsOwner;
 use super::names::Ordinal;
 use super::operator::OperatorApiGroup;
+use super::secret_key::SecretKey;
 
 pub use pod::{
     BLOCK_REPLACEMENT_FINALIZER, Container, ContainerState, ContainerTermination, LabelledRole,
@@ -275,6 +276,9 @@ pub struct PodLayout {
     /// The host that the pods replicate from, if a variable such as `MARIADB_MASTER_HOST` names it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub declared_source_host: Option<String>,
+    /// The keys of Secrets from which the server's container may get its root password.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub root_password_secrets: Vec<SecretKey>,
     /// The only node on which the pods can run, because the template names it or the Kubernetes
     /// cluster has no other node.
     #[serde(default, skip_serializing_if = "Option::is_none")]

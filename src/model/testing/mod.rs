@@ -28,7 +28,8 @@ use jiff::Timestamp;
 
 pub(crate) use objects::{bound_claim, healthy_operator_view, running_pod, test_stateful_set};
 pub(crate) use with_operator::{
-    managing_operator_mut, operator_condition, operator_managed_replication, operator_view_mut,
+    managing_operator_mut, operator_condition, operator_managed_galera,
+    operator_managed_replication, operator_view_mut, set_operator_suspension,
 };
 
 use objects::{app_labels, pod_ip, ready_node};
@@ -571,6 +572,7 @@ pub(crate) fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState 
         switch_file_origins: super::bootstrap_switch::SwitchFileOrigins::default(),
         certificate: None,
         binlog_states: BTreeMap::new(),
+        received_gtid_state: crate::model::gtid::GtidState::default(),
         has_innodb_binlog: false,
         has_replication_source: false,
     }

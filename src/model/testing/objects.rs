@@ -100,6 +100,7 @@ pub(crate) fn test_stateful_set(replicas: u32) -> StatefulSet {
             liveness_probe: None,
             has_sql_proxy: false,
             declared_source_host: None,
+            root_password_secrets: Vec::new(),
             pod_labels: BTreeMap::new(),
             pinned_node: None,
         },

@@ -1,10 +1,10 @@
 //! Clusters of mariadb-operator.
 
-use super::{healthy_operator_view, healthy_replication, noon};
+use super::{healthy_galera, healthy_operator_view, healthy_replication, noon};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::ControllerRef;
 use crate::model::manager::{ClusterManager, OperatorObjects};
-use crate::model::operator::{Condition, MariaDbObject};
+use crate::model::operator::{ClusterMode, Condition, MariaDbObject};
 use crate::model::snapshot::Snapshot;
 
 pub(crate) fn operator_condition(name: &str, is_true: bool, reason: &str) -> Condition {
@@ -21,7 +21,6 @@ pub(crate) fn operator_condition(name: &str, is_true: bool, reason: &str) -> Con
 /// A replication cluster of three servers, managed by an operator that can copy the data for new
 /// replicas.
 pub(crate) fn operator_managed_replication() -> Snapshot {
-    let mut snapshot = healthy_replication();
     let mut view = healthy_operator_view();
     view.spec.replica_bootstrap_backup = Some("db-model".to_owned());
     view.status.conditions.push(operator_condition(
@@ -29,7 +28,17 @@ pub(crate) fn operator_managed_replication() -> Snapshot {
         true,
         "ReplicationConfigured",
     ));
+    managed_by(healthy_replication(), view)
+}
 
+/// A Galera cluster of three members, whose operator sends writers to db-0.
+pub(crate) fn operator_managed_galera() -> Snapshot {
+    let mut view = healthy_operator_view();
+    view.spec.mode = ClusterMode::Galera;
+    managed_by(healthy_galera(), view)
+}
+
+fn managed_by(mut snapshot: Snapshot, view: MariaDbObject) -> Snapshot {
     let api_group = view.api_group;
     let name = view.name.clone();
     snapshot.objects.stateful_set.owner = Some(ControllerRef {
@@ -66,4 +75,14 @@ pub(crate) fn operator_view_mut(snapshot: &mut Snapshot) -> &mut MariaDbObject {
         Fact::Known(view) => view,
         Fact::Unknown(why) => panic!("the view is unknown: {why}"),
     }
+}
+
+/// Sets `spec.suspend`, and the condition with which the operator confirms it.
+pub(crate) fn set_operator_suspension(snapshot: &mut Snapshot, is_set: bool, is_confirmed: bool) {
+    let view = operator_view_mut(snapshot);
+    view.spec.is_suspended = is_set;
+    let reason = if is_confirmed { "Suspended" } else { "Running" };
+    let conditions = &mut view.status.conditions;
+    conditions.retain(|condition| condition.name != "Ready");
+    conditions.push(operator_condition("Ready", !is_confirmed, reason));
 }

@@ -14,9 +14,12 @@ use crate::api::watch::Watcher;
 use crate::api::{Api, Password, PodRef};
 use crate::model::fact::Why;
 use crate::model::kubernetes::PodLayout;
-use crate::observe::members::sample_pod;
+use crate::observe::members::sample_member;
 use crate::observe::options::ObserveOptions;
 use crate::observe::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
+
+/// How often the Secret of a pod is read while its server rejects the root password.
+const SECRET_RETRY_INTERVAL: Duration = Duration::from_secs(15);
 
 /// How a pod is polled, and how often.
 #[derive(Clone)]
@@ -55,19 +58,9 @@ impl PollerHandle {
         polling_mode: PollingMode,
     ) -> Self {
         let latest_sample = Arc::new(Mutex::new(None));
-        let probe_mode = if matches!(polling_mode, PollingMode::LongLivedExec(_)) {
-            ProbeMode::Session
-        } else {
-            ProbeMode::Once
-        };
         let poller = PodPoller {
             watcher: watcher.clone(),
-            script: probe::probe_script_with_password(
-                layout,
-                probe_mode,
-                watcher.api.password().map(Password::reveal),
-            )
-            .into_bytes(),
+            layout: layout.clone(),
             pod,
             observe_options,
             latest_sample: Arc::clone(&latest_sample),
@@ -110,7 +103,7 @@ impl PollerHandle {
 struct PodPoller {
     watcher: Watcher,
     pod: PodRef,
-    script: Vec<u8>,
+    layout: PodLayout,
     observe_options: ObserveOptions,
     latest_sample: Arc<Mutex<Option<PodSample>>>,
 }
@@ -149,11 +142,16 @@ impl PodPoller {
     async fn sample_until_exec_ends(&self, interval: Duration, samples: &mut u64) -> Why {
         let limit = self.observe_options.pod_timeout;
         let api: &Api = &self.watcher.api;
+        let script = probe::probe_script_with_password(
+            &self.layout,
+            ProbeMode::Session,
+            api.password_for(&self.pod).as_deref().map(Password::reveal),
+        );
         let mut session = match ExecSession::open(
             api,
             &self.pod,
             &SCRIPT_LOADER_ARGV,
-            &self.script,
+            script.as_bytes(),
             SAMPLE_END_LINE,
             limit,
         )
@@ -163,16 +161,27 @@ impl PodPoller {
             Err(why) => return why,
         };
 
+        let mut next_secret_attempt = Instant::now();
         loop {
             let started_at = Instant::now();
             let requested_at = self.observe_options.clock.now();
             match session.request_sample(limit).await {
                 Ok(mut sample) => {
                     sample.extend_from_slice(SAMPLE_END_LINE.as_bytes());
-                    self.publish_sample(probe::parse_sample(&sample, requested_at));
+                    let sample = probe::parse_sample(&sample, requested_at);
                     // Error messages of the shell would accumulate.
                     session.take_stderr();
                     *samples += 1;
+
+                    if sample.is_password_rejected() && started_at >= next_secret_attempt {
+                        next_secret_attempt = started_at + SECRET_RETRY_INTERVAL;
+                        let second_sample = self.sample_once().await;
+                        if second_sample.server.as_result().is_ok() {
+                            self.publish_sample(second_sample);
+                            return Why::Failed("the root password has changed".to_owned());
+                        }
+                    }
+                    self.publish_sample(sample);
                 }
                 Err(why) => return why,
             }
@@ -186,13 +195,7 @@ impl PodPoller {
             {
                 // The semaphore is never closed.
                 let _permit = permits.acquire().await.ok();
-                let sample = sample_pod(
-                    &self.watcher.api,
-                    &self.pod,
-                    &self.script,
-                    self.observe_options,
-                )
-                .await;
+                let sample = self.sample_once().await;
                 let has_failed = matches!(
                     sample.server.as_result(),
                     Err(Why::TimedOut(_) | Why::KubeletUnreachable(_) | Why::Failed(_))
@@ -203,6 +206,16 @@ impl PodPoller {
             }
             sleep_until(started_at + interval).await;
         }
+    }
+
+    async fn sample_once(&self) -> PodSample {
+        sample_member(
+            &self.watcher.api,
+            &self.pod,
+            &self.layout,
+            self.observe_options,
+        )
+        .await
     }
 
     fn publish_sample(&self, sample: PodSample) {

@@ -107,7 +107,8 @@ impl TemporaryServer {
             ("size", &size),
             ("last", &last),
         ];
-        let script = in_pod::build_sql_script(self.api(), &settings, &[REPLAY_SCRIPT], "replay");
+        let script =
+            in_pod::build_sql_script(self.api(), &self.pod, &settings, &[REPLAY_SCRIPT], "replay");
         let sent = send_file(self.api(), &self.pod, &script, &mut file, in_pod::DONE_LINE).await;
         sent.map_err(|error| match error {
             FileTransferError::Local(error) => error.into(),

@@ -50,8 +50,13 @@ impl BinlogServer<'_> {
     /// have committed.
     pub(super) async fn list_logs(&self, should_sync: bool) -> Result<ServerLogs, BinlogError> {
         let settings = [("sync_wait", if should_sync { "1" } else { "0" })];
-        let script =
-            in_pod::build_sql_script(self.api, &settings, &[BINLOG_SHELL_FUNCTIONS], "list_logs");
+        let script = in_pod::build_sql_script(
+            self.api,
+            &self.pod,
+            &settings,
+            &[BINLOG_SHELL_FUNCTIONS],
+            "list_logs",
+        );
         let output =
             in_pod::run_script_for_text(self.api, &self.pod, &script, LISTING_TIMEOUT).await;
         let output = output.map_err(|error| self.server_error(error.into()))?;
@@ -108,6 +113,7 @@ impl BinlogServer<'_> {
         };
         let script = in_pod::build_sql_script(
             self.api,
+            &self.pod,
             &settings,
             &[SEND_BACKUP_SCRIPT, BINLOG_SHELL_FUNCTIONS],
             function,

@@ -7,7 +7,11 @@ use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::journal::Operation;
+use super::task::Task;
 use crate::decide::goal::Goal;
+use crate::decide::manager::is_mariadb_object_readable;
+use crate::decide::operation::operator::scale::suspended::revert_replicas_step;
+use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::Decision;
 use crate::decide::operation::procedure::undo::range_changes_to_revert;
 
@@ -35,7 +39,20 @@ pub fn plan_operation_abort(snapshot: &Snapshot, operation: &Operation) -> Decis
         return Decision::Refuse(irreversible_refusal(snapshot, operation));
     }
 
-    task.plan_abort(snapshot, memo, started_steps)
+    let decision = task.plan_abort(snapshot, memo, started_steps);
+    if !operation.suspends_operator_around_procedure() {
+        return decision;
+    }
+    if !is_mariadb_object_readable(snapshot) {
+        return operator_settings::wait_for_operator_object();
+    }
+
+    let revert_replicas = match task {
+        Task::Scale(scale) => revert_replicas_step(snapshot, memo, scale),
+        _ => None,
+    };
+    let resume = operator_settings::restore_operator_settings_step(snapshot, memo);
+    decision.with_steps_appended(revert_replicas.into_iter().chain(resume))
 }
 
 /// Removes from a refusal the suggested commands that cannot work once the operation has become

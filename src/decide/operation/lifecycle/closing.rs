@@ -56,13 +56,15 @@ impl Operation {
             .all(|action| matches!(action, Action::SetOperatorSettings { .. }));
         let is_before_election =
             self.goal.elects_bootstrap_node() && self.task.bootstrap_node().is_none();
-        let has_no_work =
-            self.goal.suspends_operator() && (has_only_suspended || is_before_election);
+        let is_plain_procedure = self.suspends_operator_around_procedure();
+        let has_no_work = (self.goal.suspends_operator() || is_plain_procedure)
+            && (has_only_suspended || is_before_election);
 
-        let serves_as_before = GaleraComponents::from_snapshot(snapshot)
+        let has_primary_component = GaleraComponents::from_snapshot(snapshot)
             .primary_components()
             .next()
-            .is_some()
+            .is_some();
+        let serves_as_before = (has_primary_component || is_plain_procedure)
             && OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set)
                 == memo.original_ordinal_range
             && operator_settings::check_settings_unchanged(snapshot, memo).is_none();

@@ -11,8 +11,12 @@ use super::give_up::commands_to_complete;
 use super::journal::Operation;
 use super::task::Task;
 use crate::decide::goal::Goal;
+use crate::decide::manager::max_scale;
 use crate::decide::operation::checks::preflight::{self, PreflightRequest};
 use crate::decide::operation::galera::{chosen_bootstrap_node, recover, start, stop};
+use crate::decide::operation::operator::failover::begin_failover_around_operator;
+use crate::decide::operation::operator::scale::begin_operator_scale;
+use crate::decide::operation::operator::scale::suspended::begin_suspended_scale;
 use crate::decide::operation::operator::suspension;
 use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::action::Action;
@@ -279,22 +283,18 @@ impl Intent {
                     None => rebuild::begin_galera_rebuild(request, snapshot)?.map(Task::Rebuild),
                 },
             },
-            Self::Scale(request) => match scale::scale_request_refusal(request, snapshot) {
-                Some(refusal) => BeginDecision::Refuse(refusal),
-                None => match crate::decide::operation::operator::scale::begin_operator_scale(
-                    request, snapshot,
-                )? {
-                    Some(decision) => decision.map(Task::OperatorScale),
-                    None => scale::begin_scale(request, snapshot)?
-                        .map(|scale| Task::Scale(Box::new(scale))),
-                },
-            },
-            Self::Upgrade(request) => upgrade::begin_upgrade(request, snapshot)?
-                .map(|upgrade| Task::Upgrade(Box::new(upgrade))),
+            Self::Scale(request) => begin_scale_task(request, snapshot)?,
+            Self::Upgrade(request) => {
+                match max_scale::upgrade_refusal(snapshot, request.image.as_deref()) {
+                    Some(refusal) => BeginDecision::Refuse(refusal),
+                    None => upgrade::begin_upgrade(request, snapshot)?
+                        .map(|upgrade| Task::Upgrade(Box::new(upgrade))),
+                }
+            }
             Self::Restart(only) => restart::begin_restart(*only, snapshot)?.map(Task::Restart),
             Self::Switchover(request) => switchover::begin_switchover(request, snapshot)?
                 .map(|switchover| Task::Switchover(Box::new(switchover))),
-            Self::Failover(request) => failover::begin_failover(request, snapshot)?
+            Self::Failover(request) => begin_failover_around_operator(request, snapshot)?
                 .map(|switchover| Task::Switchover(Box::new(switchover))),
             Self::PhysicalRestore(request) => {
                 PhysicalRestore::begin(request, snapshot, stop_record)?
@@ -311,4 +311,22 @@ impl Intent {
             }
         })
     }
+}
+
+fn begin_scale_task(
+    request: &scale::ScaleRequest,
+    snapshot: &Snapshot,
+) -> Result<BeginDecision<Task>, Why> {
+    if let Some(refusal) = scale::scale_request_refusal(request, snapshot) {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    let as_task = |scale| Task::Scale(Box::new(scale));
+    if let Some(decision) = begin_suspended_scale(request, snapshot)? {
+        return Ok(decision.map(as_task));
+    }
+    Ok(match begin_operator_scale(request, snapshot)? {
+        Some(decision) => decision.map(Task::OperatorScale),
+        None => scale::begin_scale(request, snapshot)?.map(as_task),
+    })
 }

@@ -15,6 +15,7 @@ use crate::model::snapshot::Snapshot;
 use super::task::Task;
 use crate::decide::goal::{Goal, GoalEffect};
 use crate::decide::operation::galera::recover::RecoverProcedure;
+use crate::decide::operation::operator::failover::operator_remark;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::memo::{Memo, VolumeReadResults};
@@ -124,6 +125,14 @@ impl Operation {
         }
     }
 
+    /// Whether this is the procedure for a plain StatefulSet, which knows nothing of the suspended
+    /// mariadb-operator.
+    #[must_use]
+    pub const fn suspends_operator_around_procedure(&self) -> bool {
+        matches!(self.goal, Goal::Scale | Goal::Failover)
+            && self.memo.original_operator_settings.is_some()
+    }
+
     /// Whether the operation has not yet started any step that changes the cluster.
     #[must_use]
     pub fn has_changed_nothing(&self) -> bool {
@@ -190,10 +199,15 @@ impl Operation {
         let task_remarks = self.task.final_remarks(snapshot);
         let helm_remark = (self.memo.helm_release.as_deref())
             .and_then(|release| super::helm::helm_values_remark(release, &self.task, snapshot));
+        let operator_remark = match &self.task {
+            Task::Switchover(failover) => operator_remark(snapshot, &self.memo, failover),
+            _ => None,
+        };
         termination::pod_shutdown_time_remark(&self.memo)
             .into_iter()
             .chain(task_remarks)
             .chain(helm_remark)
+            .chain(operator_remark)
             .collect()
     }
 
@@ -349,9 +363,17 @@ impl Journal {
         self.current_operation = Some(operation);
     }
 
-    /// Makes a new operation responsible for restoring the settings that an earlier upgrade left
-    /// changed.
+    /// Makes a new operation responsible for restoring the settings that an earlier upgrade, or the
+    /// operation that it replaces, left changed.
     pub fn inherit_settings_to_restore(&self, memo: &mut Memo, task: &mut Task) {
+        let replaced = self.current_operation.as_ref();
+        if let Some(replaced) = replaced.filter(|old| old.suspends_operator_around_procedure())
+            && memo.original_operator_settings.is_some()
+        {
+            memo.original_operator_settings
+                .clone_from(&replaced.memo.original_operator_settings);
+        }
+
         let last_upgrade = self.history.iter().find(|past| past.goal == Goal::Upgrade);
         memo.original_spec_details.omits_rolling_update |=
             last_upgrade.is_some_and(|past| past.lacked_rolling_update_field)

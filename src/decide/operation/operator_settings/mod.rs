@@ -42,6 +42,8 @@ pub const OPERATOR_SUSPEND_TIMEOUT: Duration = Duration::from_secs(600);
 /// recovery after 10 minutes (`clusterBootstrapTimeout`).
 const OPERATOR_RECOVERY_TIMEOUT: Duration = Duration::from_secs(900);
 
+pub const RESUME_OPERATOR_STEP_ID: &str = "hand back to mariadb-operator";
+
 /// Adds the operator's current settings to the memo of an operation that suspends the operator.
 pub fn with_operator_settings(snapshot: &Snapshot, mut memo: Memo) -> Memo {
     let Some(view) = mariadb_object(snapshot) else {
@@ -440,7 +442,7 @@ fn resume_operator_step(
         ..final_settings.clone()
     };
     Step::new(
-        "hand back to mariadb-operator",
+        RESUME_OPERATOR_STEP_ID,
         description,
         Action::SetOperatorSettings {
             from: OperatorControls::from_mariadb_object(view),

@@ -12,6 +12,7 @@ use crate::model::kubernetes::RoleLabel;
 use crate::model::names::{Ordinal, Target};
 use crate::model::operator::OperatorControls;
 use crate::model::ordinal_range::OrdinalRange;
+use crate::model::quantity::Quantity;
 
 use crate::decide::operation::plan::physical_restore::{PhysicalRestoreAction, RestoreVolumes};
 use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord};
@@ -408,6 +409,14 @@ pub enum Action {
         #[serde(rename = "failed")]
         scale_out_failure_reason: Option<String>,
     },
+    /// Names the primary in the spec and the status of the `MariaDB` object, so that the suspended
+    /// mariadb-operator adopts it without a switchover.
+    RecordOperatorPrimary { ordinal: Ordinal },
+    /// Deletes the binary logs of a replica that was the primary.
+    ResetBinaryLog { ordinal: Ordinal },
+    /// Raises the size of the volumes in the `MariaDB` object, and waits until mariadb-operator has
+    /// recreated the StatefulSet.
+    SetOperatorStorageSize { size: Quantity },
 }
 
 /// The properties of a kind of action that determine how it is run, retried and interrupted.
@@ -492,6 +501,7 @@ impl Action {
             | Self::EvictPod { .. }
             | Self::FencePod { .. }
             | Self::SetOperatorReplicaCount { .. }
+            | Self::RecordOperatorPrimary { .. }
             | Self::StopServerAndHoldPod { .. }
             | Self::ReleaseHeldPod { .. } => KUBERNETES_WRITE_ACTION_PROPERTIES,
             // No dry run is possible: the bootstrap pod does not exist yet when the plan is
@@ -500,7 +510,7 @@ impl Action {
                 supports_dry_run: false,
                 ..KUBERNETES_WRITE_ACTION_PROPERTIES
             },
-            Self::ExpandPvc { .. } => ActionProperties {
+            Self::ExpandPvc { .. } | Self::SetOperatorStorageSize { .. } => ActionProperties {
                 has_result_to_store: true,
                 ..KUBERNETES_WRITE_ACTION_PROPERTIES
             },
@@ -545,6 +555,7 @@ impl Action {
             }
             Self::ClearSafeToBootstrap { .. }
             | Self::MakeReadOnly { .. }
+            | Self::ResetBinaryLog { .. }
             | Self::SetSemiSyncTimeout { .. }
             | Self::SetQuorumWeight { .. }
             | Self::SetReadOnly {

@@ -1,6 +1,8 @@
 //! `pvc expand`: expands one PVC after the other, and waits until each file system shows the new
 //! size.
 
+mod operator;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -26,6 +28,7 @@ use crate::model::snapshot::Snapshot;
 use crate::model::volumes::PvcDetails;
 
 use crate::decide::manager::rollout::is_rolling_out;
+use crate::decide::manager::storage::operator_sets_volume_size;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
@@ -33,6 +36,7 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::stop_record::ClusterStopRecord;
+use operator::OperatorResize;
 
 /// The time limit for expanding one PVC. Some storage systems copy the data.
 const EXPANSION_TIMEOUT: Duration = Duration::from_secs(600);
@@ -58,6 +62,9 @@ pub struct ExpandProcedure {
     #[serde(default)]
     #[serde(rename = "replaceable")]
     claim_template_to_enlarge: Option<ClaimTemplate>,
+    /// `None` unless mariadb-operator creates the claim template, and with a smaller size.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    operator_resize: Option<OperatorResize>,
 }
 
 pub fn begin_expand(
@@ -105,16 +112,10 @@ pub fn begin_expand(
         );
     }
 
-    let template_size = data_claim_template(snapshot).and_then(|name| {
-        snapshot
-            .storage
-            .claim_template_sizes
-            .get(name)?
-            .parse::<Quantity>()
-            .ok()
-    });
-    let claim_template_size_if_smaller =
-        template_size.filter(|smaller_template_size| smaller_template_size.bytes < size.bytes);
+    let claim_template_size_if_smaller = claim_template_size_below(snapshot, size);
+    let operator_resize = (claim_template_size_if_smaller.is_some()
+        && operator_sets_volume_size(snapshot))
+    .then(|| OperatorResize::from_snapshot(snapshot));
 
     Ok(BeginDecision::begin_from_snapshot(
         snapshot,
@@ -125,8 +126,16 @@ pub fn begin_expand(
             original_file_system_sizes,
             claim_template_size_if_smaller,
             claim_template_to_enlarge: enlargeable_claim_template(snapshot),
+            operator_resize,
         },
     ))
+}
+
+/// The size in the claim template of the data, if it is smaller than `size`.
+fn claim_template_size_below(snapshot: &Snapshot, size: &Quantity) -> Option<Quantity> {
+    let sizes = &snapshot.storage.claim_template_sizes;
+    let template_size: Quantity = sizes.get(data_claim_template(snapshot)?)?.parse().ok()?;
+    (template_size.bytes < size.bytes).then_some(template_size)
 }
 
 impl ExpandProcedure {
@@ -234,6 +243,10 @@ impl ExpandProcedure {
     }
 
     fn describe_result(&self, name: &str) -> String {
+        if self.pvc_reports.is_empty() {
+            return format!("Every volume of {name} has {} or more.", self.target_size);
+        }
+
         let expanded_count = self
             .pvc_reports
             .iter()
@@ -260,11 +273,14 @@ impl ExpandProcedure {
         )
     }
 
-    /// The note that a new member would get a smaller volume, because the claim template cannot be
-    /// changed.
+    /// The note on what is left to do about a claim template with a smaller size.
     fn smaller_template_note(&self, name: &str) -> Option<String> {
         let template_size = self.claim_template_size_if_smaller.as_ref()?;
         let size = &self.target_size;
+        if let Some(resize) = &self.operator_resize {
+            return Some(resize.note(name, template_size, size));
+        }
+
         let fact = format!(
             "The claim template of {name} still requests {template_size}, so a new member would get a \
              volume of that size. Kubernetes does not allow a change of it."
@@ -289,7 +305,8 @@ impl ExpandProcedure {
 /// `None` during a rollout, because a recreated StatefulSet would give the newest pod template even
 /// to pods that the partition holds back.
 fn enlargeable_claim_template(snapshot: &Snapshot) -> Option<ClaimTemplate> {
-    ClaimTemplate::for_data_directory(snapshot).filter(|_| !is_rolling_out(snapshot))
+    ClaimTemplate::for_data_directory(snapshot)
+        .filter(|_| !is_rolling_out(snapshot) && !operator_sets_volume_size(snapshot))
 }
 
 impl Procedure for ExpandProcedure {
@@ -332,11 +349,15 @@ impl Procedure for ExpandProcedure {
             .smaller_template_note(&snapshot.target.name)
             .into_iter()
             .collect();
-        Ok(Decision::Proceed(Plan {
+        let decision = Decision::Proceed(Plan {
             notes,
             ..Plan::default()
         })
-        .with_steps_appended(steps))
+        .with_steps_appended(steps);
+        Ok(match &self.operator_resize {
+            Some(resize) => resize.complete(snapshot, &self.target_size, decision),
+            None => decision,
+        })
     }
 
     fn completion_summary(
@@ -374,6 +395,16 @@ impl Procedure for ExpandProcedure {
 
     fn record_observations(&mut self, snapshot: &Snapshot) {
         self.claim_template_to_enlarge = enlargeable_claim_template(snapshot);
+        if let Some(resize) = &mut self.operator_resize
+            && *resize != OperatorResize::Requested
+        {
+            let is_recreated = claim_template_size_below(snapshot, &self.target_size).is_none();
+            *resize = if is_recreated {
+                OperatorResize::Requested
+            } else {
+                OperatorResize::from_snapshot(snapshot)
+            };
+        }
 
         while let Some(index) = self
             .pvc_reports
@@ -394,6 +425,9 @@ impl Procedure for ExpandProcedure {
     }
 
     fn record_result(&mut self, action: &Action, _results: &ActionResults, _is_aborting: bool) {
+        if matches!(action, Action::SetOperatorStorageSize { .. }) {
+            self.operator_resize = Some(OperatorResize::Requested);
+        }
         if let Some(item) = self
             .pvc_reports
             .iter_mut()
@@ -429,7 +463,9 @@ impl Procedure for ExpandProcedure {
                     self.target_size
                 )
             }
-            PvcOperationOutcome::Planned | PvcOperationOutcome::RejectedByApiServer => {
+            PvcOperationOutcome::Planned | PvcOperationOutcome::RejectedByApiServer
+                if !self.pvc_reports.is_empty() =>
+            {
                 format!(
                     "{} would be expanded to {}, one after the other.",
                     format_volume_count(report.count_in_state(ClaimChangeState::WouldExpand)),

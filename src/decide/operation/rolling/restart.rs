@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decide::exit::{ServerAvailability, server_availability};
 use crate::decide::manager::is_mariadb_object_unreadable;
+use crate::decide::manager::max_scale;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -146,6 +147,11 @@ pub fn begin_restart(
             .mark_as_transient()
             .with_evidence([why.into()])
             .suggest_plugin_command(&format!("status {}", set.name));
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    let pending_pods: Vec<Ordinal> = old_pod_uids.keys().copied().collect();
+    if let Some(refusal) = max_scale::restart_refusal(snapshot, &pending_pods) {
         return Ok(BeginDecision::Refuse(refusal));
     }
 

@@ -31,7 +31,7 @@ impl ScaleRequest {
     }
 }
 
-/// The state of a scale operation on a StatefulSet without an operator, as the journal stores it.
+/// The state of a scale operation on a StatefulSet without an active operator, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ScaleProcedure {

@@ -51,7 +51,7 @@ use super::plan::memo::Memo;
 use super::plan::{Decision, Plan, StartedStep, Step};
 use super::procedure::undo::scale_to_existing_pods_step;
 use super::procedure::{OperationSummary, Procedure};
-use crate::decide::manager::refusals;
+use crate::decide::manager::{is_operator_active, refusals};
 use crate::decide::stop_record::ClusterStopRecord;
 
 use health::{ensure_members_healthy, members_with_range};
@@ -67,7 +67,7 @@ pub(super) fn scale_request_refusal(
     snapshot: &Snapshot,
 ) -> Option<Refusal> {
     let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
-    refusals::operator_scale_refusal(snapshot, current, request.replicas)
+    refusals::operator_scale_refusal(snapshot, request.replicas)
         .or_else(|| replica_count_refusal(snapshot, current, request))
 }
 
@@ -262,6 +262,7 @@ impl Procedure for ScaleProcedure {
             started_steps,
             abort::range_without_unscheduled_pod(snapshot, memo),
         )
+        .filter(|_| !is_operator_active(snapshot))
     }
 
     fn desired_member_count(&self) -> Option<u32> {

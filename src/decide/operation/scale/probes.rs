@@ -3,6 +3,7 @@
 
 use serde_json::json;
 
+use crate::decide::manager::mariadb_object;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::{galera, kubernetes};
 use crate::decide::verdict::compute_verdict;
@@ -87,17 +88,14 @@ pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -
     })?;
 
     let name = &set.name;
-    let mut container = json!({"name": set.pod_layout.server_container});
+    let mut probes = json!({});
     if let Some(probe) = &set.pod_layout.startup_probe {
         let failures = SUGGESTED_SST_TIME_LIMIT_SECONDS / probe.period_seconds.max(1);
-        container["startupProbe"] =
-            json!({"failureThreshold": failures.max(probe.failure_threshold)});
+        probes["startupProbe"] = json!({"failureThreshold": failures.max(probe.failure_threshold)});
     }
     if set.pod_layout.liveness_probe.is_some() && finding.summary.contains("liveness") {
-        container["livenessProbe"] =
-            json!({"initialDelaySeconds": SUGGESTED_SST_TIME_LIMIT_SECONDS});
+        probes["livenessProbe"] = json!({"initialDelaySeconds": SUGGESTED_SST_TIME_LIMIT_SECONDS});
     }
-    let patch = json!({"spec": {"template": {"spec": {"containers": [container]}}}});
 
     let advice = "Each restart begins the SST again. Remove the new member, and give the probe more \
                   time: Kubernetes then restarts the members one by one.";
@@ -106,10 +104,22 @@ pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -
         ..Refusal::from_finding(&finding)
     }
     .with_evidence([advice.to_owned()])
-    .suggest_plugin_command(&format!("operation abort {name}"))
-    .suggest_kubectl(&format!("patch statefulset {name} -p {patch}"));
-    if set.update_strategy != UpdateStrategy::OnDelete {
-        refusal = refusal.suggest_kubectl(&format!("rollout status statefulset {name}"));
+    .suggest_plugin_command(&format!("operation abort {name}"));
+    if let Some(view) = mariadb_object(snapshot) {
+        let patch = json!({"spec": probes});
+        let group = view.api_group.name();
+        refusal = refusal
+            .suggest_kubectl(&format!(
+                "patch mariadbs.{group} {name} --type=merge -p {patch}"
+            ))
+            .suggest_plugin_command(&format!("wait {name} --for=healthy"));
+    } else {
+        probes["name"] = json!(set.pod_layout.server_container);
+        let patch = json!({"spec": {"template": {"spec": {"containers": [probes]}}}});
+        refusal = refusal.suggest_kubectl(&format!("patch statefulset {name} -p {patch}"));
+        if set.update_strategy != UpdateStrategy::OnDelete {
+            refusal = refusal.suggest_kubectl(&format!("rollout status statefulset {name}"));
+        }
     }
     Some(refusal.suggest_plugin_command(&format!(
         "scale {name} --replicas {replicas} --reuse-pvcs --timeout 3h"

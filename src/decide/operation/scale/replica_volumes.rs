@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::loss_token::DataLossToken;
+use crate::decide::manager::mariadb_object;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
@@ -100,8 +101,12 @@ pub fn incomparable_volumes_refusal(
     let summary = format!(
         "the volumes of {pods} cannot be checked, so no replica of {name} is started on them"
     );
-    let refusal = Refusal::new(&rules::STALE_VOLUME, summary).with_evidence([
-        why,
+    let refusal = Refusal::new(&rules::STALE_VOLUME, summary).with_evidence([why]);
+    if mariadb_object(snapshot).is_some() {
+        let command = format!("scale {name} --replicas {} --prune-pvcs", request.replicas);
+        return Ok(Some(refusal.suggest_plugin_command(&command)));
+    }
+    let refusal = refusal.with_evidence([
         format!("if {pods} replicated from this primary when they stopped, Kubernetes can start them as they are"),
     ]);
     Ok(Some(refusal.suggest_kubectl(&format!(
@@ -323,14 +328,14 @@ fn ensure_no_volume_data_loss(
             let why = "its server has no replication source (no master.info of the default connection): it may have been a primary";
             Err(objection(why.to_owned(), ""))
         }
-        StoredData::StoppedAtBinlogPosition(found) => {
+        StoredData::StoppedAtBinlogPosition(_) => {
             let binlog_history = binlog_history
                 .as_ref()
                 .map_err(|why| unknown(&why.to_string()))?;
             let state = binlog_history
-                .final_log_state(pod, &found)
+                .final_log_state(pod, files)
                 .map_err(|why| unknown(&why.to_string()))?;
-            let lacking: Vec<String> = binlog_history.missing_ranges(state).into_iter().collect();
+            let lacking: Vec<String> = binlog_history.missing_ranges(&state).into_iter().collect();
             if lacking.is_empty() {
                 return Ok(());
             }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::decide::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad};
+use crate::decide::manager::mariadb_object;
 use crate::decide::operation::checks::gates::reasons_against_stop;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
@@ -281,9 +282,15 @@ fn incomparable_volumes_note(
         format!(" To delete the volumes instead: `kubectl delete pvc -n {namespace} {claims}`.")
     };
 
-    format!(
+    let fact = format!(
         "The volumes of {pods} stay. Their contents cannot be checked afterwards ({why}), so this plugin will neither start replicas on \
-         them nor delete them. To add these replicas again: `kubectl scale statefulset/{name} -n {namespace} --replicas={}`. Each \
+         them nor delete them."
+    );
+    if mariadb_object(snapshot).is_some() {
+        return format!("{fact}{delete_hint}");
+    }
+    format!(
+        "{fact} To add these replicas again: `kubectl scale statefulset/{name} -n {namespace} --replicas={}`. Each \
          continues where it stopped, as long as the primary has all binary logs since then.{delete_hint}",
         current.replicas
     )

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use crate::decide::manager::operator_manages_replication_roles;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::model::fact::Why;
 use crate::model::member_lookup::responding_server;
@@ -133,7 +134,11 @@ pub fn datadir_if_copyable(
             seconds: channel.delay_seconds,
         });
     }
-    if !server.binlog.logs_replica_updates && server.binlog.is_enabled {
+    // mariadb-operator configures all servers in this way.
+    if !server.binlog.logs_replica_updates
+        && server.binlog.is_enabled
+        && !operator_manages_replication_roles(snapshot)
+    {
         return Err(UnfitDonorReason::LogSlaveUpdatesOff);
     }
 

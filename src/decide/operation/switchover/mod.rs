@@ -193,6 +193,9 @@ pub struct FailedPrimary {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "interrupted")]
     pub interrupted_operation_note: Option<String>,
+    /// When this failover suspended mariadb-operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operator_suspended_at: Option<Timestamp>,
 }
 
 /// The way in which a switchover is carried out, which depends on the kind of cluster.
@@ -307,7 +310,7 @@ fn choose_new_primary_and_method(
         // An unknown fact is reported first, then the operator's refusal, then the candidate's.
         let chosen = candidates::choose_new_primary(snapshot, from, to, request);
         if !matches!(chosen, Err(PreconditionFailure::MissingInformation(_))) {
-            operator::ensure_operator_can_switch(snapshot)?;
+            operator::ensure_operator_can_switch(snapshot, chosen.as_ref().ok().copied())?;
         }
         Ok(Switchover::new(
             from,
@@ -391,7 +394,8 @@ fn find_current_primary(
 }
 
 impl Switchover {
-    const fn new(from: Ordinal, to: Ordinal, method: SwitchoverMethod) -> Self {
+    #[must_use]
+    pub const fn new(from: Ordinal, to: Ordinal, method: SwitchoverMethod) -> Self {
         Self {
             from,
             to,
@@ -641,6 +645,11 @@ impl Procedure for Switchover {
     }
 
     fn record_step_start(&mut self, step: &Step, at: Timestamp) {
+        if let (Action::SetOperatorSettings { .. }, Some(failed)) =
+            (&step.action, &mut self.failed_primary)
+        {
+            failed.operator_suspended_at.get_or_insert(at);
+        }
         if let Action::PromoteReplica { ordinal, .. } = step.action {
             if let Some(primary_move) = &mut self.primary_move {
                 primary_move.record_promotion_start(ordinal);

@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::decide::manager::conditions::{operator_busy_reasons, unmet_conditions};
+use crate::decide::manager::conditions::operator_busy_reasons;
+use crate::decide::manager::max_scale;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step};
@@ -25,18 +26,18 @@ use crate::decide::operation::operator_settings::wait_for_operator_object;
 /// How long a switchover by the operator may take: it waits 10 s for a replica, and then makes two
 /// attempts.
 const OPERATOR_SWITCHOVER_TIMEOUT: Duration = Duration::from_secs(30);
-/// The conditions of the `MariaDB` object that mariadb-operator sets to False while it is changing
-/// a Galera cluster.
-const CONDITIONS_TRUE_WHEN_GALERA_IDLE: [&str; 4] =
-    ["GaleraReady", "Updated", "StorageResized", "BackupRestored"];
 
 /// The primary of a Galera cluster, as the operator reports it.
 pub fn operator_reported_primary(snapshot: &Snapshot) -> Option<Ordinal> {
     mariadb_object(snapshot)?.status.current_primary_index
 }
 
-/// Checks that the operator would perform a switchover now.
-pub fn ensure_operator_can_switch(snapshot: &Snapshot) -> Result<(), Refusal> {
+/// Checks that the operator would perform a switchover to `to` now.
+pub fn ensure_operator_can_switch(snapshot: &Snapshot, to: Option<Ordinal>) -> Result<(), Refusal> {
+    if let Some(refusal) = max_scale::switchover_refusal(snapshot, to) {
+        return Err(refusal);
+    }
+
     let name = &snapshot.target.name;
     let refuse = |summary: String| Refusal::new(&OPERATOR_CANNOT_SWITCH, summary);
     let Some(view) = mariadb_object(snapshot) else {
@@ -52,19 +53,7 @@ pub fn ensure_operator_can_switch(snapshot: &Snapshot) -> Result<(), Refusal> {
         return Err(refuse(summary).suggest_plugin_command(&format!("unsuspend {name}")));
     }
 
-    if let Some(max_scale) = &view.spec.max_scale_ref {
-        let summary = format!(
-            "MaxScale {max_scale} moves the primary of {name}, and mariadb-operator does not"
-        );
-        return Err(refuse(summary).suggest_kubectl(&format!("describe maxscale {max_scale}")));
-    }
-
-    let pending_changes = match view.spec.mode {
-        ClusterMode::Replication => operator_busy_reasons(snapshot, view),
-        ClusterMode::Galera | ClusterMode::Standalone => {
-            unmet_conditions(view, &CONDITIONS_TRUE_WHEN_GALERA_IDLE).collect()
-        }
-    };
+    let pending_changes = operator_busy_reasons(snapshot, view);
     if !pending_changes.is_empty() {
         let summary = format!(
             "mariadb-operator is changing {name}: it would not move the primary now, or stop in the middle"

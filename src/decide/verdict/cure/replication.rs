@@ -77,14 +77,12 @@ pub(super) fn intact_running_primary(context: &VerdictContext) -> Option<Ordinal
     })
 }
 
-/// The `failover` command, if the finding is about a primary that does not respond and there is no
-/// operator to fail over.
+/// The `failover` command, if the finding is about a primary that does not respond.
 pub(super) fn failover_command(context: &VerdictContext, finding: &Finding) -> Option<NextCommand> {
     let primary = primary_ordinal(context)
         .filter(|primary| context.availability(*primary) != ServerAvailability::Responding)?;
     let is_affected = affected_ordinals(context, finding).any(|ordinal| ordinal == primary);
-    (is_affected && !has_operator(context))
-        .then(|| NextCommand::plugin(&format!("failover {}", context.snapshot.target.name)))
+    is_affected.then(|| NextCommand::plugin(&format!("failover {}", context.snapshot.target.name)))
 }
 
 fn has_operator(context: &VerdictContext) -> bool {

@@ -217,6 +217,10 @@ fn check_primary_not_serving(context: &OperatorContext) -> Option<Finding> {
     Some(
         context
             .with_condition(finding, "GaleraReady")
+            .suggest_plugin_command(&format!(
+                "failover {}",
+                context.cluster.snapshot.target.name
+            ))
             .suggest_kubectl(&context.kubectl_describe_arguments())
             .with_pods([operator_primary]),
     )

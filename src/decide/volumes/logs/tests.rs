@@ -1,7 +1,7 @@
 use super::*;
 use crate::model::server::GtidVariables;
 use crate::model::testing::{
-    gtid_variables, healthy_replication, make_unresponsive, server_report_mut,
+    gtid_variables, healthy_replication, make_unresponsive, running_server_disk, server_report_mut,
     single_server_snapshot,
 };
 
@@ -80,11 +80,12 @@ fn a_primary_without_its_first_binary_logs_cannot_be_compared() {
 #[test]
 fn only_a_log_with_the_present_name_counts() {
     let mut snapshot = healthy_replication();
-    let found = |names: &[&str]| {
-        names
+    let found = |names: &[&str]| DataDirState {
+        binlog_states: names
             .iter()
             .map(|name| ((*name).to_owned(), gtid_state("0-10-7")))
-            .collect::<BTreeMap<_, _>>()
+            .collect(),
+        ..running_server_disk(None)
     };
     let logs = history_of(&snapshot);
     assert!(
@@ -137,4 +138,34 @@ fn a_log_in_innodb_cannot_be_compared_with_files() {
 #[test]
 fn one_server_alone_may_have_had_replicas() {
     assert!(BinlogHistory::from_snapshot(&single_server_snapshot()).is_ok());
+}
+
+#[test]
+fn without_log_slave_updates_the_relay_log_shows_what_a_volume_has_replicated() {
+    let mut snapshot = healthy_replication();
+    for ordinal in 0..3 {
+        let server = server_report_mut(&mut snapshot, ordinal);
+        server.binlog.logs_replica_updates = false;
+        server.gtid_variables = gtid_variables("", "0-10-90");
+    }
+    server_report_mut(&mut snapshot, 0).gtid_variables = gtid_variables("0-10-90", "0-11-50");
+    let history = history_of(&snapshot);
+
+    let missing = |logged: &str, received: &str| {
+        let files = DataDirState {
+            binlog_states: [("binlog".to_owned(), gtid_state(logged))].into(),
+            received_gtid_state: gtid_state(received),
+            ..running_server_disk(None)
+        };
+        let state = history.final_log_state("db-3", &files);
+        state.map(|state| Vec::from_iter(history.missing_ranges(&state)).join("+"))
+    };
+    assert_eq!(missing("", "0-10-80").unwrap(), "");
+    assert_eq!(missing("", "0-11-50").unwrap(), "");
+    assert_eq!(missing("", "0-11-52").unwrap(), "0-11-51..52");
+    assert_eq!(missing("0-13-81", "0-10-80").unwrap(), "0-13-1..81");
+    assert_eq!(
+        missing("0-10-7", ""),
+        Err(IncomparableBinlog::ReplicatedChangesNotLogged)
+    );
 }

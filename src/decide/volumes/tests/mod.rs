@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::SignedDuration;
 
 use crate::decide::data_volume::data_claim_template;
-use crate::decide::finding::NextCommand;
 use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::testing::NO_OTHER_CONTROLLERS;
 use crate::decide::refusal::Refusal;
@@ -333,16 +332,16 @@ fn every_member_and_the_whole_cluster_must_be_healthy() {
         matches!(data_on_all_members(&healthy_replication()), Ok(DataOnAllMembers::Replication { binlog_history }) if binlog_history.replica_positions.len() == 2)
     );
 
-    let mut one_logs_little = healthy_replication();
-    server_report_mut(&mut one_logs_little, 2)
+    let mut one_logs_in_innodb = healthy_replication();
+    server_report_mut(&mut one_logs_in_innodb, 2)
         .binlog
-        .logs_replica_updates = false;
+        .is_in_innodb = true;
     assert!(
         matches!(
-            data_on_all_members(&one_logs_little),
+            data_on_all_members(&one_logs_in_innodb),
             Ok(DataOnAllMembers::NotComparable(_))
         ),
-        "what this replica applied is in no log"
+        "no file shows the end of such a log"
     );
     assert!(matches!(
         data_on_all_members(&single_server_snapshot()),
@@ -691,21 +690,17 @@ fn only_volumes_of_members_are_expanded_and_only_once() {
 }
 
 #[test]
-fn the_operators_object_sets_the_size_of_its_volumes() {
+fn volumes_of_the_operator_are_expanded_but_not_those_of_a_stopped_cluster() {
     let size = "2Gi".parse().unwrap();
-    let Ok(ExpansionDecision::Refuse(refusal)) =
-        decide_expansion(&operator_cluster_with(|_| {}), &data_volumes(3), &[], &size)
-    else {
-        panic!("refused")
+    let class = StorageClass {
+        name: "standard".to_owned(),
+        allows_expansion: true,
     };
-    assert_eq!(refusal.rule.code, "MDB760");
-    let NextCommand::Kubectl(words) = &refusal.suggested_commands[0] else {
-        panic!("kubectl")
-    };
-    assert_eq!(
-        words.join(" "),
-        "patch mariadbs.k8s.mariadb.com db --type merge -p {\"spec\":{\"storage\":{\"size\":\"2Gi\"}}}"
-    );
+    let classes = [("standard", Fact::Known(Some(class)))];
+    assert!(matches!(
+        decide_expansion(&operator_cluster_with(|_| {}), &data_volumes(3), &classes, &size),
+        Ok(ExpansionDecision::Expand(growths)) if growths.len() == 3
+    ));
 
     let mut down = healthy_galera();
     down.objects.stateful_set.replicas = 0;
@@ -875,6 +870,7 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
         let replica_positions = [("db-1".to_owned(), replica.parse().unwrap())].into();
         DataOnAllMembers::Replication {
             binlog_history: BinlogHistory {
+                omits_replicated_changes: false,
                 primary_binlog_state: primary.parse().unwrap(),
                 replica_positions,
                 log_name: "binlog".to_owned(),

@@ -46,6 +46,7 @@ mod upgrade;
 mod verify;
 mod volumes;
 mod watch;
+mod with_operator;
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -130,8 +130,10 @@ fn of_row(row: &str) -> Result<Option<Try>> {
         "scale NAME --replicas N --prune-pvcs (a volume is left)" => {
             Try::of(&["scale", "db", "--replicas", "3", "--prune-pvcs", "--yes"], &[0], "db has 3 members")
         }
-        // This cluster of the operator is a Galera cluster.
-        "scale NAME --replicas N (of mariadb-operator)" => Try::of(&["scale", "db", "--replicas", "5", "--yes"], &[5], "MDB745"),
+        // This cluster of the operator is a Galera cluster, whose members a scale would restart.
+        "scale NAME --replicas N (of mariadb-operator)" => {
+            Try::of(&["scale", "db", "--replicas", "5", "--dry-run=server"], &[0], "resume mariadb-operator")
+        }
         "pvc list (all of a namespace)" => Try::of(&["pvc", "list"], &[0], "in use"),
         "verify-data NAME" => Try::of(&["verify-data", "db"], &[0], "the same data"),
         "pvc list -A" => Try::everywhere(&["pvc", "list", "-A"]),

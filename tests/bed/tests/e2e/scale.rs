@@ -515,7 +515,6 @@ fn kill_in_seeding(stage: &TestStage) -> Result<()> {
 /// removes that replica again. The second time, leftovers of the operator's first backup would
 /// exclude every node but one.
 pub fn operated(stage: &TestStage) -> Result<()> {
-    ensure_stdout_contains(&run_scale(stage, 4, &[], 5)?, "MDB776")?;
     model_of_backups(stage)?;
     let clients = WriteTarget::Service("db-primary".to_owned());
     let uids = || {

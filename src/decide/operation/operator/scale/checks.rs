@@ -164,19 +164,11 @@ pub fn operator_scale_in_refusal(
         let summary = format!(
             "{pod} is the primary of {name}, and would be removed: make another server the primary first"
         );
-        let patch = format!(
-            r#"{{"spec":{{"replication":{{"primary":{{"podIndex":{}}}}}}}}}"#,
-            current.start
+        let remaining_pod = snapshot.pod_name(Ordinal::new(current.start));
+        return Some(
+            Refusal::new(&rules::SERVER_NEEDED, summary)
+                .suggest_plugin_command(&format!("switchover {name} --to {remaining_pod}")),
         );
-        let refusal = Refusal::new(&rules::SERVER_NEEDED, summary).with_evidence([format!(
-            "spec.replication.primary.podIndex of MariaDB {} must name another server",
-            view.name
-        )]);
-        return Some(refusal.suggest_kubectl(&format!(
-            "patch mariadbs.{} {} --type=merge -p {patch}",
-            view.api_group.name(),
-            view.name
-        )));
     }
 
     (view.spec.update_strategy.as_deref() == Some("Never")).then(|| {

@@ -2,9 +2,11 @@
 //! changes by one, and changes again only when the servers, the StatefulSet and the operator's
 //! conditions confirm the last change. For a new replica, the operator takes a backup and restores
 //! it there. If anything would prevent that, the operation does not begin, or is cancelled.
+//! What the operator cannot scale in this way is left to [`suspended`].
 
 mod abort;
 mod checks;
+pub mod suspended;
 #[cfg(test)]
 mod tests;
 
@@ -187,28 +189,48 @@ pub fn begin_operator_scale(
         .transpose()
 }
 
+/// Decides against a scale that is not needed, or that the state of the `MariaDB` object rules out.
+fn decide_against_scale<T>(
+    snapshot: &Snapshot,
+    view: &MariaDbObject,
+    desired_replicas: u32,
+    current: OrdinalRange,
+) -> Option<BeginDecision<T>> {
+    if view.spec.replicas != current.replicas {
+        return Some(BeginDecision::Refuse(pending_scale_refusal(
+            snapshot, view, current,
+        )));
+    }
+    if desired_replicas == current.replicas {
+        return Some(BeginDecision::NothingToDo(format!(
+            "{} has {} already: there is nothing to do",
+            snapshot.target.name,
+            format_member_count(desired_replicas)
+        )));
+    }
+    view.spec
+        .is_suspended
+        .then(|| BeginDecision::Refuse(suspended_operator_refusal(snapshot, view)))
+}
+
+fn busy_operator_refusal(snapshot: &Snapshot, because: Vec<String>) -> Refusal {
+    let name = &snapshot.target.name;
+    let summary = format!(
+        "{name} is not healthy, or mariadb-operator is changing it, so spec.replicas is not changed now"
+    );
+    Refusal::new(&rules::OPERATOR_BUSY, summary)
+        .with_evidence(because)
+        .suggest_plugin_command(&format!("status {name}"))
+}
+
 fn check_and_begin_scale(
     snapshot: &Snapshot,
     view: &MariaDbObject,
     desired_replicas: u32,
     current: OrdinalRange,
 ) -> Result<BeginDecision<OperatorScale>, Why> {
-    let name = &snapshot.target.name;
-    if view.spec.replicas != current.replicas {
-        return Ok(BeginDecision::Refuse(pending_scale_refusal(
-            snapshot, view, current,
-        )));
-    }
-    if desired_replicas == current.replicas {
-        return Ok(BeginDecision::NothingToDo(format!(
-            "{name} has {} already: there is nothing to do",
-            format_member_count(desired_replicas)
-        )));
-    }
-    if view.spec.is_suspended {
-        return Ok(BeginDecision::Refuse(suspended_operator_refusal(
-            snapshot, view,
-        )));
+    if let Some(decision) = decide_against_scale(snapshot, view, desired_replicas, current) {
+        return Ok(decision);
     }
 
     require_complete_snapshot(snapshot)?;
@@ -231,13 +253,9 @@ fn check_and_begin_scale(
         because = checks::reasons_against_removal(snapshot, current, desired_replicas)?;
     }
     if !because.is_empty() {
-        let summary = format!(
-            "{name} is not healthy, or mariadb-operator is changing it, so spec.replicas is not changed now"
-        );
-        let refusal = Refusal::new(&rules::OPERATOR_BUSY, summary)
-            .with_evidence(because)
-            .suggest_plugin_command(&format!("status {name}"));
-        return Ok(BeginDecision::Refuse(refusal));
+        return Ok(BeginDecision::Refuse(busy_operator_refusal(
+            snapshot, because,
+        )));
     }
 
     let scale = OperatorScale {

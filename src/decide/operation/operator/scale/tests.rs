@@ -272,10 +272,7 @@ fn a_new_replica_has_to_follow_be_ready_and_take_no_writes() {
 #[test]
 fn each_obstacle_to_a_safe_scale_is_named_in_the_refusal() {
     type Change = fn(&mut Snapshot);
-    let outwards: [(&str, &str, Change); 13] = [
-        ("MDB776", "bootstrapFrom", |snapshot| {
-            operator_view_mut(snapshot).spec.replica_bootstrap_backup = None;
-        }),
+    let outwards: [(&str, &str, Change); 12] = [
         ("MDB777", "pvc\", \"prune", |snapshot| {
             claims_mut(snapshot).push(claim_named("data-db-4"));
         }),
@@ -368,10 +365,10 @@ fn each_obstacle_to_a_safe_scale_is_named_in_the_refusal() {
             .starts_with("MDB745")
     );
 
-    let mut galera = operator_managed_replication();
-    operator_view_mut(&mut galera).spec.mode = ClusterMode::Galera;
+    let mut standalone = operator_managed_replication();
+    operator_view_mut(&mut standalone).spec.mode = ClusterMode::Standalone;
     assert!(
-        try_begin_scale(&galera, 5)
+        try_begin_scale(&standalone, 5)
             .unwrap_err()
             .starts_with("MDB745")
     );
@@ -520,17 +517,18 @@ fn replicas_leave_from_the_top_and_never_the_primary() {
     ) = (Some(Ordinal::new(2)), Some(Ordinal::new(2)));
     let refusal = try_begin_scale(&wanted, 2).unwrap_err();
     assert!(
-        refusal.starts_with("MDB754") && refusal.contains("podIndex"),
+        refusal.starts_with("MDB754") && refusal.contains("switchover"),
         "{refusal}"
     );
 
     let mut frozen = operator_managed_replication();
     operator_view_mut(&mut frozen).spec.update_strategy = Some("Never".to_owned());
-    assert!(try_begin_scale(&frozen, 2).unwrap_err().contains("Never"));
-    assert!(
-        try_begin_scale(&frozen, 4).is_ok(),
-        "the operator scales out all the same"
-    );
+    let is_delegated = |replicas| {
+        let task = try_begin_scale(&frozen, replicas).unwrap().task;
+        matches!(task, Task::OperatorScale(_))
+    };
+    assert!(!is_delegated(2), "the operator would remove no pod");
+    assert!(is_delegated(4), "the operator scales out all the same");
 }
 
 #[test]

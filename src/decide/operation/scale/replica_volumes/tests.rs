@@ -23,6 +23,7 @@ fn only_data_that_every_server_has_is_deleted_or_reused_by_a_replica() {
         primary_binlog_state: "0-1-120".parse().unwrap(),
         replica_positions,
         log_name: "binlog".to_owned(),
+        omits_replicated_changes: false,
     });
 
     let cases = [
@@ -66,7 +67,7 @@ fn only_data_that_every_server_has_is_deleted_or_reused_by_a_replica() {
         }
     }
 
-    let no_history = Err(IncomparableBinlog::ReplicatedChangesNotLogged);
+    let no_history = Err(IncomparableBinlog::BinlogDisabled);
     let objection = ensure_no_volume_data_loss(
         "db-3",
         "uid-3",
@@ -75,10 +76,7 @@ fn only_data_that_every_server_has_is_deleted_or_reused_by_a_replica() {
         ExistingVolumePolicy::Prune,
     )
     .unwrap_err();
-    assert!(
-        objection.why.contains("do not log what they replicate"),
-        "{objection:?}"
-    );
+    assert!(objection.why.contains("has no binary log"), "{objection:?}");
     assert_eq!(
         objection.loss_token,
         Some(DataLossToken("db-3:unknown:uid-3".to_owned())),

@@ -20,15 +20,13 @@ use crate::decide::operation::scale::ExistingVolumePolicy;
 use crate::decide::operation::testing::{self, NewOperation};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::Claim;
-use crate::model::manager::{ClusterManager, OperatorObjects};
 use crate::model::names::Ordinal;
-use crate::model::operator::ClusterMode;
 use crate::model::ordinal_range::OrdinalRange;
 use crate::model::quorum::Quorum;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
-    galera_state_mut, healthy_galera, healthy_operator_view, healthy_replication, noon,
-    partitioned_galera, running_pod, server_report_mut, single_server_snapshot, zero_uuid_galera,
+    galera_state_mut, healthy_galera, healthy_replication, noon, partitioned_galera, running_pod,
+    server_report_mut, single_server_snapshot, zero_uuid_galera,
 };
 use crate::model::wsrep::LocalState;
 
@@ -410,15 +408,14 @@ fn a_scale_in_removes_no_primary_and_no_replica_that_is_needed() {
     );
 }
 
-/// Without `log_slave_updates`, nothing that can be compared records what a stopped replica holds.
+/// With the binary log in InnoDB, no file shows what a stopped replica holds.
 #[test]
 fn volumes_that_cannot_be_checked_afterwards_are_announced_with_a_way_back() {
     let mut snapshot = healthy_replication();
     let notes = |snapshot: &Snapshot| {
-        next_plan(snapshot, &try_begin_scale(&scale_to(1), snapshot).unwrap())
-            .unwrap()
-            .notes
-            .join("\n")
+        let mut scale = try_begin_scale(&scale_to(1), snapshot).unwrap();
+        scale.replicas_without_own_data.clear();
+        next_plan(snapshot, &scale).unwrap().notes.join("\n")
     };
 
     assert!(
@@ -430,7 +427,7 @@ fn volumes_that_cannot_be_checked_afterwards_are_announced_with_a_way_back() {
     for ordinal in 0..3 {
         server_report_mut(&mut snapshot, ordinal)
             .binlog
-            .logs_replica_updates = false;
+            .is_in_innodb = true;
     }
     let unchecked_notes = notes(&snapshot);
     assert!(
@@ -451,76 +448,6 @@ fn volumes_that_cannot_be_checked_afterwards_are_announced_with_a_way_back() {
     assert!(
         refused.starts_with("MDB751 the volumes of db-3, db-4 cannot be checked"),
         "{refused}"
-    );
-}
-
-#[test]
-fn an_operator_cluster_is_scaled_by_patching_its_mariadb_object() {
-    let operator_cluster = |mode| {
-        let mut snapshot = healthy_galera();
-        let mut view = healthy_operator_view();
-        view.spec.mode = mode;
-        let api_group = view.api_group;
-        let name = view.name.clone();
-        snapshot.objects.stateful_set.owner = Some(crate::model::kubernetes::ControllerRef {
-            api_version: "k8s.mariadb.com/v1alpha1".to_owned(),
-            kind: "MariaDB".to_owned(),
-            name: name.clone(),
-            uid: view.uid.clone(),
-        });
-        let not_asked = || Fact::Unknown(Why::NotRequested);
-        let backups = not_asked();
-        let deployments = Fact::Unknown(Why::NotRequested);
-        let operator = OperatorObjects {
-            api_group,
-            name,
-            owns_stateful_set: true,
-            mariadb_object: Fact::Known(view),
-            backups,
-            deployments,
-        };
-        snapshot.objects.manager = ClusterManager::Operator(Box::new(operator));
-        snapshot
-    };
-
-    for (mode, replicas, patch) in [
-        (ClusterMode::Galera, 5, Some("{\"spec\":{\"replicas\":5}}")),
-        (
-            ClusterMode::Galera,
-            4,
-            Some("{\"spec\":{\"replicas\":4,\"replicasAllowEvenNumber\":true}}"),
-        ),
-        (ClusterMode::Replication, 1, None),
-        (ClusterMode::Galera, 1, None),
-        (ClusterMode::Standalone, 3, None),
-    ] {
-        let refusal = crate::decide::manager::refusals::operator_scale_refusal(
-            &operator_cluster(mode),
-            OrdinalRange {
-                start: 0,
-                replicas: 3,
-            },
-            replicas,
-        )
-        .unwrap();
-        let commands = format!("{:?}", refusal.suggested_commands);
-        let quoted_patch = patch.map(|patch| format!("{patch:?}"));
-        assert_eq!(refusal.rule.code, "MDB745");
-        assert_eq!(
-            commands.contains("mariadbs.k8s.mariadb.com"),
-            patch.is_some(),
-            "{mode:?} {replicas}: {commands}"
-        );
-        assert!(
-            quoted_patch.is_none_or(|quoted_patch| commands.contains(&quoted_patch)),
-            "{mode:?} {replicas}: {commands}"
-        );
-    }
-
-    assert!(
-        try_begin_scale(&scale_to(5), &operator_cluster(ClusterMode::Galera))
-            .unwrap_err()
-            .starts_with("MDB745")
     );
 }
 

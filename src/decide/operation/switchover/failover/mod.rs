@@ -18,7 +18,6 @@ use crate::decide::exit::{ServerAvailability, server_availability};
 use crate::decide::finding::{NextCommand, Rule};
 use crate::decide::goal::Goal;
 use crate::decide::loss_token::DataLossToken;
-use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::permanent_start_failure;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
@@ -137,9 +136,7 @@ pub fn begin_failover(
     };
 
     let is_cut_off = is_primary_isolated(snapshot, from);
-    if let Some(refusal) = manager::refusals::operator_failover_refusal(snapshot, from)
-        .or_else(|| refuse_if_primary_responds(snapshot, from).filter(|_| !is_cut_off))
-    {
+    if let Some(refusal) = refuse_if_primary_responds(snapshot, from).filter(|_| !is_cut_off) {
         return Ok(BeginDecision::Refuse(refusal));
     }
     if let Some(refusal) = refuse_if_primary_maybe_running(snapshot, from, "failover")? {

@@ -1,6 +1,7 @@
 //! What the user has to know before and after a failover.
 
 use crate::decide::finding::NextCommand;
+use crate::decide::manager::{is_operator_active, mariadb_object};
 use crate::decide::operation::checks::gates::why_pod_would_not_be_recreated;
 use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::plan::action::PrimaryMove;
@@ -27,16 +28,15 @@ pub fn failover_notes(
     let backlog = upstream_channel(snapshot, primary_move.to)
         .filter(|channel| channel.has_unknown_backlog())
         .map_or("", |_| ", and what is in its relay log");
-    let general_notes = [
-        format!(
-            "{new} has everything up to {position}{backlog}. What {old} has committed after that is lost for clients; it can be saved to a file \
+    let mut all_notes = vec![format!(
+        "{new} has everything up to {position}{backlog}. What {old} has committed after that is lost for clients; it can be saved to a file \
              when {old} is back. If another replica receives more before {old} has stopped, that replica is promoted instead."
-        ),
-        primary_move.client_routing_note(snapshot),
-        old_primary_return_note(snapshot, primary_move),
-    ];
-
-    let mut all_notes = Vec::from(general_notes);
+    )];
+    // mariadb-operator keeps the Services and the roles as its object says.
+    if mariadb_object(snapshot).is_none() {
+        all_notes.push(primary_move.client_routing_note(snapshot));
+        all_notes.push(old_primary_return_note(snapshot, primary_move));
+    }
     all_notes.extend(writable_replicas_note(snapshot, primary_move.from));
     all_notes.extend(read_only_at_restart_note(snapshot, primary_move.to));
     all_notes.extend(semi_sync_note(snapshot, primary_move));
@@ -201,7 +201,7 @@ pub fn failover_remarks(
         None => unattached_server_remarks(snapshot, switchover, failed_primary),
     };
 
-    if starts_writable(snapshot, switchover.from) {
+    if starts_writable(snapshot, switchover.from) && mariadb_object(snapshot).is_none() {
         remarks.push(format!(
             "{} is writable again after every restart: set read_only=ON in its configuration.",
             snapshot.pod_name(switchover.from)
@@ -219,7 +219,9 @@ fn unattached_server_remarks(
     let new = snapshot.pod_name(switchover.to);
     let name = &snapshot.target.name;
     let absent = snapshot.desired_ordinals().filter(|ordinal| {
-        *ordinal != switchover.to && responding_server(snapshot, *ordinal).is_none()
+        *ordinal != switchover.to
+            && responding_server(snapshot, *ordinal).is_none()
+            && !(*ordinal == switchover.from && is_operator_active(snapshot))
     });
     let absent_remarks = absent.map(|ordinal| {
         let pod = snapshot.pod_name(ordinal);

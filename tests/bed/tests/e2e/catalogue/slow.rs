@@ -24,6 +24,7 @@ use crate::replica;
 use crate::roles;
 use crate::scale;
 use crate::status::{galera, nodes, operator, outage};
+use crate::with_operator;
 use crate::{backup, backup_faults, backup_schedule, contents, folders, released, restore};
 use crate::{steering, switchover, switchover_habits, upgrade, verify, volumes};
 
@@ -31,6 +32,7 @@ use crate::{steering, switchover, switchover_habits, upgrade, verify, volumes};
 /// one of the two MariaDB versions, `one` or `other`.
 pub(super) fn slow_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     let mut groups = others(one);
+    groups.extend(operator_change_groups(one, other));
     groups.extend(operations(one, other));
     groups.extend(rebuilds(one, other));
     groups.extend(upgrades(other));
@@ -749,6 +751,45 @@ fn switchovers(version: MariadbSeries) -> Vec<TestGroup> {
                     "replica::holds_an_update_up",
                     KEEPS,
                     replica::holds_an_update_up,
+                ),
+            ],
+        ),
+    ]
+}
+
+/// Changes that mariadb-operator does not make by itself, or not safely.
+fn operator_change_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
+    let out_and_in: (&str, bool, Body) = (
+        "with_operator::out_and_in",
+        KEEPS,
+        with_operator::out_and_in,
+    );
+    let replication = ClusterShape::operator(ClusterKind::Replication, other);
+    let grows = ClusterShape {
+        storage_class: "bed-xfs-grow",
+        size: "768Mi",
+        ..ClusterShape::operator(ClusterKind::Replication, one)
+    };
+    vec![
+        group(
+            ClusterShape::operator(ClusterKind::Galera, one),
+            &[out_and_in],
+        ),
+        group(
+            replication,
+            &[
+                out_and_in,
+                ("with_operator::failover", SPOILS, with_operator::failover),
+            ],
+        ),
+        group(
+            grows,
+            &[
+                ("with_operator::expanded", KEEPS, with_operator::expanded),
+                (
+                    "with_operator::rotated_password",
+                    SPOILS,
+                    with_operator::rotated_password,
                 ),
             ],
         ),
