@@ -21,7 +21,7 @@ pub(super) fn helm_values_remark(
             let value = image_value(&upgrade.from.image, &upgrade.to.image, has_image_values);
             (value, "image")
         }
-        Task::Switchover(_) => return selector_remark(release, task),
+        Task::Switchover(_) => return Some(selector_remark(release)),
         _ => {
             let layout = &snapshot.objects.stateful_set.pod_layout;
             let value = replicas_value(layout, task.desired_member_count()?);
@@ -36,15 +36,11 @@ pub(super) fn helm_values_remark(
 }
 
 /// No value of a chart moves a Service to another pod.
-fn selector_remark(release: &str, task: &Task) -> Option<String> {
-    let services = &task.primary_move()?.primary_service_names;
-    (!services.is_empty()).then(|| {
-        format!(
-            "The next `helm upgrade` of the release {release} restores the chart's selector of \
-             Service {}. Before it, make sure that this selector matches the primary.",
-            services.join(" and ")
-        )
-    })
+fn selector_remark(release: &str) -> String {
+    format!(
+        "The next `helm upgrade` of the release {release} restores the selectors of its Services. \
+         Before it, make sure that the chart's own selector sends writers to this primary."
+    )
 }
 
 /// `has_image_values` is false for a `MariaDB` object, whose image is one string.
