@@ -6,13 +6,15 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::{claims_mut, next_plan, scale_to, step_ids, try_begin_scale};
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::scale::claim_manifest::{
     CREATED_BY_ANNOTATION, build_claim_manifest,
 };
 use crate::decide::operation::scale::seeding::delete_unused_claims_steps;
 use crate::model::names::Ordinal;
 use crate::model::ordinal_range::OrdinalRange;
-use crate::model::testing::healthy_replication;
+use crate::model::snapshot::Snapshot;
+use crate::model::testing::{healthy_replication, server_report_mut};
 
 fn stateful_set_json() -> Value {
     json!({"spec": {
