@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::kubernetes::{POD_INDEX_LABEL, POD_NAME_LABEL, Service, StatefulSet};
 use super::names::Ordinal;
-use super::peer_sets::is_meant_for_replicas;
+use super::set_role::is_meant_for_replicas;
 use super::snapshot::Snapshot;
 
 /// Words in a Service's name or selector that indicate the writable server.

@@ -17,24 +17,13 @@ use super::replication_source::{
     ReplicationSource, external_replica_count, resolve_channel_source, service_for_host,
 };
 use super::server::Server;
+use super::set_role::{REPLICA_WORDS, declares_source, is_meant_for_replicas};
 use super::snapshot::Snapshot;
 use super::topology::Topology;
 
 /// The label in which Helm charts store the name of the release.
 const RELEASE_LABEL: &str = "app.kubernetes.io/instance";
 const PRIMARY_WORDS: [&str; 6] = ["primary", "master", "source", "leader", "writer", "write"];
-const REPLICA_WORDS: [&str; 10] = [
-    "secondary",
-    "secondaries",
-    "slave",
-    "slaves",
-    "replica",
-    "replicas",
-    "follower",
-    "reader",
-    "read",
-    "standby",
-];
 
 /// What the journal of one StatefulSet records about its peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -92,24 +81,6 @@ pub fn could_be_peers(one: &StatefulSet, other: &StatefulSet) -> bool {
         && may_have_peers(other)
         && one.namespace == other.namespace
         && one.name != other.name
-}
-
-/// Whether the template of `replicas` names a pod of `source`, or a Service of the same name.
-fn declares_source(replicas: &StatefulSet, source: &StatefulSet) -> bool {
-    let Some(host) = &replicas.pod_layout.declared_source_host else {
-        return false;
-    };
-    let labels: Vec<&str> = host.split('.').take_while(|it| *it != "svc").collect();
-
-    match labels[..] {
-        [service] if service == source.name => true,
-        [service, namespace] if service == source.name => namespace == source.namespace,
-        [pod] | [pod, _] => source.ordinal_of_pod(pod).is_some(),
-        [pod, _, namespace] => {
-            source.ordinal_of_pod(pod).is_some() && namespace == source.namespace
-        }
-        _ => false,
-    }
 }
 
 /// Whether `replicas` is named like `primary`, except for a word such as `secondary`.
@@ -272,17 +243,6 @@ pub fn without_declared_peers(sets: &[StatefulSet]) -> Vec<&StatefulSet> {
     sets.iter()
         .filter(|set| !sets.iter().any(|other| is_named_after(set, other)))
         .collect()
-}
-
-/// Whether a StatefulSet's spec or name says that it is for replicas.
-#[must_use]
-pub fn is_meant_for_replicas(set: &StatefulSet) -> bool {
-    let source_host = set.pod_layout.declared_source_host.as_ref();
-    (source_host.is_some() && !declares_source(set, set))
-        || set
-            .name
-            .split('-')
-            .any(|word| REPLICA_WORDS.contains(&word))
 }
 
 /// A cluster is named after its StatefulSet with the lowest rank.

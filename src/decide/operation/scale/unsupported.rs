@@ -5,7 +5,7 @@ use crate::decide::operation::checks::preflight::ORDINAL_LIMIT;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::ordinal_range::OrdinalRange;
-use crate::model::peer_sets::is_meant_for_replicas;
+use crate::model::set_role::is_meant_for_replicas;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
 
