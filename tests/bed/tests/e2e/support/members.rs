@@ -153,7 +153,7 @@ fn scalable_set(shape: &ClusterShape) -> (String, u32) {
 }
 
 /// The PVCs of the namespace that belong to no member.
-fn left_over_pvcs(cell: &Cell<'_>) -> Result<Vec<String>> {
+pub fn left_over_pvcs(cell: &Cell<'_>) -> Result<Vec<String>> {
     let claims = cell.cluster().get_object("pvc")?;
     let is_of_member = |name: &&str| {
         let mut pods = cell.cluster().shape.pod_names();

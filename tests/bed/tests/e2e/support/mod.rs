@@ -7,6 +7,7 @@ mod galera;
 mod members;
 mod primary;
 mod printed;
+mod textbook;
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -63,7 +64,7 @@ fn run_row(first_stage: &TestStage) -> Result<()> {
 fn run_cells(stage: &mut TestStage, shape: &ClusterShape) -> Result<()> {
     let mut failed_cells = Vec::new();
     let mut has_last_cell_failed = false;
-    for column in selected_columns(shape.kind)? {
+    for column in selected_columns(shape)? {
         if has_last_cell_failed && ensure_usable(stage).is_err() {
             stage.cluster.delete()?;
             stage.cluster = TestCluster::create(&stage.cluster.bed, shape.clone())?;
@@ -107,6 +108,10 @@ fn run_cells(stage: &mut TestStage, shape: &ClusterShape) -> Result<()> {
 /// Returns the number of rows that were acknowledged meanwhile.
 fn run_cell(stage: &mut TestStage, column: SupportColumn) -> Result<usize> {
     let mut cell = Cell::begin(stage)?;
+    if textbook::requires_binary_logs(&cell.cluster().shape, column) {
+        textbook::enable_binary_logs(&cell)?;
+    }
+
     match column {
         SupportColumn::Status => data::status(&cell),
         SupportColumn::Sql => data::sql(&cell),
@@ -128,7 +133,7 @@ fn run_cell(stage: &mut TestStage, column: SupportColumn) -> Result<usize> {
     cell.finish()
 }
 
-fn selected_columns(kind: ClusterKind) -> Result<Vec<SupportColumn>> {
+fn selected_columns(shape: &ClusterShape) -> Result<Vec<SupportColumn>> {
     let mut columns = SupportColumn::ALL.to_vec();
     if let Ok(selection) = std::env::var(CELLS_ENV_VAR) {
         let keys = SupportColumn::ALL.map(SupportColumn::key);
@@ -140,7 +145,9 @@ fn selected_columns(kind: ClusterKind) -> Result<Vec<SupportColumn>> {
         );
         columns.retain(|column| wanted.contains(&column.key()));
     }
-    columns.retain(|column| column.reason_not_applicable(kind).is_none());
+    columns.retain(|column| column.reason_not_applicable(shape.kind).is_none());
+    // The other cells meet the cluster as it was installed.
+    columns.sort_by_key(|column| textbook::requires_binary_logs(shape, *column));
     Ok(columns)
 }
 

@@ -5,16 +5,20 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use bed::testing::run::checked_stdout;
+use bed::testing::run::{checked_stdout, wait_until};
 use serde_json::Value;
 
 use super::cell::{Cell, CommandFailure, writable_ordinal};
 use super::data::items;
 use crate::stage::DEFAULT_WAIT_TIMEOUT;
 
-const MAX_COMMANDS: usize = 10;
+const MAX_COMMANDS: usize = 16;
 /// How long the cluster may stay unhealthy while the plugin prints no new command.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(90);
+/// How long a command that has run may take to show its effect. If it is still printed then, it is
+/// required once more.
+const REPEAT_DELAY: Duration = Duration::from_secs(20);
+const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(300);
 const STATUS_INTERVAL: Duration = Duration::from_secs(3);
 
 const PLUGIN_PREFIX: &str = "kubectl mariadb ";
@@ -47,6 +51,9 @@ pub fn follow_printed_commands(cell: &Cell<'_>, result: &Value) -> Result<()> {
         eprintln!("            {}: {command}", cell.stage.test_name);
         next = match run_printed_command(cell, &command) {
             Ok(result) => {
+                if command.starts_with("kubectl mariadb switchover") {
+                    cell.redirect_writers();
+                }
                 succeeded.push(command);
                 first_new_command(&result, &succeeded)
             }
@@ -61,7 +68,6 @@ pub fn follow_printed_commands(cell: &Cell<'_>, result: &Value) -> Result<()> {
                 Some(way_on.ok_or(why)?)
             }
         };
-        cell.redirect_writers();
     }
     next_command_of_status(cell, &succeeded).and_then(|next| {
         ensure!(next.is_none(), "not healthy after {succeeded:#?}");
@@ -71,7 +77,7 @@ pub fn follow_printed_commands(cell: &Cell<'_>, result: &Value) -> Result<()> {
 
 /// Waits until the cluster is healthy (`None`), or until `status` prints a new command.
 fn next_command_of_status(cell: &Cell<'_>, succeeded: &[String]) -> Result<Option<String>> {
-    let deadline = Instant::now() + SETTLE_TIMEOUT;
+    let start = Instant::now();
     loop {
         let (status, verdict) = match cell.run_on_cluster(&["status"]) {
             Ok(status) => (status, Ok(())),
@@ -84,13 +90,18 @@ fn next_command_of_status(cell: &Cell<'_>, succeeded: &[String]) -> Result<Optio
             return Ok(None);
         };
 
+        let excluded = if start.elapsed() < REPEAT_DELAY {
+            succeeded
+        } else {
+            &[]
+        };
         let command = items(&status["findings"])
             .filter(|finding| finding["severity"] != "info")
-            .find_map(|finding| first_new_command(finding, succeeded));
+            .find_map(|finding| first_new_command(finding, excluded));
         if command.is_some() {
             return Ok(command);
         }
-        if Instant::now() > deadline {
+        if start.elapsed() > SETTLE_TIMEOUT {
             return Err(problem.context(format!("no new command after {succeeded:#?}")));
         }
         thread::sleep(STATUS_INTERVAL);
@@ -128,7 +139,10 @@ fn run_printed_command(cell: &Cell<'_>, line: &str) -> Result<Value> {
         let words = std::iter::once(kubectl.get_program()).chain(kubectl.get_args());
         let words: Vec<String> = words.map(|word| format!("'{}'", word.display())).collect();
         let script = format!("kubectl() {{ {} \"$@\"; }}\n{line}", words.join(" "));
-        return run_shell(cell, &script).map(|_| Value::Null);
+        run_shell(cell, &script)?;
+        // If the rollout is stuck, it is for `status` to say how to continue.
+        wait_for_rollouts(cell).ok();
+        return Ok(Value::Null);
     };
 
     let words = run_shell(cell, &format!("printf '%s\\0' {arguments}"))?;
@@ -138,6 +152,21 @@ fn run_printed_command(cell: &Cell<'_>, line: &str) -> Result<Value> {
         args.push("--yes");
     }
     cell.run_as_given(&args)
+}
+
+/// Waits until Kubernetes has applied the pod template of every StatefulSet.
+fn wait_for_rollouts(cell: &Cell<'_>) -> Result<Duration> {
+    wait_until("the rollout has ended", ROLLOUT_TIMEOUT, || {
+        for set in items(&cell.cluster().get_object("statefulset")?["items"]) {
+            let status = &set["status"];
+            ensure!(
+                status["observedGeneration"] == set["metadata"]["generation"]
+                    && status["currentRevision"] == status["updateRevision"],
+                "{status}"
+            );
+        }
+        Ok(())
+    })
 }
 
 fn run_shell(cell: &Cell<'_>, script: &str) -> Result<String> {
