@@ -4,7 +4,10 @@
 set -euo pipefail
 
 namespace=$1 image=$2
-k() { kubectl --namespace "$namespace" "$@"; }
+k() {
+	echo "$(date -u +%T) kubectl $1 $2" >&2
+	kubectl --namespace "$namespace" "$@"
+}
 
 helper_pod() {
 	cat <<YAML

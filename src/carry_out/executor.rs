@@ -62,7 +62,16 @@ impl StepExecutor<'_> {
         let set = &snapshot.objects.stateful_set;
 
         match action {
-            Action::SetOrdinalRange { to, .. } => self.set_ordinal_range(set, *to, dry_run).await?,
+            Action::SetOrdinalRange { from, to } => {
+                let stops_all_pods = from.replicas > 0 && to.replicas == 0;
+                if stops_all_pods
+                    && !dry_run
+                    && matches!(self.operation_details, Some(Task::Recover(_)))
+                {
+                    self.delete_pods_without_open_databases(snapshot).await;
+                }
+                self.set_ordinal_range(set, *to, dry_run).await?;
+            }
             Action::SetPvcRetentionWhenScaled { deletes_pvcs } => {
                 self.set_scale_down_pvc_policy(set, *deletes_pvcs, dry_run)
                     .await?;

@@ -2,13 +2,16 @@
 
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use serde_json::{Value, json};
 
 use crate::api::writes::{
     ChangeFailure, ResourceKind, apply_json_patch, delete_with_grace_period, evict_pod,
     read_object, read_pod,
 };
-use crate::decide::operation::checks::gates::deletion_grace_seconds;
+use crate::decide::operation::checks::gates::{
+    SHORT_GRACE_SECONDS, deletion_grace_seconds, pods_without_open_databases,
+};
 use crate::model::kubernetes::{BLOCK_REPLACEMENT_FINALIZER, Pod};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -55,6 +58,25 @@ impl StepExecutor<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Deletes the pods that have no open databases, with a short grace period. It has to come
+    /// right before `replicas` is set to 0: the controller would delete them with their own period,
+    /// and the kubelet does not shorten a period that has begun (seen on 1.34).
+    pub(super) async fn delete_pods_without_open_databases(&self, snapshot: &Snapshot) {
+        let deletions = pods_without_open_databases(snapshot).map(|pod| {
+            delete_with_grace_period(
+                self.api,
+                ResourceKind::Pods,
+                &snapshot.target.namespace,
+                &pod.name,
+                &pod.uid,
+                Some(SHORT_GRACE_SECONDS),
+                false,
+            )
+        });
+        // A failure only costs time: the next step deletes the pods that remain, and reports errors.
+        join_all(deletions).await;
     }
 
     /// Deletes a pod, and waits until its node has confirmed that the server does not run.

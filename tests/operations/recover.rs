@@ -51,6 +51,39 @@ async fn a_cluster_of_which_no_server_runs_is_whole_again() {
     }
 }
 
+/// The kubelet does not shorten a grace period that has begun, so the controller must not be the
+/// first to delete a pod.
+#[tokio::test]
+async fn crash_looping_pods_are_deleted_before_replicas_is_set_to_zero() {
+    let world = outage(true);
+    let server = serve(&world, &Fates::default()).await;
+    played(&server, RECOVER, 0).await;
+
+    let requests = server.log().rounds().concat();
+    let is = |line: &str, method, path| line.starts_with(method) && line.contains(path);
+    let deletion = requests
+        .iter()
+        .rposition(|line| is(line, "DELETE", "/pods/db-2"));
+    let scaling = requests
+        .iter()
+        .position(|line| is(line, "PATCH", "/statefulsets/db") && !line.contains("dryRun"));
+    assert!(deletion.unwrap() < scaling.unwrap(), "{requests:#?}");
+}
+
+#[tokio::test]
+async fn the_bootstrap_node_starts_together_with_a_neighbour_that_needs_no_sst() {
+    let world = outage(false);
+    let server = serve(&world, &Fates::default()).await;
+    let run = played(&server, &["galera", "bootstrap", "db-1", "-y"], 0).await;
+
+    assert_eq!(standing(&world), runs(false), "{}", run.stderr);
+    assert!(
+        run.stderr.contains("let the StatefulSet start db-1, db-0,"),
+        "{}",
+        run.stderr
+    );
+}
+
 /// The running member was in a network partition while the others continued, and then those died:
 /// `pc.bootstrap` on it would lose rows.
 #[tokio::test]

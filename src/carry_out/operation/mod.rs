@@ -157,7 +157,9 @@ impl OperationRunner<'_> {
                 Ok(()) => {}
                 Err(end) => return end,
             }
-            tokio::time::sleep(self.pace.check).await;
+            if !std::mem::take(&mut state.has_new_result) {
+                tokio::time::sleep(self.pace.check).await;
+            }
         }
     }
 

@@ -57,7 +57,10 @@ impl OperationRunner<'_> {
                 self.handle_step_error(handle, state, step, error, report_progress)
                     .await
             }
-            None => Ok(()),
+            None => {
+                state.has_new_result = snapshot.is_scaled_to_zero();
+                Ok(())
+            }
         }
     }
 }

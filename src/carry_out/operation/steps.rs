@@ -142,6 +142,8 @@ impl OperationRunner<'_> {
 
         match outcome {
             Ok(results) => {
+                state.has_new_result =
+                    snapshot.is_scaled_to_zero() && step.action.properties().has_result_to_store;
                 self.record_step_result(handle, snapshot, step, &results)
                     .await
             }

@@ -22,6 +22,9 @@ pub struct SimController {
     pub generation: u64,
     observed_generation: u64,
     terminating: BTreeSet<u32>,
+    /// Terminating Galera pods that last one more tick: even a short grace period is longer than
+    /// the next request takes.
+    in_short_grace_period: BTreeSet<u32>,
     bootstrap_node: Option<BootstrapNode>,
     /// A bootstrap node's server ends at once.
     pub bootstrap_node_fails: bool,
@@ -181,7 +184,9 @@ impl SimCluster {
 
     fn tick_kubelets(&mut self) {
         for ordinal in std::mem::take(&mut self.controller.terminating) {
-            if self.advance_termination(ordinal) {
+            if self.controller.in_short_grace_period.remove(&ordinal)
+                || self.advance_termination(ordinal)
+            {
                 self.controller.terminating.insert(ordinal);
                 continue;
             }
@@ -705,7 +710,13 @@ fn delete_pod(world: &mut World, name: &str, options: &Value, dry_run: bool) -> 
             "a pod is deleted by its uid"
         );
         if !dry_run {
-            cluster.controller.terminating.insert(ordinal);
+            let is_first_deletion = cluster.controller.terminating.insert(ordinal);
+            if is_first_deletion
+                && options["gracePeriodSeconds"] == 1
+                && matches!(cluster.engine, ClusterEngine::Galera(_))
+            {
+                cluster.controller.in_short_grace_period.insert(ordinal);
+            }
         }
         return FakeResponse::Json(pod);
     }

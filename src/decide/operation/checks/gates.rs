@@ -21,6 +21,9 @@ use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::Decision;
 use crate::decide::operation::plan::memo::Memo;
 
+/// The grace period of a pod whose server has no open database to close.
+pub const SHORT_GRACE_SECONDS: u32 = 1;
+
 /// Checks that the snapshot contains all the information that an operation requires.
 ///
 /// # Errors
@@ -123,7 +126,22 @@ pub fn deletion_grace_seconds(member: &Member) -> Option<u32> {
             .data_dir
             .as_result()
             .is_ok_and(|disk| disk.is_waiting_to_open_databases);
-    is_waiting_for_members.then_some(1)
+    is_waiting_for_members.then_some(SHORT_GRACE_SECONDS)
+}
+
+/// The pods that are deleted with [`SHORT_GRACE_SECONDS`] at the moment when a recovery stops all
+/// pods: those whose server waits for other members, or is between two starts. Init containers may
+/// be changing the data, so they keep the pod's own period.
+pub fn pods_without_open_databases(snapshot: &Snapshot) -> impl Iterator<Item = &Pod> {
+    let container = &snapshot.objects.stateful_set.pod_layout.server_container;
+    snapshot.members.values().filter_map(move |member| {
+        let pod = member.pod.as_ref()?;
+        let is_between_starts = matches!(member.server, Fact::Unknown(Why::NotRunning(_)))
+            && pod.blocking_init_container(container).is_none();
+        let has_nothing_to_close = is_between_starts || deletion_grace_seconds(member).is_some();
+        // The reported state of a terminating pod's containers may be out of date.
+        (has_nothing_to_close && pod.deletion_timestamp.is_none()).then_some(pod)
+    })
 }
 
 /// Whether a Galera member is joining the cluster. True if at least one expected member is not

@@ -226,6 +226,8 @@ fn decide_without_bootstrap_pod(
             steps.extend(steps_to_start_remaining_ordinals(
                 snapshot,
                 memo,
+                progress,
+                bootstrap_node,
                 current_range,
             ));
             if steps.is_empty() {
@@ -735,6 +737,8 @@ fn steps_to_join_members(
     steps.extend(steps_to_start_remaining_ordinals(
         snapshot,
         memo,
+        progress,
+        bootstrap_node,
         all_joiners,
     ));
     steps
@@ -844,49 +848,63 @@ fn invalidate_data_step(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> O
     ))
 }
 
-/// The steps that scale the StatefulSet back to all of its original ordinals after a bootstrap,
-/// adding one ordinal at a time.
+/// The steps that scale the StatefulSet back to all of its original ordinals after a bootstrap.
+/// Neighbours start together if they need no SST, which the bootstrap node does not either.
 fn steps_to_start_remaining_ordinals(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
+    bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Vec<Step> {
-    let mut current_range = current_range;
-    let mut steps = Vec::new();
-    while current_range != memo.original_ordinal_range
-        && current_range.replicas < memo.original_ordinal_range.replicas
-    {
-        let next_replicas = current_range.replicas + 1;
-        let (to, next_ordinal) = if current_range.start > memo.original_ordinal_range.start {
-            (
-                OrdinalRange {
-                    start: current_range.start - 1,
-                    replicas: next_replicas,
-                },
-                Ordinal::new(current_range.start - 1),
-            )
-        } else {
-            (
-                current_range.with_replicas(next_replicas),
-                Ordinal::new(current_range.start + current_range.replicas),
-            )
-        };
+    let mut ist_members = members_joining_by_ist(snapshot, memo, progress, bootstrap_node);
+    ist_members.insert(bootstrap_node.ordinal);
 
-        steps.extend(steps_to_discard_unreadable_data(
-            snapshot,
-            memo,
-            next_ordinal,
-        ));
-        let pod = snapshot.pod_name(next_ordinal);
-        let description = format!("let the StatefulSet start {pod}, and wait until it is Synced");
+    let mut from = current_range;
+    let mut steps = Vec::new();
+    while let Some((first, mut to)) = widen_by_one_ordinal(from, memo.original_ordinal_range) {
+        let mut pods = vec![snapshot.pod_name(first)];
+        while let Some((next, wider)) = widen_by_one_ordinal(to, memo.original_ordinal_range)
+            && ist_members.contains(&first)
+            && ist_members.contains(&next)
+        {
+            pods.push(snapshot.pod_name(next));
+            to = wider;
+        }
+
+        steps.extend(steps_to_discard_unreadable_data(snapshot, memo, first));
+        let they_are = if pods.len() == 1 { "it is" } else { "they are" };
+        let pods = pods.join(", ");
+        let description =
+            format!("let the StatefulSet start {pods}, and wait until {they_are} Synced");
         steps.push(Step {
             undo_action: None,
-            ..Step::change_ordinal_range(format!("start {pod}"), description, current_range, to)
+            ..Step::change_ordinal_range(format!("start {pods}"), description, from, to)
         });
-        current_range = to;
+        from = to;
     }
 
     steps
+}
+
+/// The next ordinal of `full` that `range` lacks, first below and then above it, and the range that
+/// includes it. `None` if `range` is complete.
+fn widen_by_one_ordinal(
+    range: OrdinalRange,
+    full: OrdinalRange,
+) -> Option<(Ordinal, OrdinalRange)> {
+    if range.replicas >= full.replicas {
+        return None;
+    }
+
+    let replicas = range.replicas + 1;
+    Some(if range.start > full.start {
+        let start = range.start - 1;
+        (Ordinal::new(start), OrdinalRange { start, replicas })
+    } else {
+        let next = Ordinal::new(range.start + range.replicas);
+        (next, range.with_replicas(replicas))
+    })
 }
 
 /// The last steps, once every member is running again.
