@@ -25,6 +25,8 @@ pub struct SimController {
     /// Terminating Galera pods that last one more tick: even a short grace period is longer than
     /// the next request takes.
     in_short_grace_period: BTreeSet<u32>,
+    /// Terminating pods whose short grace period has passed.
+    past_short_grace_period: BTreeSet<u32>,
     bootstrap_node: Option<BootstrapNode>,
     /// A bootstrap node's server ends at once.
     pub bootstrap_node_fails: bool,
@@ -184,9 +186,23 @@ impl SimCluster {
 
     fn tick_kubelets(&mut self) {
         for ordinal in std::mem::take(&mut self.controller.terminating) {
-            if self.controller.in_short_grace_period.remove(&ordinal)
-                || self.advance_termination(ordinal)
+            if self.controller.in_short_grace_period.remove(&ordinal) {
+                self.controller.past_short_grace_period.insert(ordinal);
+                self.controller.terminating.insert(ordinal);
+                continue;
+            }
+            // While no server runs, the replacement of a crash-looping pod crash-loops, too.
+            if self.controller.past_short_grace_period.remove(&ordinal)
+                && self.is_desired_ordinal(ordinal)
+                && !self
+                    .members
+                    .keys()
+                    .any(|other| self.engine.is_running(*other))
             {
+                self.member(ordinal).pod_recreations += 1;
+                continue;
+            }
+            if self.advance_termination(ordinal) {
                 self.controller.terminating.insert(ordinal);
                 continue;
             }
