@@ -122,6 +122,9 @@ pub(super) async fn recover_cluster(
         is_gitops_paused,
     ))
     .await?;
+    if output.is_completed() {
+        return wait_for_peers(context, api, target, output).await;
+    }
     if !waits_for_other_sets(&output) || request.holds_traffic {
         return Ok(output);
     }
@@ -180,10 +183,26 @@ pub(super) async fn recover_cluster(
         start_stateful_set(api, target, replicas).await?;
     }
 
+    wait_for_peers(context, api, target, output).await
+}
+
+/// Completes a recovery by waiting for the members of the other StatefulSets, if there are any.
+async fn wait_for_peers(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    target: &Target,
+    output: OperationOutput,
+) -> Result<OperationOutput, Failure> {
     let signals = context.process.signals;
-    let waiting = Box::pin(wait_until_synced(context, api, target));
-    let message = run_until_interrupted(signals, waiting).await?;
-    Ok(output.with_message(message))
+    let waiting = async {
+        let observing = observe::observe_if_it_has_peers(api, target, context.observe_options);
+        if Box::pin(observing).await?.is_none() {
+            return Ok(output);
+        }
+        let message = Box::pin(wait_until_synced(context, api, target)).await?;
+        Ok(output.with_message(message))
+    };
+    run_until_interrupted(signals, waiting).await
 }
 
 fn waits_for_other_sets(output: &OperationOutput) -> bool {
