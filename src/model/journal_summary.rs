@@ -1,5 +1,7 @@
 //! The part of the journal that `status` reads: an unfinished operation, a stop, the last backup.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -79,4 +81,14 @@ pub struct RemovedReplicas {
     /// The primary's position when the pods were gone. They have replicated nothing beyond it.
     pub position: GtidList,
     pub pvc_uids: Vec<String>,
+}
+
+/// What the journal of one StatefulSet records about its peers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RecordedPeers {
+    /// The peers of an unfinished operation or of a promotion. Both interrupt replication, so the
+    /// servers may not show that they belong together.
+    pub names: BTreeSet<String>,
+    /// When the journal's last promotion began.
+    pub promoted_at: Option<Timestamp>,
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::backup::{BackupCreationMethod, LastBackup};
 use super::disk::DataDirState;
 use super::fact::{Fact, Why};
+use super::journal_summary::RecordedPeers;
 use super::journal_summary::{JournalSummary, RemovedReplicas};
 use super::kubernetes::{
     Claim, EndpointSlice, Event, Node, NodeReady, Pod, PodLayout, Service, StatefulSet,
@@ -16,7 +17,6 @@ use super::manager::ClusterManager;
 use super::names::{Ordinal, Target};
 use super::operator::BackupKind;
 use super::outside::MembersOutsideStatefulSet;
-use super::peer_sets::RecordedPeers;
 use super::recovered::LastStartOutcome;
 use super::replication_source::ip_in_dns_name;
 use super::server::Server;

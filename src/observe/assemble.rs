@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use crate::model::fact::{Fact, Why};
+use crate::model::journal_summary::RecordedPeers;
 use crate::model::kubernetes::{ContainerState, Pod, StatefulSet};
 use crate::model::manager::ClusterManager;
 use crate::model::names::{Ordinal, Target};
-use crate::model::peer_sets::RecordedPeers;
 use crate::model::snapshot::{ClusterObjects, Member, Snapshot};
 
 /// Builds a cluster's snapshot from its StatefulSet and pods, without querying any server. Each

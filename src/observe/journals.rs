@@ -11,9 +11,9 @@ use crate::api::Api;
 use crate::api::objects::{NamespaceScope, list_journals};
 use crate::model::fact::{Fact, Why};
 use crate::model::journal_summary::JournalSummary;
+use crate::model::journal_summary::RecordedPeers;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Target;
-use crate::model::peer_sets::RecordedPeers;
 use crate::model::snapshot::Snapshot;
 
 /// The label with the name of a journal's StatefulSet.

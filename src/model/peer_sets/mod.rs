@@ -8,8 +8,6 @@ mod join;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::Timestamp;
-
 use super::galera::{GaleraComponents, UnconfirmedMemberKind};
 use super::kubernetes::{POD_NAME_LABEL, StatefulSet};
 use super::names::Ordinal;
@@ -24,16 +22,6 @@ use super::topology::Topology;
 /// The label in which Helm charts store the name of the release.
 const RELEASE_LABEL: &str = "app.kubernetes.io/instance";
 const PRIMARY_WORDS: [&str; 6] = ["primary", "master", "source", "leader", "writer", "write"];
-
-/// What the journal of one StatefulSet records about its peers.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RecordedPeers {
-    /// The peers of an unfinished operation or of a promotion. Both interrupt replication, so the
-    /// servers may not show that they belong together.
-    pub names: BTreeSet<String>,
-    /// When the journal's last promotion began.
-    pub promoted_at: Option<Timestamp>,
-}
 
 /// How two StatefulSets are related, as far as their specs show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

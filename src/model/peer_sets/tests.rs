@@ -1,3 +1,5 @@
+use jiff::Timestamp;
+
 use super::*;
 use crate::model::testing::{
     healthy_galera, healthy_replication, make_unresponsive, server_report_mut,

@@ -14,10 +14,10 @@ use super::fact::{Fact, SqlObstacle, Why};
 use super::grastate::Grastate;
 use super::gvwstate::Gvwstate;
 use super::journal_summary::JournalSummary;
+use super::journal_summary::RecordedPeers;
 use super::kubernetes::{EndpointSlice, POD_NAME_LABEL, Service};
 use super::manager::ClusterManager;
 use super::names::{Ordinal, Target};
-use super::peer_sets::RecordedPeers;
 use super::replica::{IoThreadState, ReplicationChannel};
 use super::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, Server,
