@@ -16,8 +16,8 @@ use error::ApiError;
 use log::RequestLog;
 use secret::SecretPasswords;
 
-use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
 
 pub mod backoff;
 pub mod connect;
@@ -98,7 +98,8 @@ pub struct PodRef {
 impl PodRef {
     /// The container that runs the server of the member with this ordinal.
     #[must_use]
-    pub fn for_member(set: &StatefulSet, ordinal: Ordinal) -> Self {
+    pub fn for_member(snapshot: &Snapshot, ordinal: Ordinal) -> Self {
+        let set = snapshot.stateful_set_of(ordinal);
         Self {
             namespace: set.namespace.clone(),
             name: ordinal.pod_name(&set.name),

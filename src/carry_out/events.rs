@@ -45,7 +45,6 @@ impl StepExecutor<'_> {
         from: Option<Ordinal>,
         to: Ordinal,
     ) -> Result<(), ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
         let responds = |ordinal: &Ordinal| {
             snapshot
                 .members
@@ -56,7 +55,7 @@ impl StepExecutor<'_> {
         let mut former_events = Vec::new();
         if let Some(from) = from.filter(responds) {
             let mut connection =
-                SqlConnection::open(self.api, &PodRef::for_member(set, from)).await?;
+                SqlConnection::open(self.api, &PodRef::for_member(snapshot, from)).await?;
             if !has_event_scheduler(&mut connection).await? {
                 return Ok(());
             }
@@ -86,7 +85,8 @@ impl StepExecutor<'_> {
             format!(" OR (EVENT_SCHEMA, EVENT_NAME) IN ({})", names.join(", "))
         };
 
-        let mut connection = SqlConnection::open(self.api, &PodRef::for_member(set, to)).await?;
+        let mut connection =
+            SqlConnection::open(self.api, &PodRef::for_member(snapshot, to)).await?;
         if has_event_scheduler(&mut connection).await? {
             connection.execute(RESET_SQL_MODE).await?;
             connection.execute(DISABLE_BINLOG_SQL).await?;

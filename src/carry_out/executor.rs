@@ -234,7 +234,7 @@ impl StepExecutor<'_> {
                 self.set_operator_controls(snapshot, to, dry_run).await?;
             }
             Action::ClearSafeToBootstrap { ordinal, datadir } if !dry_run => {
-                clear_safe_to_bootstrap(self.api, &PodRef::for_member(set, *ordinal), datadir)
+                clear_safe_to_bootstrap(self.api, &PodRef::for_member(snapshot, *ordinal), datadir)
                     .await?;
             }
             Action::TestPodStartup {
@@ -279,7 +279,7 @@ impl StepExecutor<'_> {
             } if !dry_run => {
                 Box::pin(set_semi_sync_timeout(
                     self.api,
-                    &PodRef::for_member(set, *ordinal),
+                    &PodRef::for_member(snapshot, *ordinal),
                     *milliseconds,
                 ))
                 .await?;
@@ -287,7 +287,7 @@ impl StepExecutor<'_> {
             Action::SetQuorumWeight { ordinal, weight } if !dry_run => {
                 Box::pin(set_galera_weight(
                     self.api,
-                    &PodRef::for_member(set, *ordinal),
+                    &PodRef::for_member(snapshot, *ordinal),
                     *weight,
                 ))
                 .await?;
@@ -298,7 +298,7 @@ impl StepExecutor<'_> {
             } if !dry_run => {
                 Box::pin(drain_connections(
                     self.api,
-                    &PodRef::for_member(set, *ordinal),
+                    &PodRef::for_member(snapshot, *ordinal),
                     Duration::from_secs(*timeout_seconds),
                 ))
                 .await?;
@@ -315,7 +315,7 @@ impl StepExecutor<'_> {
             Action::ResetBinaryLog { ordinal } if !dry_run => {
                 Box::pin(reset_binary_log(
                     self.api,
-                    &PodRef::for_member(set, *ordinal),
+                    &PodRef::for_member(snapshot, *ordinal),
                 ))
                 .await?;
             }
@@ -327,10 +327,18 @@ impl StepExecutor<'_> {
                 self.upgrade_system_tables(snapshot, *ordinal).await?;
             }
             Action::MakeWritable { ordinal } if !dry_run => {
-                Box::pin(make_writable(self.api, &PodRef::for_member(set, *ordinal))).await?;
+                Box::pin(make_writable(
+                    self.api,
+                    &PodRef::for_member(snapshot, *ordinal),
+                ))
+                .await?;
             }
             Action::MakeReadOnly { ordinal } if !dry_run => {
-                Box::pin(demote_server(self.api, &PodRef::for_member(set, *ordinal))).await?;
+                Box::pin(demote_server(
+                    self.api,
+                    &PodRef::for_member(snapshot, *ordinal),
+                ))
+                .await?;
             }
             Action::BeginPrimaryMove { primary_move } if !dry_run => {
                 Box::pin(self.prepare_primary_move(snapshot, primary_move)).await?;
@@ -473,10 +481,9 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         ordinal: Ordinal,
     ) -> Result<(), ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
         let datadir = super::require_datadir(snapshot, ordinal)?;
 
-        run_mariadb_upgrade(self.api, &PodRef::for_member(set, ordinal), datadir).await
+        run_mariadb_upgrade(self.api, &PodRef::for_member(snapshot, ordinal), datadir).await
     }
 
     pub(super) fn helper_builder<'a>(&'a self, set: &'a StatefulSet) -> HelperBuilder<'a> {

@@ -59,7 +59,7 @@ impl StepExecutor<'_> {
             return request_move().await;
         }
 
-        let pod = PodRef::for_member(&snapshot.objects.stateful_set, to);
+        let pod = PodRef::for_member(snapshot, to);
         let semi_sync_timeout = semi_sync_timeout_to_lower(snapshot, to);
         if semi_sync_timeout.is_some() {
             set_semi_sync_timeout(self.api, &pod, LOWERED_SEMI_SYNC_TIMEOUT_MS).await?;
@@ -69,9 +69,7 @@ impl StepExecutor<'_> {
             .objects
             .stateful_set
             .desired_ordinals()
-            .map(|ordinal| {
-                self.keep_flushing_logs(PodRef::for_member(&snapshot.objects.stateful_set, ordinal))
-            });
+            .map(|ordinal| self.keep_flushing_logs(PodRef::for_member(snapshot, ordinal)));
         let flushes = join_all(flushes);
         request_move().await?;
         let is_moved = tokio::select! {

@@ -193,7 +193,7 @@ impl OperationPreparer<'_> {
             }
             PreflightQuery::ReplicaLogins => Box::pin(self.login_refusal(snapshot, plan)).await,
             PreflightQuery::ReplicatedEvents { from, to } => {
-                let pod = PodRef::for_member(&snapshot.objects.stateful_set, to);
+                let pod = PodRef::for_member(snapshot, to);
                 let events = Box::pin(read_replicated_events(self.api, &pod, limit)).await;
                 plan.notes
                     .extend(scheduled_events_note(snapshot, (from, to), &events));
@@ -239,7 +239,7 @@ impl OperationPreparer<'_> {
         plan.steps
             .iter()
             .find(|step| step.action.makes_read_only())?;
-        let pod = PodRef::for_member(&snapshot.objects.stateful_set, server);
+        let pod = PodRef::for_member(snapshot, server);
         Some(
             Box::pin(read_activity(
                 self.api,

@@ -44,11 +44,8 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         ordinal: Ordinal,
     ) -> Result<SqlConnection, ChangeFailure> {
-        let mut connection = SqlConnection::open(
-            self.api,
-            &PodRef::for_member(&snapshot.objects.stateful_set, ordinal),
-        )
-        .await?;
+        let mut connection =
+            SqlConnection::open(self.api, &PodRef::for_member(snapshot, ordinal)).await?;
         for statement in select_channel_statements(snapshot, ordinal) {
             connection.execute(&statement).await?;
         }

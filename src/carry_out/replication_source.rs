@@ -475,7 +475,7 @@ impl StepExecutor<'_> {
             let mut statements = select_channel_statements(snapshot, replica);
             statements.extend(change_host_statements(host));
             statements.push("START SLAVE".to_owned());
-            let pod = PodRef::for_member(snapshot.stateful_set_of(replica), replica);
+            let pod = PodRef::for_member(snapshot, replica);
             execute_idempotent(self.api, &pod, &statements).await
         };
 
@@ -503,7 +503,7 @@ impl StepExecutor<'_> {
 
         execute_idempotent(
             self.api,
-            &PodRef::for_member(&snapshot.objects.stateful_set, ordinal),
+            &PodRef::for_member(snapshot, ordinal),
             &[
                 select_channel_statements(snapshot, ordinal),
                 promotion_statements(semi_sync),
@@ -520,7 +520,7 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         ordinal: Ordinal,
     ) -> Result<(), ChangeFailure> {
-        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+        let pod = PodRef::for_member(snapshot, ordinal);
         let result = run_script(
             self.api,
             &pod,
@@ -624,7 +624,7 @@ pub(super) async fn read_replication_account(
     snapshot: &Snapshot,
     ordinal: Ordinal,
 ) -> Result<MasterInfo, ChangeFailure> {
-    let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+    let pod = PodRef::for_member(snapshot, ordinal);
     read_master_info(
         api,
         &pod,
@@ -644,7 +644,7 @@ fn master_info_script(
 
     Ok(in_pod::build_sql_script(
         api,
-        &PodRef::for_member(&snapshot.objects.stateful_set, ordinal),
+        &PodRef::for_member(snapshot, ordinal),
         &[
             ("home", datadir),
             ("source_file", &master_info_file_name(snapshot, ordinal)),

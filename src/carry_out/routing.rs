@@ -154,11 +154,8 @@ impl StepExecutor<'_> {
             .get(&ordinal)
             .and_then(|member| member.server.as_result().ok());
         if server.is_some_and(|server| server.read_only)
-            && let Ok(mut connection) = SqlConnection::open(
-                self.api,
-                &PodRef::for_member(&snapshot.objects.stateful_set, ordinal),
-            )
-            .await
+            && let Ok(mut connection) =
+                SqlConnection::open(self.api, &PodRef::for_member(snapshot, ordinal)).await
         {
             // A client that stays connected gets errors until it connects anew.
             kill_client_connections(&mut connection).await.ok();

@@ -183,7 +183,7 @@ impl StepExecutor<'_> {
         Ok(SeedDonor {
             api: self.api,
             ordinal: donor,
-            pod: PodRef::for_member(snapshot.stateful_set_of(donor), donor),
+            pod: PodRef::for_member(snapshot, donor),
             ip: donor_ip(snapshot, donor)?,
             member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
             datadir,

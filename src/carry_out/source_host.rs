@@ -133,7 +133,7 @@ impl PlannedReplicaLogin<'_> {
             &format!("try_source {}", arguments.join(" ")),
         );
 
-        let pod = PodRef::for_member(&self.snapshot.objects.stateful_set, self.replica);
+        let pod = PodRef::for_member(self.snapshot, self.replica);
         let output = run_script_for_text(self.api, &pod, &script, LOGIN_TIMEOUT).await;
         ReplicaLogin::parse(&output.map_err(|why| LoginError::Unknown(why.to_string()))?)
     }

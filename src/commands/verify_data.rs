@@ -75,7 +75,7 @@ async fn compare_servers(
     let is_galera = topology == Topology::Galera;
     let primary = choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)?.ordinal;
     let open_reader = async |ordinal: Ordinal| {
-        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+        let pod = PodRef::for_member(snapshot, ordinal);
         ComparedServerConnection::open(api, &pod, is_galera)
             .await
             .map_err(|denied| (pod.name, denied.to_string()))

@@ -48,8 +48,12 @@ async fn add_binlog_starts_where(
     observe_options: ObserveOptions,
     is_wanted: fn(&Server) -> bool,
 ) {
-    let set = &snapshot.objects.stateful_set;
-    let reads = snapshot.members.iter_mut().map(async |(ordinal, member)| {
+    let ordinals = snapshot.members.keys();
+    let pods: Vec<PodRef> = ordinals
+        .map(|it| PodRef::for_member(snapshot, *it))
+        .collect();
+    let members = snapshot.members.values_mut().zip(pods);
+    let reads = members.map(async |(member, pod)| {
         let Fact::Known(server) = &mut member.server else {
             return;
         };
@@ -57,7 +61,6 @@ async fn add_binlog_starts_where(
             return;
         }
 
-        let pod = PodRef::for_member(set, *ordinal);
         let applied = server.gtid_variables.applied_position();
         let read = async {
             read_binlog_start(api, &pod, applied)

@@ -53,7 +53,7 @@ impl DumpOptions {
             .filter(|other| *other != ordinal);
         Self {
             other_members: others
-                .map(|other| PodRef::for_member(&snapshot.objects.stateful_set, other))
+                .map(|other| PodRef::for_member(snapshot, other))
                 .collect(),
             managed_users: managed_users(snapshot, ordinal),
             ..Self::default()

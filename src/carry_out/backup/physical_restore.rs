@@ -85,11 +85,8 @@ impl StepExecutor<'_> {
                 Box::pin(step.replace_datadirs(file, *state_uuid)).await
             }
             PhysicalRestoreAction::EnableScheduledEvents { ordinal } => {
-                let mut connection = SqlConnection::open(
-                    self.api,
-                    &PodRef::for_member(&snapshot.objects.stateful_set, *ordinal),
-                )
-                .await?;
+                let mut connection =
+                    SqlConnection::open(self.api, &PodRef::for_member(snapshot, *ordinal)).await?;
                 enable_restored_events(&mut connection).await?;
                 connection.close();
                 Ok(())

@@ -94,12 +94,9 @@ pub async fn read_enabled_events(api: &Api, snapshot: &Snapshot) -> Vec<String> 
         .filter(|(_, member)| member.server.as_result().is_ok_and(is_source));
 
     let queries = sources.map(async |(ordinal, _)| {
-        let mut connection = SqlConnection::open(
-            api,
-            &PodRef::for_member(&snapshot.objects.stateful_set, *ordinal),
-        )
-        .await
-        .ok()?;
+        let mut connection = SqlConnection::open(api, &PodRef::for_member(snapshot, *ordinal))
+            .await
+            .ok()?;
         let rows = connection
             .execute("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")
             .await
@@ -164,7 +161,7 @@ impl<'a> BackupTask<'a> {
         ordinal: Ordinal,
         clock: Clock,
     ) -> Result<Self, Why> {
-        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+        let pod = PodRef::for_member(snapshot, ordinal);
         let ip = snapshot
             .members
             .get(&ordinal)

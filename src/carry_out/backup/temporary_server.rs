@@ -232,7 +232,7 @@ impl TemporaryServer {
         extra_settings: &[(&str, &str)],
         function: &str,
     ) -> Result<String, TemporaryServerError> {
-        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+        let pod = PodRef::for_member(snapshot, ordinal);
         let ip = snapshot
             .members
             .get(&ordinal)

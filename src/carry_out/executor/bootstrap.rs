@@ -89,7 +89,7 @@ impl StepExecutor<'_> {
             // server down, or kills it.
             let container = PodRef {
                 name: name.clone(),
-                ..PodRef::for_member(&snapshot.objects.stateful_set, ordinal)
+                ..PodRef::for_member(snapshot, ordinal)
             };
             execute_idempotent(self.api, &container, &["SHUTDOWN"])
                 .await

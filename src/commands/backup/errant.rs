@@ -100,7 +100,7 @@ pub(in crate::commands) async fn save_errant_to_file(
     ensure_can_create_file(file)?;
     observe::add_binlog_starts(api, snapshot, observe_options).await;
 
-    let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+    let pod = PodRef::for_member(snapshot, ordinal);
     let not_saved_error = |kind, cause: &dyn Display| {
         let name = &snapshot.target.name;
         let pod = &pod.name;

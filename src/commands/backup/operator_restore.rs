@@ -100,7 +100,7 @@ async fn run_restore(
             poll_interval: process.pace.check,
         },
         group,
-        primary: PodRef::for_member(&snapshot.objects.stateful_set, primary),
+        primary: PodRef::for_member(&snapshot, primary),
     };
 
     let mut report = OperatorRestoreReport::planned_restore(

@@ -381,7 +381,7 @@ impl<'a> LiveBinlogs<'a> {
         let source = BinlogSource::choose(snapshot, backup)?;
         let server = BinlogServer {
             api,
-            pod: PodRef::for_member(&snapshot.objects.stateful_set, source.ordinal),
+            pod: PodRef::for_member(snapshot, source.ordinal),
         };
 
         let current = match BinlogSource::choose_with_latest_commits(snapshot, backup) {

@@ -27,7 +27,7 @@ pub async fn copy_logs(
     let tails = index_stored_logs(stored, temp_dir.path()).await?;
     let server = BinlogServer {
         api,
-        pod: PodRef::for_member(&snapshot.objects.stateful_set, source.ordinal),
+        pod: PodRef::for_member(snapshot, source.ordinal),
     };
     let logs = server.list_logs(source.is_galera_member()).await?;
 

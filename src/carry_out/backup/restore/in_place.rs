@@ -39,9 +39,8 @@ impl StepExecutor<'_> {
         ordinals: &[Ordinal],
         read_only: bool,
     ) -> Result<(), ChangeFailure> {
-        let stateful_set = &snapshot.objects.stateful_set;
         let set_on_member = async |ordinal: &Ordinal| {
-            let pod = PodRef::for_member(stateful_set, *ordinal);
+            let pod = PodRef::for_member(snapshot, *ordinal);
             if read_only {
                 make_read_only(self.api, &pod).await
             } else {
@@ -61,7 +60,7 @@ impl StepExecutor<'_> {
         names: &[String],
         file: &str,
     ) -> Result<PreRestoreDump, ChangeFailure> {
-        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+        let pod = PodRef::for_member(snapshot, ordinal);
         let mut existing = read_server_contents(self.api, &pod, &CatchUpTarget::Nothing).await?;
         existing
             .databases
@@ -105,7 +104,7 @@ impl StepExecutor<'_> {
         expected_databases: &[String],
         databases_to_drop: &[String],
     ) -> Result<RestoreStepResult, ChangeFailure> {
-        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+        let pod = PodRef::for_member(snapshot, ordinal);
         let mut session = RestoreSession::open(self.api, &pod).await?;
         let survey = survey_cluster(self.api, snapshot, ordinal, &[]).await?;
         // An open transaction would delay DROP DATABASE.

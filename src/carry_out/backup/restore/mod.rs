@@ -114,7 +114,7 @@ impl StepExecutor<'_> {
             snapshot,
             clock: self.clock,
             ordinal,
-            pod: PodRef::for_member(&snapshot.objects.stateful_set, ordinal),
+            pod: PodRef::for_member(snapshot, ordinal),
             job,
         }
     }
@@ -254,7 +254,7 @@ impl Restorer<'_> {
         for setting in &self.job.temporary_settings {
             let member = self.snapshot.members.get(&setting.ordinal);
             if member.is_some_and(|member| member.server.as_result().is_ok()) {
-                let pod = PodRef::for_member(&self.snapshot.objects.stateful_set, setting.ordinal);
+                let pod = PodRef::for_member(self.snapshot, setting.ordinal);
                 let statement = format!("SET GLOBAL {} = {}", setting.name, select_value(setting));
                 execute_idempotent(self.api, &pod, &[statement]).await?;
             }
@@ -275,7 +275,7 @@ impl Restorer<'_> {
             .filter(|setting| setting.ordinal != self.ordinal);
         let mut remarks = Vec::new();
         for setting in other_servers_settings {
-            let pod = PodRef::for_member(&self.snapshot.objects.stateful_set, setting.ordinal);
+            let pod = PodRef::for_member(self.snapshot, setting.ordinal);
             let member = self.snapshot.members.get(&setting.ordinal);
             let Some(server) = member.and_then(|member| member.server.as_result().ok()) else {
                 remarks.push(format!(

@@ -33,7 +33,7 @@ pub async fn survey_cluster(
     target: Ordinal,
     detailed_databases: &[&str],
 ) -> Result<PreRestoreState, ChangeFailure> {
-    let pod = PodRef::for_member(&snapshot.objects.stateful_set, target);
+    let pod = PodRef::for_member(snapshot, target);
     let contents = async {
         let mut session = RestoreSession::open(api, &pod).await?;
         read_server_contents(api, &pod, &mut session, detailed_databases).await
@@ -44,7 +44,7 @@ pub async fn survey_cluster(
         .iter()
         .filter_map(|(ordinal, member)| Some((*ordinal, member.server.as_result().ok()?)));
     let settings = responding.map(async |(ordinal, server)| {
-        let pod = PodRef::for_member(&snapshot.objects.stateful_set, ordinal);
+        let pod = PodRef::for_member(snapshot, ordinal);
         Ok((
             ordinal,
             read_settings(api, &pod, server.galera.is_some()).await?,
