@@ -199,13 +199,19 @@ impl Server {
         errant
     }
 
+    /// Whether the server runs from Bitnami's image. See [`Self::is_setup_transaction`].
+    #[must_use]
+    pub fn logs_setup_of_replicas(&self) -> bool {
+        let log_path = self.binlog.basename.as_deref();
+        log_path.is_some_and(|path| path.starts_with("/bitnami/"))
+    }
+
     /// Whether `errant` is the transaction with which Bitnami's image deletes the default accounts
     /// of a new replica. It is the first one in the binary log, before anything is replicated.
     #[must_use]
     pub fn is_setup_transaction(&self, errant: &ErrantRange) -> bool {
-        let log_path = self.binlog.basename.as_deref().unwrap_or_default();
         errant.last_sequence == 1
-            && log_path.starts_with("/bitnami/")
+            && self.logs_setup_of_replicas()
             && !self.gtid_variables.slave_pos.0.is_empty()
     }
 

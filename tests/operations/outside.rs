@@ -52,8 +52,7 @@ fn was_bootstrapped(world: &SharedWorld, name: &str) -> bool {
         .is_empty()
 }
 
-/// Checks that a recovery bootstraps one StatefulSet, and then starts the two pods of `joining`. In
-/// this world no member joins another StatefulSet, so both are deleted to end the wait for that.
+/// Checks that a recovery bootstraps one StatefulSet, and then starts the two pods of `joining`.
 async fn assert_recovers_from_the_other_set(
     world: &SharedWorld,
     arguments: &[&str],
@@ -61,24 +60,11 @@ async fn assert_recovers_from_the_other_set(
 ) {
     let server = serve(world, &Fates::default()).await;
     let bootstrapping = if joining == "db" { "other" } else { "db" };
-    let has_started = || {
-        was_bootstrapped(world, bootstrapping)
-            && world.lock().cluster(joining).replicas == 2
-            && !unfinished(world)
-    };
 
-    let mut recovery = std::pin::pin!(run_quickly(&server, arguments));
-    while !has_started() {
-        tokio::select! {
-            run = &mut recovery => panic!("it ended early: {}{}", run.stdout, run.stderr),
-            () = tokio::time::sleep(std::time::Duration::from_millis(20)) => {}
-        }
-    }
-
-    let has_second_cluster = was_bootstrapped(world, joining);
-    world.lock().clusters.clear();
-    recovery.await;
-    assert!(!has_second_cluster);
+    played(&server, arguments, 0).await;
+    assert!(was_bootstrapped(world, bootstrapping) && !was_bootstrapped(world, joining));
+    assert_eq!(world.lock().cluster(joining).replicas, 2);
+    assert!(!unfinished(world));
 }
 
 #[tokio::test]

@@ -32,7 +32,7 @@ writable, because `read_only` was not in its configuration.
 
 The correct one is the server that the replicas replicate from and the clients use. `kubectl mariadb switchover NAME --to POD` with its pod \
 makes the others read-only, moves their Services, and attaches them. A server with transactions of its own is not attached: save them with \
-`kubectl mariadb backup errant POD`, and run `kubectl mariadb rebuild POD`.";
+`kubectl mariadb backup errant POD --to errant.sql`, and run `kubectl mariadb rebuild POD`.";
 
     INDEPENDENT = "MDB304", Error, "Independent servers in one StatefulSet: nothing replicates",
     "The StatefulSet has several servers. Each of them accepts writes, and none replicates from another or is in a Galera cluster. A \

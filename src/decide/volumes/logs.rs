@@ -33,6 +33,9 @@ pub struct BinlogHistory {
     /// Whether a server runs without `log_slave_updates`, as those of mariadb-operator do.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub omits_replicated_changes: bool,
+    /// Whether the image logs one transaction of its own when it sets up a replica.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_setup_transaction: bool,
 }
 
 /// Why the binary log on a volume cannot be compared with the running servers.
@@ -161,12 +164,20 @@ impl BinlogHistory {
                 primary_binlog_state: logged.clone(),
                 replica_positions,
                 log_name: name.clone(),
+                has_setup_transaction: primary.logs_setup_of_replicas(),
                 omits_replicated_changes: servers
                     .values()
                     .any(|server| !server.binlog.logs_replica_updates),
             }),
             _ => Err(IncomparableBinlog::DifferentNames(names)),
         }
+    }
+
+    /// Whether the volume of `pod` fails to show what its server has replicated, because the servers
+    /// do not log that.
+    #[must_use]
+    pub fn lacks_replicated_changes(&self, pod: &str, files: &DataDirState) -> bool {
+        self.final_log_state(pod, files) == Err(IncomparableBinlog::ReplicatedChangesNotLogged)
     }
 
     /// The transactions on the volume of `pod`. Only a binary log with the name that the servers
@@ -212,6 +223,7 @@ impl BinlogHistory {
         let missing_on_primary: BTreeSet<String> = state
             .errant_ranges_missing_from(&self.primary_binlog_state)
             .into_iter()
+            .filter(|range| !(self.has_setup_transaction && range.last_sequence == 1))
             .map(format_range)
             .collect();
 

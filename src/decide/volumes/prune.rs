@@ -26,7 +26,7 @@ use crate::model::topology::Topology;
 use crate::model::volumes::{PodsByPvc, PvcDetails, StoredData};
 
 use super::logs::BinlogHistory;
-use super::removed_replicas::redundant_leftovers;
+use super::removed_replicas::{can_rely_on_record, redundant_leftovers};
 
 /// The volumes of an ordinal that the StatefulSet no longer has.
 #[derive(Clone, Debug, PartialEq)]
@@ -497,8 +497,14 @@ pub fn decide_leftover(
         Ok(_) => {}
     }
 
+    let history = match member_data {
+        DataOnAllMembers::Replication { binlog_history } => Some(binlog_history),
+        DataOnAllMembers::Galera { .. } | DataOnAllMembers::NotComparable(_) => None,
+    };
     let files = leftover.data_dir_state.as_result();
-    if leftover.is_recorded_as_redundant && files.is_ok_and(|files| files.has_replication_source) {
+    if leftover.is_recorded_as_redundant
+        && files.is_ok_and(|files| can_rely_on_record(&leftover.pod, files, history))
+    {
         return LeftoverDecision::Delete {
             reason: "it was a read-only replica when `scale` removed it, and every member has all \
                      that it can have replicated"

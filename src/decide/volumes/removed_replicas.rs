@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use super::logs::BinlogHistory;
+use crate::model::disk::DataDirState;
 use crate::model::journal_summary::RemovedReplicas;
 use crate::model::kubernetes::Claim;
 use crate::model::member_lookup::responding_server;
@@ -70,6 +72,18 @@ pub fn redundant_leftovers(snapshot: &Snapshot) -> BTreeSet<Ordinal> {
     ordinals
         .filter(|ordinal| others.iter().all(|(other, _)| other != ordinal))
         .collect()
+}
+
+/// Whether the record decides about the volume of `pod`. It does only if the files are those of a
+/// replica, and cannot be compared with the `history` of the running servers.
+#[must_use]
+pub fn can_rely_on_record(
+    pod: &str,
+    files: &DataDirState,
+    history: Option<&BinlogHistory>,
+) -> bool {
+    files.has_replication_source
+        && history.is_none_or(|history| history.lacks_replicated_changes(pod, files))
 }
 
 /// Whether all members have reached the recorded position. The primary must have these very

@@ -13,7 +13,7 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, PlanningBlock
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes as rules;
 use crate::decide::volumes::logs::{BinlogHistory, IncomparableBinlog};
-use crate::decide::volumes::removed_replicas::redundant_leftovers;
+use crate::decide::volumes::removed_replicas::{can_rely_on_record, redundant_leftovers};
 use crate::model::disk::DataDirState;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Claim;
@@ -164,8 +164,13 @@ pub fn plan_replica_volumes(
         }
 
         let is_known_redundant = |ordinal: &&Ordinal| {
+            let files = &memo.volume_read_results.data_directories[ordinal];
             memo.replicas_without_own_data.contains(ordinal)
-                && memo.volume_read_results.data_directories[ordinal].has_replication_source
+                && can_rely_on_record(
+                    &snapshot.pod_name(**ordinal),
+                    files,
+                    binlog_history.as_ref().ok(),
+                )
         };
         let doubtful = unchecked_ordinals
             .iter()

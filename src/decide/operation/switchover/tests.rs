@@ -19,6 +19,7 @@ fn with_service_selecting(mut snapshot: Snapshot, pod: &str) -> Snapshot {
     };
     let mut clients = Service {
         name: "db-sql".to_owned(),
+        is_headless: false,
         publishes_not_ready_addresses: false,
         ..services[0].clone()
     };
@@ -106,7 +107,7 @@ fn the_eligible_replica_with_the_least_lag_is_chosen() {
             .to,
         Ordinal::new(2)
     );
-    assert!(why_not_begun(&snapshot, request_for("db-0")).contains("already"));
+    assert!(why_not_begun(&healthy_replication(), request_for("db-0")).contains("already"));
 }
 
 #[test]

@@ -871,6 +871,7 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
         DataOnAllMembers::Replication {
             binlog_history: BinlogHistory {
                 omits_replicated_changes: false,
+                has_setup_transaction: false,
                 primary_binlog_state: primary.parse().unwrap(),
                 replica_positions,
                 log_name: "binlog".to_owned(),

@@ -302,6 +302,7 @@ fn without_log_slave_updates_no_replica_is_left_with_a_gap() {
         ["follow db-0"]
     );
 
+    server_report_mut(&mut snapshot, 2).channels[0].gtid_io_pos = "0-10-9".parse().unwrap();
     let gtid = &mut server_report_mut(&mut snapshot, 2).gtid_variables;
     (gtid.slave_pos, gtid.binlog_pos) = ("0-10-9".parse().unwrap(), "0-10-9".parse().unwrap());
     let why = why_cannot_replicate_from(&snapshot, Ordinal::new(2), Ordinal::new(1));

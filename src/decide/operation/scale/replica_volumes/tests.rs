@@ -24,6 +24,7 @@ fn only_data_that_every_server_has_is_deleted_or_reused_by_a_replica() {
         replica_positions,
         log_name: "binlog".to_owned(),
         omits_replicated_changes: false,
+        has_setup_transaction: false,
     });
 
     let cases = [
