@@ -13,6 +13,7 @@ use serde_json::Value;
 use crate::model::kubernetes::{
     Chart, ChartKind, Mount, PodLayout, Probe, ProbeHandler, ServerArguments, VolumeSource,
 };
+use crate::model::start_hook::logged_setup_statement;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -224,21 +225,10 @@ impl TemplateSpec {
     /// Searches the `postStart` hooks for an SQL statement that is written to the binary log even
     /// if it changes nothing.
     fn find_logged_statement(&self) -> Option<String> {
-        const STATEMENTS: [&str; 5] = [
-            "GRANT",
-            "CREATE USER",
-            "ALTER USER",
-            "CREATE DATABASE",
-            "FLUSH PRIVILEGES",
-        ];
-
         let containers = self.containers.iter();
         let hooks = containers.flat_map(|container| &container.lifecycle.post_start.exec.command);
-        let script: String = hooks.map(|word| word.to_uppercase() + " ").collect();
-        STATEMENTS
-            .into_iter()
-            .find(|statement| script.contains(statement) && !script.contains("SQL_LOG_BIN"))
-            .map(str::to_owned)
+        let script: String = hooks.map(|word| format!("{word} ")).collect();
+        logged_setup_statement(&script).map(str::to_owned)
     }
 
     /// The name of the node that the template pins every pod to, if any.

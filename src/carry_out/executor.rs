@@ -30,6 +30,7 @@ use super::server::{
     demote_server, make_writable, reset_binary_log, run_mariadb_upgrade, set_galera_weight,
     set_semi_sync_timeout,
 };
+use super::start_hook::discard_setup_statements;
 use bootstrap::BootstrapPodRequest;
 
 /// Carries out the actions of a plan against the cluster.
@@ -319,6 +320,10 @@ impl StepExecutor<'_> {
                 ))
                 .await?;
             }
+            Action::DiscardSetupStatements { ordinal } if !dry_run => {
+                let pod = PodRef::for_member(snapshot, *ordinal);
+                Box::pin(discard_setup_statements(self.api, &pod)).await?;
+            }
             Action::FencePod { ordinal } => {
                 Box::pin(self.fence_pod(snapshot, *ordinal, dry_run)).await?;
             }
@@ -460,6 +465,7 @@ impl StepExecutor<'_> {
             | Action::BeginPrimaryMove { .. }
             | Action::FinishPrimaryMove { .. }
             | Action::ResetBinaryLog { .. }
+            | Action::DiscardSetupStatements { .. }
             | Action::SetSemiSyncTimeout { .. }
             | Action::SetQuorumWeight { .. }
             | Action::DrainConnections { .. }

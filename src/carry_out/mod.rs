@@ -25,6 +25,7 @@ mod server;
 mod source_host;
 mod spec;
 mod sst_account;
+mod start_hook;
 pub mod volumes;
 
 use crate::api::writes::ChangeFailure;

@@ -7,7 +7,7 @@
 use serde_json::json;
 
 use crate::api::Api;
-use crate::api::writes::{ResourceKind, apply_merge_patch};
+use crate::api::writes::{ResourceKind, apply_json_patch, read_object};
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::journal::{Operation, Outcome};
 use crate::decide::operation::lifecycle::resumption::unfinished_operation_refusal;
@@ -63,10 +63,18 @@ pub async fn refuse_if_peer_is_locked(
 /// The StatefulSet cannot be changed.
 pub async fn start_stateful_set(api: &Api, set: &Target, replicas: u32) -> Result<(), Failure> {
     let (namespace, name) = (&set.namespace, &set.name);
-    let patch = json!({"spec": {"replicas": replicas}});
+    let kind = ResourceKind::StatefulSets;
+    let scale_up = async {
+        let current = read_object(api, kind, namespace, name).await?;
+        let patch = json!([
+            {"op": "test", "path": "/metadata/uid", "value": current["metadata"]["uid"]},
+            {"op": "test", "path": "/spec/replicas", "value": 0},
+            {"op": "replace", "path": "/spec/replicas", "value": replicas},
+        ]);
+        apply_json_patch(api, kind, namespace, name, &patch, false).await
+    };
 
-    let patched = apply_merge_patch(api, ResourceKind::StatefulSets, namespace, name, &patch).await;
-    patched.map(drop).map_err(|cause| {
+    scale_up.await.map(drop).map_err(|cause| {
         let message = format!("the cluster is bootstrapped, but {name} was not started: {cause}");
         let hint = format!("`kubectl scale statefulset {name} --replicas={replicas}` starts it");
         Failure::new(FailureKind::Other, message).with_hint(hint)

@@ -40,6 +40,15 @@ impl MemberTrafficEncryption {
             Self::Unknown
         }
     }
+
+    /// The sentence to append to the description of a copy between pods, if it may be unencrypted.
+    #[must_use]
+    pub const fn copy_warning(self) -> &'static str {
+        match self {
+            Self::Unencrypted => " The copy goes from pod to pod unencrypted.",
+            Self::Encrypted | Self::Unknown => "",
+        }
+    }
 }
 
 fn uses_tls(server: &Server) -> bool {

@@ -48,6 +48,7 @@ pub mod set_role;
 pub mod snapshot;
 pub mod sql;
 pub mod start_failure;
+pub mod start_hook;
 pub mod state_file_error;
 pub mod table;
 pub mod target_name;

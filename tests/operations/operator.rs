@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
+use crate::support::world::PodState;
 
 const RECOVER: &[&str] = &["galera", "recover", "db", "-y"];
 const FORCE: &str = "forceClusterBootstrapInPod";
@@ -110,6 +111,20 @@ async fn an_operator_that_was_suspended_before_is_so_afterwards() {
         "{}",
         run.stderr
     );
+    assert_eq!(standing(&world), runs(false), "{}", run.stderr);
+}
+
+#[tokio::test]
+async fn a_chosen_member_is_bootstrapped_while_the_set_is_scaled_to_zero() {
+    let world = outage(|cluster| {
+        cluster.edit_operator_spec(|spec| spec["suspend"] = json!(true));
+        cluster.replicas = 0;
+        (0..3).for_each(|ordinal| cluster.member(ordinal).pod = PodState::Absent);
+    });
+    let server = serve(&world, &Fates::default()).await;
+
+    played(&server, &["galera", "bootstrap", "db-3", "-y"], 5).await;
+    let run = played(&server, &["galera", "bootstrap", "db-1", "-y"], 0).await;
     assert_eq!(standing(&world), runs(false), "{}", run.stderr);
 }
 

@@ -105,7 +105,7 @@ async fn a_timeout_and_the_abort_after_it_say_which_server_accepts_writes() {
     let world = second_leads(true);
     world.lock().cluster("db").as_replication().lagging_replica = Some(LaggingReplica {
         ordinal: 2,
-        error: Some((1062, "Duplicate entry")),
+        error: None,
     });
     let server = serve(&world, &Fates::default()).await;
 

@@ -63,11 +63,7 @@ take() {
   "$tool" --prepare --target-dir="$seed" || refuse "the copy could not be prepared"
   [ -d "$seed/mysql" ] && [ -e "$seed/ibdata1" ] || refuse "the copy contains no database"
   case $donor in
-  primary)
-    begin_at_end
-    # The file and position in master.info are those of another server's data.
-    sed -i 's/^using_gtid=0$/using_gtid=2/' "$seed/master.info" || refuse "$seed cannot be written"
-    ;;
+  primary) begin_at_end ;;
   # The donor has no binary log, so no position describes the copy: it must not replicate.
   unlogged) rm -f "$seed/master.info" && set_position '' ;;
   esac

@@ -119,9 +119,9 @@ replicates. Without a connection, check the NetworkPolicies: every pod must reac
     "The operation was waiting for this replica, but an error has ended one of its replication threads, and the server does not retry. So \
 the operation does not wait any longer.
 
-Error 1950 right after a start means that a start script or a `postStart` hook has written on the replica, for example with `GRANT`. It \
-does that again after every start, also after a rebuild. Let the script run `SET sql_log_bin=0` first, or skip its statements on a server \
-that has a replication source. Then run `kubectl mariadb rebuild POD`. For other errors, `kubectl mariadb status` prints the repair.";
+Error 1950 right after a start means that a start script or a `postStart` hook has written on the replica, for example with `GRANT`. \
+`kubectl mariadb rebuild POD` repairs the replica, and removes the account statements of a hook from its new binary log. So that the next \
+start does not break it again, let the script run `SET sql_log_bin=0` first. For other errors, `kubectl mariadb status` prints the repair.";
 
     PRIMARY_UNWRITABLE = "MDB816", Error, "The server is the primary, but clients cannot write there",
     "`switchover --to` names the current primary, which makes it the only writable server. Here that would not help, or would not be safe: \

@@ -171,7 +171,8 @@ fn sql_sections(
     }
     match &cluster.members[&ordinal].sql {
         SqlBehavior::RequiresPassword(required) if *required != password => {
-            let using = if password.is_empty() { "NO" } else { "YES" };
+            let has_password = !password.is_empty() || cluster.has_password_secret;
+            let using = if has_password { "YES" } else { "NO" };
             refused(&format!(
                 "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: {using})"
             ))

@@ -142,6 +142,11 @@ fn decide_until_all_joined(
         ));
     }
 
+    // The next election deletes the remaining pods. Under `OrderedReady`, the controller does not.
+    if current_range.replicas == 0 && progress.has_bootstrapped {
+        return None;
+    }
+
     if let Some(stopping_pod) = pod_outside_ordinal_range(snapshot, current_range)
         .filter(|stopping_pod| pod.is_none_or(|pod| pod.name != stopping_pod.name))
     {

@@ -20,8 +20,8 @@ use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::stop_record::ClusterStopRecord;
 
-/// Decides how to begin the recovery of a StatefulSet that is scaled to 0. Returns `None` if the
-/// number of members can be read from the cluster, in which case the normal recovery applies.
+/// Decides how to begin the recovery of a StatefulSet that is scaled to 0. The number of members
+/// comes from the `MariaDB` object or from the user. Returns `None` if the normal recovery applies.
 ///
 /// # Errors
 /// The PVCs could not be read.
@@ -33,10 +33,22 @@ pub fn begin_recovery_from_zero(
     let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     let operator_members = manager::declared_member_count(snapshot);
     let Some(members) = request.member_count_from_user else {
-        let is_size_unknown = current_range.replicas == 0 && operator_members.is_none();
-        return Ok(is_size_unknown.then(|| {
-            BeginDecision::Refuse(unknown_member_count_refusal(request, snapshot, stop_record))
-        }));
+        return Ok(match operator_members {
+            _ if current_range.replicas > 0 => None,
+            None => Some(BeginDecision::Refuse(unknown_member_count_refusal(
+                request,
+                snapshot,
+                stop_record,
+            ))),
+            Some(0) => None,
+            Some(members) => {
+                let range = current_range.with_replicas(members);
+                Some(
+                    check_pods_and_choice(request, snapshot, range)
+                        .unwrap_or_else(|| begin_with_range(request, snapshot, stop_record, range)),
+                )
+            }
+        });
     };
 
     let declared_size = match operator_members {
@@ -63,14 +75,9 @@ pub fn begin_recovery_from_zero(
         )));
     }
 
-    if let Some(decision) = check_remaining_pods(snapshot) {
-        return Ok(Some(decision));
-    }
     let original_ordinal_range = current_range.with_replicas(members);
-    if let Some(refusal) =
-        refuse_chosen_ordinal_out_of_range(request, snapshot, original_ordinal_range)
-    {
-        return Ok(Some(BeginDecision::Refuse(refusal)));
+    if let Some(decision) = check_pods_and_choice(request, snapshot, original_ordinal_range) {
+        return Ok(Some(decision));
     }
 
     let ignored_pvcs = pvcs_outside_range(snapshot, original_ordinal_range)?;
@@ -88,31 +95,54 @@ pub fn begin_recovery_from_zero(
         ))));
     }
 
+    Ok(Some(begin_with_range(
+        request,
+        snapshot,
+        stop_record,
+        original_ordinal_range,
+    )))
+}
+
+/// Begins the recovery of the members in `original_ordinal_range`.
+fn begin_with_range(
+    request: &RecoveryRequest,
+    snapshot: &Snapshot,
+    stop_record: Option<&ClusterStopRecord>,
+    original_ordinal_range: OrdinalRange,
+) -> BeginDecision<RecoveryProgress> {
     let recovery = RecoveryProgress {
         bootstrap_choice: request.bootstrap_choice.clone(),
-        member_count_from_user: Some(members),
+        member_count_from_user: request.member_count_from_user,
         began_at: Some(snapshot.taken_at),
         ..RecoveryProgress::default()
     };
-    Ok(Some(
-        BeginDecision::begin_from_snapshot(snapshot, recovery).map_memo(|memo| {
-            let memo = Memo {
-                original_ordinal_range,
+    BeginDecision::begin_from_snapshot(snapshot, recovery).map_memo(|memo| {
+        let memo = Memo {
+            original_ordinal_range,
+            ..memo
+        };
+        // The files will change, so `start` would refuse the record of the stop. This recovery
+        // removes it.
+        match stop_record {
+            Some(stop_record) => Memo {
+                is_stop_record_current: false,
+                was_pvc_retention_delete: memo.was_pvc_retention_delete
+                    || stop_record.had_delete_on_scale_policy,
                 ..memo
-            };
-            // The files will change, so `start` would refuse the record of the stop. This recovery
-            // removes it.
-            match stop_record {
-                Some(stop_record) => Memo {
-                    is_stop_record_current: false,
-                    was_pvc_retention_delete: memo.was_pvc_retention_delete
-                        || stop_record.had_delete_on_scale_policy,
-                    ..memo
-                },
-                None => memo,
-            }
-        }),
-    ))
+            },
+            None => memo,
+        }
+    })
+}
+
+fn check_pods_and_choice(
+    request: &RecoveryRequest,
+    snapshot: &Snapshot,
+    range: OrdinalRange,
+) -> Option<BeginDecision<RecoveryProgress>> {
+    check_remaining_pods(snapshot).or_else(|| {
+        refuse_chosen_ordinal_out_of_range(request, snapshot, range).map(BeginDecision::Refuse)
+    })
 }
 
 /// Waits or refuses if a StatefulSet that is scaled to 0 still has pods, because their servers may

@@ -414,6 +414,8 @@ pub enum Action {
     RecordOperatorPrimary { ordinal: Ordinal },
     /// Deletes the binary logs of a replica that was the primary.
     ResetBinaryLog { ordinal: Ordinal },
+    /// Empties the binary log of a rebuilt replica, if only its `postStart` hook has written there.
+    DiscardSetupStatements { ordinal: Ordinal },
     /// Raises the size of the volumes in the `MariaDB` object, and waits until mariadb-operator has
     /// recreated the StatefulSet.
     SetOperatorStorageSize { size: Quantity },
@@ -566,10 +568,12 @@ impl Action {
                 counts_as_cluster_change: false,
                 ..SQL_ACTION_PROPERTIES
             },
-            Self::UpgradeSystemTables { .. } => ActionProperties {
-                has_result_to_store: true,
-                ..SQL_ACTION_PROPERTIES
-            },
+            Self::UpgradeSystemTables { .. } | Self::DiscardSetupStatements { .. } => {
+                ActionProperties {
+                    has_result_to_store: true,
+                    ..SQL_ACTION_PROPERTIES
+                }
+            }
             Self::DrainConnections { .. } => ActionProperties {
                 required_snapshots: RequiredSnapshots::TwoConsecutive,
                 has_result_to_store: true,

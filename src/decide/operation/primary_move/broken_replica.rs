@@ -1,9 +1,10 @@
 //! Replicas that have stopped at an error. No operation waits for them, because the server does not
 //! start a thread again that an error has ended.
 
-use crate::decide::operation::plan::Decision;
-use crate::decide::operation::plan::action::PrimaryMove;
+use crate::decide::errant::transactions_missing_on_primary;
+use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::waiting::wait_decision;
+use crate::decide::operation::plan::{Decision, Step};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::REPLICATION_BROKEN;
 use crate::model::member_lookup::responding_server;
@@ -84,6 +85,34 @@ pub fn start_hook_warning(snapshot: &Snapshot, primary: Ordinal) -> Option<Strin
          `SET sql_log_bin=0` first.",
         snapshot.pod_name(first)
     ))
+}
+
+/// The step that lets a replica replicate although its `postStart` hook has written on it. Only for
+/// a server that has just started on a new copy: no other server reads its binary log.
+#[must_use]
+pub fn discard_setup_statements_step(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    primary: Ordinal,
+) -> Option<Step> {
+    let layout = &snapshot.stateful_set_of(ordinal).pod_layout;
+    let statement = layout.logged_sql_at_startup.as_ref()?;
+    let has_own_transactions = fatal_replication_error(snapshot, ordinal)
+        .is_some_and(|error| error.code == ER_GTID_STRICT_OUT_OF_ORDER)
+        || !transactions_missing_on_primary(snapshot, ordinal, primary)?.is_empty();
+
+    let pod = snapshot.pod_name(ordinal);
+    let description = format!(
+        "remove the `{statement}` of the postStart hook from the binary log of {pod}, unless \
+         clients have written there too"
+    );
+    has_own_transactions.then(|| {
+        Step::new(
+            format!("clean the binary log of {pod}"),
+            description,
+            Action::DiscardSetupStatements { ordinal },
+        )
+    })
 }
 
 impl PrimaryMove {

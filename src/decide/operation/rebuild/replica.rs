@@ -18,7 +18,9 @@ use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{PlanningBlocker, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
-use crate::decide::operation::primary_move::broken_replica::broken_replica_refusal;
+use crate::decide::operation::primary_move::broken_replica::{
+    broken_replica_refusal, discard_setup_statements_step,
+};
 use crate::decide::operation::primary_move::{
     ReplicationProgress, replication_progress, why_data_may_differ,
 };
@@ -30,6 +32,7 @@ use crate::decide::operation::rebuild::replica_checks::{
 };
 use crate::decide::operation::rolling::pod_labels::PodLabelsToRestore;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
+use crate::decide::route::MemberTrafficEncryption;
 use crate::decide::rules::operations::CHANGED_OUTSIDE;
 use crate::decide::rules::primary::CANNOT_REBUILD_REPLICA;
 use crate::decide::stop_record::ClusterStopRecord;
@@ -69,6 +72,9 @@ pub struct ReplicaRebuild {
     #[serde(default)]
     #[serde(rename = "placed")]
     pub is_data_replaced: bool,
+    /// Whether the new binary log was searched for statements of a `postStart` hook.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_handled_start_hook: bool,
     #[serde(default, skip_serializing_if = "PodLabelsToRestore::is_empty")]
     #[serde(rename = "labels")]
     pub pod_labels_to_restore: PodLabelsToRestore,
@@ -165,6 +171,7 @@ fn prepare_replica_rebuild(
         lost_pvc_uids,
         has_complete_donor_copy: false,
         is_data_replaced: false,
+        has_handled_start_hook: false,
         pod_labels_to_restore: PodLabelsToRestore::from_snapshot(snapshot),
     })
 }
@@ -254,6 +261,7 @@ impl Procedure for ReplicaRebuild {
     }
 
     fn record_result(&mut self, action: &Action, _results: &ActionResults, _aborting: bool) {
+        self.has_handled_start_hook |= matches!(action, Action::DiscardSetupStatements { .. });
         if matches!(
             action,
             Action::CopyFromDonor { .. }
@@ -529,6 +537,11 @@ fn decide_after_restart(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Decisi
     if lacks_binary_log(snapshot, primary) {
         return Decision::Done;
     }
+    if !rebuild.has_handled_start_hook
+        && let Some(step) = discard_setup_statements_step(snapshot, ordinal, primary)
+    {
+        return run_unconfirmed(step);
+    }
 
     match replication_progress(snapshot, ordinal, primary) {
         ReplicationProgress::NotStarted => {
@@ -625,7 +638,8 @@ fn replica_rebuild_notes(
         format!(" (at most {} MiB)", bytes >> 20)
     });
     let source_note = format!(
-        "The data is copied from {source}{size}, which stays in service. The copy goes from pod to pod unencrypted."
+        "The data is copied from {source}{size}, which stays in service.{}",
+        MemberTrafficEncryption::from_snapshot(snapshot).copy_warning()
     );
     if !rebuild.lost_pvc_uids.is_empty() {
         return vec![source_note];

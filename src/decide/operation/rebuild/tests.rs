@@ -540,6 +540,27 @@ fn whatever_the_primary_lacks_is_a_loss_until_the_replica_has_stopped() {
 }
 
 #[test]
+fn what_a_start_hook_writes_on_the_new_copy_is_examined_once() {
+    let mut snapshot = healthy_replication();
+    let mut operation = try_begin_rebuild(&rebuild_request(2), &snapshot).unwrap();
+    operation.renewed().is_data_replaced = true;
+    let done = Err("done".to_owned());
+
+    let layout = &mut snapshot.objects.stateful_set.pod_layout;
+    layout.logged_sql_at_startup = Some("GRANT".to_owned());
+    assert_eq!(next_plan(&snapshot, &operation), done);
+
+    let replica = server_report_mut(&mut snapshot, 2);
+    let (state, id) = (&replica.gtid_variables.binlog_state, replica.server_id);
+    replica.gtid_variables.binlog_state = format!("{state},0-{id}-9999").parse().unwrap();
+    let plan = next_plan(&snapshot, &operation).unwrap();
+    assert_eq!(step_ids(&plan), ["clean the binary log of db-2"]);
+
+    operation.renewed().has_handled_start_hook = true;
+    assert_eq!(next_plan(&snapshot, &operation), done);
+}
+
+#[test]
 fn the_loss_of_data_that_only_the_member_has_must_be_accepted() {
     let ahead = || {
         let mut snapshot = with_inconsistent_member();

@@ -12,6 +12,7 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::scale::seed_donor::choose_seed_donor;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
+use crate::decide::route::MemberTrafficEncryption;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::STALE_VOLUME;
 use crate::decide::wait_reason::WaitReason;
@@ -383,9 +384,10 @@ fn seeding_notes(
             format!(", up to {} MiB", data_bytes >> 20)
         });
         notes.push(format!(
-            "The data is copied from {}{size}. That server stays in service. The copy goes from pod to pod \
-             unencrypted, as an SST does; the password of the replication account goes through the API server.",
-            snapshot.pod_name(donor)
+            "The data is copied from {}{size}. That server stays in service.{} The password of the \
+             replication account goes through the API server.",
+            snapshot.pod_name(donor),
+            MemberTrafficEncryption::from_snapshot(snapshot).copy_warning()
         ));
     }
 
