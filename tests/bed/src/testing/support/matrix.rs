@@ -42,9 +42,9 @@ pub fn support_rows() -> Vec<SupportRow> {
             "textbook replication",
             "a StatefulSet of three servers, in which the ordinal decides the role at every start. \
              Only ordinal 0 has a binary log, and no Service selects it, so the commands get \
-             `--routing external`. **`switchover` and `pvc prune` require a binary log on the \
-             replicas**, and were tried after it was enabled: without one, the new primary could \
-             have no replicas, and no file shows what is on a left-over volume",
+             `--routing external`. **`switchover` requires a binary log on the \
+             replicas**, and was tried after it was enabled: without one, the new primary could \
+             have no replicas",
             ClusterShape::textbook(V11_8),
         ),
         row(
