@@ -90,6 +90,8 @@ fn dispatch_command(request: &CommandLine, process: &mut Process, printer: &mut 
         TopLevelCommand::Status(args) if args.watch => {
             commands::watch::run_status_watch(request, args, process, printer)
         }
+        TopLevelCommand::Top(args) => commands::top::run_top(request, args, process, printer),
+        TopLevelCommand::Kill(args) => commands::kill::run_kill(request, args, process, printer),
         TopLevelCommand::Sql(args) => commands::sql::run(request, args, process, printer),
         TopLevelCommand::Galera(GaleraArgs {
             verb: GaleraVerb::Grastate(args),

@@ -7,6 +7,7 @@ use kubectl_mariadb::failure::Exit;
 use kubectl_mariadb::internal::api::{
     ExecSession, NamespaceScope, PodRef, SCRIPT_LOADER_ARGV, get_stateful_set,
 };
+use kubectl_mariadb::internal::model::SessionScope;
 use kubectl_mariadb::internal::model::{
     ClusterStatus, Fact, LocalState, NodeReady, Ordinal, Server, Snapshot, SqlObstacle, Target, Why,
 };
@@ -27,6 +28,7 @@ fn depth() -> ObserveOptions {
         should_exec: true,
         pod_timeout: Duration::from_secs(2),
         clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
+        sessions: SessionScope::IfSlow,
     }
 }
 

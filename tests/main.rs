@@ -27,6 +27,7 @@ mod reasons;
 mod requests;
 mod screens;
 mod session;
+mod sessions;
 mod sql;
 mod status;
 mod stop;

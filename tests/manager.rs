@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use kubectl_mariadb::internal::api::NamespaceScope;
+use kubectl_mariadb::internal::model::SessionScope;
 use kubectl_mariadb::internal::model::{
     BackupKind, ClusterManager, ClusterMode, Fact, OperatorApiGroup, OperatorObjects, Ordinal,
     Target, Why,
@@ -21,6 +22,7 @@ fn depth() -> ObserveOptions {
         should_exec: true,
         pod_timeout: Duration::from_secs(2),
         clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
+        sessions: SessionScope::IfSlow,
     }
 }
 

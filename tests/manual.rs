@@ -17,7 +17,7 @@ use crate::support::program::{RunOutput, run_quickly, start_plugin};
 use crate::support::server::{FakeApiServer, FakeResponse};
 use crate::support::world::client::SqlReply;
 use crate::support::world::{SharedWorld, SimCluster, World};
-use crate::{backup_schedule, screens};
+use crate::{backup_schedule, screens, sessions};
 
 /// The simulated cluster of an example, and what was done before.
 struct Scene {
@@ -61,6 +61,13 @@ const SCENES: &[Scene] = &[
     scene("wait db --for=primary=db-0", replicating),
     scene("can-stop db-2", controlled),
     scene("can-stop --node n1", screens::node),
+    scene("top db", sessions::blocked),
+    scene("top db --by client", sessions::blocked),
+    scene("kill db --blockers", sessions::blocked),
+    scene(
+        "kill db --idle-in-transaction 5m --dry-run",
+        sessions::blocked,
+    ),
     scene(
         "sql db -e 'SELECT COUNT(*) FROM shop.orders' --on all",
         answering,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use kubectl_mariadb::internal::decide::compute_verdict;
+use kubectl_mariadb::internal::model::SessionScope;
 use kubectl_mariadb::internal::model::Target;
 use kubectl_mariadb::internal::observe::{ObserveOptions, observe_cluster};
 use kubectl_mariadb::process::Clock;
@@ -79,6 +80,7 @@ async fn codes_of((server, target): (FakeApiServer, Target), time: &str) -> BTre
         should_exec: false,
         pod_timeout: Duration::from_secs(2),
         clock: Clock::Fixed(taken),
+        sessions: SessionScope::IfSlow,
     };
     let snapshot = observe_cluster(&server.connect().await, &target, depth)
         .await
@@ -102,6 +104,7 @@ async fn what_a_new_replica_is_copied_from_is_read() {
             should_exec: false,
             pod_timeout: Duration::from_secs(2),
             clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
+            sessions: SessionScope::IfSlow,
         };
         let snapshot = observe_cluster(&server.connect().await, &target, depth)
             .await

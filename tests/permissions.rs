@@ -439,6 +439,12 @@ const COMMANDS: &[Command] = &[
         replicating,
     )
     .after(BACKUP),
+    Command::new("top NAME", &["top", "db"], crate::sessions::blocked),
+    Command::new(
+        "kill NAME --blockers",
+        &["kill", "db", "--blockers", "--yes"],
+        crate::sessions::blocked,
+    ),
     Command::new("verify-data NAME", &["verify-data", "db"], replicating),
     Command::new("pvc list (all of a namespace)", &["pvc", "list"], fleet),
     Command::new("pvc list -A", &["pvc", "list", "-A"], fleet),

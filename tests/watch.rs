@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use kubectl_mariadb::internal::api::get_stateful_set;
+use kubectl_mariadb::internal::model::SessionScope;
 use kubectl_mariadb::internal::model::{Fact, Ordinal, Snapshot, Target, Why};
 use kubectl_mariadb::internal::observe::{
     ClusterWatch, ClustersView, ObserveOptions, WatchSelection, observe_cluster,
@@ -24,6 +25,7 @@ fn depth() -> ObserveOptions {
         should_exec: true,
         pod_timeout: Duration::from_millis(600),
         clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
+        sessions: SessionScope::IfSlow,
     }
 }
 

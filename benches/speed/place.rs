@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use kube::config::Kubeconfig;
 use kubectl_mariadb::internal::api::{ConnectionFlags, connect};
+use kubectl_mariadb::internal::model::SessionScope;
 use kubectl_mariadb::internal::model::Target;
 use kubectl_mariadb::internal::observe::{
     ObserveOptions, ProbeMode, observe_cluster, probe_script,
@@ -78,6 +79,7 @@ impl Place {
             should_exec: false,
             pod_timeout: Duration::from_secs(10),
             clock: Clock::System,
+            sessions: SessionScope::IfSlow,
         };
         let snapshot = observe_cluster(&api, &target, depth)
             .await

@@ -20,6 +20,7 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 pub mod backoff;
+pub mod client_pods;
 pub mod connect;
 pub mod deployments;
 pub mod disruption;

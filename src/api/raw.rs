@@ -63,7 +63,11 @@ struct OwnerReference {
 }
 
 impl ObjectMetadata {
-    fn take_controller_reference(&mut self) -> Option<model::ControllerRef> {
+    pub(super) fn label(&self, key: &str) -> Option<&str> {
+        self.labels.get(key).map(String::as_str)
+    }
+
+    pub(super) fn take_controller_reference(&mut self) -> Option<model::ControllerRef> {
         let owner = std::mem::take(&mut self.owner_references)
             .into_iter()
             .find(|owner| owner.controller)?;

@@ -9,6 +9,7 @@ pub mod grastate;
 pub mod helper;
 mod in_pod;
 pub mod journal;
+pub mod kill;
 pub mod operation;
 mod operator_switchover;
 mod outside;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::model::names::Target;
 use crate::model::outside::ExternalMemberVolume;
+use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::ObserveOptions;
 
@@ -31,6 +32,7 @@ impl StepExecutor<'_> {
                 should_exec: true,
                 pod_timeout: OBJECT_READ_TIMEOUT,
                 clock: self.clock,
+                sessions: SessionScope::IfSlow,
             },
             should_recover_positions: true,
             mode: RunMode::Execute,

@@ -110,6 +110,9 @@ const NAME_KINDS_BY_ARG: &[(&str, NameKind)] = &[
 const FREE_TEXT_ARGS: &[&str] = &[
     "accept_data_loss",
     "current_replicas",
+    "client_name",
+    "session_ids",
+    "idle_in_transaction",
     "database",
     "table",
     "into",

@@ -60,6 +60,30 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
         exit_codes: &[Unobserved, Refused, Forbidden],
     },
     ManualPage {
+        command: "top",
+        examples: &[
+            ("What the servers do now, and who blocks whom", "top db"),
+            ("Which workloads are connected", "top db --by client"),
+        ],
+        exit_codes: &[Unobserved, Declined, Forbidden],
+    },
+    ManualPage {
+        command: "kill",
+        examples: &[
+            (
+                "End the sessions that others wait for",
+                "kill db --blockers",
+            ),
+            (
+                "Only show the transactions that their clients have left open",
+                "kill db --idle-in-transaction 5m --dry-run",
+            ),
+        ],
+        exit_codes: &[
+            Unhealthy, Unobserved, Refused, TimedOut, Declined, Forbidden,
+        ],
+    },
+    ManualPage {
         command: "sql",
         examples: &[
             (

@@ -11,6 +11,7 @@ pub mod manual;
 pub mod operation;
 pub mod pod_name;
 pub mod pvc;
+pub mod sessions;
 pub mod sql;
 pub mod status;
 #[cfg(test)]
@@ -74,6 +75,8 @@ pub enum TopLevelCommand {
     Status(StatusArgs),
     Wait(WaitArgs),
     CanStop(CanStopArgs),
+    Top(sessions::TopArgs),
+    Kill(sessions::KillArgs),
     Sql(SqlArgs),
     Galera(GaleraArgs),
     #[command(flatten)]
@@ -177,12 +180,13 @@ impl EarlyExit {
 }
 
 /// The top-level commands that are safe to suggest after a typo: typed alone, they change nothing.
-const READ_ONLY_COMMANDS: [&str; 14] = [
+const READ_ONLY_COMMANDS: &[&str] = &[
     "backup",
     "verify-data",
     "status",
     "wait",
     "can-stop",
+    "top",
     "sql",
     "galera",
     "pvc",

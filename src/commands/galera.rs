@@ -8,6 +8,7 @@ use crate::cli::galera::GrastateArgs;
 use crate::decide::grastate_report::GrastateReport;
 use crate::decide::helper::Helper;
 use crate::failure::{Exit, Failure};
+use crate::model::sessions::SessionScope;
 use crate::observe::ObserveOptions;
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
@@ -50,6 +51,7 @@ pub fn run_grastate(
             should_exec: true,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
+            sessions: SessionScope::IfSlow,
         };
         let name = args.target.as_ref();
         let options = GrastateOptions {

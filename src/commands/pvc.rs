@@ -10,6 +10,7 @@ use crate::cli::pvc::PvcListArgs;
 use crate::decide::helper::Helper;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
+use crate::model::sessions::SessionScope;
 use crate::observe::ObserveOptions;
 use crate::output::Printer;
 use crate::output::progress::WaitIndicator;
@@ -31,6 +32,7 @@ pub fn run_pvc_list(
         should_exec: true,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
+        sessions: SessionScope::IfSlow,
     };
 
     let mut confirm_helpers = async |target: &Target, planned: &[Helper]| {

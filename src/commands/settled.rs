@@ -10,6 +10,7 @@ use crate::cli::{self, CommandLine};
 use crate::decide::stability::{MIN_SNAPSHOT_INTERVAL, compare_snapshots};
 use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure};
+use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::observe::{self, Fleet, ObserveOptions};
@@ -46,6 +47,7 @@ pub fn run_settled_status(
         should_exec: !args.no_exec,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
+        sessions: SessionScope::IfSlow,
     };
 
     let work = async {

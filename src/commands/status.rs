@@ -9,6 +9,7 @@ use crate::cli::{self, CommandLine};
 use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::Why;
+use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::observe::{self, Fleet, ObserveOptions};
@@ -64,6 +65,7 @@ pub fn run_status(
             should_exec: !args.no_exec,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
+            sessions: SessionScope::IfSlow,
         };
 
         if let Some(target) = &args.target {

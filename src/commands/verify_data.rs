@@ -10,6 +10,7 @@ use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::database_name::is_database_name;
 use crate::model::names::Ordinal;
+use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
 use crate::observe::comparison::{ComparedServerConnection, compare_table};
@@ -45,6 +46,7 @@ pub fn run_verify_data(
             should_exec: true,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
+            sessions: SessionScope::IfSlow,
         };
         let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
         let comparison = Box::pin(compare_servers(&api, &snapshot, args, printer));

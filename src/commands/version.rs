@@ -14,6 +14,7 @@ use crate::decide::versions::VersionGroup;
 use crate::failure::{Exit, Failure};
 use crate::model::fact::{Fact, Why};
 use crate::model::operator_version::OperatorDeployment;
+use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;
 use crate::observe::{self, ObserveOptions};
@@ -48,6 +49,7 @@ pub fn run_version(
         should_exec: true,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
+        sessions: SessionScope::IfSlow,
     };
     let work = async {
         let api = connect(

@@ -15,6 +15,7 @@ use crate::decide::wait_condition::{ConditionWaiter, WaitProgress};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::kubernetes::StatefulSet;
 use crate::model::peer_sets::without_declared_peers;
+use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::ObserveOptions;
 use crate::observe::watch::{ClusterWatch, ClustersView, WatchSelection};
@@ -56,6 +57,7 @@ pub fn run_wait(
             should_exec: true,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
+            sessions: SessionScope::IfSlow,
         };
 
         let mut watching = ClusterWatch::start(

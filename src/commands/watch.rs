@@ -11,6 +11,7 @@ use crate::cli::{self, CommandLine};
 use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::peer_sets::without_declared_peers;
+use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::watch::{ClusterWatch, ClustersView, WatchSelection};
 use crate::observe::{self, ObserveOptions};
@@ -86,6 +87,7 @@ pub fn run_status_watch(
             should_exec: !args.no_exec,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
+            sessions: SessionScope::IfSlow,
         };
 
         let watched = select_clusters_to_watch(&api, args, observe_options).await?;
@@ -152,6 +154,7 @@ fn prompt_for_password_once(
         should_exec: true,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
+        sessions: SessionScope::IfSlow,
     };
     let check = async {
         let api = connect(
@@ -177,7 +180,7 @@ fn prompt_for_password_once(
 
 /// Returns an error if `--watch` cannot use this output format. Formats such as JSON and YAML print
 /// one document, and a series of them could not be parsed.
-fn unsupported_format_failure(format: OutputFormat) -> Option<Failure> {
+pub(super) fn unsupported_format_failure(format: OutputFormat) -> Option<Failure> {
     let format_name = match format {
         OutputFormat::Table | OutputFormat::Wide | OutputFormat::Jsonl => return None,
         OutputFormat::Json => "json",

@@ -5,6 +5,7 @@ use crate::model::disk::ServerProcess;
 use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::kubernetes::{Container, ContainerState};
 use crate::model::names::Ordinal;
+use crate::model::server::Server;
 use crate::model::snapshot::{Member, Snapshot};
 
 use super::finding::{Finding, Severity};
@@ -64,6 +65,20 @@ pub fn missing_facts(snapshot: &Snapshot) -> MissingFacts {
         match &member.data_dir {
             Fact::Unknown(Why::NotRequested | Why::NotRunning(_)) | Fact::Known(_) => {}
             Fact::Unknown(why) => add_required("files", why),
+        }
+    }
+
+    for (ordinal, member) in &snapshot.members {
+        // A Galera member that is not ready rejects the statements, and has a finding.
+        let is_ready =
+            |server: &&Server| server.galera.as_ref().is_none_or(|it| it.status.is_ready);
+        let server = member.server.as_result().ok().filter(is_ready);
+        if let Some(Err(why @ Why::Failed(_))) = server.map(|it| it.sessions.as_result()) {
+            missing.optional.push(MissingFact {
+                subject: "sessions",
+                pod: Some(snapshot.pod_name(*ordinal)),
+                why: why.clone(),
+            });
         }
     }
 

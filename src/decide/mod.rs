@@ -26,6 +26,7 @@ pub mod roles;
 pub mod route;
 pub mod rules;
 pub mod schedules;
+pub mod sessions;
 pub mod sql;
 pub mod stability;
 pub mod stop_record;

@@ -44,6 +44,7 @@ pub mod retention;
 pub mod schedule;
 pub mod secret_key;
 pub mod server;
+pub mod sessions;
 pub mod set_role;
 pub mod snapshot;
 pub mod sql;

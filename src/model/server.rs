@@ -12,6 +12,7 @@ use super::folders::FolderContents;
 use super::gtid::{ErrantRange, Gtid, GtidList, GtidState};
 use super::position::GaleraPosition;
 use super::replica::{IoThreadState, ReplicationChannel};
+use super::sessions::{ServerSessions, unread_sessions};
 use super::version::Version;
 use super::wsrep;
 
@@ -74,6 +75,9 @@ pub struct Server {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "eventScheduler")]
     pub is_event_scheduler_on: bool,
+    /// The sessions. They are never stored, because their statements contain the users' data.
+    #[serde(skip, default = "unread_sessions")]
+    pub sessions: Fact<Box<ServerSessions>>,
 }
 
 /// A replica as its source lists it.

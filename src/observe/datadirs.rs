@@ -154,6 +154,7 @@ pub async fn sample_crash_looping_members(
     let script = probe_script_with_password(
         layout,
         ProbeMode::Once,
+        observe_options.sessions,
         api.password().map(Password::reveal),
     );
 

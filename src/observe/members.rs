@@ -17,8 +17,8 @@ use super::options::ObserveOptions;
 use super::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
 
 /// The size limit for the output of the probe script in one pod. The output is normally a few
-/// kilobytes.
-const MAX_OUTPUT_BYTES: usize = 1 << 20;
+/// kilobytes, and several megabytes with the most sessions that are read.
+const MAX_OUTPUT_BYTES: usize = 8 << 20;
 
 pub(super) fn is_owned_by(set: &StatefulSet, pod: &OwnedPod) -> bool {
     pod.controller_uid.as_ref() == Some(&set.uid)
@@ -92,7 +92,12 @@ pub(super) async fn sample_member(
 ) -> PodSample {
     let sample_with = |password: Option<&Password>| {
         let password = password.map(Password::reveal);
-        let script = probe::probe_script_with_password(layout, ProbeMode::Once, password);
+        let script = probe::probe_script_with_password(
+            layout,
+            ProbeMode::Once,
+            observe_options.sessions,
+            password,
+        );
         async move { Box::pin(sample_pod(api, pod, script.as_bytes(), observe_options)).await }
     };
 

@@ -1,6 +1,7 @@
 //! Reads a cluster into a snapshot: API server and pods in parallel.
 
 pub mod activity;
+pub mod clients;
 pub mod comparison;
 mod datadirs;
 pub mod probe;
@@ -25,6 +26,7 @@ mod options;
 mod outside;
 mod peer_sets;
 mod server;
+mod sessions;
 mod without_stateful_set;
 
 use futures::future::{join, join3, join5, try_join};

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 
 use crate::model::fact::{Fact, Why};
+use crate::model::sessions::SessionScope;
 use crate::process::Clock;
 
 /// The options for observing a cluster: whether its pods are queried, and the time limit.
@@ -17,6 +18,7 @@ pub struct ObserveOptions {
     /// objects, once the required ones have been read.
     pub pod_timeout: Duration,
     pub clock: Clock,
+    pub sessions: SessionScope,
 }
 
 pub(super) async fn join_read_task<T>(task: JoinHandle<Fact<T>>) -> Fact<T> {

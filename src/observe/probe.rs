@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::{certificate, server};
+use super::{certificate, server, sessions};
 use crate::api::{script, sql};
 use crate::model::bootstrap_switch::{ScriptedBootstrap, SwitchFileOrigins};
 use crate::model::disk::{
@@ -19,6 +19,7 @@ use crate::model::gtid::GtidState;
 use crate::model::gvwstate::Gvwstate;
 use crate::model::kubernetes::PodLayout;
 use crate::model::server::Server;
+use crate::model::sessions::{ServerSessions, SessionScope};
 use crate::model::state_file_error::StateFileError;
 
 /// The marker that starts each section of the probe script's output, and each SQL result set in it.
@@ -50,7 +51,7 @@ pub enum ProbeMode {
 /// Builds the probe script, as input for the script loader.
 #[must_use]
 pub fn probe_script(layout: &PodLayout, mode: ProbeMode) -> String {
-    probe_script_with_password(layout, mode, None)
+    probe_script_with_password(layout, mode, SessionScope::IfSlow, None)
 }
 
 /// Like [`probe_script`], but the script logs in with `password` instead of the container's own
@@ -60,6 +61,7 @@ pub fn probe_script(layout: &PodLayout, mode: ProbeMode) -> String {
 pub fn probe_script_with_password(
     layout: &PodLayout,
     mode: ProbeMode,
+    session_scope: SessionScope,
     password: Option<&str>,
 ) -> String {
     let mounts: Vec<&str> = layout
@@ -73,20 +75,27 @@ pub fn probe_script_with_password(
         .iter()
         .map(String::as_str)
         .collect();
-    build_probe_script(&mounts, &start_scripts, mode, password)
+    build_probe_script(&mounts, &start_scripts, mode, session_scope, password)
 }
 
 /// Builds the probe script for a helper pod. `mounts` are the directories that may be or contain
 /// the data directory, the most likely first.
 #[must_use]
 pub fn helper_probe_script(mounts: &[&str]) -> String {
-    build_probe_script(mounts, &[], ProbeMode::VolumeOnly, None)
+    build_probe_script(
+        mounts,
+        &[],
+        ProbeMode::VolumeOnly,
+        SessionScope::IfSlow,
+        None,
+    )
 }
 
 fn build_probe_script(
     mounts: &[&str],
     start_scripts: &[&str],
     mode: ProbeMode,
+    session_scope: SessionScope,
     password: Option<&str>,
 ) -> String {
     let mounts = mounts.join("\n");
@@ -102,6 +111,10 @@ fn build_probe_script(
             &server::cluster_members_statements(SECTION_MARK),
         ),
         ("end_sql", &server::closing_probe_statements(SECTION_MARK)),
+        (
+            "sessions_sql",
+            &sessions::session_statements(SECTION_MARK, session_scope),
+        ),
         // Not every second: a directory may contain very many files.
         (
             "measures",
@@ -193,8 +206,10 @@ pub fn parse_sample(output: &[u8], requested_at: Timestamp) -> PodSample {
         ))
     } else {
         sql_result_sets(&sections).and_then(|sets| {
-            server::parse_server(&sets, requested_at)
-                .map_err(|error| Why::Failed(error.to_string()))
+            let mut server = server::parse_server(&sets, requested_at)
+                .map_err(|error| Why::Failed(error.to_string()))?;
+            server.sessions = parse_server_sessions(&sections, &sets, &server).into();
+            Ok(server)
         })
     };
 
@@ -202,6 +217,29 @@ pub fn parse_sample(output: &[u8], requested_at: Timestamp) -> PodSample {
         server: server.into(),
         files: files.into(),
     }
+}
+
+/// Parses the sessions of a server. Their statements come last, so an error in them leaves the rest
+/// of the server's state known.
+fn parse_server_sessions(
+    sections: &ProbeSections<'_>,
+    sets: &BTreeMap<String, Vec<sql::NamedRow>>,
+    server: &Server,
+) -> Result<Box<ServerSessions>, Why> {
+    let backup_program = sections.nonempty_lines("backup-program").pop();
+    if let Some(sessions) = sessions::parse_sessions(sets, server, backup_program) {
+        return Ok(Box::new(sessions));
+    }
+
+    let end = sections.nonempty_lines("sql-end");
+    let error = end.iter().find(|line| line.starts_with("ERROR "));
+    Err(match error {
+        Some(error) => Why::Failed(format!("the server reports {error}")),
+        None if sets.contains_key("sessions") => {
+            Why::Failed("the server's list of sessions is incomplete".to_owned())
+        }
+        None => Why::NotRequested,
+    })
 }
 
 /// The sections of the probe script's output, by name. Each section has the arguments from its

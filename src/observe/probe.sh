@@ -1,6 +1,6 @@
 # The check of one pod: first its files, then queries to its server. POSIX sh, after client.sh. Read-only; runs in the database container,
 # or in a helper pod that mounts the volume. Set by the caller: mark (begins every section line), mounts (paths that may contain the data
-# directory, one per line), measures (not empty: the size is measured, too), sql, view_sql and end_sql (the queries),
+# directory, one per line), measures (not empty: the size is measured, too), sql, view_sql, end_sql and sessions_sql (the queries),
 # start_scripts and script_keywords (one per line), and the variables of client.sh.
 # No secret is printed: only the options named here are used from the server's command line.
 # Each process that is started costs the node 1 to 3 ms, so the script prefers builtins of the shell. But `read` reads byte by byte, and for
@@ -273,11 +273,19 @@ OPTIONS
   echo "$last"
 }
 
+look_at_backup_programs() {
+  section backup-program
+  for c in /proc/[0-9]*/comm; do
+    read -r name <"$c" || continue
+    case $name in mariadb-backup|mariabackup|mariadb-dump|mysqldump) echo "$name" ;; esac
+  done
+}
+
 # Writes the results to descriptor 3; prints the errors and the exit code of the client.
 run_client() { # run_client OPTIONS…
-  { printf '%s\n%s\n%s\n' "$sql" "$view" "$end_sql" |
+  { printf '%s\n' "$no_sync_wait" "$sql" "$view" "$end_sql" "$sessions_sql" |
     $limit $as "$client" $plain --user="$user" ${socket:+--socket="$socket"} $tcp --connect-timeout=2 --default-character-set=utf8mb4 \
-      --batch --no-auto-rehash "$@" 2>&1 >&3; echo "exit $?"; }
+      --batch --unbuffered --no-auto-rehash "$@" 2>&1 >&3; echo "exit $?"; }
 }
 
 ask_server() {
@@ -287,9 +295,9 @@ ask_server() {
   limit=''
   command -v timeout >/dev/null 2>&1 && limit='timeout 2.5'
   section sql
-  # The table exists only if a Galera provider was ever loaded.
-  view=''
-  [ -e "$datadir/mysql/wsrep_cluster_members.frm" ] && view=$view_sql
+  # The table exists only if a Galera provider was ever loaded. With wsrep_sync_wait, every query would wait for a blocked applier.
+  view='' no_sync_wait=''
+  [ -e "$datadir/mysql/wsrep_cluster_members.frm" ] && view=$view_sql no_sync_wait='SET SESSION wsrep_sync_wait=0;'
   exec 3>&1
   # A TLS handshake takes longer than all queries together, so a socket is first used without TLS. If that login is denied, log_in tries
   # others. Once all were denied, the session does not try them again: each denied login is a line in the server's log. A login that was
@@ -322,6 +330,7 @@ look() {
   look_at_transfer
   look_at_read_only
   look_at_certificate
+  look_at_backup_programs
   ask_server
   section size
   [ -z "$measures" ] || cat

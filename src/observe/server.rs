@@ -14,6 +14,7 @@ use crate::model::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, ReplicaHost,
     SemiSync, Server,
 };
+use crate::model::sessions::unread_sessions;
 use crate::model::wsrep;
 
 /// The global variables that are read. None of them contains a secret.
@@ -223,6 +224,7 @@ pub fn parse_server(
         is_event_scheduler_on: variables
             .optional_value("event_scheduler")
             .is_some_and(|value| value == "ON"),
+        sessions: unread_sessions(),
     })
 }
 

@@ -22,6 +22,7 @@ pub mod progress;
 pub mod prompt;
 #[cfg(test)]
 pub(crate) mod schema;
+pub mod sessions;
 pub mod sql;
 pub mod status;
 pub mod structured;

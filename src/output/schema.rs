@@ -19,6 +19,8 @@ use super::operation::{
     JournalList, JournalStatus, OperationReport, PlanOutput, ProgressEvent, RefusalOutput,
 };
 use super::operator_restore::OperatorRestoreReport;
+use super::sessions::kill::KillReport;
+use super::sessions::top::TopReport;
 use super::sql::document::{self, SqlResult, SqlRow};
 use super::sql::side_by_side::SqlComparison;
 use super::status::{ClusterStatusReport, StatusList};
@@ -92,6 +94,14 @@ fn all_schemas() -> Vec<(&'static str, Value)> {
         (
             BackupLogs::KIND,
             document_schema::<BackupLogs>(BackupLogs::KIND),
+        ),
+        (
+            TopReport::KIND,
+            document_schema::<TopReport>(TopReport::KIND),
+        ),
+        (
+            KillReport::KIND,
+            document_schema::<KillReport>(KillReport::KIND),
         ),
         (
             CanStopReport::KIND,

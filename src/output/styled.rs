@@ -96,6 +96,12 @@ impl StyledText {
         Self { flags, ..self }
     }
 
+    /// The maximum width of a table. `None` if unlimited.
+    #[must_use]
+    pub const fn table_width(&self) -> Option<usize> {
+        self.max_table_width
+    }
+
     pub fn push(&mut self, style: TextStyle, text: impl Into<String>) -> &mut Self {
         self.spans.push(Span::new(style, text));
         self

@@ -112,6 +112,25 @@ fn to_owned_args(args: &[&str]) -> Vec<String> {
 /// Starts `kubectl mariadb ARGS` in the background with a running clock. With `is_terminal`, it has
 /// a keyboard and a terminal of 80 columns and 40 lines.
 pub fn start_plugin(server: &FakeApiServer, args: &[&str], is_terminal: bool) -> RunningProgram {
+    let terminal = Terminal {
+        stdin_is: is_terminal,
+        stdout_is: is_terminal,
+        ..Terminal::default()
+    };
+    start_at(server, args, terminal)
+}
+
+/// Starts the program in the background at a terminal at which it can ask questions.
+pub fn start_with_prompts(server: &FakeApiServer, args: &[&str]) -> RunningProgram {
+    let terminal = Terminal {
+        stdin_is: true,
+        stderr_is: true,
+        ..Terminal::default()
+    };
+    start_at(server, args, terminal)
+}
+
+fn start_at(server: &FakeApiServer, args: &[&str], terminal: Terminal) -> RunningProgram {
     let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
     let (mut process, output) = Process::captured(args.iter().copied(), now);
     process.env.insert(
@@ -129,9 +148,7 @@ pub fn start_plugin(server: &FakeApiServer, args: &[&str], is_terminal: bool) ->
     process.terminal = Terminal {
         width: Some(80),
         height: Some(40),
-        stdin_is: is_terminal,
-        stdout_is: is_terminal,
-        ..Terminal::default()
+        ..terminal
     };
 
     let (keys, pressed) = mpsc::channel();

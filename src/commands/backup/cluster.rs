@@ -23,6 +23,7 @@ use crate::model::backup::place::BackupLocation;
 use crate::model::backup::{BackupDescription, LastBackup};
 use crate::model::kubernetes::{Pod, StatefulSet};
 use crate::model::names::{Ordinal, Target};
+use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::observe::{self, ObserveOptions};
@@ -215,6 +216,7 @@ impl<'a> ClusterHandle<'a> {
             should_exec: true,
             pod_timeout,
             clock: self.process.clock,
+            sessions: SessionScope::IfSlow,
         };
         Box::pin(observe::observe_with_journal(
             &self.api,
@@ -234,6 +236,7 @@ impl<'a> ClusterHandle<'a> {
             should_exec: true,
             pod_timeout,
             clock: self.process.clock,
+            sessions: SessionScope::IfSlow,
         };
         Box::pin(observe::add_binlog_starts_including_galera(
             &self.api,

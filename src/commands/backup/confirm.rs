@@ -4,7 +4,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::output::prompt::Confirmation;
 
 /// Fails unless the user has answered yes.
-pub(super) fn ensure_confirmed(answer: Confirmation) -> Result<(), Failure> {
+pub fn ensure_confirmed(answer: Confirmation) -> Result<(), Failure> {
     match answer {
         Confirmation::Yes => Ok(()),
         Confirmation::No => Err(Failure::new(FailureKind::Declined, "nothing was changed")),

@@ -25,6 +25,7 @@ use crate::model::backup::{
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::operator::BackupKind;
+use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
@@ -166,6 +167,7 @@ fn run_operator_backup(
                 should_exec: false,
                 pod_timeout: request.pod_timeout,
                 clock: process.clock,
+                sessions: SessionScope::IfSlow,
             },
         );
 

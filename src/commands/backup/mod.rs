@@ -2,7 +2,7 @@
 
 mod accessible;
 mod cluster;
-mod confirm;
+pub(super) mod confirm;
 mod create;
 mod errant;
 mod extract;

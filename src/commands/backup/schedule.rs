@@ -23,6 +23,7 @@ use crate::decide::schedules::{
 };
 use crate::failure::{Exit, Failure};
 use crate::model::operator::BackupKind;
+use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
@@ -119,6 +120,7 @@ async fn observe_cluster(
         should_exec: !args.remove,
         pod_timeout: request.pod_timeout,
         clock: process.clock,
+        sessions: SessionScope::IfSlow,
     };
     let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
     Ok((api, snapshot))

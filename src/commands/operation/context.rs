@@ -23,6 +23,7 @@ use crate::decide::operation::plan::Plan;
 use crate::decide::operation::switchover::outcome::describe_writable_servers;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::names::{Ordinal, Target};
+use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::observe::ObserveOptions;
@@ -64,6 +65,7 @@ pub fn run_with_context(
             should_exec: true,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
+            sessions: SessionScope::IfSlow,
         },
         own_lock_identity: LockHolder {
             user_at_host: process.who.clone(),

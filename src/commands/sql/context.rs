@@ -8,6 +8,7 @@ use crate::commands::missing_password;
 use crate::decide::sql::{ChosenServerRole, ServerSelector, SqlEffect, choose_server};
 use crate::failure::{Failure, FailureKind};
 use crate::model::names::stateful_set_of_pod;
+use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::output::prompt;
@@ -57,6 +58,7 @@ impl SqlContext {
             should_exec: should_query_servers,
             pod_timeout: request.pod_timeout,
             clock: process.clock,
+            sessions: SessionScope::IfSlow,
         };
         let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
 

@@ -22,7 +22,7 @@ use crate::model::topology::Topology;
 use super::exit::{ServerAvailability, server_availability};
 use super::finding::{Finding, Severity};
 use super::rules::{galera, kubernetes};
-use super::verdict::compute_verdict;
+use super::verdict::compute_verdict_ignoring_sessions;
 
 pub use death::find_server_down_proof;
 pub use files::{elect_among_stopped_members, plan_grastate_changes, possibly_diverged_members};
@@ -113,7 +113,7 @@ const IGNORABLE_FINDING_CODES: &[&str] = &[
 /// result before the recovery begins.
 #[must_use]
 pub fn choose_recovery_strategy(snapshot: &Snapshot) -> RecoveryStrategy {
-    let findings = compute_verdict(snapshot).findings;
+    let findings = compute_verdict_ignoring_sessions(snapshot).findings;
     if let Some(blocking) = findings
         .iter()
         .find(|finding| FINDING_CODES_FORBIDDING_RECOVERY.contains(&finding.rule.code))

@@ -27,6 +27,7 @@ pub mod operations;
 pub mod primary;
 pub mod replication;
 pub mod restore;
+pub mod sessions;
 pub mod start;
 pub mod storage;
 pub mod unreadable;
@@ -41,6 +42,7 @@ pub fn all_rules() -> &'static [&'static Rule] {
             start::ALL,
             galera::ALL,
             replication::ALL,
+            sessions::ALL,
             storage::ALL,
         ];
         let last = [

@@ -9,7 +9,7 @@ mod replication;
 
 use crate::decide::data_volume::data_claim_template;
 use crate::decide::finding::{Finding, NextCommand, Rule, Severity};
-use crate::decide::rules::{galera as cluster, kubernetes, managers, start, storage};
+use crate::decide::rules::{galera as cluster, kubernetes, managers, sessions, start, storage};
 use crate::model::names::Ordinal;
 use crate::model::quantity::Quantity;
 
@@ -142,8 +142,11 @@ fn rebuild_lone_member_command(context: &VerdictContext) -> Option<NextCommand> 
 
 /// The diagnostic rules whose findings are only a symptom of another error. That other error must
 /// be repaired first.
-const SECONDARY_SYMPTOM_RULES: &[&Rule] =
-    &[&kubernetes::NO_SERVER_RUNS, &cluster::PRIMARY_UNCERTAIN];
+const SECONDARY_SYMPTOM_RULES: &[&Rule] = &[
+    &kubernetes::NO_SERVER_RUNS,
+    &cluster::PRIMARY_UNCERTAIN,
+    &sessions::SEMI_SYNC_WAIT,
+];
 
 /// If `finding` depends on another error, returns the commands that repair that error. An error on
 /// the same pod is preferred.

@@ -3,6 +3,7 @@
 //! Sets of members are compared, not their counts. The root cause becomes the finding, and its
 //! consequences become its evidence.
 
+mod blocked_writes;
 mod clients;
 mod context;
 mod cure;
@@ -73,6 +74,20 @@ pub struct Verdict {
 /// for about 6 s after a network partition begins, both sides still look healthy (safety G1).
 #[must_use]
 pub fn compute_verdict(snapshot: &Snapshot) -> Verdict {
+    verdict_with(snapshot, blocked_writes::blocked_write_findings)
+}
+
+/// Like [`compute_verdict`], but without findings about waiting clients. Operations use it: a lock
+/// puts no data at risk, and may be their own.
+#[must_use]
+pub fn compute_verdict_ignoring_sessions(snapshot: &Snapshot) -> Verdict {
+    verdict_with(snapshot, |_, _| Vec::new())
+}
+
+fn verdict_with(
+    snapshot: &Snapshot,
+    session_findings: fn(&VerdictContext, &[Finding]) -> Vec<Finding>,
+) -> Verdict {
     let context = VerdictContext::new(snapshot);
     let mut findings = kubernetes::kubernetes_findings(&context);
     findings.extend(galera::galera_findings(&context));
@@ -85,6 +100,7 @@ pub fn compute_verdict(snapshot: &Snapshot) -> Verdict {
     findings.extend(managers::manager_findings(&context));
     findings.extend(unreadable::read_failure_findings(&context));
     findings.extend(managers::check_misleading_ready(&context, &findings));
+    findings.extend(session_findings(&context, &findings));
 
     let mut findings = merge_alike_findings(start::add_start_failure_causes(&context, findings));
     findings.sort_by(|a, b| {
@@ -154,7 +170,12 @@ fn merge_alike_findings(findings: Vec<Finding>) -> Vec<Finding> {
         };
         match merged.iter_mut().find(is_alike) {
             Some(first) => {
-                first.pods.extend(finding.pods);
+                let new_pods = finding
+                    .pods
+                    .into_iter()
+                    .filter(|pod| !first.pods.contains(pod));
+                let new_pods: Vec<String> = new_pods.collect();
+                first.pods.extend(new_pods);
                 first.evidence.extend(finding.evidence);
             }
             None => merged.push(finding),
@@ -198,6 +219,11 @@ const CRITICAL_RULES: &[&Rule] = &[
     &rules::replication::TWO_WRITABLE,
     &rules::replication::PRIMARY_DISPUTED,
     &rules::replication::INDEPENDENT,
+    &rules::sessions::TABLE_LOCK_WAIT,
+    &rules::sessions::GLOBAL_LOCK_WAIT,
+    &rules::sessions::COMMIT_WAIT,
+    &rules::sessions::GALERA_DDL_WAIT,
+    &rules::sessions::SEMI_SYNC_WAIT,
     &rules::storage::CLAIM_DELETED,
     &rules::storage::CLAIMS_GO_WITH_SET,
     &rules::managers::MAINTENANCE_BLOCKS_CLIENTS,

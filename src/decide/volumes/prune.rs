@@ -15,7 +15,7 @@ use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::{DESIRED_MEMBERS_NOT_RUNNING, MEMBERS_UNHEALTHY};
 use crate::decide::stability::compare_snapshots;
 use crate::decide::stop_record::ClusterStopRecord;
-use crate::decide::verdict::compute_verdict;
+use crate::decide::verdict::compute_verdict_ignoring_sessions;
 use crate::decide::wait_reason::WaitReason;
 use crate::model::disk::DataDirState;
 use crate::model::fact::{Fact, Why};
@@ -285,7 +285,7 @@ pub fn data_on_all_members(
         .collect();
 
     // Failed backups do not matter for these volumes.
-    let findings = compute_verdict(snapshot).findings;
+    let findings = compute_verdict_ignoring_sessions(snapshot).findings;
     let errors = findings.iter().filter(|finding| {
         finding.rule.severity == Severity::Error && !finding.rule.is_about_missing_fact()
     });

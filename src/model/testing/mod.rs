@@ -473,6 +473,7 @@ pub(crate) fn writable_server(ordinal: u32) -> Server {
         client_access: ClientAccessSettings::default(),
         has_case_insensitive_names: false,
         is_event_scheduler_on: false,
+        sessions: super::sessions::unread_sessions(),
     }
 }
 

@@ -145,6 +145,7 @@ impl PodPoller {
         let script = probe::probe_script_with_password(
             &self.layout,
             ProbeMode::Session,
+            self.observe_options.sessions,
             api.password_for(&self.pod).as_deref().map(Password::reveal),
         );
         let mut session = match ExecSession::open(

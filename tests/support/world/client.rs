@@ -257,6 +257,7 @@ impl ClientSession {
             "SELECT /* backup */ ",
             "SHOW OPEN TABLES",
             "BACKUP STAGE",
+            "DO GET_LOCK",
             "FLUSH NO_WRITE_TO_BINLOG ENGINE",
             "SHOW GLOBAL VARIABLES LIKE 'wsrep_on'",
         ]

@@ -121,6 +121,7 @@ pub struct SimMember {
     pub pod_recreations: u32,
     /// How often the PVC was recreated.
     pub claim_recreations: u32,
+    pub sessions: Vec<super::sessions::SimSession>,
 }
 
 impl SimMember {
@@ -147,6 +148,7 @@ impl SimMember {
             claim_node: None,
             pod_recreations: 0,
             claim_recreations: 0,
+            sessions: Vec::new(),
         }
     }
 }

@@ -100,6 +100,13 @@ impl SharedWorld {
             return exec.exit(0).await;
         }
 
+        if let Some(statement) = script.iter().find(|line| line.contains(" DO KILL ")) {
+            let killed =
+                super::sessions::kill(self.lock().cluster(&cluster).member(ordinal), statement);
+            exec.write_stdout(format!("{killed}kubectl-mariadb: done\n"))
+                .await;
+            return exec.exit(0).await;
+        }
         if script.last().is_some_and(|line| line == "find_zstd") {
             let found = "kubectl-mariadb: zstd /usr/bin/zstd\nkubectl-mariadb: done\n";
             exec.write_stdout(found).await;

@@ -36,6 +36,7 @@ mod sample;
 pub mod scaling;
 mod schedules;
 pub mod seeding;
+pub mod sessions;
 pub mod tables;
 pub mod volumes;
 mod watches;

@@ -75,7 +75,13 @@ impl World {
                         cluster.fail_init_container(pod);
                     }
                 }
-                [self.collect_objects(scope, SimCluster::pods), helpers].concat()
+                let clients = self.collect_objects(scope, super::sessions::client_pods);
+                [
+                    self.collect_objects(scope, SimCluster::pods),
+                    helpers,
+                    clients,
+                ]
+                .concat()
             }
             "persistentvolumeclaims" => self.collect_objects(scope, SimCluster::claims),
             "services" => self.collect_objects(scope, SimCluster::services),

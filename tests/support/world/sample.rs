@@ -283,6 +283,7 @@ fn render_query_results(cluster: &SimCluster, ordinal: u32) -> String {
         render_result_set("replicas", channels),
         view_result,
         render_result_set("end", vec![vec![("sentinel", "end".to_owned())]]),
+        super::sessions::render_sessions(&member.sessions),
     ]
     .concat()
 }
@@ -296,7 +297,7 @@ fn string_map<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, Stri
 
 /// Renders a result set as `mariadb --batch` prints it, preceded by its name. Without rows it has
 /// no header.
-fn render_result_set(name: &str, rows: Vec<Vec<(&str, String)>>) -> String {
+pub(super) fn render_result_set(name: &str, rows: Vec<Vec<(&str, String)>>) -> String {
     let mut text = format!("{SECTION_MARK}\n{name}\n");
     if let Some(first) = rows.first() {
         let header: Vec<&str> = first.iter().map(|(column, _)| *column).collect();

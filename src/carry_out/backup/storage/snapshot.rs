@@ -25,6 +25,7 @@ use crate::model::backup::{
 use crate::model::journal_summary::JOURNAL_LABEL;
 use crate::model::position::GaleraPosition;
 use crate::model::quantity::Quantity;
+use crate::model::sessions::BACKUP_LOCK_NAME;
 
 use super::{FileChecksum, FileWriter, Storage, StorageError};
 
@@ -330,6 +331,10 @@ async fn block_commits(
     connection: &mut SqlConnection,
 ) -> Result<BackupDescription, VolumeSnapshotError> {
     let started_at = now_in_whole_seconds(task.clock);
+    // The lock keeps `kill` away from this session. Some versions of Galera reject it.
+    let _ = connection
+        .execute(&format!("DO GET_LOCK('{BACKUP_LOCK_NAME}', 0)"))
+        .await;
     for statement in [SESSION_TIMEOUTS_SQL].into_iter().chain(BLOCK_COMMITS_SQL) {
         let lock_error = |source| VolumeSnapshotError::CommitsNotBlocked {
             pod: task.pod.name.clone(),

@@ -27,6 +27,7 @@ use crate::model::backup::{BackupCreationMethod, BackupDescription, BackupFileIn
 use crate::model::dump::DumpReadOptions;
 use crate::model::dump::inventory::DumpInventory;
 use crate::model::names::Ordinal;
+use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
@@ -208,6 +209,7 @@ impl LogicalRestorePreparation<'_> {
             should_exec: true,
             pod_timeout: self.request.pod_timeout,
             clock: process.clock,
+            sessions: SessionScope::IfSlow,
         };
         let snapshot = Box::pin(observe::observe_cluster(
             &site.api,

@@ -1,5 +1,6 @@
 //! Table tests: for each rule, a snapshot that triggers it and a near miss that does not.
 
+mod blocked_writes;
 mod clients;
 mod commands;
 pub(in crate::decide) mod galera;
@@ -62,6 +63,7 @@ fn all_cases() -> Vec<RuleCase> {
     ];
     let last = [
         services::service_cases(),
+        blocked_writes::blocked_write_cases(),
         storage::storage_cases(),
         managers::manager_cases(),
     ];

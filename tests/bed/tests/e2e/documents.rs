@@ -27,6 +27,14 @@ const GALERA: &[(&str, &[i32])] = &[
     ("version", &[0]),
     ("can-stop db-2", &[0]),
     ("can-stop --node n1", &[0, 5]),
+    ("top db", &[0]),
+    ("top db --by statement", &[0]),
+    ("top db --by client", &[0]),
+    ("kill db --blockers", &[0]),
+    (
+        "sql db --write -e \"INSTALL SONAME 'metadata_lock_info'\"",
+        &[0],
+    ),
     ("galera grastate db", &[0]),
     // The cluster is healthy, and no operation is unfinished: nothing is changed.
     ("galera recover db", &[0]),
@@ -171,7 +179,8 @@ fn type_in(stage: &TestStage, line: &str, exits: &[i32]) -> Result<()> {
             arg.clone_from(&stage.upgrade_images.other.image);
         }
     }
-    let reads = ["status", "version", "can-stop", "sql", "explain"].contains(&args[0].as_str());
+    let reads =
+        ["status", "version", "can-stop", "top", "sql", "explain"].contains(&args[0].as_str());
     let asks = !reads
         && !line.contains("--dry-run")
         && !["operation show", "backup "]

@@ -35,6 +35,7 @@ mod replica;
 mod restore;
 mod roles;
 mod scale;
+mod sessions;
 mod sql;
 mod stage;
 mod status;

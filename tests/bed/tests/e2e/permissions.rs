@@ -135,6 +135,8 @@ fn of_row(row: &str) -> Result<Option<Try>> {
             Try::of(&["scale", "db", "--replicas", "5", "--dry-run=server"], &[0], "resume mariadb-operator")
         }
         "pvc list (all of a namespace)" => Try::of(&["pvc", "list"], &[0], "in use"),
+        "top NAME" => Try::of(&["top", "db"], &[0], "db-2"),
+        "kill NAME --blockers" => Try::of(&["kill", "db", "--blockers", "--yes"], &[0], "No session of db blocks"),
         "verify-data NAME" => Try::of(&["verify-data", "db"], &[0], "the same data"),
         "pvc list -A" => Try::everywhere(&["pvc", "list", "-A"]),
         "pvc list NAME" => Try::of(&["pvc", "list", "db"], &[0], "in use"),

@@ -9,7 +9,7 @@ use crate::decide::finding::Severity;
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::decide::verdict::compute_verdict;
+use crate::decide::verdict::compute_verdict_ignoring_sessions;
 use crate::model::galera::GaleraComponents;
 use crate::model::kubernetes::Pod;
 use crate::model::member_lookup::responding_server;
@@ -178,7 +178,7 @@ fn is_rollback_to_old_image(snapshot: &Snapshot, target: &RolloutSettings) -> bo
 /// errors that leave all members healthy, such as a full volume or a setting that forces a
 /// bootstrap. Errors about missing facts do not count.
 pub fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
-    let verdict = compute_verdict(snapshot);
+    let verdict = compute_verdict_ignoring_sessions(snapshot);
     let mut errors = verdict.findings.iter().filter(|finding| {
         finding.rule.severity == Severity::Error && !finding.rule.is_about_missing_fact()
     });

@@ -132,6 +132,16 @@ pub const ROWS: &[ReliabilityRow] = &[
     },
     ReliabilityRow {
         heading: MEMBERS_HEADING,
+        scenario: "Writers wait for a row, table or metadata lock, a global read lock, a backup stage, a DDL statement in Galera, or a semi-sync acknowledgement",
+        plugin_behavior: "`status` names the blocker, and its command lets the writers continue; `kill` refuses a DDL statement in Galera",
+        trials: &[
+            "sessions::locks",
+            "sessions::galera_ddl",
+            "sessions::semi_sync",
+        ],
+    },
+    ReliabilityRow {
+        heading: MEMBERS_HEADING,
         scenario: "A server crash-loops, a node is dead, or the PVC of a running pod is being deleted",
         plugin_behavior: "`status` names the cause within its time limit",
         trials: &[

@@ -23,6 +23,7 @@ use crate::recover;
 use crate::replica;
 use crate::roles;
 use crate::scale;
+use crate::sessions;
 use crate::status::{galera, nodes, operator, outage};
 use crate::with_operator;
 use crate::{backup, backup_faults, backup_schedule, contents, folders, released, restore};
@@ -39,6 +40,7 @@ pub(super) fn slow_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestG
     groups.extend(switchovers(one));
     groups.extend(switchovers(other));
     groups.extend(scales(one, other));
+    groups.extend(blocked_writes(one, other));
     groups.extend(volume_groups(one, other));
     groups.extend(backups(other));
     groups.extend(restores(one, other));
@@ -444,6 +446,29 @@ fn upgrades(older: MariadbSeries) -> Vec<TestGroup> {
                 ("upgrade::restart", KEEPS, upgrade::restart),
                 ("upgrade::strategies", SPOILS, upgrade::strategies),
             ],
+        ),
+    ]
+}
+
+fn blocked_writes(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
+    let locks: (_, _, Body) = ("sessions::locks", KEEPS, sessions::locks);
+    let busy: (_, _, Body) = (
+        "sessions::busy_cluster_stays_healthy",
+        KEEPS,
+        sessions::busy_cluster_stays_healthy,
+    );
+    vec![
+        group(
+            ClusterShape::new(ClusterKind::Galera, one),
+            &[
+                busy,
+                locks,
+                ("sessions::galera_ddl", SPOILS, sessions::galera_ddl),
+            ],
+        ),
+        group(
+            ClusterShape::new(ClusterKind::Replication, other),
+            &[locks, ("sessions::semi_sync", SPOILS, sessions::semi_sync)],
         ),
     ]
 }

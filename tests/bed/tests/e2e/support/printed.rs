@@ -23,7 +23,8 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(3);
 
 const PLUGIN_PREFIX: &str = "kubectl mariadb ";
 /// Commands that only show something.
-const READING_COMMANDS: [&str; 8] = [
+const READING_COMMANDS: [&str; 9] = [
+    "kubectl mariadb top",
     "kubectl mariadb explain",
     "kubectl mariadb status",
     "kubectl mariadb wait",

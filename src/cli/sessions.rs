@@ -1,0 +1,109 @@
+//! Arguments of `top` and `kill`.
+
+use std::time::Duration;
+
+use clap::{ArgGroup, Args, ValueEnum};
+
+use super::duration;
+use super::write::ChangeFlags;
+use crate::decide::sessions::kill::{KillRequest, SessionSelector};
+use crate::model::sessions::clients::short_kind;
+use crate::model::target_name::TargetName;
+
+/// Show what the servers do now, and who blocks whom
+///
+/// Shows queries and commits per second, the sessions that run or have an open transaction, and
+/// each blocker with the sessions that wait behind it. Clients are named by their workload and pod.
+/// "probably" marks the holder of a lock that the server does not name. Nothing is changed.
+#[derive(Args, Clone, Debug)]
+pub struct TopArgs {
+    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    pub target: Option<TargetName>,
+    /// Refresh every 2 seconds; on a terminal, q quits
+    #[arg(short = 'w', long)]
+    pub watch: bool,
+    /// Count the sessions in groups instead of listing them
+    #[arg(long, value_name = "WHAT", value_enum)]
+    pub by: Option<SessionGrouping>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum SessionGrouping {
+    Client,
+    User,
+    Statement,
+}
+
+/// End sessions that block others, and wait for their rollback
+///
+/// Shows the sessions and asks before it ends them. Their open transactions are rolled back; no
+/// committed row is lost. Replication, Galera appliers, an SST, a backup, a DDL statement in Galera
+/// and a session that has changed since the plan are never killed.
+///
+/// Exit code 3: the blockers were killed, and sessions still wait.
+#[derive(Args, Clone, Debug)]
+#[command(group = ArgGroup::new("sessions").required(true).multiple(false))]
+pub struct KillArgs {
+    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    pub target: Option<TargetName>,
+    /// The sessions that others wait for, and that do not wait themselves
+    #[arg(long, group = "sessions")]
+    pub blockers: bool,
+    /// This session, as `top` names it; may be repeated
+    #[arg(long = "id", value_name = "POD:N", value_parser = parse_session, group = "sessions")]
+    pub session_ids: Vec<(String, u64)>,
+    /// All sessions of this client, as `top` names it: deploy/NAME, pod/NAME, an address, …
+    #[arg(long = "client", value_name = "CLIENT", value_parser = parse_client, group = "sessions")]
+    pub client_name: Option<String>,
+    /// The sessions that have been idle in an open transaction for this long
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, group = "sessions")]
+    pub idle_in_transaction: Option<Duration>,
+    /// End only the running statement; the session and its transaction continue
+    #[arg(long, conflicts_with = "idle_in_transaction")]
+    pub query: bool,
+    #[command(flatten)]
+    pub write: ChangeFlags,
+}
+
+impl From<&KillArgs> for KillRequest {
+    fn from(args: &KillArgs) -> Self {
+        let selector = match (&args.client_name, args.idle_in_transaction) {
+            _ if args.blockers => SessionSelector::Blockers,
+            (Some(client), _) => SessionSelector::Client(client.clone()),
+            (None, Some(time)) => SessionSelector::IdleInTransaction(time),
+            (None, None) => SessionSelector::Ids(args.session_ids.clone()),
+        };
+        Self {
+            selector,
+            is_query_only: args.query,
+            is_confirmed_in_advance: args.write.yes,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+enum InvalidSelector {
+    #[error("write a session as POD:N, such as db-0:42")]
+    Session,
+    #[error("write a client as KIND/NAME, NAMESPACE/KIND/NAME or an address, such as deploy/web")]
+    Client,
+}
+
+fn parse_session(text: &str) -> Result<(String, u64), InvalidSelector> {
+    let parts = text.trim_start_matches("pod/").split_once(':');
+    parts
+        .filter(|(pod, _)| !pod.is_empty())
+        .and_then(|(pod, id)| Some((pod.to_owned(), id.parse().ok()?)))
+        .ok_or(InvalidSelector::Session)
+}
+
+fn parse_client(text: &str) -> Result<String, InvalidSelector> {
+    let parts: Vec<&str> = text.split('/').collect();
+    match parts[..] {
+        _ if parts.contains(&"") => Err(InvalidSelector::Client),
+        [address] => Ok(address.to_owned()),
+        [kind, name] => Ok(format!("{}/{name}", short_kind(kind))),
+        [namespace, kind, name] => Ok(format!("{namespace}/{}/{name}", short_kind(kind))),
+        _ => Err(InvalidSelector::Client),
+    }
+}

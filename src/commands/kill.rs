@@ -1,0 +1,261 @@
+//! The `kill` command.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::api::connect::connect;
+use crate::api::secret::with_password_from_secret;
+use crate::api::{Api, PodRef};
+use crate::carry_out::kill::kill_sessions;
+use crate::cli::CommandLine;
+use crate::cli::sessions::KillArgs;
+use crate::cli::write::DryRun;
+use crate::decide::sessions::kill::{
+    KillObstacle, KillPlan, KillProgress, KillRequest, SelectedSession, kill_statement, plan_kill,
+};
+use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::sessions::MemberSessions;
+use crate::model::sessions::clients::ClientDirectory;
+use crate::model::snapshot::Snapshot;
+use crate::observe::clients::observe_with_clients;
+use crate::observe::{self, ObserveOptions};
+use crate::output::Printer;
+use crate::output::command_line::InheritedFlags;
+use crate::output::operation::RefusalOutput;
+use crate::output::prompt::Prompter;
+use crate::output::sessions::kill::{KillReport, rollback_progress_line};
+use crate::process::{Process, run_async, run_until_interrupted, with_time_limit};
+
+use super::backup::confirm::ensure_confirmed;
+use super::cluster::select_target_to_change;
+use super::top::all_sessions;
+
+/// Minimum interval between two progress lines, and the longest one between two checks.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+
+/// For how many checks after the end of the killed sessions the waiting ones may still wait.
+const CHECKS_FOR_WAITS_TO_END: u32 = 3;
+
+const STATE_AFTER_KILL: &str = "the servers complete the rollback of killed sessions by themselves";
+
+enum KillResult {
+    Done(KillReport),
+    Refused(RefusalOutput),
+}
+
+/// Runs `kill`.
+pub fn run_kill(
+    request: &CommandLine,
+    args: &KillArgs,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
+    let mut prompter = Prompter::new(process);
+    let work = Box::pin(plan_and_kill(
+        request,
+        args,
+        process,
+        &mut prompter,
+        printer,
+    ));
+    match run_async(false, work) {
+        Ok(KillResult::Done(report)) => printer.print_result(&report),
+        Ok(KillResult::Refused(refusal)) => printer.print_result(&refusal),
+        Err(failure) => printer.print_failure(&failure),
+    }
+}
+
+async fn plan_and_kill(
+    request: &CommandLine,
+    args: &KillArgs,
+    process: &Process,
+    prompter: &mut Prompter,
+    printer: &mut Printer,
+) -> Result<KillResult, Failure> {
+    let note_state = |state: &'static str| {
+        move |failure: Failure| match failure.kind {
+            FailureKind::Interrupted => failure.with_detail(state),
+            _ => failure,
+        }
+    };
+    let observed = run_until_interrupted(process.signals, observe_sessions(request, args, process));
+    let (api, snapshot, clients) = observed.await.map_err(note_state("nothing was changed"))?;
+
+    let kill_request = KillRequest::from(args);
+    let plan = match plan_kill(&kill_request, &snapshot, &clients) {
+        Ok(plan) => plan,
+        Err(KillObstacle::Refused(refusal)) => {
+            let flags =
+                InheritedFlags::new(&request.connection, request.password_from.as_ref(), false);
+            let refusal = RefusalOutput::new(&snapshot.target, &refusal, false, &flags);
+            return Ok(KillResult::Refused(refusal));
+        }
+        Err(obstacle) => return Err(obstacle_failure(&obstacle, &snapshot.target.name)),
+    };
+    let is_dry_run = args.write.dry_run != DryRun::None;
+    let mut report = KillReport::new(&snapshot, &clients, &kill_request, &plan, is_dry_run);
+    if is_dry_run || plan.targets.is_empty() {
+        return Ok(KillResult::Done(report));
+    }
+
+    printer.print_to_stderr(|out| report.render_plan(out));
+    if !args.write.yes {
+        let answer = async { Ok(prompter.confirm(&report.question(), printer).await) };
+        let answer = run_until_interrupted(process.signals, answer).await;
+        ensure_confirmed(answer.map_err(note_state("nothing was changed"))?)?;
+    }
+
+    let run = KillRun {
+        api: &api,
+        request: &kill_request,
+        plan: &plan,
+        snapshot: &snapshot,
+        clients: &clients,
+        observe_options: all_sessions(request, process),
+        check_interval: process.pace.check,
+    };
+    let killing = async {
+        let killed = run.kill_targets(args.write.show_requests).await?;
+        run.wait_for_end(&killed, &mut report, printer).await
+    };
+    let killing = with_time_limit(args.write.timeout, STATE_AFTER_KILL, Box::pin(killing));
+    let result = run_until_interrupted(process.signals, killing).await;
+    result.map_err(note_state(STATE_AFTER_KILL))?;
+    Ok(KillResult::Done(report))
+}
+
+async fn observe_sessions(
+    request: &CommandLine,
+    args: &KillArgs,
+    process: &Process,
+) -> Result<(Api, Snapshot, ClientDirectory), Failure> {
+    let api = connect(
+        &(&request.connection).into(),
+        &process.env,
+        process.home.as_deref(),
+    )
+    .await?;
+    let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
+    let name = args.target.as_ref();
+    let target = select_target_to_change(&api, name, args.write.yes, process.terminal).await?;
+
+    let observation = observe::observe_with_journal(&api, &target, all_sessions(request, process));
+    let (snapshot, clients) =
+        Box::pin(observe_with_clients(&api, observation, request.pod_timeout)).await?;
+    if let Some(name) = name {
+        observe::ensure_kind_matches(name, &snapshot)?;
+    }
+    Ok((api, snapshot, clients))
+}
+
+fn obstacle_failure(obstacle: &KillObstacle, cluster: &str) -> Failure {
+    let (kind, command) = match obstacle {
+        KillObstacle::Unread { why, .. } | KillObstacle::ClientsUnread { why, .. } => match why {
+            Why::Forbidden(_) => return Failure::new(FailureKind::Forbidden, obstacle.to_string()),
+            _ => (FailureKind::Unobserved, format!("status {cluster}")),
+        },
+        KillObstacle::UnknownClient(_) => {
+            (FailureKind::NotFound, format!("top {cluster} --by client"))
+        }
+        _ => (FailureKind::NotFound, format!("top {cluster}")),
+    };
+    Failure::new(kind, obstacle.to_string()).with_hint(format!("run `kubectl mariadb {command}`"))
+}
+
+/// The execution of a confirmed plan.
+struct KillRun<'a> {
+    api: &'a Api,
+    request: &'a KillRequest,
+    plan: &'a KillPlan,
+    /// The snapshot that the plan was made from.
+    snapshot: &'a Snapshot,
+    clients: &'a ClientDirectory,
+    observe_options: ObserveOptions,
+    check_interval: Duration,
+}
+
+impl KillRun<'_> {
+    /// Kills the targets that have not changed, and returns their members and ids.
+    async fn kill_targets(&self, show_requests: bool) -> Result<BTreeSet<(Ordinal, u64)>, Failure> {
+        let mut targets_by_member: BTreeMap<Ordinal, Vec<&SelectedSession>> = BTreeMap::new();
+        for target in &self.plan.targets {
+            targets_by_member
+                .entry(target.ordinal)
+                .or_default()
+                .push(target);
+        }
+
+        let mut killed = BTreeSet::new();
+        for (ordinal, targets) in targets_by_member {
+            let pod = PodRef::for_member(self.snapshot, ordinal);
+            let member = MemberSessions::of(self.snapshot, ordinal);
+            let is_galera = member.is_ok_and(|it| it.server.galera.is_some());
+            let statement = kill_statement(self.request, &targets);
+            if show_requests {
+                self.api
+                    .log_notice(&format!("SQL on {}: {statement}", pod.name));
+            }
+
+            let ids = kill_sessions(self.api, &pod, is_galera, &statement).await;
+            let ids = ids.map_err(|failure| match killed.len() {
+                0 => failure,
+                count => failure.with_detail(&format!("killed on other pods: {count}")),
+            })?;
+            killed.extend(ids.into_iter().map(|id| (ordinal, id)));
+        }
+        Ok(killed)
+    }
+
+    /// Checks the servers until the killed sessions have ended, and records the result in `report`.
+    async fn wait_for_end(
+        &self,
+        killed: &BTreeSet<(Ordinal, u64)>,
+        report: &mut KillReport,
+        printer: &mut Printer,
+    ) -> Result<(), Failure> {
+        let was_killed = |it: &SelectedSession| killed.contains(&(it.ordinal, it.session.id));
+        let mut next_progress_line = Instant::now();
+        let mut interval = self.check_interval;
+        let mut checks_since_end = 0;
+
+        loop {
+            let observed =
+                observe::observe_cluster(self.api, &self.snapshot.target, self.observe_options);
+            let now = Box::pin(observed)
+                .await
+                .map_err(|it| it.with_detail(STATE_AFTER_KILL))?;
+            let progress = |target: &SelectedSession| target.progress(self.request, &now);
+            let ending: Vec<(&SelectedSession, u64)> = (self.plan.targets.iter())
+                .filter_map(|target| match progress(target) {
+                    KillProgress::Ending(rows) if was_killed(target) => Some((target, rows)),
+                    _ => None,
+                })
+                .collect();
+
+            if ending.is_empty() {
+                let remaining_waits = self.plan.remaining_waits(&now, self.clients);
+                checks_since_end += 1;
+                if remaining_waits.is_empty() || checks_since_end > CHECKS_FOR_WAITS_TO_END {
+                    let results = self
+                        .plan
+                        .targets
+                        .iter()
+                        .map(|it| (was_killed(it), progress(it)));
+                    report.record_results(results, remaining_waits);
+                    return Ok(());
+                }
+                interval = self.check_interval;
+            } else if Instant::now() >= next_progress_line {
+                printer.print_progress(&rollback_progress_line(&ending));
+                next_progress_line = Instant::now() + PROGRESS_INTERVAL;
+            }
+
+            sleep(interval).await;
+            interval = (interval * 2).min(PROGRESS_INTERVAL);
+        }
+    }
+}

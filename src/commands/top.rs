@@ -1,0 +1,226 @@
+//! The `top` command.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep_until};
+
+use crate::api::Api;
+use crate::api::connect::connect;
+use crate::api::objects::get_stateful_set;
+use crate::api::secret::with_password_from_secret;
+use crate::cli::CommandLine;
+use crate::cli::sessions::TopArgs;
+use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::sessions::SessionScope;
+use crate::model::sessions::clients::ClientDirectory;
+use crate::model::sessions::rates::RateMeter;
+use crate::model::snapshot::Snapshot;
+use crate::model::target_name::TargetName;
+use crate::observe::clients::{observe_with_clients, unknown_client_ips};
+use crate::observe::watch::{ClusterWatch, ClustersView, WatchSelection};
+use crate::observe::{self, ObserveOptions};
+use crate::output::Printer;
+use crate::output::progress::with_spinner;
+use crate::output::sessions::top::TopReport;
+use crate::process::keys::{KeyReader, ScreenSignal, ScreenSignalListener};
+use crate::process::{Process, Terminal, run_async};
+
+use super::cluster::select_target;
+use super::watch::{unsupported_format_failure, watch_forbidden_failure};
+
+/// How often each server is queried, and the screen is refreshed, during `top --watch`.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+
+/// After this time the pods of the clients are listed again, because addresses are reused.
+const CLIENT_LIST_MAX_AGE: Duration = Duration::from_secs(60);
+
+/// Runs `top`, once or with `--watch`.
+pub fn run_top(
+    request: &CommandLine,
+    args: &TopArgs,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
+    if args.watch {
+        return watch_sessions(request, args, process, printer);
+    }
+
+    let work = async {
+        let (api, name) = connect_to_cluster(request, args, process).await?;
+        let observation =
+            observe::observe_named_cluster(&api, &name, all_sessions(request, process));
+        let observed = Box::pin(observe_with_clients(&api, observation, request.pod_timeout));
+        with_spinner(process.terminal, "reading the sessions", observed).await
+    };
+    match run_async(process.signals, work) {
+        Ok((snapshot, clients)) => {
+            let rates = RateMeter::default().measure(&snapshot);
+            printer.print_result(&TopReport::new(&snapshot, &clients, &rates, args.by))
+        }
+        Err(failure) => printer.print_failure(&failure),
+    }
+}
+
+/// The options of a check that reads all sessions.
+pub(super) const fn all_sessions(request: &CommandLine, process: &Process) -> ObserveOptions {
+    ObserveOptions {
+        should_exec: true,
+        pod_timeout: request.pod_timeout,
+        clock: process.clock,
+        sessions: SessionScope::Always,
+    }
+}
+
+async fn connect_to_cluster(
+    request: &CommandLine,
+    args: &TopArgs,
+    process: &Process,
+) -> Result<(Api, TargetName), Failure> {
+    let api = connect(
+        &(&request.connection).into(),
+        &process.env,
+        process.home.as_deref(),
+    )
+    .await?;
+    let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
+    let name = match &args.target {
+        Some(name) => name.clone(),
+        None => TargetName::AnyKind(select_target(&api, None, process.terminal).await?.name),
+    };
+    Ok((api, name))
+}
+
+fn watch_sessions(
+    request: &CommandLine,
+    args: &TopArgs,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
+    if let Some(failure) = unsupported_format_failure(printer.format()) {
+        return printer.print_failure(&failure);
+    }
+
+    // With `| less` the keys are those of less.
+    let terminal = Terminal {
+        stdin_is: process.terminal.stdin_is && printer.can_show_live_screen(),
+        ..process.terminal
+    };
+    let mut stdin = std::mem::replace(&mut process.stdin, Box::new(std::io::empty()));
+    let mut report: Option<TopReport> = None;
+
+    let work = async {
+        // The choice of a cluster reads keys itself, so it comes first.
+        let (api, name) = connect_to_cluster(request, args, process).await?;
+        let mut watch = SessionWatch::start(api, &name, all_sessions(request, process)).await?;
+        let mut keys = KeyReader::new(terminal, &mut stdin);
+        let mut signals = ScreenSignalListener::new(terminal);
+        loop {
+            tokio::select! {
+                next = Box::pin(watch.next_report(args)) => report = Some(next?),
+                signal = signals.next_signal() => match signal {
+                    ScreenSignal::Redraw => printer.invalidate_live_screen(),
+                    ScreenSignal::Suspend => {
+                        printer.end_live_screen();
+                        keys.suspend();
+                        continue;
+                    }
+                },
+                () = keys.wait_for_quit() => return Ok(()),
+            }
+            if report
+                .as_ref()
+                .is_some_and(|it| it.print_update(printer).is_err())
+            {
+                return Ok(());
+            }
+        }
+    };
+
+    let exit = match run_async(process.signals, work) {
+        Ok(()) => Exit::Ok,
+        Err(failure) if failure.kind == FailureKind::Interrupted => Exit::Interrupted,
+        Err(failure) => return printer.print_failure(&failure),
+    };
+    // The last screen stays, so that it can be read and copied.
+    if let Some(report) = report.filter(|_| printer.can_show_live_screen()) {
+        printer.print_result(&report);
+    }
+    exit
+}
+
+/// A watch of one cluster, with what is kept from one refresh to the next.
+struct SessionWatch {
+    api: Api,
+    cluster: ClusterWatch,
+    pod_timeout: Duration,
+    view: Option<ClustersView>,
+    next_refresh: Instant,
+    meter: RateMeter,
+    clients: ClientDirectory,
+    clients_expire_at: Instant,
+    /// The addresses for which the last lookup has found no pod.
+    podless_ips: BTreeSet<String>,
+}
+
+impl SessionWatch {
+    async fn start(api: Api, name: &TargetName, options: ObserveOptions) -> Result<Self, Failure> {
+        let set = get_stateful_set(&api, api.namespace(), name.name()).await?;
+        let selection = Box::pin(WatchSelection::for_cluster_of(&api, &set, options)).await?;
+        Ok(Self {
+            cluster: ClusterWatch::start(&api, &selection, options, REFRESH_INTERVAL),
+            api,
+            pod_timeout: options.pod_timeout,
+            view: None,
+            next_refresh: Instant::now(),
+            meter: RateMeter::default(),
+            clients: ClientDirectory::default(),
+            clients_expire_at: Instant::now(),
+            podless_ips: BTreeSet::new(),
+        })
+    }
+
+    /// Waits for the next refresh. Cancelling a call loses nothing.
+    async fn next_report(&mut self, args: &TopArgs) -> Result<TopReport, Failure> {
+        let view = loop {
+            tokio::select! {
+                biased;
+                view = self.cluster.next_view() => self.view = Some(view),
+                () = sleep_until(self.next_refresh), if self.view.is_some() => {
+                    if let Some(view) = self.view.clone() {
+                        break view;
+                    }
+                }
+            }
+        };
+        if let Some(permission) = &view.missing_permission {
+            return Err(watch_forbidden_failure(permission));
+        }
+        let snapshot = view.clusters.into_iter().next().ok_or_else(|| {
+            let reason = view
+                .outage
+                .as_ref()
+                .map_or("the cluster was deleted", |it| &it.reason);
+            Failure::new(FailureKind::Unobserved, reason)
+        })?;
+
+        let snapshot = self.refresh_clients(snapshot).await?;
+        self.next_refresh = Instant::now() + REFRESH_INTERVAL;
+        let rates = self.meter.measure(&snapshot);
+        let report = TopReport::new(&snapshot, &self.clients, &rates, args.by);
+        Ok(report.with_connection_loss(view.outage.as_ref()))
+    }
+
+    async fn refresh_clients(&mut self, mut snapshot: Snapshot) -> Result<Snapshot, Failure> {
+        let has_new_client =
+            !unknown_client_ips(&snapshot, &self.clients).is_subset(&self.podless_ips);
+        if has_new_client || Instant::now() >= self.clients_expire_at {
+            let observed = async { Ok(snapshot) };
+            (snapshot, self.clients) =
+                observe_with_clients(&self.api, observed, self.pod_timeout).await?;
+            self.podless_ips = unknown_client_ips(&snapshot, &self.clients);
+            self.clients_expire_at = Instant::now() + CLIENT_LIST_MAX_AGE;
+        }
+        Ok(snapshot)
+    }
+}

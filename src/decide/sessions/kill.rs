@@ -1,0 +1,422 @@
+//! Which sessions `kill` ends, and whether they have ended.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::decide::finding::NextCommand;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::sessions as rule;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::sessions::clients::ClientDirectory;
+use crate::model::sessions::statement::DDL_KEYWORDS;
+use crate::model::sessions::waits::{Blocker, BlockerTree};
+use crate::model::sessions::{MemberSessions, Session};
+use crate::model::snapshot::Snapshot;
+
+use super::{Protection, describe_blocker, describe_session, describe_waits};
+
+/// How long a session must have made another one wait to count as a blocker. Shorter waits are
+/// normal on a busy server.
+const MIN_BLOCKING_TIME: Duration = Duration::from_secs(1);
+
+/// The sessions that the user has asked to end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SessionSelector {
+    Blockers,
+    /// Sessions by pod name and id.
+    Ids(Vec<(String, u64)>),
+    /// A workload, a pod or an address, as [`ClientDirectory::is_session_of`] accepts it.
+    Client(String),
+    IdleInTransaction(Duration),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KillRequest {
+    pub selector: SessionSelector,
+    /// Whether only the running statement is ended, and the session stays connected.
+    pub is_query_only: bool,
+    /// Whether the user has consented in advance, so that no user reads the plan.
+    pub is_confirmed_in_advance: bool,
+}
+
+/// A session that the selector matches.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SelectedSession {
+    pub ordinal: Ordinal,
+    pub pod: String,
+    pub session: Session,
+    pub description: String,
+    /// Whether the session is only the most probable holder of a lock.
+    pub is_inferred: bool,
+    /// The `query_id` of each statement that waits behind the session.
+    pub waiting_statements: Vec<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SkipReason {
+    Protected(Protection),
+    /// `--query` was given, and the session is idle.
+    NoStatement,
+}
+
+impl SkipReason {
+    #[must_use]
+    pub const fn text(self) -> &'static str {
+        match self {
+            Self::Protected(protection) => protection.reason(),
+            Self::NoStatement => "it runs no statement, so --query would change nothing",
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KillPlan {
+    pub targets: Vec<SelectedSession>,
+    pub skipped: Vec<(SelectedSession, SkipReason)>,
+}
+
+/// Why there is no plan.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum KillObstacle {
+    #[error("{}", .0.summary)]
+    Refused(Box<Refusal>),
+    #[error("the sessions of {pod} cannot be read: {why}")]
+    Unread { pod: String, why: Why },
+    #[error("the pod of {client} cannot be found: {why}")]
+    ClientsUnread { client: String, why: Why },
+    #[error("{pod} is no pod of {cluster}")]
+    UnknownPod { pod: String, cluster: String },
+    #[error("{pod} has no session {id}")]
+    UnknownSession { pod: String, id: u64 },
+    #[error("{0} has no sessions")]
+    UnknownClient(String),
+}
+
+/// Selects the sessions to end. An empty plan means that all servers were read and none matches.
+pub fn plan_kill(
+    request: &KillRequest,
+    snapshot: &Snapshot,
+    clients: &ClientDirectory,
+) -> Result<KillPlan, KillObstacle> {
+    if let SessionSelector::Ids(ids) = &request.selector {
+        ids.iter()
+            .try_for_each(|(pod, id)| ensure_session_exists(snapshot, pod, *id))?;
+    }
+
+    let mut plan = KillPlan::default();
+    for member in MemberSessions::all(snapshot) {
+        let waits = member.waits();
+        for selected in select_sessions(&request.selector, &member, clients) {
+            let session = &selected.session;
+            let protection = Protection::of(snapshot, &member, session, &waits, clients);
+            let has_no_effect = request.is_query_only && session.statement.is_none();
+            match protection {
+                Some(protection) => plan
+                    .skipped
+                    .push((selected, SkipReason::Protected(protection))),
+                None if has_no_effect => plan.skipped.push((selected, SkipReason::NoStatement)),
+                None => plan.targets.push(selected),
+            }
+        }
+    }
+
+    match obstacle_without_targets(request, snapshot, clients, &plan) {
+        Some(obstacle) => Err(obstacle),
+        None => Ok(plan),
+    }
+}
+
+fn ensure_session_exists(snapshot: &Snapshot, pod: &str, id: u64) -> Result<(), KillObstacle> {
+    let pod = pod.to_owned();
+    let ordinal = snapshot.ordinal_of_pod(&pod);
+    let Some(ordinal) = ordinal.filter(|ordinal| snapshot.members.contains_key(ordinal)) else {
+        let cluster = snapshot.target.name.clone();
+        return Err(KillObstacle::UnknownPod { pod, cluster });
+    };
+
+    match MemberSessions::of(snapshot, ordinal).map_err(Clone::clone) {
+        Ok(member) if member.session(id).is_some() => Ok(()),
+        Ok(_) => Err(KillObstacle::UnknownSession { pod, id }),
+        Err(why) => Err(KillObstacle::Unread { pod, why }),
+    }
+}
+
+fn lasting_trees<'a>(member: &MemberSessions<'a>) -> Vec<BlockerTree<'a>> {
+    let mut trees = member.blocker_trees();
+    trees.retain(|tree| tree.longest_wait() >= MIN_BLOCKING_TIME);
+    trees
+}
+
+fn select_sessions(
+    selector: &SessionSelector,
+    member: &MemberSessions,
+    clients: &ClientDirectory,
+) -> Vec<SelectedSession> {
+    let trees = lasting_trees(member);
+    let select = |session: &Session| {
+        let is_root =
+            |tree: &&BlockerTree| tree.root.session().is_some_and(|it| it.id == session.id);
+        let tree = trees.iter().find(is_root);
+        let is_selected = match selector {
+            SessionSelector::Blockers => tree.is_some(),
+            SessionSelector::Ids(ids) => ids.contains(&(member.pod.clone(), session.id)),
+            SessionSelector::Client(client) => clients.is_session_of(session, client),
+            SessionSelector::IdleInTransaction(time) => {
+                session.is_idle_in_transaction() && session.time >= *time
+            }
+        };
+
+        let waits = tree.into_iter().flat_map(|tree| &tree.waits);
+        is_selected.then(|| SelectedSession {
+            ordinal: member.ordinal,
+            pod: member.pod.clone(),
+            session: session.clone(),
+            description: describe_session(member, session, clients),
+            is_inferred: tree.is_some_and(|tree| tree.root.is_inferred()),
+            waiting_statements: waits.map(|(_, wait)| wait.session.query_id).collect(),
+        })
+    };
+    member.list.sessions.iter().filter_map(select).collect()
+}
+
+fn obstacle_without_targets(
+    request: &KillRequest,
+    snapshot: &Snapshot,
+    clients: &ClientDirectory,
+    plan: &KillPlan,
+) -> Option<KillObstacle> {
+    if !plan.targets.is_empty() {
+        return None;
+    }
+    if let Some(refusal) = refuse_skipped_sessions(request, snapshot, plan) {
+        return Some(KillObstacle::Refused(Box::new(refusal)));
+    }
+
+    let has_no_server = MemberSessions::all(snapshot).next().is_none();
+    let stopped = snapshot
+        .members
+        .keys()
+        .filter(|_| has_no_server)
+        .find_map(|ordinal| {
+            Some((
+                snapshot.pod_name(*ordinal),
+                MemberSessions::of(snapshot, *ordinal).err()?,
+            ))
+        });
+    if let Some((pod, why)) = MemberSessions::unread(snapshot)
+        .into_iter()
+        .next()
+        .or(stopped)
+    {
+        let why = why.clone();
+        return Some(KillObstacle::Unread { pod, why });
+    }
+
+    match &request.selector {
+        SessionSelector::Blockers => refuse_waits_without_session(snapshot, clients)
+            .map(|refusal| KillObstacle::Refused(Box::new(refusal))),
+        SessionSelector::Client(client) if plan.skipped.is_empty() => {
+            let client = client.clone();
+            Some(match clients.lookup_failure.clone() {
+                Some(why) if client.contains('/') => KillObstacle::ClientsUnread { client, why },
+                _ => KillObstacle::UnknownClient(client),
+            })
+        }
+        _ => None,
+    }
+}
+
+/// Refuses if a matching session is protected, or if `--query` cannot release a blocker's lock.
+fn refuse_skipped_sessions(
+    request: &KillRequest,
+    snapshot: &Snapshot,
+    plan: &KillPlan,
+) -> Option<Refusal> {
+    let name = &snapshot.target.name;
+    let is_protected = |(_, reason): &&(_, SkipReason)| *reason != SkipReason::NoStatement;
+    let for_blockers = request.selector == SessionSelector::Blockers;
+    let first_skipped = plan.skipped.first().filter(|_| for_blockers);
+    let (first, reason) = plan.skipped.iter().find(is_protected).or(first_skipped)?;
+
+    let SelectedSession { pod, session, .. } = first;
+    let summary = format!("{pod}:{} is not killed: {}", session.id, reason.text());
+    let evidence = plan.skipped.iter().map(|(skipped, _)| {
+        let probably = if skipped.is_inferred {
+            "probably the blocker: "
+        } else {
+            ""
+        };
+        format!("{probably}{}", skipped.description)
+    });
+    let watch = NextCommand::plugin(&format!("top {name} --watch"));
+    let commands = match reason {
+        SkipReason::NoStatement => vec![NextCommand::plugin(&format!("kill {name} --blockers"))],
+        SkipReason::Protected(Protection::Backup | Protection::MaintenancePod) => {
+            vec![
+                watch,
+                NextCommand::sql_write(name, pod, &format!("KILL {}", session.id)),
+            ]
+        }
+        SkipReason::Protected(Protection::UnfinishedOperation) => {
+            vec![
+                NextCommand::plugin(&format!("operation show {name}")),
+                watch,
+            ]
+        }
+        SkipReason::Protected(_) => vec![watch],
+    };
+    let refusal = Refusal::new(&rule::PROTECTED_SESSION, summary);
+    Some(refusal.with_evidence(evidence).with_commands(commands))
+}
+
+fn refuse_waits_without_session(snapshot: &Snapshot, clients: &ClientDirectory) -> Option<Refusal> {
+    let (member, tree) = MemberSessions::all(snapshot).find_map(|member| {
+        let tree = lasting_trees(&member).into_iter().next()?;
+        Some((member, tree))
+    })?;
+
+    let summary = format!(
+        "{}, and no session causes it",
+        describe_waits(&member, &tree)
+    );
+    let blocker = describe_blocker(&member, &tree, clients);
+    let command = command_without_blocking_session(snapshot, &member, &tree)
+        .unwrap_or_else(|| NextCommand::plugin(&format!("status {}", snapshot.target.name)));
+    Some(
+        Refusal::new(&rule::NO_BLOCKING_SESSION, summary)
+            .with_evidence(blocker.map(|blocker| format!("blocker: {blocker}")))
+            .with_commands(vec![command]),
+    )
+}
+
+/// The command that lists the prepared XA transactions, if one of them is the root of `tree`.
+#[must_use]
+pub fn command_without_blocking_session(
+    snapshot: &Snapshot,
+    member: &MemberSessions,
+    tree: &BlockerTree,
+) -> Option<NextCommand> {
+    matches!(tree.root, Blocker::DetachedTransaction(_)).then(|| {
+        NextCommand::sql_write(
+            &snapshot.target.name,
+            &member.pod,
+            "XA RECOVER FORMAT='SQL'",
+        )
+    })
+}
+
+/// Builds the statement that kills those of `targets` that have not changed since the plan, and
+/// prints their ids. All targets must be sessions of one server.
+#[must_use]
+pub fn kill_statement(request: &KillRequest, targets: &[&SelectedSession]) -> String {
+    let conditions = targets
+        .iter()
+        .map(|it| unchanged_condition(request, &it.session));
+    let conditions: Vec<String> = conditions.collect();
+    let scope = if request.is_query_only {
+        "QUERY"
+    } else {
+        "CONNECTION"
+    };
+    // Error 1094: the session has ended by itself.
+    format!(
+        "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; FOR target IN (SELECT id \
+         FROM information_schema.processlist WHERE {}) DO KILL {scope} target.id; SELECT \
+         target.id; END FOR; END",
+        conditions.join(" OR ")
+    )
+}
+
+/// The SQL condition that a session is still what was confirmed.
+///
+/// A user confirms a session as the plan shows it, so it must not have begun another statement. With
+/// `--yes`, the selector is what was confirmed, and a busy session must still match it. The host
+/// with its port tells a session from one with the same id after a restart of the server.
+fn unchanged_condition(request: &KillRequest, session: &Session) -> String {
+    let host: String = session
+        .host
+        .bytes()
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
+    let same_connection = format!("id={} AND host=X'{host}'", session.id);
+    let same_statement = format!("query_id={}", session.query_id);
+    let runs_no_ddl = format!(
+        "IFNULL(info,'') NOT RLIKE '(?i)^[^a-z]*({})'",
+        DDL_KEYWORDS.join("|")
+    );
+    let transaction = session.transaction.as_ref().filter(|it| it.id != 0);
+
+    let still_matches = match (&request.selector, transaction) {
+        _ if !request.is_confirmed_in_advance || request.is_query_only => None,
+        (SessionSelector::Ids(_) | SessionSelector::Client(_), _) => Some(runs_no_ddl),
+        (SessionSelector::Blockers, Some(transaction)) => Some(format!(
+            "{runs_no_ddl} AND id IN (SELECT trx_mysql_thread_id FROM \
+             information_schema.innodb_trx WHERE trx_id={})",
+            transaction.id
+        )),
+        (SessionSelector::Blockers | SessionSelector::IdleInTransaction(_), _) => None,
+    };
+    match still_matches {
+        Some(condition) => format!("({same_connection} AND ({same_statement} OR {condition}))"),
+        None => format!("({same_connection} AND {same_statement})"),
+    }
+}
+
+/// What has become of a target after the kill.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KillProgress {
+    Ended,
+    /// The session still runs, and has this many rows left to roll back.
+    Ending(u64),
+    Unknown(Why),
+}
+
+impl SelectedSession {
+    /// Reads from a later snapshot whether the session, or with `--query` its statement, has ended.
+    #[must_use]
+    pub fn progress(&self, request: &KillRequest, snapshot: &Snapshot) -> KillProgress {
+        let member = match MemberSessions::of(snapshot, self.ordinal) {
+            Ok(member) => member,
+            Err(why) => return KillProgress::Unknown(why.clone()),
+        };
+        let has_not_ended = |now: &&Session| {
+            let runs_same_statement = now.query_id == self.session.query_id && !now.is_idle();
+            now.host == self.session.host && (runs_same_statement || !request.is_query_only)
+        };
+        match member.session(self.session.id).filter(has_not_ended) {
+            Some(now) => KillProgress::Ending(now.rows_to_roll_back()),
+            None => KillProgress::Ended,
+        }
+    }
+}
+
+impl KillPlan {
+    /// Describes the trees of a later snapshot in which statements still wait that waited behind a
+    /// session of the plan.
+    #[must_use]
+    pub fn remaining_waits(&self, snapshot: &Snapshot, clients: &ClientDirectory) -> Vec<String> {
+        let selected = self
+            .targets
+            .iter()
+            .chain(self.skipped.iter().map(|it| &it.0));
+        let statements: BTreeSet<(Ordinal, u64)> = selected
+            .flat_map(|it| it.waiting_statements.iter().map(|id| (it.ordinal, *id)))
+            .collect();
+
+        let mut remaining = Vec::new();
+        for member in MemberSessions::all(snapshot) {
+            for tree in member.blocker_trees() {
+                let mut waiting = tree.waits.iter().map(|(_, wait)| wait.session.query_id);
+                if waiting.any(|id| statements.contains(&(member.ordinal, id))) {
+                    let blocker = describe_blocker(&member, &tree, clients);
+                    let behind = blocker
+                        .map(|it| format!("; blocker: {it}"))
+                        .unwrap_or_default();
+                    remaining.push(format!("{}{behind}", describe_waits(&member, &tree)));
+                }
+            }
+        }
+        remaining
+    }
+}

@@ -1,0 +1,177 @@
+//! Whether the writes of clients get through: a server that responds may still make them wait.
+
+use std::time::Duration;
+
+use crate::decide::finding::{Finding, NextCommand, Rule, Severity};
+use crate::decide::rules::sessions as rule;
+use crate::decide::sessions::kill::command_without_blocking_session;
+use crate::decide::sessions::{Protection, describe_blocker, describe_waits};
+use crate::model::replica::IoThreadState;
+use crate::model::sessions::clients::ClientDirectory;
+use crate::model::sessions::waits::{BlockerTree, WaitCause};
+use crate::model::sessions::{MemberSessions, SLOW_STATEMENT_TIME, SessionKind};
+
+use super::context::VerdictContext;
+
+/// The wait for a lock from which clients count as blocked. A wait ends when its client gives up,
+/// so this is below the usual timeouts of applications.
+const LONG_LOCK_WAIT: Duration = Duration::from_secs(5);
+
+/// The same for a commit, which waits on without its client. It outlasts a change of Galera's
+/// members, and the default of `rpl_semi_sync_master_timeout`.
+const LONG_COMMIT_WAIT: Duration = Duration::from_secs(10);
+
+/// The time from which an idle blocker counts as abandoned.
+const LONG_IDLE_TIME: Duration = Duration::from_secs(10);
+
+/// How many blockers of one server and cause are reported. `top` shows all.
+const MAX_REPORTED_BLOCKERS: usize = 3;
+
+const ENABLE_SEMI_SYNC_SQL: &str =
+    "SET GLOBAL rpl_semi_sync_slave_enabled=ON; STOP SLAVE IO_THREAD; START SLAVE IO_THREAD";
+
+/// Returns a finding for each blocker of clients. `earlier` are the findings of the other checks.
+pub(super) fn blocked_write_findings(
+    context: &VerdictContext,
+    earlier: &[Finding],
+) -> Vec<Finding> {
+    let has_error = earlier.iter().any(|it| it.rule.severity == Severity::Error);
+    let mut blocked: Vec<(MemberSessions, BlockerTree)> = Vec::new();
+    for member in MemberSessions::all(context.snapshot) {
+        for tree in member.blocker_trees() {
+            let alike = blocked
+                .iter()
+                .filter(|(other, it)| other.ordinal == member.ordinal && it.cause == tree.cause);
+            if blocks_clients(&member, &tree) && alike.count() < MAX_REPORTED_BLOCKERS {
+                blocked.push((member.clone(), tree));
+            }
+        }
+    }
+
+    // Commits that hang are a symptom, which a full volume or a blocked applier explains better.
+    if has_error
+        || blocked
+            .iter()
+            .any(|(_, tree)| tree.cause != WaitCause::Commit)
+    {
+        blocked.retain(|(_, tree)| tree.cause != WaitCause::Commit);
+    }
+    // Findings of one rule are merged, and keep the commands of the first.
+    blocked.sort_by_key(|(_, tree)| !tree.root.session().is_some_and(|it| it.is_client()));
+    blocked
+        .iter()
+        .map(|(member, tree)| match tree.cause {
+            WaitCause::SemiSync => semi_sync_finding(context, member, tree, has_error),
+            _ => lock_finding(context, member, tree),
+        })
+        .collect()
+}
+
+/// Whether clients have waited long. Clients with a short lock timeout never do, so a shorter wait
+/// counts if its certain blocker has been idle for long. A Synced member's applier counts as a
+/// client, because flow control makes the clients of all members wait for it.
+fn blocks_clients(member: &MemberSessions, tree: &BlockerTree) -> bool {
+    let is_synced = member
+        .server
+        .galera
+        .as_ref()
+        .is_some_and(|it| it.status.is_synced());
+    let certain_blocker = tree.root.session().filter(|_| !tree.root.is_inferred());
+    let limit = match certain_blocker {
+        Some(blocker) if blocker.is_idle() && blocker.time >= LONG_IDLE_TIME => SLOW_STATEMENT_TIME,
+        _ if tree.cause.is_in_commit() => LONG_COMMIT_WAIT,
+        _ => LONG_LOCK_WAIT,
+    };
+
+    tree.waits.iter().any(|(_, wait)| {
+        let counts = match wait.session.kind() {
+            SessionKind::Client => !member.may_be_backup(wait.session),
+            SessionKind::Internal => is_synced,
+            SessionKind::Replication => false,
+        };
+        counts && wait.duration >= limit
+    })
+}
+
+const fn rule_for(cause: WaitCause) -> &'static Rule {
+    match cause {
+        WaitCause::RowLock => &rule::ROW_LOCK_WAIT,
+        WaitCause::TableLock => &rule::TABLE_LOCK_WAIT,
+        WaitCause::GlobalLock => &rule::GLOBAL_LOCK_WAIT,
+        WaitCause::GaleraDdl => &rule::GALERA_DDL_WAIT,
+        WaitCause::SemiSync => &rule::SEMI_SYNC_WAIT,
+        WaitCause::Commit => &rule::COMMIT_WAIT,
+    }
+}
+
+fn new_finding(member: &MemberSessions, tree: &BlockerTree) -> Finding {
+    Finding::new(rule_for(tree.cause), describe_waits(member, tree)).with_pods([&member.pod])
+}
+
+fn lock_finding(context: &VerdictContext, member: &MemberSessions, tree: &BlockerTree) -> Finding {
+    let snapshot = context.snapshot;
+    let name = &snapshot.target.name;
+    let clients = ClientDirectory::default();
+    let mut finding = match describe_blocker(member, tree, &clients) {
+        Some(blocker) => new_finding(member, tree).with_evidence("blocker", blocker),
+        None => new_finding(member, tree)
+            .with_evidence(format!("blocker on {}", member.pod), "none of its sessions"),
+    };
+
+    let protection_of = |session| Protection::of(snapshot, member, session, &[], &clients);
+    match tree.root.session().map(protection_of) {
+        Some(None) => finding = finding.suggest_plugin_command(&format!("kill {name} --blockers")),
+        Some(Some(protection)) => {
+            finding = finding.with_evidence("not to be killed", protection.reason());
+        }
+        None => {
+            let command = command_without_blocking_session(snapshot, member, tree);
+            finding.next_commands.extend(command);
+        }
+    }
+    finding.suggest_plugin_command(&format!("top {name}"))
+}
+
+/// If `has_error` is set and no replica lacks only the setting, the finding gets no commands here:
+/// it inherits those that repair the replicas.
+fn semi_sync_finding(
+    context: &VerdictContext,
+    member: &MemberSessions,
+    tree: &BlockerTree,
+    has_error: bool,
+) -> Finding {
+    let name = &context.snapshot.target.name;
+    let primary = &member.pod;
+    let connected = member.server.connected_replica_count;
+    let mut finding = new_finding(member, tree)
+        .with_evidence(format!("Slaves_connected on {primary}"), connected);
+
+    for (ordinal, server) in context.responding_servers() {
+        let Some(channel) = server
+            .channels
+            .first()
+            .filter(|_| ordinal != member.ordinal)
+        else {
+            continue;
+        };
+        let pod = context.pod_name(ordinal);
+        if channel.io_thread != IoThreadState::Yes {
+            finding = finding.with_evidence(format!("IO thread of {pod}"), "not connected");
+        } else if !server.semi_sync.is_enabled_as_replica {
+            finding = finding.with_evidence(format!("rpl_semi_sync_slave_enabled on {pod}"), "OFF");
+            let command = NextCommand::sql_write(name, &pod, ENABLE_SEMI_SYNC_SQL);
+            finding.next_commands.push(command);
+        }
+    }
+
+    if finding.next_commands.is_empty() && !has_error {
+        let statement = "SET GLOBAL rpl_semi_sync_master_enabled=OFF";
+        finding = finding
+            .with_evidence("without semi-sync", "a failover may lose acknowledged rows")
+            .suggest_plugin_command(&format!("top {name}"));
+        finding
+            .next_commands
+            .push(NextCommand::sql_write(name, primary, statement));
+    }
+    finding
+}

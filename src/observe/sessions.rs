@@ -1,0 +1,214 @@
+//! The statements that read the sessions of a server, and a parser for their results.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::api::sql::NamedRow;
+use crate::model::server::Server;
+use crate::model::sessions::rates::Counters;
+use crate::model::sessions::statement::without_passwords;
+use crate::model::sessions::{
+    BACKUP_LOCK_NAME, MAX_SESSIONS, MetadataLock, RowLockWait, SLOW_STATEMENT_TIME, ServerSessions,
+    Session, SessionScope, Transaction,
+};
+
+/// How many bytes of each statement are read.
+const STATEMENT_BYTES: usize = 200;
+
+/// The least time between the two readings of the counters in one check.
+const MIN_RATE_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Reads the counters, the number of this session's own statements, and the server's clock.
+const COUNTERS_QUERY: &str = "SELECT LOWER(variable_name) name, variable_value value FROM \
+    information_schema.global_status WHERE variable_name IN ('questions','binlog_commits',\
+    'innodb_max_trx_id','wsrep_local_commits','wsrep_local_cert_failures','wsrep_local_bf_aborts',\
+    'wsrep_flow_control_paused_ns','wsrep_flow_control_sent') UNION ALL SELECT 'own', \
+    variable_value FROM information_schema.session_status WHERE variable_name='questions' \
+    UNION ALL SELECT 'microseconds', CAST(@@timestamp*1000000 AS UNSIGNED);";
+
+/// The name of the result set that proves that all statements have succeeded.
+const LAST_RESULT_SET: &str = "sessions-end";
+
+/// Builds the statements that read the sessions. They work without `performance_schema`.
+///
+/// While `@read` is false, the server does not fill the tables, so an ordinary check does not take
+/// the mutex of InnoDB's locks. InnoDB reports times in the system's time zone. A request that
+/// queues for a row is listed as blocking all later ones; such rows are left out.
+#[must_use]
+pub fn session_statements(mark: &str, scope: SessionScope) -> String {
+    let is_wanted = match scope {
+        SessionScope::Always => "1".to_owned(),
+        SessionScope::IfSlow => format!(
+            "EXISTS(SELECT 1 FROM information_schema.processlist WHERE time>={} AND (state LIKE \
+             'Waiting for %lock' OR user<>'system user' AND command NOT IN \
+             ('Sleep','Daemon','Binlog Dump')))",
+            SLOW_STATEMENT_TIME.as_secs()
+        ),
+    };
+    let lists = format!(
+        "SET @read={is_wanted}, @start=@@timestamp, time_zone=SYSTEM;\n\
+         SELECT 'sessions' `{mark}`;\n\
+         SELECT id, user, host, command, state, ROUND(time_ms) ms, query_id, memory_used, \
+         id=IS_USED_LOCK('{BACKUP_LOCK_NAME}') backup, LEFT(info_binary,{STATEMENT_BYTES}) info \
+         FROM information_schema.processlist WHERE @read AND id<>CONNECTION_ID() \
+         LIMIT {MAX_SESSIONS};\n\
+         SELECT 'transactions' `{mark}`;\n\
+         SELECT trx_id id, trx_mysql_thread_id session, TIMESTAMPDIFF(SECOND,trx_started,NOW()) \
+         age, TIMESTAMPDIFF(SECOND,trx_wait_started,NOW()) wait, trx_rows_modified modified, \
+         trx_rows_locked locked, trx_tables_in_use tables FROM information_schema.innodb_trx \
+         WHERE @read LIMIT {MAX_SESSIONS};\n\
+         SELECT 'row-locks' `{mark}`;\n\
+         SELECT requesting_trx_id waiting, blocking_trx_id blocking FROM \
+         information_schema.innodb_lock_waits WHERE @read AND blocking_lock_id NOT IN (SELECT \
+         requested_lock_id FROM information_schema.innodb_lock_waits) LIMIT {MAX_SESSIONS};\n\
+         SELECT 'metadata-locks' `{mark}`;\n\
+         SET @query=IF(@read AND EXISTS(SELECT 1 FROM information_schema.plugins WHERE \
+         plugin_name='METADATA_LOCK_INFO' AND plugin_status='ACTIVE'),'SELECT thread_id session, \
+         lock_mode mode, table_name name FROM information_schema.metadata_lock_info \
+         LIMIT {MAX_SESSIONS}','DO 0');\n\
+         EXECUTE IMMEDIATE @query;\n\
+         SELECT '{LAST_RESULT_SET}' `{mark}`;"
+    );
+
+    match scope {
+        SessionScope::IfSlow => lists,
+        SessionScope::Always => format!(
+            "SELECT 'counters-before' `{mark}`;\n{COUNTERS_QUERY}\n{lists}\n\
+             DO SLEEP(GREATEST(0,@start+{}-@@timestamp));\n\
+             SELECT 'counters-after' `{mark}`;\n{COUNTERS_QUERY}",
+            MIN_RATE_INTERVAL.as_secs_f64()
+        ),
+    }
+}
+
+/// Parses the results of [`session_statements`]. `None` if they are incomplete.
+#[must_use]
+pub fn parse_sessions(
+    sets: &BTreeMap<String, Vec<NamedRow>>,
+    server: &Server,
+    backup_program: Option<String>,
+) -> Option<ServerSessions> {
+    sets.get(LAST_RESULT_SET)?;
+    let rows = |name: &str| sets.get(name).into_iter().flatten().map(Row);
+
+    let sessions: Option<Vec<Session>> = rows("sessions").map(parse_session).collect();
+    let mut sessions = sessions?;
+    sessions.sort_by_key(|session| session.id);
+    let mut detached_transactions = Vec::new();
+    for row in rows("transactions") {
+        let transaction = parse_transaction(row)?;
+        match sessions.binary_search_by_key(&row.number("session")?, |session| session.id) {
+            Ok(index) => sessions[index].transaction = Some(transaction),
+            Err(_) => detached_transactions.push(transaction),
+        }
+    }
+
+    let row_lock_wait = |row: Row| {
+        Some(RowLockWait {
+            waiting: row.number("waiting")?,
+            blocking: row.number("blocking")?,
+        })
+    };
+    let metadata_lock = |row: Row| {
+        Some(MetadataLock {
+            session_id: row.number("session")?,
+            mode: row.text("mode"),
+            table: row.text("name"),
+        })
+    };
+    let counters = |name: &str| parse_counters(sets.get(name)?, server);
+    Some(ServerSessions {
+        sessions,
+        detached_transactions,
+        row_lock_waits: rows("row-locks")
+            .map(row_lock_wait)
+            .collect::<Option<_>>()?,
+        metadata_locks: rows("metadata-locks")
+            .map(metadata_lock)
+            .collect::<Option<_>>()?,
+        backup_program,
+        counters: counters("counters-before")
+            .zip(counters("counters-after"))
+            .map(Into::into),
+    })
+}
+
+fn parse_session(row: Row) -> Option<Session> {
+    Some(Session {
+        id: row.number("id")?,
+        user: row.text("user"),
+        host: row.text("host"),
+        command: row.text("command"),
+        state: row.text("state"),
+        // A replica's time is negative if its clock is behind that of its source.
+        time: Duration::from_millis(row.number("ms").unwrap_or(0)),
+        query_id: row.number("query_id")?,
+        statement: row.value("info").map(without_passwords),
+        memory_bytes: row.number("memory_used").unwrap_or(0),
+        has_backup_lock: row.value("backup") == Some("1"),
+        transaction: None,
+    })
+}
+
+fn parse_transaction(row: Row) -> Option<Transaction> {
+    // A transaction that began after the query has a negative age.
+    let seconds = |column| Duration::from_secs(row.number(column).unwrap_or(0));
+    Some(Transaction {
+        id: row.number("id")?,
+        age: seconds("age"),
+        lock_wait: row.value("wait").map(|_| seconds("wait")),
+        rows_modified: row.number("modified")?,
+        rows_locked: row.number("locked")?,
+        tables_in_use: row.number("tables")?,
+    })
+}
+
+fn parse_counters(rows: &[NamedRow], server: &Server) -> Option<Counters> {
+    let counter = |name: &str| {
+        let mut rows = rows.iter().map(Row);
+        rows.find(|row| row.value("name") == Some(name))?
+            .number("value")
+    };
+    let galera_counter = |name: &str| match server.galera {
+        Some(_) => counter(name),
+        None => Some(0),
+    };
+
+    Some(Counters {
+        time: Duration::from_micros(counter("microseconds")?),
+        queries: counter("questions")?,
+        own_queries: counter("own")?,
+        commits: if server.galera.is_some() {
+            counter("wsrep_local_commits")?
+        } else if server.binlog.is_enabled {
+            counter("binlog_commits")?
+        } else {
+            // A transaction takes one id when it first writes, and one when it ends.
+            counter("innodb_max_trx_id")? / 2
+        },
+        conflicts: galera_counter("wsrep_local_cert_failures")?
+            + galera_counter("wsrep_local_bf_aborts")?,
+        paused: Duration::from_nanos(galera_counter("wsrep_flow_control_paused_ns")?),
+        pauses_sent: galera_counter("wsrep_flow_control_sent")?,
+    })
+}
+
+#[derive(Clone, Copy)]
+struct Row<'a>(&'a NamedRow);
+
+impl<'a> Row<'a> {
+    fn value(self, column: &str) -> Option<&'a str> {
+        self.0.get(column)?.as_deref()
+    }
+
+    fn text(self, column: &str) -> String {
+        self.value(column).unwrap_or_default().to_owned()
+    }
+
+    fn number(self, column: &str) -> Option<u64> {
+        self.value(column)?.parse().ok()
+    }
+}
+
+#[cfg(test)]
+mod tests;
