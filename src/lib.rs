@@ -23,6 +23,7 @@ pub mod process;
 mod tests;
 
 use cli::backup::{BackupArgs, BackupVerb};
+use cli::binlog::{BinlogArgs, BinlogVerb};
 use cli::galera::{GaleraArgs, GaleraVerb};
 use cli::pvc::{PvcArgs, PvcVerb};
 use cli::{CommandLine, TopLevelCommand};
@@ -114,6 +115,12 @@ fn dispatch_command(request: &CommandLine, process: &mut Process, printer: &mut 
         TopLevelCommand::Pvc(PvcArgs {
             verb: PvcVerb::Expand(args),
         }) => commands::operation::run_pvc_expand(request, args, process, printer),
+        TopLevelCommand::Pvc(PvcArgs {
+            verb: PvcVerb::Usage(args),
+        }) => commands::volume_usage::run_pvc_usage(request, args, process, printer),
+        TopLevelCommand::Binlog(BinlogArgs {
+            verb: BinlogVerb::Purge(args),
+        }) => commands::binlog_purge::run_binlog_purge(request, args, process, printer),
         TopLevelCommand::Restore(args) => {
             match commands::backup::resolve_restore_source(request, args, process) {
                 Ok(args) => commands::operation::run_restore(request, &args, process, printer),

@@ -7,6 +7,7 @@ mod backup;
 mod backup_prune;
 mod backup_schedule;
 mod backup_storage;
+mod binlog_purge;
 mod complete;
 mod connect;
 mod contract;

@@ -165,6 +165,8 @@ const SCENES: &[Scene] = &[
     scene("verify-data db --timeout 30m", replicating),
     scene("pvc list db", scaled_in),
     scene("pvc list db --inspect", scaled_in),
+    scene("pvc usage db", replicating),
+    scene("binlog purge db --keep 3d", replicating),
     scene("pvc prune db", scaled_in),
     scene("pvc prune db --dry-run", scaled_in),
     scene("pvc expand db --size 2Gi", controlled),

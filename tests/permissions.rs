@@ -47,7 +47,8 @@ impl Command {
 
     /// Operations have a pace of their own.
     fn is_operation(&self) -> bool {
-        const VERBS: [&str; 13] = [
+        const VERBS: [&str; 14] = [
+            "binlog",
             "restore",
             "stop",
             "start",
@@ -463,6 +464,17 @@ const COMMANDS: &[Command] = &[
         "pvc expand NAME --size SIZE",
         &["pvc", "expand", "db", "--size", "2Gi", "--yes"],
         controlled,
+    ),
+    Command::new("pvc usage NAME", &["pvc", "usage", "db"], replicating),
+    Command::new(
+        "binlog purge NAME",
+        &["binlog", "purge", "db", "--keep", "3d", "--yes"],
+        replicating,
+    ),
+    Command::new(
+        "binlog purge NAME (a server is crash-looping)",
+        &["binlog", "purge", "db", "--free", "80Mi", "--yes"],
+        crate::binlog_purge::crash_looping_on_full_volume,
     ),
     Command::new("operation list", &["operation", "list"], controlled).after(STOP),
     Command::new(

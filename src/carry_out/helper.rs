@@ -552,9 +552,10 @@ impl<'a> HelperRunner<'a> {
     ) -> Result<Pod, HelperPodError> {
         let started_at = Instant::now();
         let (accepts_running, accepts_ended) = match helper.kind {
-            HelperKind::Inspect | HelperKind::BackupStorage | HelperKind::TemporaryServer => {
-                (true, false)
-            }
+            HelperKind::Inspect
+            | HelperKind::BackupStorage
+            | HelperKind::TemporaryServer
+            | HelperKind::PurgeBinlogs => (true, false),
             HelperKind::ReceiveCopy => (true, true),
             HelperKind::RecoverPosition
             | HelperKind::WriteStateFile

@@ -2,6 +2,7 @@
 //! back.
 
 pub mod backup;
+pub mod binlog_purge;
 mod drain;
 mod events;
 pub mod executor;

@@ -101,6 +101,7 @@ const NAME_KINDS_BY_ARG: &[(&str, NameKind)] = &[
     ("on", NameKind::Pods),
     ("to", NameKind::Pods),
     ("expected_primary", NameKind::Pods),
+    ("ignore_replica", NameKind::Pods),
     ("node", NameKind::Nodes),
     ("code", NameKind::ExplainCodes),
 ];
@@ -121,6 +122,7 @@ const FREE_TEXT_ARGS: &[&str] = &[
     "logs_cron",
     "storage",
     "keep",
+    "free",
     "time_zone",
     "storage_class",
     "sql_user",

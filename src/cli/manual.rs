@@ -403,6 +403,14 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
         exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
+        command: "pvc usage",
+        examples: &[
+            ("What uses the volumes of a cluster", "pvc usage db"),
+            ("The same for a script", "pvc usage db -o json"),
+        ],
+        exit_codes: &[Unobserved, Declined, Forbidden],
+    },
+    ManualPage {
         command: "pvc prune",
         examples: &[
             ("Delete PVCs left by a scale-in", "pvc prune db"),
@@ -417,6 +425,20 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
             (
                 "Only show what would be done",
                 "pvc expand db --size 2Gi --dry-run",
+            ),
+        ],
+        exit_codes: WRITE_COMMAND_EXITS,
+    },
+    ManualPage {
+        command: "binlog purge",
+        examples: &[
+            (
+                "Delete the binary logs that are older than three days",
+                "binlog purge db --keep 3d",
+            ),
+            (
+                "Only show what would make 20 GiB available on the volume of db-0",
+                "binlog purge db --free 20Gi --on db-0 --dry-run",
             ),
         ],
         exit_codes: WRITE_COMMAND_EXITS,

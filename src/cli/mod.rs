@@ -1,6 +1,7 @@
 //! The command line, as clap types that only hold what was typed. No Kubernetes client, no I/O.
 
 pub mod backup;
+pub mod binlog;
 pub mod can_stop;
 pub mod complete;
 mod completion;
@@ -85,6 +86,7 @@ pub enum TopLevelCommand {
     Restore(operation::RestoreArgs),
     VerifyData(VerifyDataArgs),
     Pvc(pvc::PvcArgs),
+    Binlog(binlog::BinlogArgs),
     Operation(operation::OperationArgs),
     Explain(ExplainArgs),
     Completion(CompletionArgs),

@@ -6,7 +6,7 @@ use super::write::ChangeFlags;
 use crate::model::quantity::Quantity;
 use crate::model::target_name::TargetName;
 
-/// List, delete and expand the PVCs of clusters
+/// List, measure, delete and expand the PVCs of clusters
 #[derive(Args, Clone, Debug)]
 #[command(disable_help_subcommand = true)]
 pub struct PvcArgs {
@@ -17,6 +17,7 @@ pub struct PvcArgs {
 #[derive(Subcommand, Clone, Debug)]
 pub enum PvcVerb {
     List(PvcListArgs),
+    Usage(PvcUsageArgs),
     Prune(PvcPruneArgs),
     Expand(PvcExpandArgs),
 }
@@ -40,6 +41,16 @@ pub struct PvcListArgs {
     pub inspect: bool,
     #[command(flatten)]
     pub write: ChangeFlags,
+}
+
+/// Show what uses the space of each volume that a server writes to
+///
+/// Sums up tables, binary and relay logs, the gcache, undo and redo logs, and temporary files. The
+/// volumes of a pod whose container does not run are not read.
+#[derive(Args, Clone, Debug)]
+pub struct PvcUsageArgs {
+    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    pub target: Option<TargetName>,
 }
 
 /// Delete PVCs left by a scale-in, if the members have all of their data

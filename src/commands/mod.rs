@@ -2,10 +2,12 @@
 //! `decide` and `output`.
 
 pub mod backup;
+pub mod binlog_purge;
 pub mod can_stop;
 mod cluster;
 pub mod complete;
 pub mod completion;
+mod confirm;
 pub mod explain;
 pub mod galera;
 mod helper_consent;
@@ -19,5 +21,6 @@ pub mod status;
 pub mod top;
 pub mod verify_data;
 pub mod version;
+pub mod volume_usage;
 pub mod wait;
 pub mod watch;

@@ -144,17 +144,22 @@ pub fn verdict_exit_code(
 
     if findings.iter().any(|finding| is_failing(&finding)) {
         Exit::Unhealthy
-    } else if missing
-        .required
-        .iter()
-        .any(|gap| matches!(gap.why, Why::Forbidden(_)))
-    {
-        Exit::Forbidden
-    } else if missing.required.is_empty() {
-        Exit::Ok
     } else {
-        Exit::Unobserved
+        exit_code_of_unread(missing.required.iter().map(|gap| &gap.why))
     }
+}
+
+/// The exit code for required information that could not be read: 8 if a permission is missing,
+/// 4 for other reasons, and 0 if there are none.
+#[must_use]
+pub fn exit_code_of_unread<'a>(reasons: impl IntoIterator<Item = &'a Why>) -> Exit {
+    reasons.into_iter().fold(Exit::Ok, |exit, why| {
+        if exit == Exit::Forbidden || matches!(why, Why::Forbidden(_)) {
+            Exit::Forbidden
+        } else {
+            Exit::Unobserved
+        }
+    })
 }
 
 /// Whether the server of one member can be queried, and if not, why.

@@ -3,6 +3,7 @@
 pub mod age;
 pub mod backup;
 pub mod binary_log_setup;
+pub mod binlog_purge;
 pub mod bootstrap_election;
 mod bootstrap_switch;
 pub mod can_stop;
@@ -36,5 +37,5 @@ pub mod volumes;
 pub mod wait_condition;
 pub mod wait_reason;
 
-pub use exit::{MissingFact, MissingFacts, missing_facts, verdict_exit_code};
+pub use exit::{MissingFact, MissingFacts, exit_code_of_unread, missing_facts, verdict_exit_code};
 pub use verdict::{ClusterState, Verdict, compute_verdict};

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::bootstrap_switch::SwitchFileOrigins;
+use super::file_system::FileSystemUsage;
 use super::grastate::Grastate;
 use super::gtid::GtidState;
 use super::gvwstate::Gvwstate;
@@ -72,6 +73,10 @@ pub struct DataDirState {
     /// The usage of the file system that holds the data directory.
     #[serde(rename = "space")]
     pub disk_space: DiskSpace,
+    /// The file systems of the data directory, of the container's mounts and of `/`. Empty if they
+    /// could not be read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub file_systems: Vec<FileSystemUsage>,
     /// The size of the data directory in bytes; the file system may contain other data as well.
     /// `None` if it was not measured, or measuring took too long.
     #[serde(default, skip_serializing_if = "Option::is_none")]

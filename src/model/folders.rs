@@ -1,6 +1,8 @@
 //! Where the directories that a server writes to are stored, and so whether they outlive a
 //! container, a pod or a node.
 
+mod written_volumes;
+
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -8,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::kubernetes::{Mount, VolumeSource};
 use super::names::Ordinal;
 use super::snapshot::{Member, Snapshot};
+
+pub use written_volumes::WrittenVolume;
 
 /// The kinds of files for which a server can have a separate directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -26,6 +30,12 @@ pub enum FolderContents {
     /// The directory of the binary logs (`log_bin_basename`). Losing it loses no rows, but replicas
     /// that are behind can no longer catch up.
     BinaryLogs,
+    /// The directory of the relay logs (`relay_log_basename`).
+    RelayLogs,
+    /// Galera's cache of write sets (`gcache.dir` and `gcache.name`).
+    Gcache,
+    /// A directory in `tmpdir` or `innodb_tmpdir`.
+    TemporaryFiles,
 }
 
 impl fmt::Display for FolderContents {
@@ -37,6 +47,9 @@ impl fmt::Display for FolderContents {
             Self::UndoLogs => "InnoDB undo logs",
             Self::AriaLogs => "Aria logs",
             Self::BinaryLogs => "binary logs",
+            Self::RelayLogs => "relay logs",
+            Self::Gcache => "gcache",
+            Self::TemporaryFiles => "temporary files",
         })
     }
 }

@@ -21,6 +21,8 @@ const EVENT_LENGTH_OFFSET: usize = 9;
 const EVENT_FLAGS_OFFSET: usize = 17;
 /// Flag of a format description event: the server has not closed the file.
 const FILE_IN_USE_FLAG: u8 = 0x01;
+/// Flag of an event that a replica itself has written to its relay log.
+const RELAY_LOG_FLAG: u8 = 0x40;
 /// Flag of any event: a reader may skip the event.
 const IGNORABLE_EVENT_FLAG: u8 = 0x80;
 /// Flag of a GTID event: one statement follows, without a COMMIT.
@@ -31,6 +33,7 @@ const TABLE_ID_LENGTH: usize = 6;
 
 const QUERY_EVENT_TYPE: u8 = 2;
 const EXECUTE_LOAD_EVENT_TYPE: u8 = 18;
+const CHECKPOINT_EVENT_TYPE: u8 = 161;
 const COMPRESSED_QUERY_EVENT_TYPE: u8 = 165;
 /// The length of a query event's fixed part: thread (4), duration (4), database length (1), error
 /// (2), status length (2).
@@ -206,6 +209,21 @@ impl<'a> LogEvent<'a> {
         }
 
         Ok(position)
+    }
+
+    /// For a format description event: whether it begins a relay log.
+    #[must_use]
+    pub const fn begins_relay_log(&self) -> bool {
+        self.header[EVENT_FLAGS_OFFSET] & RELAY_LOG_FLAG != 0
+    }
+
+    /// If this is a checkpoint event: the name of the oldest file that a crash recovery reads.
+    #[must_use]
+    pub fn checkpoint_file(&self) -> Option<&'a str> {
+        let (length, rest) = self.body.split_first_chunk()?;
+        let name = rest.get(..u32::from_le_bytes(*length) as usize)?;
+        let is_checkpoint = self.header[EVENT_TYPE_OFFSET] == CHECKPOINT_EVENT_TYPE;
+        std::str::from_utf8(name).ok().filter(|_| is_checkpoint)
     }
 
     /// The table id in this table map or rows event.

@@ -64,6 +64,9 @@ pub struct Server {
     /// to the data directory.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub folders: BTreeMap<FolderContents, String>,
+    /// The other directories that the server writes to. The database survives their loss.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub working_folders: Vec<(FolderContents, String)>,
     #[serde(default)]
     #[serde(rename = "access")]
     pub client_access: ClientAccessSettings,

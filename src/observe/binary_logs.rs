@@ -87,6 +87,8 @@ async fn read_binlog_start(
         .execute("SHOW BINARY LOGS")
         .await?
         .iter()
+        // A file that was deleted while no server ran is listed with the size 0.
+        .filter(|row| row.get(1).and_then(Option::as_deref) != Some("0"))
         .filter_map(|row| row.first()?.as_deref())
     {
         let events = connection

@@ -2,11 +2,13 @@
 
 pub mod activity;
 pub mod clients;
+pub mod binlog_files;
 pub mod comparison;
 mod datadirs;
 pub mod probe;
 pub mod restores;
 pub mod storage;
+pub mod volume_contents;
 pub mod watch;
 
 mod assemble;
@@ -25,6 +27,7 @@ mod members;
 mod options;
 mod outside;
 mod peer_sets;
+mod reading_script;
 mod server;
 mod sessions;
 mod without_stateful_set;

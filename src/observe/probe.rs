@@ -14,6 +14,7 @@ use crate::model::disk::{
     DataDirState, DiskSpace, ServerProcess, SstProcess, StateFile, TransferSide,
 };
 use crate::model::fact::{Fact, SqlObstacle, Why};
+use crate::model::file_system::{FileSystemUsage, STAT_FORMAT};
 use crate::model::grastate::Grastate;
 use crate::model::gtid::GtidState;
 use crate::model::gvwstate::Gvwstate;
@@ -103,6 +104,7 @@ fn build_probe_script(
     let settings = [
         ("mark", SECTION_MARK),
         ("mounts", &mounts),
+        ("stat_format", STAT_FORMAT),
         ("start_scripts", &start_scripts.join("\n")),
         ("script_keywords", &script_keywords.join("\n")),
         ("sql", &server::status_statements(SECTION_MARK)),
@@ -373,6 +375,7 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
         has_innodb_binlog: sections.text("innodb-log").trim() == "yes",
         has_replication_source: sections.text("follows").trim() == "yes",
         disk_space: parse_df_output(&sections.text("space"))?,
+        file_systems: parse_file_systems(&sections.text("file-systems")),
         data_bytes: sections
             .text("size")
             .split_whitespace()
@@ -390,6 +393,19 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
         switch_file_origins: parse_switch_origins(&sections.nonempty_lines("switch-origins")),
         certificate: certificate::parse_certificate(&sections.text("certificate")),
     })
+}
+
+/// Parses a line of `stat -f` for each file system. A line `KIB total` may follow it, with the size
+/// of its logs.
+fn parse_file_systems(text: &str) -> Vec<FileSystemUsage> {
+    let mut file_systems: Vec<FileSystemUsage> = Vec::new();
+    for line in text.lines() {
+        match (line.strip_suffix("\ttotal"), file_systems.last_mut()) {
+            (Some(kib), Some(last)) => last.log_bytes = kib.parse().ok().map(|kib: u64| kib << 10),
+            _ => file_systems.extend(FileSystemUsage::parse(line)),
+        }
+    }
+    file_systems
 }
 
 fn parse_switch_origins(lines: &[String]) -> SwitchFileOrigins {

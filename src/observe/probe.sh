@@ -1,7 +1,7 @@
 # The check of one pod: first its files, then queries to its server. POSIX sh, after client.sh. Read-only; runs in the database container,
 # or in a helper pod that mounts the volume. Set by the caller: mark (begins every section line), mounts (paths that may contain the data
 # directory, one per line), measures (not empty: the size is measured, too), sql, view_sql, end_sql and sessions_sql (the queries),
-# start_scripts and script_keywords (one per line), and the variables of client.sh.
+# stat_format, start_scripts and script_keywords (one per line), and the variables of client.sh.
 # No secret is printed: only the options named here are used from the server's command line.
 # Each process that is started costs the node 1 to 3 ms, so the script prefers builtins of the shell. But `read` reads byte by byte, and for
 # each line bash makes the kernel generate the whole /proc file again: grep reads the files that grow with the number of connections.
@@ -115,6 +115,23 @@ MOUNTS
 # Limited in time: a directory with very many files would delay the whole check.
 measure() {
   command -v timeout >/dev/null 2>&1 && LC_ALL=C timeout 0.5 du -sk "$datadir" 2>/dev/null
+}
+
+# The file systems of the data directory, of / and of the mounts. After one that is nearly full: the KiB of its numbered logs.
+look_at_file_systems() {
+  section file-systems
+  set -- "$datadir" /
+  while IFS= read -r m; do set -- "$@" "$m"; done <<MOUNTS
+$mounts
+MOUNTS
+  # A mount of a network file system may hang.
+  brief=''
+  command -v timeout >/dev/null 2>&1 && brief='timeout 1'
+  $brief stat -f -c "$stat_format" -- "$@" 2>/dev/null | while read -r size blocks free available inodes free_inodes m; do
+    echo "$size $blocks $free $available $inodes $free_inodes $m"
+    [ "$m" != / ] && [ $((blocks - free)) -gt $((available * 5)) ] || continue
+    LC_ALL=C $brief du -kc "$m"/*.[0-9][0-9][0-9][0-9][0-9][0-9] "$m"/*/*.[0-9][0-9][0-9][0-9][0-9][0-9] 2>/dev/null | grep '	total$'
+  done
 }
 
 look_at_files() {
@@ -325,6 +342,7 @@ sample() {
 look() {
   look_at_process
   look_at_files
+  look_at_file_systems
   section mount
   find_place
   look_at_transfer

@@ -36,6 +36,7 @@ const VARIABLE_NAMES: &[&str] = &[
     "innodb_force_recovery",
     "innodb_log_group_home_dir",
     "innodb_read_only",
+    "innodb_tmpdir",
     "innodb_undo_directory",
     "log_bin",
     "log_bin_basename",
@@ -43,6 +44,7 @@ const VARIABLE_NAMES: &[&str] = &[
     "lower_case_table_names",
     "max_connections",
     "read_only",
+    "relay_log_basename",
     "require_secure_transport",
     "rpl_semi_sync_master_enabled",
     "rpl_semi_sync_master_timeout",
@@ -52,6 +54,7 @@ const VARIABLE_NAMES: &[&str] = &[
     "skip_networking",
     "slave_exec_mode",
     "slave_skip_errors",
+    "tmpdir",
     "transaction_read_only",
     "tx_read_only",
     "version",
@@ -217,6 +220,7 @@ pub fn parse_server(
             limit: variables.required_number("max_connections")?,
         },
         folders: parse_folders(&variables),
+        working_folders: parse_working_folders(&variables),
         client_access: parse_client_access_settings(&variables)?,
         has_case_insensitive_names: variables
             .optional_value("lower_case_table_names")
@@ -272,6 +276,33 @@ fn parse_folders(variables: &ServerValues) -> BTreeMap<FolderContents, String> {
         .chain(logs)
         .filter(|(_, path)| !path.is_empty())
         .collect()
+}
+
+/// Returns the directories of a server's relay logs, gcache and temporary files.
+fn parse_working_folders(variables: &ServerValues) -> Vec<(FolderContents, String)> {
+    let value = |name| variables.optional_value(name).filter(|it| *it != "null");
+    let parent = |file: &str| Some(file.rsplit_once('/')?.0.to_owned());
+    let galera = wsrep::parse_provider_options(value("wsrep_provider_options").unwrap_or_default());
+
+    let relay_logs = value("relay_log_basename").and_then(parent);
+    let gcache_ring = galera.get("gcache.name").and_then(|file| parent(file));
+    let gcache = galera.get("gcache.dir").cloned().into_iter();
+    let temporary = [value("tmpdir"), value("innodb_tmpdir")]
+        .into_iter()
+        .flatten()
+        .flat_map(|paths| paths.split(':'));
+
+    (relay_logs
+        .into_iter()
+        .map(|it| (FolderContents::RelayLogs, it)))
+    .chain(
+        gcache
+            .chain(gcache_ring)
+            .map(|it| (FolderContents::Gcache, it)),
+    )
+    .chain(temporary.map(|it| (FolderContents::TemporaryFiles, it.to_owned())))
+    .filter(|(_, path)| !path.is_empty())
+    .collect()
 }
 
 fn parse_replica_host(row: &NamedRow) -> Option<ReplicaHost> {

@@ -6,6 +6,7 @@ pub mod backup_logs;
 pub mod backup_prune;
 pub mod backup_schedule;
 pub mod backup_status;
+pub mod binlog_purge;
 pub mod can_stop;
 pub mod command_line;
 pub mod complete;
@@ -31,6 +32,7 @@ pub mod styled;
 pub mod transfer;
 pub mod verified;
 pub mod version;
+pub mod volume_usage;
 pub mod volumes;
 pub mod waited;
 

@@ -11,6 +11,7 @@ use super::backup_logs::BackupLogs;
 use super::backup_prune::PrunedBackups;
 use super::backup_schedule::ScheduleChange;
 use super::backup_status::BackupSummary;
+use super::binlog_purge::BinlogPurgeReport;
 use super::can_stop::CanStopReport;
 use super::errant::SavedTransactions;
 use super::explain::{Explanation, ExplanationList};
@@ -27,6 +28,7 @@ use super::status::{ClusterStatusReport, StatusList};
 use super::structured::{API_VERSION, FailureReport};
 use super::verified::VerifyDataReport;
 use super::version::VersionReport;
+use super::volume_usage::VolumeUsageReport;
 use super::volumes::{VolumeChange, VolumeList};
 use super::waited::WaitReport;
 use crate::tests::generated;
@@ -66,6 +68,14 @@ fn all_schemas() -> Vec<(&'static str, Value)> {
         (
             PrunedBackups::KIND,
             document_schema::<PrunedBackups>(PrunedBackups::KIND),
+        ),
+        (
+            BinlogPurgeReport::KIND,
+            document_schema::<BinlogPurgeReport>(BinlogPurgeReport::KIND),
+        ),
+        (
+            VolumeUsageReport::KIND,
+            document_schema::<VolumeUsageReport>(VolumeUsageReport::KIND),
         ),
         (
             ScheduleChange::KIND,

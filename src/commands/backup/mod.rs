@@ -2,7 +2,6 @@
 
 mod accessible;
 mod cluster;
-pub(super) mod confirm;
 mod create;
 mod errant;
 mod extract;

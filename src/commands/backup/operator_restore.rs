@@ -1,7 +1,6 @@
 //! Restores a backup through mariadb-operator (`restore --method operator`).
 
 use super::cluster::ClusterHandle;
-use super::confirm::ensure_confirmed;
 use super::storages::StorageAccess;
 use crate::api::PodRef;
 use crate::api::writes::{ResourceKind, read_object};
@@ -14,6 +13,7 @@ use crate::cli::backup::HelperPodArgs;
 use crate::cli::operation::RestoreArgs;
 use crate::cli::write::DryRun;
 use crate::commands::cluster::select_target_to_change;
+use crate::commands::confirm::ensure_confirmed;
 use crate::decide::backup::operator_restore::{
     DumpedTables, OperatorRestoreError, build_restore_object, decompressed_copy_path,
     restore_runs_to_replace,

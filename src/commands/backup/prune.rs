@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::confirm::ensure_confirmed;
 use super::storages::{StorageAccess, StorageOpener};
 use crate::carry_out::backup::storage::{Storage, StorageError};
 use crate::cli::CommandLine;
 use crate::cli::backup::{BackupPruneArgs, HelperPodArgs};
 use crate::cli::write::DryRun;
+use crate::commands::confirm::ensure_confirmed;
 use crate::decide::backup::prune::PrunePlan;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::output::Printer;

@@ -2,7 +2,6 @@
 
 use serde_json::Value;
 
-use super::confirm::ensure_confirmed;
 use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
@@ -14,6 +13,7 @@ use crate::cli::CommandLine;
 use crate::cli::backup::{ScheduleArgs, ScheduleSettings, ScheduledMethod, Scheduler};
 use crate::cli::write::DryRun;
 use crate::commands::cluster::select_target_to_change;
+use crate::commands::confirm::ensure_confirmed;
 use crate::decide::helper::HelperBuilder;
 use crate::decide::schedules::object_reference;
 use crate::decide::schedules::{

@@ -77,9 +77,9 @@ pub struct HelperBuilder<'a> {
 }
 
 impl HelperBuilder<'_> {
-    /// Builds a helper that reads the volume of the member `ordinal`, or recovers its Galera
-    /// position, depending on `kind`. `pod` is the member's pod, if any. `datadir` is the path of
-    /// the data directory, if already known.
+    /// Builds a helper that reads the volume of the member `ordinal`, purges its binary logs or
+    /// recovers its Galera position, depending on `kind`. `pod` is the member's pod, if any.
+    /// `datadir` is the path of the data directory, if already known.
     pub fn volume_helper(
         &self,
         ordinal: Ordinal,
@@ -116,7 +116,7 @@ impl HelperBuilder<'_> {
             &image,
             &command,
             self.pvc_mounts(ordinal, kind, database),
-            true,
+            kind != HelperKind::PurgeBinlogs,
         );
 
         self.assemble_helper(ordinal, kind, pod, &image, container, &[])

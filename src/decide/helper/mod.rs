@@ -40,7 +40,7 @@ pub use manifest::{
 };
 pub use plan::{
     HelperPlan, exclusive_mount_conflict, ordinals_needing_helper, plan_file_reading_helpers,
-    plan_position_recovery_helpers, plan_reading_helpers_for_ordinals,
+    plan_helpers, plan_position_recovery_helpers, plan_reading_helpers_for_ordinals,
 };
 pub use seeder::{DonorRole, ReseedTask};
 pub use standalone::standalone_storage_helpers;
@@ -76,6 +76,8 @@ pub enum HelperKind {
     BackupStorage,
     /// Runs a temporary server on a backup.
     TemporaryServer,
+    /// Deletes old binary logs of a server that does not start.
+    PurgeBinlogs,
 }
 
 impl HelperKind {
@@ -92,6 +94,7 @@ impl HelperKind {
             Self::TestBootstrapOption => "trial",
             Self::BackupStorage => "store",
             Self::TemporaryServer => "drill",
+            Self::PurgeBinlogs => "purge",
         }
     }
 
@@ -107,7 +110,7 @@ impl HelperKind {
             // Its image may have to be pulled first.
             Self::CheckImage => Duration::from_secs(300),
             // Deleting a terabyte of files.
-            Self::InstallCopy => Duration::from_secs(900),
+            Self::InstallCopy | Self::PurgeBinlogs => Duration::from_secs(900),
             // InnoDB crash recovery of a gigabyte of redo takes seconds, but minutes on a slow
             // disk. The wait for a lock is 30 s.
             Self::RecoverPosition => Duration::from_secs(2 * 3600),

@@ -79,7 +79,8 @@ pub fn plan_position_recovery_helpers(
     )
 }
 
-fn plan_helpers(
+/// Plans a helper pod of one kind for the volumes of each of `ordinals`.
+pub fn plan_helpers(
     snapshot: &Snapshot,
     builder: HelperBuilder<'_>,
     kind: HelperKind,

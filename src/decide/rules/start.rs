@@ -49,8 +49,8 @@ Use an image for this architecture, or limit the pod to fitting nodes with `node
     "The server cannot write to its volume, so it does not start. Expand the volume: `kubectl mariadb pvc expand NAME --size SIZE`, if its \
 StorageClass allows that.
 
-Do not delete `ibdata1`, `ib_logfile0`, `undo*` or other files of the data directory. When the server runs again, `PURGE BINARY LOGS` \
-removes old binary logs, and the setting `binlog_expire_logs_seconds` limits them.";
+Do not delete `ibdata1`, `ib_logfile0`, `undo*` or other files of the data directory. `kubectl mariadb binlog purge NAME --free SIZE` \
+deletes old binary logs without a running server, and the setting `binlog_expire_logs_seconds` limits them.";
 
     DATA_IN_USE = "MDB172", Error, "Another server uses the same data directory",
     "Another server process has locked the files of the data directory. Either two pods use the same volume (one PersistentVolumeClaim for \

@@ -4,7 +4,8 @@ rules! {
     VOLUME_FILLING = "MDB401", Warning, "A data volume is 85 % full or more",
     "The file system of the data directory is filling up. When it is full, writes fail, and a Galera member leaves the cluster.
 
-Find out what uses the space: binary logs without expiry (`binlog_expire_logs_seconds`), extra `gcache.page.*` files after large \
+`kubectl mariadb pvc usage NAME` shows what uses the space: binary logs without expiry (`binlog_expire_logs_seconds`), \
+extra `gcache.page.*` files after large \
 transactions (128 MB and more each; they can stay after a crash), old `system_mysql_backup_*.sql.zst` of upgrades, a large `ibtmp1`. A \
 state transfer needs room for a whole copy on the joiner.
 
@@ -15,8 +16,9 @@ of a StatefulSet cannot be changed for that; each PersistentVolumeClaim is.";
     "The file system of the data directory is nearly full, and the server is about to fail: a replica stops with an error, a Galera member \
 leaves the cluster (the others continue), a primary blocks or refuses writes.
 
-Make room before it is full: `kubectl mariadb pvc expand NAME --size SIZE` makes the volumes larger if the storage class allows it. Or \
-purge binary logs that every replica has read (`PURGE BINARY LOGS`, never `rm`). Do not delete `ib_logfile0`, `ibdata1`, `undo*` or \
+Make room before it is full: `kubectl mariadb pvc expand NAME --size SIZE` makes the volumes larger if the storage class allows it. \
+`kubectl mariadb binlog purge NAME --free SIZE` deletes binary logs that no replica needs, also when the volume is full. \
+Do not delete `ib_logfile0`, `ibdata1`, `undo*` or \
 `aria_log*`: they are the database. After space was freed a Galera member restarts and rejoins.
 
 A full volume can leave state files of 0 bytes. A member with such files may not start by itself (MDB253).";
@@ -82,4 +84,28 @@ cannot be kept, but its volume stays if the reclaim policy of the PersistentVolu
 it.
 
 Do not delete the pods before that: a PVC that is marked for deletion exists only as long as its pod does (MDB411).";
+
+    OTHER_VOLUME_FILLING = "MDB435", Warning, "A volume for logs or temporary files is 85 % full or more",
+    "The server keeps binary, relay, redo or undo logs, its gcache or temporary files on a PVC other than its data volume, and that PVC \
+is filling up. MDB436 says what happens when it is full.
+
+`kubectl mariadb pvc usage NAME` shows what uses the space. `kubectl mariadb binlog purge NAME --free SIZE` deletes binary logs that no \
+replica needs. To expand the volume, raise `spec.resources.requests.storage` of its PVC.";
+
+    OTHER_VOLUME_FULL = "MDB436", Error, "A volume for logs or temporary files is 95 % full or more",
+    "The server writes to a directory outside of its data volume, and the file system of that directory is nearly full. Without space for \
+binary logs, every commit hangs. Without space for undo logs, writes fail. Without space for relay logs, a replica receives nothing. Without \
+space for the gcache, a Galera member stops at a large transaction. Without space in `tmpdir`, large transactions, sorts and `ALTER TABLE` \
+fail.
+
+`kubectl mariadb pvc usage NAME` shows what uses the space. `kubectl mariadb binlog purge NAME --free SIZE` deletes binary logs that no \
+replica needs. Temporary files disappear when their statement ends. To expand a PVC, raise its `spec.resources.requests.storage`. A \
+directory on an `emptyDir` or on no volume shares the disk of its node.";
+
+    INODES_USED_UP = "MDB437", Error, "A volume has used 95 % of its inodes or more",
+    "Each file takes one inode, and a file system has a limited number of them. When none is left, the server cannot create tables, \
+temporary files or its next binary log, although space is available.
+
+`kubectl mariadb pvc usage NAME` counts the files. If most are binary logs, `kubectl mariadb binlog purge NAME --keep 3d` deletes old ones; \
+a larger `max_binlog_size` makes fewer of them. Expanding an ext4 or XFS volume also adds inodes.";
 }

@@ -11,6 +11,7 @@ use crate::model::topology::{ReplicationPrimary, Topology};
 use crate::decide::exit::ServerAvailability;
 use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::galera;
+use crate::decide::verdict::volume_usage::has_no_space_for_writes;
 
 impl VerdictContext<'_> {
     /// Whether the server of this pod can serve clients. `None` if that is unknown, or the server
@@ -233,6 +234,7 @@ pub(super) fn are_client_writes_blocked(context: &VerdictContext) -> bool {
             network_blocking_setting(context, server).is_some()
                 || server.connections.available() == 0
                 || server.client_access.setting_blocking_writes().is_some()
+                || has_no_space_for_writes(context, *ordinal)
         }
         _ => too_many_connections_error(context, *ordinal).is_some() || context.is_down(*ordinal),
     };

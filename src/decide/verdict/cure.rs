@@ -14,16 +14,17 @@ use crate::model::names::Ordinal;
 use crate::model::quantity::Quantity;
 
 use super::context::VerdictContext;
-use super::galera;
+use super::{galera, volume_usage};
 
 const GIB: u128 = 1 << 30;
 
 /// Adds repair and follow-up commands to all findings, which must be sorted by severity.
 pub(super) fn add_next_commands(context: &VerdictContext, findings: &mut [Finding]) {
     for finding in findings.iter_mut() {
-        finding
-            .next_commands
-            .splice(0..0, repair_commands(context, finding));
+        // A purge comes before an expansion, which not every StorageClass allows.
+        let position = usize::from(finding.next_commands.first().is_some_and(is_binlog_purge));
+        let repairs = repair_commands(context, finding);
+        finding.next_commands.splice(position..position, repairs);
     }
 
     let with_own_commands = findings.to_vec();
@@ -87,10 +88,14 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
             rebuild_commands(&finding.pods)
         }
 
-        storage::VOLUME_FILLING | storage::VOLUME_FULL | start::DISK_FULL => {
-            suggested_volume_size(context, finding)
-                .map(|size| NextCommand::plugin(&format!("pvc expand {name} --size {size}")))
+        storage::VOLUME_FILLING | storage::VOLUME_FULL => {
+            expand_command(context, finding).into_iter().collect()
+        }
+        start::DISK_FULL => {
+            let purge = volume_usage::purge_command_after_failed_start(context, finding);
+            expand_command(context, finding)
                 .into_iter()
+                .chain(purge)
                 .collect()
         }
         managers::SUSPENDED => plugin("unsuspend"),
@@ -98,6 +103,18 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
 
         _ => replication::replication_repair_commands(context, finding),
     }
+}
+
+fn is_binlog_purge(command: &NextCommand) -> bool {
+    matches!(command, NextCommand::Plugin(args) if args[0] == "binlog")
+}
+
+fn expand_command(context: &VerdictContext, finding: &Finding) -> Option<NextCommand> {
+    let name = &context.snapshot.target.name;
+    let size = suggested_volume_size(context, finding)?;
+    Some(NextCommand::plugin(&format!(
+        "pvc expand {name} --size {size}"
+    )))
 }
 
 fn has_plugin_command(finding: &Finding) -> bool {

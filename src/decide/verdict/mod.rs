@@ -17,6 +17,7 @@ mod services;
 mod start;
 mod storage;
 mod unreadable;
+mod volume_usage;
 
 use std::cmp::Reverse;
 
@@ -95,6 +96,7 @@ fn verdict_with(
     findings.extend(clients::client_findings(&context));
     findings.extend(services::service_findings(&context));
     findings.extend(storage::storage_findings(&context));
+    findings.extend(volume_usage::volume_usage_findings(&context));
     let sets = snapshot.stateful_sets();
     findings.extend(sets.filter_map(|set| retention::check_claim_retention(&context, set)));
     findings.extend(managers::manager_findings(&context));

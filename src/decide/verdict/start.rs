@@ -261,7 +261,7 @@ const fn describe_cause(cause: LoggedFailureCause) -> StartFailureText {
         LoggedFailureCause::DiskFull => (
             &rule::DISK_FULL,
             "its volume is full",
-            "Expand the PersistentVolumeClaim",
+            "Expand the PersistentVolumeClaim, or purge binary logs",
         ),
         LoggedFailureCause::DataDirInUse => (
             &rule::DATA_IN_USE,

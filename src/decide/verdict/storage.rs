@@ -9,11 +9,6 @@ use super::kubernetes::events;
 use crate::decide::exit::ServerAvailability;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
 
-/// The usage, in percent, at or above which a volume is reported as filling up.
-const VOLUME_FILLING_PERCENT: u64 = 85;
-/// The usage, in percent, at or above which a volume is reported as full.
-const VOLUME_FULL_PERCENT: u64 = 95;
-
 pub(super) fn storage_findings(context: &VerdictContext) -> Vec<Finding> {
     let mut findings: Vec<Finding> = context
         .pods()
@@ -24,16 +19,6 @@ pub(super) fn storage_findings(context: &VerdictContext) -> Vec<Finding> {
             .pods()
             .filter_map(|(_, pod)| check_terminating_claims(context, pod)),
     );
-    findings.extend(check_volume_usage(
-        context,
-        &rule::VOLUME_FULL,
-        VOLUME_FULL_PERCENT..=u64::MAX,
-    ));
-    findings.extend(check_volume_usage(
-        context,
-        &rule::VOLUME_FILLING,
-        VOLUME_FILLING_PERCENT..=VOLUME_FULL_PERCENT - 1,
-    ));
     findings.extend(check_ephemeral_data(context));
     findings.extend(check_flush_log_at_commit(context));
     findings
@@ -141,44 +126,6 @@ fn check_terminating_claims(context: &VerdictContext, pod: &Pod) -> Option<Findi
     }
 
     Some(finding.with_pods([&pod.name]))
-}
-
-/// Returns a finding for the data volumes whose usage, in percent, is within `range`.
-fn check_volume_usage(
-    context: &VerdictContext,
-    rule: &'static Rule,
-    range: std::ops::RangeInclusive<u64>,
-) -> Option<Finding> {
-    let in_range: Vec<(String, u64, String)> = context
-        .pods()
-        .filter_map(|(ordinal, pod)| {
-            let disk = context.data_dir_state(ordinal)?;
-            let percent = disk.disk_space.used_percent();
-            let detail = format!(
-                "{percent} % used, {} MiB available",
-                disk.disk_space.available_bytes >> 20
-            );
-            range
-                .contains(&percent)
-                .then(|| (pod.name.clone(), percent, detail))
-        })
-        .collect();
-
-    let worst = in_range.iter().map(|(_, percent, _)| *percent).max()?;
-    let names: Vec<&String> = in_range.iter().map(|(name, _, _)| name).collect();
-    let summary = match names.as_slice() {
-        [name] => format!("the data volume of {name} is {worst} % full"),
-        _ => format!(
-            "the data volumes of {} are up to {worst} % full",
-            join_with_and(&names)
-        ),
-    };
-
-    let mut finding = Finding::new(rule, summary);
-    for (name, _, detail) in &in_range {
-        finding = finding.with_evidence(format!("data volume of {name}"), detail);
-    }
-    Some(finding.suggest_kubectl("get pvc").with_pods(names))
 }
 
 /// Returns a finding if a database folder is on storage that is deleted with the pod. Checking one

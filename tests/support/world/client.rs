@@ -281,6 +281,19 @@ impl ClientSession {
             return true;
         }
 
+        let of_purge = super::log_files::run_purge_statement(
+            world.lock_quietly().cluster(cluster).member(ordinal),
+            text,
+        );
+        if let Some(row) = of_purge {
+            if !row.is_empty() {
+                let row: Vec<_> = row.into_iter().map(Some).collect();
+                let columns = &["a", "b", "c", "d"][..row.len()];
+                exec.write_stdout(render_xml(columns, &[row])).await;
+            }
+            return true;
+        }
+
         let is_scripted = world
             .lock_quietly()
             .replies

@@ -96,6 +96,8 @@ pub struct SimMember {
     pub sql: SqlBehavior,
     pub uptime: u64,
     pub used_percent: u64,
+    /// How many of its oldest binary logs were deleted.
+    pub purged_log_count: usize,
     pub is_claim_deleted: bool,
     /// The server's switches, as the script that samples the pod prints them.
     pub switches: Vec<String>,
@@ -135,6 +137,7 @@ impl SimMember {
             sql: SqlBehavior::Responds,
             uptime: 3600,
             used_percent: 40,
+            purged_log_count: 0,
             is_claim_deleted: false,
             switches: Vec::new(),
             markers: Vec::new(),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::super::server::FakeResponse;
 use super::super::streams::FakeExec;
+use super::log_files::run_file_script;
 use super::{ApiCall, ExecBehavior, PodState, SharedWorld, SimMember, World, client, sample};
 
 impl SharedWorld {
@@ -105,6 +106,11 @@ impl SharedWorld {
                 super::sessions::kill(self.lock().cluster(&cluster).member(ordinal), statement);
             exec.write_stdout(format!("{killed}kubectl-mariadb: done\n"))
                 .await;
+            return exec.exit(0).await;
+        }
+        let of_files = run_file_script(self.lock_quietly().cluster(&cluster), ordinal, &script);
+        if let Some(output) = of_files {
+            exec.write_stdout(output).await;
             return exec.exit(0).await;
         }
         if script.last().is_some_and(|line| line == "find_zstd") {

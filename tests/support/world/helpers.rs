@@ -239,15 +239,22 @@ impl SharedWorld {
     }
 
     async fn sample_volume(self, mut exec: FakeExec, set: String, ordinal: u32) {
-        let mut last_line = String::new();
+        let mut script = Vec::new();
         while let Some(line) = exec.read_line().await {
             if line == "--go" {
                 break;
             }
-            last_line = line;
+            script.push(line);
+        }
+        let of_files =
+            super::log_files::run_file_script(self.lock().cluster(&set), ordinal, &script);
+        if let Some(output) = of_files {
+            exec.write_stdout(output).await;
+            return exec.exit(0).await;
         }
         assert_eq!(
-            last_line, "sample_at_rest",
+            script.last().map(String::as_str),
+            Some("sample_at_rest"),
             "a helper pod has no server to ask"
         );
         if self.lock().helpers.unreadable_volumes.contains(&ordinal) {

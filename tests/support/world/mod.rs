@@ -25,6 +25,7 @@ pub mod galera;
 mod habits;
 pub mod helpers;
 mod init_containers;
+mod log_files;
 mod objects;
 mod operator;
 mod relay;

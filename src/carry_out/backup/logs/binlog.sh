@@ -19,6 +19,8 @@ list_logs() {
   listed=$(ask 'SHOW BINARY LOGS') || fail "they cannot be listed"
   echo "kubectl-mariadb: server $facts"
   printf '%s\n' "$listed" | while IFS='	' read -r name bytes _; do
+    # The index still lists files that were deleted while no server ran.
+    [ -e "./$name" ] || continue
     start=$(ask "SELECT BINLOG_GTID_POS('$name', 4)") || start=unknown
     echo "kubectl-mariadb: log $bytes|$(head -c 8 "./$name" | od -An -tx1)|$start|$name"
   done

@@ -11,6 +11,7 @@ mod replication;
 mod services;
 mod start;
 mod storage;
+mod volume_usage;
 mod whole;
 
 use std::collections::BTreeSet;
@@ -65,6 +66,7 @@ fn all_cases() -> Vec<RuleCase> {
         services::service_cases(),
         blocked_writes::blocked_write_cases(),
         storage::storage_cases(),
+        volume_usage::volume_usage_cases(),
         managers::manager_cases(),
     ];
     first.into_iter().chain(last).flatten().collect()

@@ -123,6 +123,8 @@ fn of_row(row: &str) -> Result<Option<Try>> {
         | "backup schedule NAME --remove"
         | "backup prune pvc/NAME"
         | "backup logs FILE"
+        // `disk::crash_loop`.
+        | "binlog purge NAME (a server is crash-looping)"
         | "restore NAME"
         | "upgrade NAME --image IMAGE (the primary moves first)" => return Ok(None),
         // The second row undoes the first.
@@ -138,6 +140,8 @@ fn of_row(row: &str) -> Result<Option<Try>> {
         "top NAME" => Try::of(&["top", "db"], &[0], "db-2"),
         "kill NAME --blockers" => Try::of(&["kill", "db", "--blockers", "--yes"], &[0], "No session of db blocks"),
         "verify-data NAME" => Try::of(&["verify-data", "db"], &[0], "the same data"),
+        "pvc usage NAME" => Try::of(&["pvc", "usage", "db"], &[0], "tables"),
+        "binlog purge NAME" => Try::of(&["binlog", "purge", "db", "--keep", "3d", "--yes"], &[0], ""),
         "pvc list -A" => Try::everywhere(&["pvc", "list", "-A"]),
         "pvc list NAME" => Try::of(&["pvc", "list", "db"], &[0], "in use"),
         "pvc list NAME --inspect" => Try::of(&["pvc", "list", "db", "--inspect", "--yes"], &[0], "in use"),

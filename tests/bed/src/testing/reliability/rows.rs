@@ -226,6 +226,12 @@ pub const ROWS: &[ReliabilityRow] = &[
         ],
     },
     ReliabilityRow {
+        heading: MEMBERS_HEADING,
+        scenario: "A volume is full: commits hang while a replica is stopped, or the server is crash-looping",
+        plugin_behavior: "`status` prints a `binlog purge`, which makes room and keeps what the replica needs",
+        trials: &["disk::primary_full", "disk::crash_loop"],
+    },
+    ReliabilityRow {
         heading: PLANNED_WORK_HEADING,
         scenario: "`stop`, also by two users at once, then `start`",
         plugin_behavior: "stops the members in order and checks that the last one holds everything; `start` bootstraps from exactly that one",

@@ -8,6 +8,7 @@ use super::{Body, KEEPS, SPOILS, group, habit_groups};
 use crate::apart;
 use crate::charts;
 use crate::copies;
+use crate::disk;
 use crate::disturbed;
 use crate::documents;
 use crate::exactness;
@@ -828,7 +829,20 @@ fn volume_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
         size: "768Mi",
         ..ClusterShape::new(ClusterKind::Galera, other)
     };
+    let small = |kind, version| ClusterShape {
+        storage_class: "bed-ext4",
+        size: "256Mi",
+        ..ClusterShape::new(kind, version)
+    };
     vec![
+        group(
+            small(ClusterKind::Replication, one),
+            &[("disk::primary_full", SPOILS, disk::primary_full)],
+        ),
+        group(
+            small(ClusterKind::Single, other),
+            &[("disk::crash_loop", SPOILS, disk::crash_loop)],
+        ),
         group(
             ClusterShape::new(ClusterKind::Galera, one),
             &[
