@@ -82,6 +82,10 @@ fn dispatch_command(request: &CommandLine, process: &mut Process, printer: &mut 
             }
         }
         TopLevelCommand::Wait(args) => commands::wait::run_wait(request, args, process, printer),
+        TopLevelCommand::Logs(args) => commands::logs::run_logs(request, args, process, printer),
+        TopLevelCommand::Report(args) => {
+            commands::report::run_report(request, args, process, printer)
+        }
         TopLevelCommand::CanStop(args) => {
             commands::can_stop::run_can_stop(request, args, process, printer)
         }

@@ -69,6 +69,11 @@ const SCENES: &[Scene] = &[
         sessions::blocked,
     ),
     scene(
+        "logs db --timeline --since 12h",
+        crate::logs::with_incidents,
+    ),
+    scene("logs db --grep ERROR", crate::logs::with_incidents),
+    scene(
         "sql db -e 'SELECT COUNT(*) FROM shop.orders' --on all",
         answering,
     ),

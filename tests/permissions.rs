@@ -264,6 +264,19 @@ const COMMANDS: &[Command] = &[
         &["status", "db", "--no-exec"],
         galera,
     ),
+    Command::new("logs NAME", &["logs", "db"], galera),
+    Command::new("logs NAME --slow", &["logs", "db", "--slow"], galera),
+    Command::new(
+        "logs NAME --operator",
+        &["logs", "db", "--operator"],
+        managed,
+    ),
+    Command::new(
+        "logs NAME --timeline",
+        &["logs", "db", "--timeline"],
+        galera,
+    ),
+    Command::new("report NAME", &["report", "db", "--to", FILE], galera),
     Command::new("sql NAME", &["sql", "db", "-e", "SELECT 1"], answering),
     Command::new(
         "sql (the only cluster)",

@@ -28,6 +28,7 @@ pub mod exec;
 pub mod feed;
 pub mod flags;
 pub mod groups;
+pub mod line_stream;
 pub mod log;
 pub mod names;
 pub mod neighbours;

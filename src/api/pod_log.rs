@@ -1,9 +1,9 @@
-//! The end of a container's log, without control characters, which a terminal would interpret.
+//! A container's log, without control characters, which a terminal would interpret.
 
 use std::time::Duration;
 
 use anstream::adapter::strip_str;
-use futures::io::AsyncReadExt as _;
+use futures::io::{AsyncBufRead, AsyncReadExt as _};
 use jiff::Timestamp;
 use kube::api::LogParams;
 use kube::core::Request;
@@ -36,13 +36,7 @@ pub enum LogPart {
 
 /// Reads the last `lines` lines of a container's log.
 pub async fn read_log_tail(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -> Fact<String> {
-    let api_request = ApiRequest {
-        verb: "get",
-        api_group_path: "/api/v1",
-        resource: "pods/log",
-        namespace: Some(&pod.namespace),
-        name: Some(&pod.name),
-    };
+    let api_request = log_request(pod);
     let params = LogParams {
         container: Some(pod.container.clone()),
         tail_lines: Some(lines),
@@ -57,17 +51,9 @@ pub async fn read_log_tail(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -
     };
 
     let log = async {
-        let request = Request::new(api_request.collection_path()?).logs(&pod.name, &params);
-        let request = request.map_err(|problem| {
-            ApiError::from_kube(
-                &api_request,
-                &api.server_address,
-                kube::Error::BuildRequest(problem),
-            )
-        })?;
         api.refresh_credential().await;
         let limit = api.request_timeout.unwrap_or(Duration::MAX);
-        timeout(limit, read_log_bytes(api, &api_request, request))
+        timeout(limit, read_log_bytes(api, pod, &params))
             .await
             .map_err(|_| ApiError::timed_out(&api_request, &api.server_address, limit))?
     };
@@ -78,35 +64,61 @@ pub async fn read_log_tail(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -
     }
 }
 
-/// Reads a container log as raw bytes. It is never shown with `-v`, because it may contain secrets
-/// and invalid UTF-8.
-async fn read_log_bytes(
+fn log_request(pod: &PodRef) -> ApiRequest<'_> {
+    ApiRequest {
+        verb: "get",
+        api_group_path: "/api/v1",
+        resource: "pods/log",
+        namespace: Some(&pod.namespace),
+        name: Some(&pod.name),
+    }
+}
+
+/// Requests a container's log, and returns its body. That is never shown with `-v`, because it may
+/// contain secrets and invalid UTF-8.
+pub(super) async fn open_log(
     api: &Api,
-    api_request: &ApiRequest<'_>,
-    request: http::Request<Vec<u8>>,
-) -> Result<Vec<u8>, ApiError> {
-    let body = api
-        .client_provider
-        .active_client()
-        .await
-        .client
-        .request_stream(request)
-        .await;
-    let body =
-        body.map_err(|problem| ApiError::from_kube(api_request, &api.server_address, problem))?;
+    pod: &PodRef,
+    params: &LogParams,
+) -> Result<impl AsyncBufRead + Send + use<>, ApiError> {
+    let api_request = log_request(pod);
+    let to_error = |problem| ApiError::from_kube(&api_request, &api.server_address, problem);
+    let request = Request::new(api_request.collection_path()?)
+        .logs(&pod.name, params)
+        .map_err(|problem| to_error(kube::Error::BuildRequest(problem)))?;
+
+    let client = api.client_provider.active_client().await.client;
+    client.request_stream(request).await.map_err(to_error)
+}
+
+async fn read_log_bytes(api: &Api, pod: &PodRef, params: &LogParams) -> Result<Vec<u8>, ApiError> {
+    let body = open_log(api, pod, params).await?;
 
     let mut bytes = Vec::new();
     let read = body.take(MAX_LOG_BYTES).read_to_end(&mut bytes).await;
-    read.map_err(|problem| ApiError::from_io_error(api_request, &api.server_address, &problem))?;
+    read.map_err(|problem| {
+        ApiError::from_io_error(&log_request(pod), &api.server_address, &problem)
+    })?;
     Ok(bytes)
 }
 
 fn sanitize_log(log: &str) -> Fact<String> {
-    if log.starts_with(MISSING_LOG_PREFIX) {
-        return Fact::Unknown(Why::Failed("the node no longer has this log".to_owned()));
+    match missing_log_reason(log) {
+        Some(why) => Fact::Unknown(why),
+        None => Fact::Known(printable_text(log, '\n')),
     }
-    let is_unsafe = |c: char| c != '\n' && (c.is_control() || is_invisible(c));
-    Fact::Known(strip_str(log).to_string().replace(is_unsafe, " "))
+}
+
+/// The reason why there is no log, if `text` is the kubelet's message about that.
+pub(super) fn missing_log_reason(text: &str) -> Option<Why> {
+    text.starts_with(MISSING_LOG_PREFIX)
+        .then(|| Why::Failed("the node no longer has this log".to_owned()))
+}
+
+/// Removes escape sequences, and replaces all control characters except `kept` by spaces.
+pub(super) fn printable_text(text: &str, kept: char) -> String {
+    let is_unsafe = |c: char| c != kept && (c.is_control() || is_invisible(c));
+    strip_str(text).to_string().replace(is_unsafe, " ")
 }
 
 /// Whether the character changes the text direction or has no width.

@@ -9,6 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 
 use crate::failure::{Failure, FailureKind};
+use crate::model::fact::Why;
 use crate::model::secret_key::SecretKey;
 
 use super::{Api, ApiRequest, Password, PodRef};
@@ -94,20 +95,36 @@ pub async fn read_secret_key(
     STANDARD.decode(encoded).map_err(invalid)
 }
 
+/// Reads a whole Secret. `None` if it does not exist.
+pub async fn read_secret_object(
+    api: &Api,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<serde_json::Value>, Why> {
+    match api.get_object(&secret_request(namespace, name)).await {
+        Ok(secret) => Ok(Some(secret)),
+        Err(api_error) if api_error.kind == FailureKind::NotFound => Ok(None),
+        Err(api_error) => Err(api_error.into()),
+    }
+}
+
+const fn secret_request<'a>(namespace: &'a str, name: &'a str) -> ApiRequest<'a> {
+    ApiRequest {
+        verb: "get",
+        api_group_path: "/api/v1",
+        resource: "secrets",
+        namespace: Some(namespace),
+        name: Some(name),
+    }
+}
+
 async fn read_base64_value(
     api: &Api,
     namespace: &str,
     key: &SecretKey,
     named_by: &str,
 ) -> Result<String, Failure> {
-    let api_request = ApiRequest {
-        verb: "get",
-        api_group_path: "/api/v1",
-        resource: "secrets",
-        namespace: Some(namespace),
-        name: Some(&key.name),
-    };
-
+    let api_request = secret_request(namespace, &key.name);
     let secret: RawSecret = api.get_object(&api_request).await.map_err(
         |api_error| match api_error.kind {
             FailureKind::NotFound => {

@@ -68,6 +68,25 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
         exit_codes: &[Unobserved, Declined, Forbidden],
     },
     ManualPage {
+        command: "logs",
+        examples: &[
+            (
+                "What happened in the last twelve hours?",
+                "logs db --timeline --since 12h",
+            ),
+            ("The errors of all servers", "logs db --grep ERROR"),
+            (
+                "Follow all pods, also those that replace them",
+                "logs db -f --tail 10",
+            ),
+            (
+                "Why did the server of db-1 restart?",
+                "logs db --pod db-1 --previous",
+            ),
+        ],
+        exit_codes: &[Unobserved, Declined, Forbidden],
+    },
+    ManualPage {
         command: "kill",
         examples: &[
             (
@@ -494,6 +513,17 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
             ),
         ],
         exit_codes: WRITE_COMMAND_EXITS,
+    },
+    ManualPage {
+        command: "report",
+        examples: &[
+            ("An archive for a bug report", "report db --to db.tar.gz"),
+            (
+                "Only the last two hours, with the slow query log",
+                "report db --to db.tar.gz --since 2h --slow",
+            ),
+        ],
+        exit_codes: &[Unobserved, Declined, Forbidden],
     },
     ManualPage {
         command: "explain",

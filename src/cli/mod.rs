@@ -8,6 +8,7 @@ mod completion;
 pub mod duration;
 pub mod galera;
 pub mod global;
+pub mod logs;
 pub mod manual;
 pub mod operation;
 pub mod pod_name;
@@ -78,6 +79,7 @@ pub enum TopLevelCommand {
     CanStop(CanStopArgs),
     Top(sessions::TopArgs),
     Kill(sessions::KillArgs),
+    Logs(logs::LogsArgs),
     Sql(SqlArgs),
     Galera(GaleraArgs),
     #[command(flatten)]
@@ -88,6 +90,7 @@ pub enum TopLevelCommand {
     Pvc(pvc::PvcArgs),
     Binlog(binlog::BinlogArgs),
     Operation(operation::OperationArgs),
+    Report(logs::ReportArgs),
     Explain(ExplainArgs),
     Completion(CompletionArgs),
     Version(VersionArgs),
@@ -189,6 +192,8 @@ const READ_ONLY_COMMANDS: &[&str] = &[
     "wait",
     "can-stop",
     "top",
+    "logs",
+    "report",
     "sql",
     "galera",
     "pvc",

@@ -39,6 +39,7 @@ pub mod position;
 pub mod quantity;
 pub mod quorum;
 pub mod recovered;
+pub mod redaction;
 pub mod replica;
 pub mod replica_login;
 pub mod replication_source;
@@ -57,6 +58,7 @@ pub mod table;
 pub mod target_name;
 #[cfg(test)]
 pub(crate) mod testing;
+pub mod text_log;
 pub mod topology;
 pub mod transfer;
 pub mod uncreated_cluster;

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::fact::Fact;
+use super::redaction::find_secret_start;
 
 /// A container that should be running but is not, or whose last start failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -352,29 +353,10 @@ fn last_error<'a>(lines: &[&'a str]) -> Option<&'a str> {
 
 /// The maximum number of characters that are shown of a log line.
 const MAX_QUOTED_CHARS: usize = 300;
-/// Text that follows one of these markers may be a secret.
-const SECRET_MARKERS: &[&str] = &[
-    "password",
-    "passwd",
-    "pwd",
-    "secret",
-    "token",
-    "identified",
-    "credential",
-    "auth=",
-    "auth:",
-    " -p",
-    "near '",
-];
-/// Phrases that begin with a secret marker but contain no secret.
-const HARMLESS_PHRASES: &[&str] = &[
-    "password: yes)",
-    "password: no)",
-    "password option is not specified",
-];
 
 /// The message of a line, without time, level and secrets.
-fn redact_log_line(line: &str) -> String {
+#[must_use]
+pub fn redact_log_line(line: &str) -> String {
     let message = ["[ERROR] ", "[Warning] ", "ERROR ==> "]
         .iter()
         .find_map(|level| Some(line.split_once(level)?.1))
@@ -391,21 +373,7 @@ fn redact_log_line(line: &str) -> String {
         .next()
         .unwrap_or(message);
 
-    let lower = message.to_ascii_lowercase();
-    let secret_starts = SECRET_MARKERS
-        .iter()
-        .flat_map(|word| lower.match_indices(word))
-        .filter_map(|(at, word)| {
-            let plain = HARMLESS_PHRASES
-                .iter()
-                .any(|plain| lower[at..].starts_with(plain));
-            (!plain).then_some(at + word.len())
-        });
-    let url_credentials_start = lower
-        .find("://")
-        .and_then(|at| lower[at..].contains('@').then_some(at + 3));
-
-    let (shown, suffix) = match secret_starts.chain(url_credentials_start).min() {
+    let (shown, suffix) = match find_secret_start(message) {
         Some(end) if end < message.len() => (&message[..end], " (the rest is not shown)"),
         _ => (message, ""),
     };

@@ -6,9 +6,11 @@ pub mod binlog_files;
 pub mod comparison;
 mod datadirs;
 pub mod probe;
+pub mod raw_objects;
 pub mod restores;
 pub mod storage;
 pub mod volume_contents;
+pub mod text_logs;
 pub mod watch;
 
 mod assemble;

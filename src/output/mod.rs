@@ -17,10 +17,12 @@ pub mod explain;
 pub mod grastate;
 pub mod live;
 mod log;
+pub mod logs;
 pub mod operation;
 pub mod operator_restore;
 pub mod progress;
 pub mod prompt;
+pub mod report;
 #[cfg(test)]
 pub(crate) mod schema;
 pub mod sessions;
@@ -235,6 +237,26 @@ impl Printer {
         self.stdout
             .write_all(text.as_bytes())
             .and_then(|()| self.stdout.flush())
+    }
+
+    /// Creates the formatter for log lines, whose pods have names of at most `name_width` characters.
+    #[must_use]
+    pub const fn log_formatter(&self, name_width: usize, has_times: bool) -> logs::LineFormatter {
+        logs::LineFormatter {
+            format: self.options.format,
+            use_colour: self.has_stdout_colour,
+            name_width,
+            has_times,
+        }
+    }
+
+    /// Writes a part of a long output to stdout unchanged, and flushes it.
+    ///
+    /// # Errors
+    /// If stdout cannot be written. A closed pipe is [`io::ErrorKind::BrokenPipe`].
+    pub fn print_part(&mut self, text: &str) -> io::Result<()> {
+        self.stdout.write_all(text.as_bytes())?;
+        self.stdout.flush()
     }
 
     /// Writes one JSON Lines document to stdout, and flushes it.

@@ -16,12 +16,15 @@ use super::can_stop::CanStopReport;
 use super::errant::SavedTransactions;
 use super::explain::{Explanation, ExplanationList};
 use super::grastate::GrastateOutput;
+use super::logs::timeline::Timeline;
+use super::logs::{LogLineOutput, LogsOutput};
 use super::operation::{
     JournalList, JournalStatus, OperationReport, PlanOutput, ProgressEvent, RefusalOutput,
 };
 use super::operator_restore::OperatorRestoreReport;
 use super::sessions::kill::KillReport;
 use super::sessions::top::TopReport;
+use super::report::ReportSummary;
 use super::sql::document::{self, SqlResult, SqlRow};
 use super::sql::side_by_side::SqlComparison;
 use super::status::{ClusterStatusReport, StatusList};
@@ -132,6 +135,19 @@ fn all_schemas() -> Vec<(&'static str, Value)> {
         (
             GrastateOutput::KIND,
             document_schema::<GrastateOutput>(GrastateOutput::KIND),
+        ),
+        (
+            LogLineOutput::KIND,
+            document_schema::<LogLineOutput>(LogLineOutput::KIND),
+        ),
+        (
+            LogsOutput::KIND,
+            document_schema::<LogsOutput>(LogsOutput::KIND),
+        ),
+        (Timeline::KIND, document_schema::<Timeline>(Timeline::KIND)),
+        (
+            ReportSummary::KIND,
+            document_schema::<ReportSummary>(ReportSummary::KIND),
         ),
         (
             SqlComparison::KIND,

@@ -73,6 +73,15 @@ impl StyledText {
         }
     }
 
+    /// Creates empty text in which no line is wrapped.
+    #[must_use]
+    pub fn unwrapped() -> Self {
+        Self {
+            max_prose_width: usize::MAX,
+            ..Self::new(None)
+        }
+    }
+
     /// Sets whether tables have a header line, which is the default.
     #[must_use]
     pub fn with_headers(self, has_table_headers: bool) -> Self {

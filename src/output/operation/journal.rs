@@ -247,17 +247,6 @@ fn past_operation_status(past: &journal::FinishedOperation) -> PastOperationStat
     }
 }
 
-const fn describe_outcome(past: &PastOperationStatus) -> &'static str {
-    match past.outcome {
-        _ if past.is_given_up => "given up",
-        Outcome::Done => "done",
-        Outcome::Aborted => "reverted",
-        Outcome::StatefulSetDeleted => "its StatefulSet was deleted",
-        Outcome::Refused => "refused, nothing was changed",
-        Outcome::Replaced => "replaced by another operation",
-    }
-}
-
 impl CommandOutput for JournalStatus {
     const KIND: &'static str = "Journal";
 
@@ -292,7 +281,7 @@ impl CommandOutput for JournalStatus {
                 [
                     &format!("{:.0}", past.ended_at),
                     &past.command_name,
-                    describe_outcome(past),
+                    past.outcome.describe(past.is_given_up),
                     &steps,
                     &past.run_by,
                 ]
@@ -357,7 +346,7 @@ impl CommandOutput for JournalList {
                     }
                     (None, Some(past)) => (
                         past.command_name.as_str(),
-                        describe_outcome(past).to_owned(),
+                        past.outcome.describe(past.is_given_up).to_owned(),
                         past.run_by.clone(),
                     ),
                     (None, None) => ("–", "–".to_owned(), "–".to_owned()),

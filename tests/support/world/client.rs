@@ -281,7 +281,7 @@ impl ClientSession {
             return true;
         }
 
-        let of_purge = super::log_files::run_purge_statement(
+        let of_purge = super::volume_files::run_purge_statement(
             world.lock_quietly().cluster(cluster).member(ordinal),
             text,
         );

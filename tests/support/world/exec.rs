@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::super::server::FakeResponse;
 use super::super::streams::FakeExec;
-use super::log_files::run_file_script;
+use super::volume_files::run_file_script;
 use super::{ApiCall, ExecBehavior, PodState, SharedWorld, SimMember, World, client, sample};
 
 impl SharedWorld {
@@ -117,6 +117,9 @@ impl SharedWorld {
             let found = "kubectl-mariadb: zstd /usr/bin/zstd\nkubectl-mariadb: done\n";
             exec.write_stdout(found).await;
             return exec.exit(0).await;
+        }
+        if super::log_files::is_log_script(&script) {
+            return self.run_log_scripts(exec, ordinal, script).await;
         }
         if super::relay::is_probe_script(&script) {
             return self.answer_probe(exec).await;

@@ -247,7 +247,7 @@ impl SharedWorld {
             script.push(line);
         }
         let of_files =
-            super::log_files::run_file_script(self.lock().cluster(&set), ordinal, &script);
+            super::volume_files::run_file_script(self.lock().cluster(&set), ordinal, &script);
         if let Some(output) = of_files {
             exec.write_stdout(output).await;
             return exec.exit(0).await;

@@ -26,6 +26,7 @@ mod habits;
 pub mod helpers;
 mod init_containers;
 mod log_files;
+mod volume_files;
 mod objects;
 mod operator;
 mod relay;
@@ -60,6 +61,7 @@ pub struct World {
     /// Whole `Secret` objects.
     pub secrets: Vec<Value>,
     pub helpers: HelperJobs,
+    pub log_files: log_files::LogFiles,
     pub backups: backups::BackupVolume,
     pub schedules: schedules::ScheduleObjects,
     pub config_maps: ConfigMapStore,

@@ -306,6 +306,21 @@ pub enum Outcome {
     Replaced,
 }
 
+impl Outcome {
+    /// How the operation ended, in a few words.
+    #[must_use]
+    pub const fn describe(self, was_given_up: bool) -> &'static str {
+        match self {
+            _ if was_given_up => "given up",
+            Self::Done => "done",
+            Self::Aborted => "reverted",
+            Self::StatefulSetDeleted => "its StatefulSet was deleted",
+            Self::Refused => "refused, nothing was changed",
+            Self::Replaced => "replaced by another operation",
+        }
+    }
+}
+
 /// A finished operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -24,6 +24,7 @@ mod folders;
 mod formats;
 mod grastate;
 mod groups;
+mod logs;
 mod mixes;
 mod operations;
 mod permissions;

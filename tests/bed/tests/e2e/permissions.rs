@@ -75,6 +75,13 @@ fn of_row(row: &str) -> Result<Option<Try>> {
         "can-stop --node NODE" => Try::everywhere(&["can-stop", "--node", "n1"]),
         // The nodes of the bed are in no zone, but the command has to list them to find that out.
         "can-stop --zone ZONE" => Try::of(&["can-stop", "--zone", "nowhere"], &[1], ""),
+        "logs NAME" => Try::of(&["logs", "db"], &[0], "ready for connections"),
+        "logs NAME --slow" => Try::of(&["logs", "db", "--slow"], &[0], "ready for connections"),
+        // These also read the log of the operator, which runs in another namespace.
+        "logs NAME --operator" => Try::everywhere(&["logs", "db", "--operator"]),
+        "logs NAME --timeline" => Try::everywhere(&["logs", "db", "--timeline"]),
+        // It writes a local file: `logs::files_and_report`.
+        "report NAME" => return Ok(None),
         "sql NAME" => Try::of(&["sql", "db", "-e", "SELECT 6*7"], &[0], "42"),
         "sql (the only cluster)" => Try::of(&["sql", "-e", "SELECT 6*7"], &[0], "42"),
         "galera grastate NAME" => Try::of(&["galera", "grastate", "db"], &[0], "db-2"),

@@ -16,6 +16,7 @@ use crate::failover;
 use crate::formats;
 use crate::grastate;
 use crate::groups::TestGroup;
+use crate::logs;
 use crate::operations;
 use crate::permissions;
 use crate::point_in_time;
@@ -45,6 +46,7 @@ pub(super) fn slow_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestG
     groups.extend(volume_groups(one, other));
     groups.extend(backups(other));
     groups.extend(restores(one, other));
+    groups.extend(log_groups(one, other));
     groups.push(group(
         ClusterShape::new(ClusterKind::Galera, other),
         &[(
@@ -550,6 +552,22 @@ fn backups(version: MariadbSeries) -> Vec<TestGroup> {
             of(ClusterShape::new(ClusterKind::Galera, version)),
         ])
         .collect()
+}
+
+fn log_groups(one: MariadbSeries, other: MariadbSeries) -> [TestGroup; 2] {
+    [
+        group(
+            ClusterShape::new(ClusterKind::Galera, one),
+            &[("logs::galera_outage", SPOILS, logs::galera_outage)],
+        ),
+        group(
+            ClusterShape::new(ClusterKind::Replication, other),
+            &[
+                ("logs::files_and_report", KEEPS, logs::files_and_report),
+                ("logs::switchover", SPOILS, logs::switchover),
+            ],
+        ),
+    ]
 }
 
 fn restores(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {

@@ -1,0 +1,145 @@
+//! The `report` command.
+
+use std::io;
+use std::path::Path;
+
+use super::logs::{connect_and_select, read_records};
+use crate::api::Api;
+use crate::api::line_stream::LogRange;
+use crate::cli::CommandLine;
+use crate::cli::logs::ReportArgs;
+use crate::decide::finding::Severity;
+use crate::decide::log_selection::{ContainerChoice, LogSelection};
+use crate::decide::timeline::TimelineBuilder;
+use crate::decide::verdict::compute_verdict;
+use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::names::Target;
+use crate::model::snapshot::Snapshot;
+use crate::model::text_log::LogKind;
+use crate::observe::raw_objects::RawObjects;
+use crate::observe::text_logs::{LogQuery, LogUpdate, MergedLogs};
+use crate::observe::{self, ObserveOptions};
+use crate::output::Printer;
+use crate::output::command_line::InheritedFlags;
+use crate::output::logs::timeline::Timeline;
+use crate::output::progress::with_spinner;
+use crate::output::report::{ReportArchive, ReportSummary};
+use crate::output::status::ClusterStatusReport;
+use crate::process::{Process, run_async};
+
+/// Runs `report`.
+pub fn run_report(
+    request: &CommandLine,
+    args: &ReportArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
+    let options = ObserveOptions {
+        should_exec: true,
+        pod_timeout: request.pod_timeout,
+        clock: process.clock,
+    };
+    let work = async {
+        // The file gets its name when it is complete, and is deleted if the command ends earlier.
+        let file = create_temporary_file(&args.to)?;
+        let (api, name) = connect_and_select(request, args.target.as_ref(), process).await?;
+
+        let collect = async {
+            let target = Target {
+                namespace: api.namespace().to_owned(),
+                name: name.name().to_owned(),
+            };
+            let snapshot = observe::observe_with_journal(&api, &target, options).await?;
+            observe::ensure_kind_matches(&name, &snapshot)?;
+            let written = write_report(&api, &snapshot, args, options, file.as_file()).await;
+            written.map_err(|error| write_failure(&args.to, &error))
+        };
+        let summary =
+            with_spinner(process.terminal, "reading the cluster", Box::pin(collect)).await?;
+
+        file.persist_noclobber(&args.to)
+            .map_err(|failed| write_failure(&args.to, &failed.error))?;
+        Ok(summary)
+    };
+
+    match run_async(process.signals, work) {
+        Ok(summary) => printer.print_result(&summary),
+        Err(failure) => printer.print_failure(&failure),
+    }
+}
+
+/// Creates a file that only the user can read, in the directory of `path`.
+fn create_temporary_file(path: &Path) -> Result<tempfile::NamedTempFile, Failure> {
+    if path.symlink_metadata().is_ok() {
+        let message = format!("{} exists already", path.display());
+        return Err(
+            Failure::new(FailureKind::Usage, message).with_hint("name a new file with --to")
+        );
+    }
+
+    let directory = path.parent().filter(|it| !it.as_os_str().is_empty());
+    let created = tempfile::NamedTempFile::new_in(directory.unwrap_or_else(|| Path::new(".")));
+    created.map_err(|error| Failure {
+        kind: FailureKind::Usage,
+        ..write_failure(path, &error.kind().into())
+    })
+}
+
+fn write_failure(path: &Path, error: &io::Error) -> Failure {
+    let message = format!("{} cannot be written: {error}", path.display());
+    Failure::new(FailureKind::Other, message)
+}
+
+async fn write_report(
+    api: &Api,
+    snapshot: &Snapshot,
+    args: &ReportArgs,
+    options: ObserveOptions,
+    file: &std::fs::File,
+) -> io::Result<ReportSummary> {
+    let raw = RawObjects::read(api, snapshot).await;
+    let mut archive = ReportArchive::new(file, snapshot, &raw.secrets);
+    archive.add_objects(snapshot, &raw.objects)?;
+
+    // Without the user's flags, which may have a token and local paths.
+    let (verdict, flags) = (compute_verdict(snapshot), InheritedFlags::default());
+    let status = ClusterStatusReport::new(snapshot, &verdict, Some(Severity::Error), &flags);
+    archive.add_output("status", &status)?;
+
+    let query = report_query(snapshot, args);
+    let since = query.range.since;
+    let mut timeline = TimelineBuilder::new(snapshot);
+    let mut logs = MergedLogs::open(api, snapshot, query, options).await;
+    while let Some(update) = logs.next_update().await {
+        if let LogUpdate::Lines(lines) = update {
+            for line in lines {
+                timeline.add_line(&archive.add_log_line(line)?);
+            }
+        }
+    }
+
+    let mut unread = logs.into_unread();
+    let journals = read_records(api, snapshot, &mut unread).await;
+    for (set, journal) in &journals {
+        archive.add_document(&format!("journals/{set}.json"), journal)?;
+    }
+    let incidents = timeline.finish(&journals, since);
+    archive.add_output("timeline", &Timeline::new(snapshot, &incidents, &unread))?;
+
+    unread.optional.extend(raw.unread.iter().cloned());
+    archive.finish(&args.to, &unread)
+}
+
+fn report_query(snapshot: &Snapshot, args: &ReportArgs) -> LogQuery {
+    let mut selection = LogSelection::for_timeline(snapshot);
+    selection.containers = ContainerChoice::All;
+    selection.files.push(LogKind::Sst);
+    selection.files.extend(args.slow.then_some(LogKind::Slow));
+
+    let range = LogRange {
+        since: args.period.start(snapshot.taken_at),
+        tail: Some(args.tail),
+        should_follow: false,
+    };
+    LogQuery { selection, range }
+}

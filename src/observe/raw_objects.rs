@@ -1,0 +1,164 @@
+//! Reads the Kubernetes objects of a cluster in full, for `report`.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use serde_json::Value;
+
+use crate::api::Api;
+use crate::api::secret::read_secret_object;
+use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
+use crate::decide::MissingFact;
+use crate::model::fact::Why;
+use crate::model::redaction::{KnownSecrets, referenced_secrets};
+use crate::model::snapshot::Snapshot;
+
+/// The objects of a cluster, with their secrets still in them.
+#[derive(Default)]
+pub struct RawObjects {
+    /// Each object with the name of its resource, such as `pods`.
+    pub objects: Vec<(&'static str, Value)>,
+    /// The secrets in these objects, and the values of the Secrets to which they refer.
+    pub secrets: KnownSecrets,
+    pub unread: Vec<MissingFact>,
+}
+
+impl RawObjects {
+    pub async fn read(api: &Api, snapshot: &Snapshot) -> Self {
+        let mut found = Self::default();
+        let (namespace, objects) = (&snapshot.target.namespace, &snapshot.objects);
+
+        let sets = snapshot
+            .stateful_sets()
+            .map(|set| set.name.clone())
+            .collect();
+        (found.get(
+            api,
+            namespace,
+            "statefulsets",
+            ResourceKind::StatefulSets,
+            sets,
+        ))
+        .await;
+        if let Some(operator) = objects.manager.operator() {
+            let (kind, name) = (
+                ResourceKind::MariaDbs(operator.api_group),
+                operator.name.clone(),
+            );
+            found
+                .get(api, namespace, "mariadbs", kind, [name].into())
+                .await;
+        }
+
+        let pods = snapshot.members.keys().map(|it| snapshot.pod_name(*it));
+        let claims = objects.claims.as_result().into_iter().flatten();
+        let services = objects.services.as_result().into_iter().flatten();
+        let lists: [(_, _, BTreeSet<String>); 3] = [
+            ("pods", ResourceKind::Pods, pods.collect()),
+            (
+                "persistentvolumeclaims",
+                ResourceKind::Claims,
+                claims.map(|it| it.name.clone()).collect(),
+            ),
+            (
+                "services",
+                ResourceKind::Services,
+                services.map(|it| it.name.clone()).collect(),
+            ),
+        ];
+        for (resource, kind, names) in lists {
+            let listed = read_all_objects(api, kind, namespace).await.map(|mut all| {
+                all.retain(|it| {
+                    it["metadata"]["name"]
+                        .as_str()
+                        .is_some_and(|name| names.contains(name))
+                });
+                all
+            });
+            found.add(resource, listed);
+        }
+
+        let config_maps = found.mounted_config_maps();
+        (found.get(
+            api,
+            namespace,
+            "configmaps",
+            ResourceKind::ConfigMaps,
+            config_maps,
+        ))
+        .await;
+        found.learn_secrets(api, namespace).await;
+        found
+    }
+
+    async fn get(
+        &mut self,
+        api: &Api,
+        namespace: &str,
+        resource: &'static str,
+        kind: ResourceKind,
+        names: BTreeSet<String>,
+    ) {
+        let reads = names
+            .iter()
+            .map(|name| read_object(api, kind, namespace, name));
+        for object in join_all(reads).await {
+            self.add(resource, object.map(|object| vec![object]));
+        }
+    }
+
+    fn add(&mut self, resource: &'static str, objects: Result<Vec<Value>, ChangeFailure>) {
+        match objects {
+            Ok(objects) => (self.objects).extend(objects.into_iter().map(|it| (resource, it))),
+            Err(ChangeFailure::NotFound) => {}
+            Err(ChangeFailure::Forbidden(permission)) => {
+                self.add_unread(resource, Why::Forbidden(permission));
+            }
+            Err(ChangeFailure::OutcomeUnknown(message)) => {
+                self.add_unread(resource, Why::Failed(message));
+            }
+            Err(other) => self.add_unread(resource, Why::Failed(other.to_string())),
+        }
+    }
+
+    fn add_unread(&mut self, subject: &'static str, why: Why) {
+        let pod = None;
+        self.unread.push(MissingFact { subject, pod, why });
+    }
+
+    fn mounted_config_maps(&self) -> BTreeSet<String> {
+        let volumes = (self.objects.iter())
+            .filter_map(|(_, set)| set["spec"]["template"]["spec"]["volumes"].as_array())
+            .flatten();
+        let with_projected = volumes.flat_map(|volume| {
+            let sources = volume["projected"]["sources"].as_array();
+            sources.into_iter().flatten().chain([volume])
+        });
+        with_projected
+            .filter_map(|source| Some(source["configMap"]["name"].as_str()?.to_owned()))
+            .collect()
+    }
+
+    async fn learn_secrets(&mut self, api: &Api, namespace: &str) {
+        let mut names = BTreeSet::new();
+        for (_, object) in &self.objects {
+            self.secrets.add_from_object(object);
+            referenced_secrets(object, &mut names);
+        }
+        if let Some(password) = api.password() {
+            self.secrets.add(password.reveal());
+        }
+
+        let reads = names
+            .iter()
+            .map(|name| read_secret_object(api, namespace, name));
+        for secret in join_all(reads).await {
+            match secret {
+                Ok(secret) => secret
+                    .iter()
+                    .for_each(|it| self.secrets.add_from_secret(it)),
+                Err(why) => self.add_unread("secrets", why),
+            }
+        }
+    }
+}
