@@ -81,6 +81,9 @@ fn dispatch_command(request: &CommandLine, process: &mut Process, printer: &mut 
                 Err(failure) => printer.print_failure(&failure),
             }
         }
+        TopLevelCommand::Doctor(args) => {
+            commands::doctor::run_doctor(request, args, process, printer)
+        }
         TopLevelCommand::Wait(args) => commands::wait::run_wait(request, args, process, printer),
         TopLevelCommand::Logs(args) => commands::logs::run_logs(request, args, process, printer),
         TopLevelCommand::Report(args) => {

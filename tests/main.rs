@@ -11,6 +11,7 @@ mod binlog_purge;
 mod complete;
 mod connect;
 mod contract;
+mod doctor;
 mod exec;
 mod grastate;
 mod hints;

@@ -17,7 +17,7 @@ use crate::support::program::{RunOutput, run_quickly, start_plugin};
 use crate::support::server::{FakeApiServer, FakeResponse};
 use crate::support::world::client::SqlReply;
 use crate::support::world::{SharedWorld, SimCluster, World};
-use crate::{backup_schedule, screens, sessions};
+use crate::{backup_schedule, doctor, screens, sessions};
 
 /// The simulated cluster of an example, and what was done before.
 struct Scene {
@@ -57,6 +57,8 @@ const KILLED: &str = "killed: stop db";
 const SCENES: &[Scene] = &[
     scene("status -A", screens::fleet),
     scene("status db", screens::hung_member),
+    scene("doctor db", doctor::neglected),
+    scene("doctor -A --fail-on warning", doctor::fleet),
     scene("wait db --for=synced --timeout=10m", controlled),
     scene("wait db --for=primary=db-0", replicating),
     scene("can-stop db-2", controlled),

@@ -11,6 +11,7 @@ use futures::stream::{self, StreamExt as _};
 use serde_json::json;
 
 use crate::backup_schedule;
+use crate::doctor;
 use crate::support::interruptions::is_exhaustive;
 use crate::support::permission::Permission;
 use crate::support::program::{run_quickly, start_plugin};
@@ -241,6 +242,8 @@ const COMMANDS: &[Command] = &[
     ),
     Command::new("status (all of a namespace)", &["status"], fleet),
     Command::new("status -A", &["status", "-A"], fleet),
+    Command::new("doctor NAME", &["doctor", "db"], doctor::with_operator),
+    Command::new("doctor -A", &["doctor", "-A"], doctor::fleet),
     // The second check of `wait` comes after eight seconds: by then everything is watched.
     Command::new("wait NAME", &["wait", "db", "--for=healthy"], managed),
     Command::new("can-stop POD", &["can-stop", "db-0"], replication),

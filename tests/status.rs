@@ -296,7 +296,8 @@ async fn a_managed_cluster_says_by_whom_and_does_without_what_may_not_be_read() 
     let server = world.serve().await;
     let known = run_plugin(&server, STATUS).await.stdout;
     assert!(
-        known.contains("\nmanaged by mariadb-operator 25.10.4; ") && known.contains("MDB532"),
+        known.contains("\nmanaged by mariadb-operator 25.10.4; ")
+            && known.contains("kubectl mariadb doctor db"),
         "{known}"
     );
     world

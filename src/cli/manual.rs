@@ -38,6 +38,17 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
         exit_codes: &[Unhealthy, Unobserved, Forbidden],
     },
     ManualPage {
+        command: "doctor",
+        examples: &[
+            ("Audit one cluster", "doctor db"),
+            (
+                "In CI: fail if any cluster has a warning",
+                "doctor -A --fail-on warning",
+            ),
+        ],
+        exit_codes: &[Unhealthy, Unobserved, Forbidden],
+    },
+    ManualPage {
         command: "wait",
         examples: &[
             (

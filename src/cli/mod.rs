@@ -5,6 +5,7 @@ pub mod binlog;
 pub mod can_stop;
 pub mod complete;
 mod completion;
+pub mod doctor;
 pub mod duration;
 pub mod galera;
 pub mod global;
@@ -75,6 +76,7 @@ pub struct CommandLine {
 #[derive(Subcommand, Clone, Debug)]
 pub enum TopLevelCommand {
     Status(StatusArgs),
+    Doctor(doctor::DoctorArgs),
     Wait(WaitArgs),
     CanStop(CanStopArgs),
     Top(sessions::TopArgs),
@@ -189,6 +191,7 @@ const READ_ONLY_COMMANDS: &[&str] = &[
     "backup",
     "verify-data",
     "status",
+    "doctor",
     "wait",
     "can-stop",
     "top",

@@ -30,8 +30,8 @@ use crate::output::prompt::Prompter;
 use crate::output::sessions::kill::{KillReport, rollback_progress_line};
 use crate::process::{Process, run_async, run_until_interrupted, with_time_limit};
 
-use super::confirm::ensure_confirmed;
 use super::cluster::select_target_to_change;
+use super::confirm::ensure_confirmed;
 use super::top::all_sessions;
 
 /// Minimum interval between two progress lines, and the longest one between two checks.

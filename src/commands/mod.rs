@@ -8,6 +8,7 @@ mod cluster;
 pub mod complete;
 pub mod completion;
 mod confirm;
+pub mod doctor;
 pub mod explain;
 pub mod galera;
 mod helper_consent;

@@ -10,6 +10,7 @@ pub mod can_stop;
 pub mod component;
 pub mod data_volume;
 pub mod disputed_primary;
+pub mod doctor;
 pub mod errant;
 mod exit;
 pub mod finding;

@@ -1,6 +1,7 @@
 //! The data model. Values only: no clock, no network, no terminal, no dependency on other modules.
 
 pub mod activity;
+pub mod audit;
 pub mod backup;
 pub mod binary_log;
 pub mod binlog_files;

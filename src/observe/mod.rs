@@ -1,16 +1,17 @@
 //! Reads a cluster into a snapshot: API server and pods in parallel.
 
 pub mod activity;
-pub mod clients;
+pub mod audit;
 pub mod binlog_files;
+pub mod clients;
 pub mod comparison;
 mod datadirs;
 pub mod probe;
 pub mod raw_objects;
 pub mod restores;
 pub mod storage;
-pub mod volume_contents;
 pub mod text_logs;
+pub mod volume_contents;
 pub mod watch;
 
 mod assemble;
@@ -54,7 +55,7 @@ pub use claim_nodes::{add_claim_nodes, add_claim_nodes_if_unschedulable};
 pub use datadirs::{
     find_volume_nodes, observe_datadirs, recovered_positions_in_logs, sample_crash_looping_members,
 };
-pub use extras::add_node;
+pub use extras::{add_node, read_all_nodes};
 pub use fleet::{Fleet, observe_clusters, observe_fleet};
 pub use journals::find_operation_target;
 pub use options::{ObserveOptions, unknown_on_timeout};

@@ -12,6 +12,7 @@ pub mod command_line;
 pub mod complete;
 pub mod completion;
 pub mod crash;
+pub mod doctor;
 pub mod errant;
 pub mod explain;
 pub mod grastate;

@@ -13,6 +13,7 @@ use super::backup_schedule::ScheduleChange;
 use super::backup_status::BackupSummary;
 use super::binlog_purge::BinlogPurgeReport;
 use super::can_stop::CanStopReport;
+use super::doctor::{AuditList, AuditReport};
 use super::errant::SavedTransactions;
 use super::explain::{Explanation, ExplanationList};
 use super::grastate::GrastateOutput;
@@ -22,9 +23,9 @@ use super::operation::{
     JournalList, JournalStatus, OperationReport, PlanOutput, ProgressEvent, RefusalOutput,
 };
 use super::operator_restore::OperatorRestoreReport;
+use super::report::ReportSummary;
 use super::sessions::kill::KillReport;
 use super::sessions::top::TopReport;
-use super::report::ReportSummary;
 use super::sql::document::{self, SqlResult, SqlRow};
 use super::sql::side_by_side::SqlComparison;
 use super::status::{ClusterStatusReport, StatusList};
@@ -119,6 +120,14 @@ fn all_schemas() -> Vec<(&'static str, Value)> {
         (
             CanStopReport::KIND,
             document_schema::<CanStopReport>(CanStopReport::KIND),
+        ),
+        (
+            AuditReport::KIND,
+            document_schema::<AuditReport>(AuditReport::KIND),
+        ),
+        (
+            AuditList::KIND,
+            document_schema::<AuditList>(AuditList::KIND),
         ),
         (
             Explanation::KIND,

@@ -19,6 +19,7 @@ macro_rules! rules {
     };
 }
 
+pub mod audit;
 pub mod backup;
 pub mod galera;
 pub mod kubernetes;
@@ -47,6 +48,7 @@ pub fn all_rules() -> &'static [&'static Rule] {
         ];
         let last = [
             managers::ALL,
+            audit::ALL,
             backup::ALL,
             operations::ALL,
             volumes::ALL,

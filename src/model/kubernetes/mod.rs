@@ -290,6 +290,13 @@ pub struct PodLayout {
 }
 
 impl PodLayout {
+    /// Whether the template has the variable with which the chart of CloudPirates switches Galera on.
+    #[must_use]
+    pub fn is_cloud_pirates_galera(&self) -> bool {
+        let mut indicators = self.galera_indicators.iter();
+        indicators.any(|indicator| indicator == "env: MARIADB_GALERA_CLUSTER")
+    }
+
     /// The names of the other containers that have the same image as the server.
     pub fn containers_with_server_image(&self) -> impl Iterator<Item = &str> {
         self.other_images

@@ -61,14 +61,14 @@ pub fn describe_changes(before: &ClusterStatusReport, after: &ClusterStatusRepor
     for new in after
         .findings
         .iter()
-        .filter(|new| !contains_finding(&before.findings, new))
+        .filter(|new| !contains_finding(&before.findings, new) && !after.leaves_to_doctor(new))
     {
         sentences.push(format!("+{} {}", new.code, new.summary));
     }
     for old in before
         .findings
         .iter()
-        .filter(|old| !contains_finding(&after.findings, old))
+        .filter(|old| !contains_finding(&after.findings, old) && !before.leaves_to_doctor(old))
     {
         let is_still_reported = after.findings.iter().any(|new| new.code == old.code);
         if !is_still_reported {

@@ -129,7 +129,7 @@ impl StatusList {
 }
 
 /// The sort key of an exit code. The worst has the lowest rank.
-fn exit_rank(exit: Exit) -> usize {
+pub fn exit_rank(exit: Exit) -> usize {
     EXIT_CODES_WORST_FIRST
         .iter()
         .position(|worse| *worse == exit)

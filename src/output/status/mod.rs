@@ -22,17 +22,20 @@ pub use self::changes::describe_changes;
 use self::galera::DonorsAndJoiners;
 pub use self::galera::GaleraStatus;
 pub use self::list::StatusList;
+pub(super) use self::list::exit_rank;
 pub use self::manager::ManagerStatus;
 pub use self::pod::{PodStatus, Role};
 pub use self::replication::ReplicationStatus;
 pub use self::unknown::{UnknownReason, UnreadFact, value_or_unknown_reason};
+pub(super) use self::without_stateful_set::mariadb_listing_error;
 pub use watch::StatusHistory;
 
 use super::CommandOutput;
 use super::command_line::InheritedFlags;
 use super::styled::StyledText;
 use crate::decide;
-use crate::decide::finding::{Finding, Severity};
+use crate::decide::finding::{Finding, NextCommand, Severity};
+use crate::decide::rules::audit::is_advice;
 use crate::decide::stability::SnapshotComparison;
 use crate::decide::{ClusterState, Verdict};
 use crate::failure::Exit;
@@ -138,6 +141,11 @@ pub struct ClusterStatusReport {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "settled")]
     pub stability: Option<StabilityStatus>,
+    /// The command that the screen names in place of the findings that are only advice. `None` if
+    /// they are shown, because they set the exit code.
+    #[serde(skip)]
+    #[cfg_attr(test, schemars(skip))]
+    doctor_command: Option<String>,
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
     exit: Exit,
@@ -297,6 +305,7 @@ impl ClusterStatusReport {
         versions.sort();
         versions.dedup();
 
+        let doctor = NextCommand::plugin(&format!("doctor {}", snapshot.target.name));
         let needed = gaps.required.iter().map(|gap| UnreadFact::new(gap, true));
         Self {
             checked_at: snapshot.taken_at,
@@ -335,8 +344,15 @@ impl ClusterStatusReport {
                 .collect(),
             connection_loss: None,
             stability: None,
+            doctor_command: (fail_on != Some(Severity::Info))
+                .then(|| flags.format_command(&doctor, &snapshot.target.namespace)),
             exit,
         }
+    }
+
+    /// Whether the screen leaves `finding` to `doctor`.
+    fn leaves_to_doctor(&self, finding: &FindingStatus) -> bool {
+        self.doctor_command.is_some() && is_advice(&finding.code)
     }
 
     /// Records that the API server cannot be reached. The current state is then unknown, so exit
@@ -456,7 +472,7 @@ fn server_role(
 }
 
 impl FindingStatus {
-    fn new(finding: &Finding, target: &Target, flags: &InheritedFlags) -> Self {
+    pub(super) fn new(finding: &Finding, target: &Target, flags: &InheritedFlags) -> Self {
         let evidence = |evidence: &crate::decide::finding::Evidence| EvidenceStatus {
             source: evidence.source.clone(),
             value: evidence.value.clone(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::pod::{PodStatus, ServerStatus};
-use super::{ClusterStatusReport, Role, TopologyStatus, UnreadFact, blocks};
+use super::{ClusterStatusReport, FindingStatus, Role, TopologyStatus, UnreadFact, blocks};
 use crate::decide::ClusterState;
 use crate::decide::rules;
 use crate::model::fact::Why;
@@ -36,6 +36,7 @@ pub(super) fn render_status(status: &ClusterStatusReport, wide: bool, out: &mut 
     if status.has_stateful_set {
         blocks::render_last_backup(status, out);
     }
+    render_advice_hint(status, out);
     render_unread_optional_facts(status, out);
 }
 
@@ -135,26 +136,44 @@ fn render_stability(status: &ClusterStatusReport, out: &mut StyledText) {
 }
 
 fn render_findings(status: &ClusterStatusReport, out: &mut StyledText) {
-    for finding in status
-        .findings
-        .iter()
-        .filter(|finding| finding.code != rules::unreadable::EXTRAS_UNREADABLE.code)
-    {
+    let shown = status.findings.iter().filter(|finding| {
+        finding.code != rules::unreadable::EXTRAS_UNREADABLE.code
+            && !status.leaves_to_doctor(finding)
+    });
+    for finding in shown {
         out.end_line();
-        let label: TextStyle = finding.severity.into();
+        finding.render_summary_and_evidence(out);
+        finding.render_commands(out);
+    }
+}
+
+/// Names `doctor` if the screen has left findings to it.
+fn render_advice_hint(status: &ClusterStatusReport, out: &mut StyledText) {
+    let has_advice = (status.findings.iter()).any(|finding| status.leaves_to_doctor(finding));
+    if let Some(command) = status.doctor_command.as_ref().filter(|_| has_advice) {
+        out.push_plain(format!("{:<19}", "advice"))
+            .push_line(TextStyle::Command, command);
+    }
+}
+
+impl FindingStatus {
+    pub(in crate::output) fn render_summary_and_evidence(&self, out: &mut StyledText) {
         let prefix = vec![
-            Span::new(label, finding.severity.name()),
-            Span::plain(format!(" {}  ", finding.code)),
+            Span::new(self.severity.into(), self.severity.name()),
+            Span::plain(format!(" {}  ", self.code)),
         ];
-        out.push_wrapped(prefix, TextStyle::Plain, &finding.summary);
-        for evidence in &finding.evidence {
+        out.push_wrapped(prefix, TextStyle::Plain, &self.summary);
+        for evidence in &self.evidence {
             out.push_wrapped(
                 vec![Span::plain("  - ")],
                 TextStyle::Faint,
                 &format!("{}: {}", evidence.source, evidence.value),
             );
         }
-        for command in &finding.next_commands {
+    }
+
+    pub(in crate::output) fn render_commands(&self, out: &mut StyledText) {
+        for command in &self.next_commands {
             out.push_plain("  → ")
                 .push_line(TextStyle::Command, command);
         }

@@ -52,6 +52,7 @@ impl ClusterStatusReport {
             unread_facts: Vec::new(),
             connection_loss: None,
             stability: None,
+            doctor_command: None,
             exit,
         }
     }
@@ -69,7 +70,7 @@ impl ClusterStatusReport {
 }
 
 /// Builds the status report entry that says why the `MariaDB` objects could not be listed.
-pub(super) fn mariadb_listing_error(why: &Why) -> UnreadFact {
+pub fn mariadb_listing_error(why: &Why) -> UnreadFact {
     UnreadFact::new(
         &MissingFact {
             subject: "mariadbs",

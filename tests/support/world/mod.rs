@@ -26,7 +26,6 @@ mod habits;
 pub mod helpers;
 mod init_containers;
 mod log_files;
-mod volume_files;
 mod objects;
 mod operator;
 mod relay;
@@ -40,6 +39,7 @@ mod schedules;
 pub mod seeding;
 pub mod sessions;
 pub mod tables;
+mod volume_files;
 pub mod volumes;
 mod watches;
 

@@ -56,13 +56,10 @@ fn image_value(from: &str, to: &str, has_image_values: bool) -> String {
 }
 
 fn replicas_value(layout: &PodLayout, replicas: u32) -> String {
-    // The variable with which the chart of CloudPirates switches Galera on.
-    let is_cloud_pirates =
-        (layout.galera_indicators.iter()).any(|sign| sign == "env: MARIADB_GALERA_CLUSTER");
     let name = match layout.chart.as_ref().map(|chart| chart.kind) {
         Some(ChartKind::BitnamiGalera) => "replicaCount",
         Some(ChartKind::Bitnami) => "secondary.replicaCount",
-        None if is_cloud_pirates => "galera.replicaCount",
+        None if layout.is_cloud_pirates_galera() => "galera.replicaCount",
         None => "the number of pods (often replicaCount or replicas)",
     };
     format!("{name} to {replicas}")

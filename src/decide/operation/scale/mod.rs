@@ -12,7 +12,7 @@ mod galera_volumes;
 mod health;
 mod joiner;
 mod memo;
-mod probes;
+pub mod probes;
 mod replica_volumes;
 mod scale_in;
 mod scale_out;

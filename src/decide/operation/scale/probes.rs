@@ -14,7 +14,7 @@ use crate::model::transfer::ByteSize;
 
 /// The time, in seconds, that an SST may take under the probe settings which the plugin suggests to
 /// the user.
-const SUGGESTED_SST_TIME_LIMIT_SECONDS: u32 = 3 * 3600;
+pub const SUGGESTED_SST_TIME_LIMIT_SECONDS: u32 = 3 * 3600;
 
 /// The probe that can kill a starting container, with its name: the startup probe, or else the
 /// liveness probe.
@@ -29,15 +29,20 @@ fn startup_or_liveness_probe(layout: &PodLayout) -> Option<(&'static str, &Probe
         .map(|probe| ("liveness", probe)))
 }
 
+/// The probe that may end a long SST, with its name. `None` if the probe knows about SSTs, or allows
+/// the suggested time.
+pub fn probe_that_limits_sst(layout: &PodLayout) -> Option<(&'static str, &Probe)> {
+    startup_or_liveness_probe(layout).filter(|(_, probe)| {
+        let expects_sst =
+            matches!(&probe.handler, ProbeHandler::Exec(command) if command.contains("sst"));
+        !expects_sst && probe.seconds_until_kill() < SUGGESTED_SST_TIME_LIMIT_SECONDS
+    })
+}
+
 /// The warning that a startup or liveness probe may kill a new member during its SST. It is only a
 /// warning, because the duration of the SST cannot be predicted.
 pub fn probe_timeout_warning(snapshot: &Snapshot) -> Option<String> {
-    let (kind, probe) = startup_or_liveness_probe(&snapshot.objects.stateful_set.pod_layout)?;
-    let expects_sst =
-        matches!(&probe.handler, ProbeHandler::Exec(command) if command.contains("sst"));
-    if expects_sst || probe.seconds_until_kill() >= SUGGESTED_SST_TIME_LIMIT_SECONDS {
-        return None;
-    }
+    let (kind, probe) = probe_that_limits_sst(&snapshot.objects.stateful_set.pod_layout)?;
 
     let members = snapshot.members.values();
     let size = members

@@ -112,11 +112,12 @@ fn every_rule_has_a_case() {
 
     // Refusals of commands are not part of a verdict: they are tested with the operations and in
     // tests/operations.rs. An object without a StatefulSet has no snapshot: see
-    // `missing_statefulset`.
+    // `missing_statefulset`. The findings of an audit have their cases in `doctor`.
     let is_verdict_rule = |code: &&str| {
         !code.starts_with("MDB7")
             && !code.starts_with("MDB8")
             && *code != crate::decide::rules::managers::NO_STATEFUL_SET.code
+            && (crate::decide::rules::audit::ALL.iter()).all(|rule| rule.code != *code)
     };
 
     let uncovered: Vec<&str> = all_rules()

@@ -16,6 +16,7 @@ mod contract;
 mod copies;
 mod disk;
 mod disturbed;
+mod doctor;
 mod documents;
 mod dumps;
 mod exactness;

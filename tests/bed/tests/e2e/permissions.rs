@@ -70,6 +70,8 @@ fn of_row(row: &str) -> Result<Option<Try>> {
         "status -A" => Try::everywhere(&["status", "-A"]),
         "status NAME --password-from …" => Try::of(&["status", "db", "--password-from=secret/db-root:password"], &[8], ""),
         "status NAME --no-exec" => Try::of(&["status", "db", "--no-exec"], &[0, 4], "db-2"),
+        "doctor NAME" => Try::of(&["doctor", "db"], &[0], "checks passed"),
+        "doctor -A" => Try::everywhere(&["doctor", "-A"]),
         "wait NAME" => Try::of(&["wait", "db", "--for=healthy", "--timeout=2m"], &[0], "db-2"),
         "can-stop POD" => Try::of(&["can-stop", "db-1"], &[0, 5], "db-1"),
         "can-stop --node NODE" => Try::everywhere(&["can-stop", "--node", "n1"]),

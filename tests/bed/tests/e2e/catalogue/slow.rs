@@ -10,6 +10,7 @@ use crate::charts;
 use crate::copies;
 use crate::disk;
 use crate::disturbed;
+use crate::doctor;
 use crate::documents;
 use crate::exactness;
 use crate::failover;
@@ -538,6 +539,12 @@ fn backups(version: MariadbSeries) -> Vec<TestGroup> {
             group(
                 shape,
                 &[("backup::by_the_operator", KEEPS, backup::by_the_operator)],
+            )
+        }))
+        .chain([ClusterKind::Galera, ClusterKind::Replication].map(|kind| {
+            group(
+                ClusterShape::new(kind, version),
+                &[("doctor::fixes", SPOILS, doctor::fixes_work_as_printed)],
             )
         }))
         .chain(compared.map(|shape| {

@@ -1,0 +1,142 @@
+//! The `doctor` command.
+
+use futures::future::FutureExt as _;
+use futures::stream::{self, StreamExt as _};
+
+use crate::api::connect::connect;
+use crate::api::deployments::explain_unsupported_deployment;
+use crate::api::objects::NamespaceScope;
+use crate::api::secret::with_password_from_secret;
+use crate::api::{Api, Password};
+use crate::cli::CommandLine;
+use crate::cli::doctor::DoctorArgs;
+use crate::decide::doctor::{audit_cluster, audit_without_stateful_set};
+use crate::failure::{Exit, Failure};
+use crate::model::audit::AuditFacts;
+use crate::observe::audit::read_audit_facts;
+use crate::observe::{self, Fleet, ObserveOptions};
+use crate::output::Printer;
+use crate::output::command_line::InheritedFlags;
+use crate::output::doctor::{AuditList, AuditReport};
+use crate::output::progress::with_spinner;
+use crate::process::{Process, run_async};
+
+use super::missing_password::prompt_if_password_missing;
+use super::status::no_cluster_failure;
+
+/// Each cluster takes one exec for each server, and about six requests.
+const MAX_PARALLEL_CLUSTERS: usize = 8;
+
+/// Runs `doctor`. A single cluster is shown in detail, and several as a table with one row each.
+pub fn run_doctor(
+    request: &CommandLine,
+    args: &DoctorArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
+    let (fleet, facts) = match read_with_password_prompt(request, args, process) {
+        Ok(read) => read,
+        Err(failure) => return printer.print_failure(&failure),
+    };
+
+    let password_from = request.password_from.as_ref();
+    let flags = InheritedFlags::new(&request.connection, password_from, args.all_namespaces);
+    let fail_on = args.fail_on.min_severity();
+    let audited = fleet.clusters.iter().zip(&facts).map(|(snapshot, facts)| {
+        let audit = audit_cluster(snapshot, facts);
+        AuditReport::new(&snapshot.target, snapshot.taken_at, &audit, fail_on, &flags)
+    });
+    let uncreated = fleet.clusters_without_stateful_set.iter().map(|cluster| {
+        let audit = audit_without_stateful_set(cluster);
+        AuditReport::new(
+            &cluster.target(),
+            cluster.observed_at,
+            &audit,
+            fail_on,
+            &flags,
+        )
+    });
+    let reports: Vec<AuditReport> = audited.chain(uncreated).collect();
+
+    match reports.as_slice() {
+        [only] if !args.all_namespaces => printer.print_result(only),
+        _ => printer.print_result(&AuditList::new(reports, fleet.incomplete_reason.as_ref())),
+    }
+}
+
+fn read_with_password_prompt(
+    request: &CommandLine,
+    args: &DoctorArgs,
+    process: &Process,
+) -> Result<(Fleet, Vec<AuditFacts>), Failure> {
+    let read = |password| {
+        let reading = Box::pin(read_clusters(request, args, process, password));
+        let reading = with_spinner(process.terminal, "reading the cluster", reading);
+        run_async(process.signals, reading)
+    };
+
+    let (fleet, facts) = read(None)?;
+    if let [only] = fleet.clusters.as_slice()
+        && !args.all_namespaces
+        && let Some(password) = prompt_if_password_missing(only, request, process)?
+    {
+        return read(Some(password));
+    }
+    Ok((fleet, facts))
+}
+
+/// Reads the requested clusters, and the audit facts of each in the same order.
+async fn read_clusters(
+    request: &CommandLine,
+    args: &DoctorArgs,
+    process: &Process,
+    entered_password: Option<Password>,
+) -> Result<(Fleet, Vec<AuditFacts>), Failure> {
+    let connection = (&request.connection).into();
+    let api = connect(&connection, &process.env, process.home.as_deref()).await?;
+    let password_from = request.password_from.as_ref();
+    let mut api = with_password_from_secret(api, password_from, args.all_namespaces).await?;
+    if let Some(password) = entered_password {
+        api = api.with_password(password);
+    }
+
+    let limit = request.pod_timeout;
+    let options = ObserveOptions {
+        should_exec: true,
+        pod_timeout: limit,
+        clock: process.clock,
+    };
+    let fleet = Box::pin(observe_requested_clusters(&api, args, options)).await?;
+
+    let nodes = observe::read_all_nodes(&api, limit).shared();
+    let facts = stream::iter(&fleet.clusters)
+        .map(|snapshot| read_audit_facts(&api, snapshot, nodes.clone(), limit))
+        .buffered(MAX_PARALLEL_CLUSTERS)
+        .collect()
+        .await;
+    Ok((fleet, facts))
+}
+
+async fn observe_requested_clusters(
+    api: &Api,
+    args: &DoctorArgs,
+    options: ObserveOptions,
+) -> Result<Fleet, Failure> {
+    if let Some(target) = &args.target {
+        return Ok(observe::observe_named_target(api, target, options)
+            .await?
+            .into());
+    }
+
+    let scope = if args.all_namespaces {
+        NamespaceScope::AllNamespaces
+    } else {
+        NamespaceScope::Namespace(api.namespace())
+    };
+    let fleet = observe::observe_fleet(api, scope, None, options, |_| ()).await?;
+    if fleet.is_empty() {
+        let failure = no_cluster_failure(scope, None, fleet.incomplete_reason.as_ref());
+        return Err(explain_unsupported_deployment(api, scope, None, failure).await);
+    }
+    Ok(fleet)
+}

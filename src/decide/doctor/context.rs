@@ -1,0 +1,99 @@
+//! What all checks of an audit have in common.
+
+use serde_json::Value;
+
+use crate::decide::Verdict;
+use crate::model::audit::{AuditFacts, GlobalVariables, SetDefinition, container_named};
+use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::StatefulSet;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::{ReplicationPrimary, Topology};
+
+pub(super) const MIB: u64 = 1 << 20;
+
+pub(super) struct AuditContext<'a> {
+    pub snapshot: &'a Snapshot,
+    pub facts: &'a AuditFacts,
+    pub topology: Topology,
+    pub verdict: Verdict,
+    /// Whether the checks of `upgrade` allow replacing the pods.
+    pub can_replace_pods: bool,
+}
+
+/// The value of a fact, or the reason to skip the check that requires it.
+pub(super) fn required<T>(fact: &Fact<T>) -> Result<&T, Why> {
+    fact.as_result().map_err(Clone::clone)
+}
+
+impl<'a> AuditContext<'a> {
+    pub fn cluster_name(&self) -> &'a str {
+        &self.snapshot.target.name
+    }
+
+    pub fn pod_names(&self, ordinals: &[Ordinal]) -> Vec<String> {
+        let name = |ordinal: &Ordinal| self.snapshot.pod_name(*ordinal);
+        ordinals.iter().map(name).collect()
+    }
+
+    pub const fn primary(&self) -> Option<Ordinal> {
+        match self.topology {
+            Topology::Replication {
+                primary: ReplicationPrimary::Pod(primary),
+            } => Some(primary),
+            _ => None,
+        }
+    }
+
+    pub fn definition(&self, set: &StatefulSet) -> Result<&'a SetDefinition, Why> {
+        let definition = required(&self.facts.definitions)?.get(&set.name);
+        definition.ok_or(Why::NotRequested)
+    }
+
+    /// The server's container in the pod template of `set`.
+    pub fn server_container(&self, set: &StatefulSet) -> Result<&'a Value, Why> {
+        let template = &self.definition(set)?.pod_template;
+        Ok(container_named(template, &set.pod_layout.server_container))
+    }
+
+    /// The variables of the servers that have reported them. Fails if none has.
+    pub fn variables(&self) -> Result<Vec<(Ordinal, &'a GlobalVariables)>, Why> {
+        let facts = self.facts.variables.iter();
+        let known: Vec<_> = facts
+            .filter_map(|(ordinal, variables)| Some((*ordinal, variables.as_result().ok()?)))
+            .collect();
+        if !known.is_empty() {
+            return Ok(known);
+        }
+
+        let mut facts = self.facts.variables.values();
+        let unread = facts.find_map(|variables| variables.as_result().err());
+        Err(unread.cloned().unwrap_or_else(|| self.why_no_server()))
+    }
+
+    /// The reason to skip a check because no server responds.
+    pub fn why_no_server(&self) -> Why {
+        let mut members = self.snapshot.members.values();
+        let why = members.find_map(|member| member.server.as_result().err());
+        why.cloned()
+            .unwrap_or_else(|| Why::NotRunning("no server runs".to_owned()))
+    }
+
+    /// The size of the largest data directory, if any was measured.
+    pub fn data_bytes(&self) -> Option<u64> {
+        let members = self.snapshot.members.values();
+        members
+            .filter_map(|member| member.data_dir.as_result().ok()?.data_bytes)
+            .max()
+    }
+
+    /// `note` for a check that has passed, and on how many servers if that is not all.
+    pub fn note_for_servers(&self, note: &str, checked_count: usize) -> String {
+        let total = self.snapshot.desired_ordinals().count();
+        if checked_count < total {
+            format!("{note} ({checked_count} of {total} servers were read)")
+        } else {
+            note.to_owned()
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Checks whether the release series of the servers is still maintained.
+
+use jiff::civil::{Date, date};
+use jiff::tz::TimeZone;
+
+use crate::decide::finding::{Finding, NextCommand};
+use crate::decide::operation::rolling::upgrade::image_repository;
+use crate::decide::rules::audit as rules;
+use crate::model::fact::Why;
+use crate::model::member_lookup::responding_server;
+use crate::model::version::Version;
+
+use super::CheckOutcome;
+use super::context::AuditContext;
+use super::fix::AuditFinding;
+
+/// The long-term series, each with the last day of its maintenance by the MariaDB Foundation. Every
+/// other series before the last of them has ended.
+const MAINTENANCE_ENDS: [((u32, u32), Date); 5] = [
+    ((10, 6), date(2026, 7, 6)),
+    ((10, 11), date(2028, 2, 16)),
+    ((11, 4), date(2029, 5, 29)),
+    ((11, 8), date(2028, 6, 4)),
+    ((12, 3), date(2029, 6, 30)),
+];
+const NOTICE_DAYS: i32 = 180;
+
+pub(super) fn check_end_of_life(context: &AuditContext) -> Result<CheckOutcome, Why> {
+    let snapshot = context.snapshot;
+    let versions = (snapshot.members.keys())
+        .filter_map(|ordinal| Some((&responding_server(snapshot, *ordinal)?.version, *ordinal)));
+    let (version, oldest) = versions.min().ok_or_else(|| context.why_no_server())?;
+    let series = version.series();
+
+    let own = (version.major, version.minor);
+    let end = MAINTENANCE_ENDS.iter().find(|(known, _)| *known == own);
+    let successor = MAINTENANCE_ENDS.iter().find(|(known, _)| *known > own);
+    if is_enterprise(version) || (end.is_none() && successor.is_none()) {
+        let why = format!("the end of maintenance of {} is not known", version.text);
+        return Err(Why::Failed(why));
+    }
+
+    let today = snapshot.taken_at.to_zoned(TimeZone::UTC).date();
+    let (rule, summary) = match end.map(|(_, end)| (end, (*end - today).get_days())) {
+        None => (
+            &rules::END_OF_LIFE,
+            format!("MariaDB {series} is no longer maintained"),
+        ),
+        Some((end, ..0)) => (
+            &rules::END_OF_LIFE,
+            format!("the maintenance of MariaDB {series} ended on {end}"),
+        ),
+        Some((end, 0..NOTICE_DAYS)) => (
+            &rules::END_OF_LIFE_SOON,
+            format!("the maintenance of MariaDB {series} ends on {end}"),
+        ),
+        Some((end, _)) => {
+            let note = format!("MariaDB {series} is maintained until {end}");
+            return Ok(CheckOutcome::Passed(note));
+        }
+    };
+
+    let source = format!("version of {}", snapshot.pod_name(oldest));
+    let finding = Finding::new(rule, summary).with_evidence(source, version);
+    let repository = image_repository(&snapshot.stateful_set_of(oldest).pod_layout.image);
+    let upgrade = successor.map(|((major, minor), _)| {
+        let name = context.cluster_name();
+        NextCommand::plugin(&format!(
+            "upgrade {name} --image {repository}:{major}.{minor}"
+        ))
+    });
+    let finding = AuditFinding::new(finding, "Upgrade to the next long-term series.");
+    Ok(CheckOutcome::Found(vec![finding.with_commands(upgrade)]))
+}
+
+/// MariaDB Enterprise Server has dates of its own.
+fn is_enterprise(version: &Version) -> bool {
+    version.text.to_ascii_lowercase().contains("enterprise")
+}

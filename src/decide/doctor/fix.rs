@@ -1,0 +1,240 @@
+//! The fix of a finding, in the form of what defines the cluster: a `MariaDB` object, the values of
+//! a chart, a Git repository, or the StatefulSet itself.
+
+use serde_json::{Value, json};
+
+use crate::decide::finding::{Finding, NextCommand};
+use crate::decide::manager::{grace_period_field, mariadb_object};
+use crate::model::gitops::GitOpsOwner;
+use crate::model::kubernetes::{ChartKind, StatefulSet};
+use crate::model::names::Ordinal;
+
+use super::context::AuditContext;
+
+/// A finding with its fix. The commands of the fix are those of the finding.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuditFinding {
+    pub finding: Finding,
+    /// `None` for a present fault, whose commands `status` chooses.
+    pub fix: Option<Fix>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fix {
+    /// What to change, and where.
+    pub description: String,
+    pub snippet: Option<Snippet>,
+}
+
+/// Text for the user to put into a file or a statement.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Snippet {
+    Lines(Vec<String>),
+    /// Helm values, or a part of a manifest.
+    Yaml(Value),
+}
+
+impl From<Finding> for AuditFinding {
+    fn from(finding: Finding) -> Self {
+        Self { finding, fix: None }
+    }
+}
+
+impl AuditFinding {
+    pub(super) fn new(finding: Finding, description: impl Into<String>) -> Self {
+        let fix = Fix {
+            description: description.into(),
+            snippet: None,
+        };
+        Self {
+            finding,
+            fix: Some(fix),
+        }
+    }
+
+    pub(super) fn with_snippet(mut self, snippet: Snippet) -> Self {
+        if let Some(fix) = &mut self.fix {
+            fix.snippet = Some(snippet);
+        }
+        self
+    }
+
+    pub(super) fn with_commands(mut self, commands: impl IntoIterator<Item = NextCommand>) -> Self {
+        self.finding.next_commands.extend(commands);
+        self
+    }
+}
+
+/// A chart whose values are known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum KnownChart {
+    Bitnami,
+    BitnamiGalera,
+    CloudPiratesGalera,
+}
+
+/// The Helm release of a StatefulSet whose chart is known.
+pub(super) struct KnownRelease<'a> {
+    pub name: &'a str,
+    pub chart: KnownChart,
+    /// The key under which the values of this StatefulSet are, such as `secondary`.
+    section: Option<&'a str>,
+}
+
+impl<'a> KnownRelease<'a> {
+    pub fn of_set(context: &AuditContext<'a>, set: &'a StatefulSet) -> Option<Self> {
+        let controllers = &context.definition(set).ok()?.controllers;
+        let layout = &set.pod_layout;
+        let chart = match layout.chart.as_ref().map(|chart| chart.kind) {
+            Some(ChartKind::Bitnami) => KnownChart::Bitnami,
+            Some(ChartKind::BitnamiGalera) => KnownChart::BitnamiGalera,
+            None if layout.is_cloud_pirates_galera() => KnownChart::CloudPiratesGalera,
+            None => return None,
+        };
+
+        let component = layout.pod_labels.get("app.kubernetes.io/component");
+        Some(Self {
+            name: controllers.helm_release.as_deref()?,
+            chart,
+            section: (chart == KnownChart::Bitnami)
+                .then(|| component.map_or("primary", String::as_str)),
+        })
+    }
+
+    /// Fixes `finding` by `values`, which are relative to the section of the StatefulSet.
+    pub fn fix_by_values(&self, finding: Finding, action: &str, values: Value) -> AuditFinding {
+        let values = match self.section {
+            Some(section) => json!({ section: values }),
+            None => values,
+        };
+        let description = format!("{action}. Upgrade Helm release {} with:", self.name);
+        AuditFinding::new(finding, description).with_snippet(Snippet::Yaml(values))
+    }
+}
+
+/// One change of the pods of a StatefulSet, in each form that it can take.
+pub(super) struct PodChange {
+    /// An imperative sentence without its full stop.
+    pub action: String,
+    /// A strategic merge patch of the pod's spec.
+    pub pod_spec: Value,
+    /// A merge patch of the spec of a `MariaDB` object. `None` for the grace period, which only some
+    /// versions of the operator have.
+    pub operator_spec: Option<Value>,
+    /// `None` if the chart is not known, or has no such value.
+    pub chart_values: Option<Value>,
+}
+
+/// Fixes `finding` by a change of the pods of `set`. No command is suggested that a GitOps tool
+/// would revert, or that replaces pods although `upgrade` would refuse to.
+pub(super) fn fix_by_pod_change<'a>(
+    context: &AuditContext<'a>,
+    set: &'a StatefulSet,
+    finding: Finding,
+    change: PodChange,
+) -> AuditFinding {
+    let name = &set.name;
+    let mut action = change.action;
+    if !context.can_replace_pods {
+        action.push_str(" (this replaces the pods, which is not known to be safe now)");
+    }
+    if let Some((release, values)) = KnownRelease::of_set(context, set).zip(change.chart_values) {
+        return release.fix_by_values(finding, &action, values);
+    }
+
+    let (object, patch, commands) = match (mariadb_object(context.snapshot), change.operator_spec) {
+        (Some(_), None) => {
+            let field = grace_period_field(context.snapshot);
+            return AuditFinding::new(finding, format!("{action}: set {field}."));
+        }
+        (Some(object), Some(spec)) => {
+            let patch = json!({ "spec": spec });
+            let kind = format!("mariadbs.{}", object.api_group.name());
+            let command = patch_command(&kind, name, "merge", &patch);
+            (format!("MariaDB {name}"), patch, vec![command])
+        }
+        (None, _) => {
+            let patch = json!({"spec": {"template": {"spec": change.pod_spec}}});
+            let commands = commands_to_roll_out(set, patch.clone());
+            (format!("StatefulSet {name}"), patch, commands)
+        }
+    };
+
+    let controllers = context.definition(set).ok().map(|set| &set.controllers);
+    let place = match controllers.and_then(|controllers| controllers.gitops_owner.as_ref()) {
+        Some(GitOpsOwner::Argo(name)) => format!(", in the source of Argo CD application {name}"),
+        Some(GitOpsOwner::Flux { kind, name, .. }) => format!(", in the source of {kind} {name}"),
+        None if context.can_replace_pods => {
+            let release = controllers.and_then(|controllers| controllers.helm_release.as_ref());
+            let reminder = release.map_or_else(String::new, |release| {
+                format!(" If the chart of Helm release {release} has this value, set it there too.")
+            });
+            return AuditFinding::new(finding, format!("{action}.{reminder}"))
+                .with_commands(commands);
+        }
+        None => String::new(),
+    };
+    AuditFinding::new(finding, format!("{action}. Set in {object}{place}:"))
+        .with_snippet(Snippet::Yaml(patch))
+}
+
+/// The patch holds all pods back by its partition. `upgrade` then replaces them with its checks,
+/// where Kubernetes would rely on readiness alone.
+fn commands_to_roll_out(set: &StatefulSet, mut patch: Value) -> Vec<NextCommand> {
+    patch["spec"]["updateStrategy"] = json!({"rollingUpdate": {"partition": set.replicas}});
+    vec![
+        patch_command("statefulset", &set.name, "strategic", &patch),
+        NextCommand::plugin(&format!("upgrade {}", set.name)),
+    ]
+}
+
+/// A `kubectl patch` command. The patch may contain spaces.
+pub(super) fn patch_command(kind: &str, name: &str, format: &str, patch: &Value) -> NextCommand {
+    let (format, patch) = (format!("--type={format}"), patch.to_string());
+    let arguments = ["patch", kind, name, &format, "-p", &patch];
+    NextCommand::Kubectl(arguments.map(str::to_owned).to_vec())
+}
+
+/// Fixes `finding` by server options, each written as `NAME=VALUE`, for the servers of `set`.
+pub(super) fn fix_by_options<'a>(
+    context: &AuditContext<'a>,
+    set: &'a StatefulSet,
+    finding: Finding,
+    action: &str,
+    options: Vec<String>,
+) -> AuditFinding {
+    let place = match (
+        mariadb_object(context.snapshot),
+        KnownRelease::of_set(context, set),
+    ) {
+        (Some(object), _) => format!("[mariadb] in spec.myCnf of MariaDB {}", object.name),
+        (None, Some(release)) if release.chart == KnownChart::CloudPiratesGalera => format!(
+            "[mariadb] in config.customConfiguration of Helm release {}",
+            release.name
+        ),
+        (None, Some(release)) => {
+            let value = match release.chart {
+                KnownChart::Bitnami => "primary.extraFlags and secondary.extraFlags",
+                KnownChart::BitnamiGalera | KnownChart::CloudPiratesGalera => "extraFlags",
+            };
+            let description = format!("{action}. Add to {value} of Helm release {}:", release.name);
+            let flags = options.iter().map(|option| format!("--{option}")).collect();
+            return AuditFinding::new(finding, description).with_snippet(Snippet::Lines(flags));
+        }
+        (None, None) => "[mariadb] in the option file of the servers".to_owned(),
+    };
+
+    AuditFinding::new(finding, format!("{action}. Add to {place}:"))
+        .with_snippet(Snippet::Lines(options))
+}
+
+/// The commands that apply `assignments` to running servers, until their next start.
+pub(super) fn set_global_commands(
+    context: &AuditContext,
+    servers: &[Ordinal],
+    assignments: &str,
+) -> Vec<NextCommand> {
+    let statement = format!("SET GLOBAL {assignments}");
+    let command = |pod: &String| NextCommand::sql_write(context.cluster_name(), pod, &statement);
+    context.pod_names(servers).iter().map(command).collect()
+}

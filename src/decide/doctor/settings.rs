@@ -1,0 +1,145 @@
+//! Checks the variables of the servers: the expiry of binary logs, and differences between them.
+
+use std::collections::BTreeMap;
+
+use crate::decide::finding::Finding;
+use crate::decide::rules::audit as rules;
+use crate::model::audit::GlobalVariables;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::sql::quote_string;
+
+use super::CheckOutcome;
+use super::context::AuditContext;
+use super::fix::{AuditFinding, fix_by_options, set_global_commands};
+
+const SUGGESTED_BINLOG_DAYS: u64 = 7;
+
+/// The variables that should be the same on all servers, whatever their role, and can be changed
+/// while they run.
+const DYNAMIC_SHARED_VARIABLES: [&str; 14] = [
+    "binlog_format",
+    "binlog_row_image",
+    "character_set_server",
+    "collation_server",
+    "explicit_defaults_for_timestamp",
+    "innodb_strict_mode",
+    "max_allowed_packet",
+    "max_connections",
+    "sql_mode",
+    "time_zone",
+    "tx_isolation",
+    "wsrep_mode",
+    "wsrep_sst_method",
+    "wsrep_sync_wait",
+];
+/// Likewise, but these require a restart, or more memory.
+const STATIC_SHARED_VARIABLES: [&str; 4] = [
+    "innodb_autoinc_lock_mode",
+    "innodb_buffer_pool_size",
+    "lower_case_table_names",
+    "wsrep_gtid_mode",
+];
+
+pub(super) fn check_binlog_expiry(context: &AuditContext) -> Result<CheckOutcome, Why> {
+    let variables = context.variables()?;
+    let has_binlog = |variables: &GlobalVariables| variables.text("log_bin") == Some("ON");
+    let keeps_all_logs = |variables: &GlobalVariables| {
+        variables.number("binlog_expire_logs_seconds") == Some(0)
+            && variables.number("max_binlog_total_size").unwrap_or(0) == 0
+    };
+    let servers: Vec<Ordinal> = variables
+        .iter()
+        .filter(|(_, variables)| has_binlog(variables) && keeps_all_logs(variables))
+        .map(|(ordinal, _)| *ordinal)
+        .collect();
+
+    let Some(first) = servers.first() else {
+        let note = if variables.iter().any(|(_, variables)| has_binlog(variables)) {
+            "binary logs expire"
+        } else {
+            "no binary logs are written"
+        };
+        let note = context.note_for_servers(note, variables.len());
+        return Ok(CheckOutcome::Passed(note));
+    };
+
+    let pods = context.pod_names(&servers);
+    let summary = format!("the binary logs of {} never expire", pods.join(", "));
+    let finding = Finding::new(&rules::BINLOGS_NEVER_EXPIRE, summary)
+        .with_evidence("binlog_expire_logs_seconds", 0)
+        .with_pods(pods);
+    let option = format!(
+        "binlog_expire_logs_seconds={}",
+        SUGGESTED_BINLOG_DAYS * 86_400
+    );
+    let commands = set_global_commands(context, &servers, &option);
+    let action = format!("Delete logs after {SUGGESTED_BINLOG_DAYS} days, now and after a restart");
+    let set = context.snapshot.stateful_set_of(*first);
+    let finding = fix_by_options(context, set, finding, &action, vec![option]);
+    Ok(CheckOutcome::Found(vec![finding.with_commands(commands)]))
+}
+
+pub(super) fn check_differences(context: &AuditContext) -> Result<CheckOutcome, Why> {
+    let variables = context.variables()?;
+    if variables.len() < 2 {
+        return Err(Why::Failed("only one server was read".to_owned()));
+    }
+
+    let names = DYNAMIC_SHARED_VARIABLES
+        .iter()
+        .chain(&STATIC_SHARED_VARIABLES);
+    let findings = names.filter_map(|name| difference_finding(context, &variables, name));
+    let note = context.note_for_servers("the servers agree", variables.len());
+    Ok(CheckOutcome::from_findings(findings, note))
+}
+
+fn difference_finding(
+    context: &AuditContext,
+    variables: &[(Ordinal, &GlobalVariables)],
+    name: &str,
+) -> Option<AuditFinding> {
+    let mut servers_by_value: BTreeMap<&str, Vec<Ordinal>> = BTreeMap::new();
+    for (ordinal, variables) in variables {
+        if let Some(value) = variables.text(name) {
+            servers_by_value.entry(value).or_default().push(*ordinal);
+        }
+    }
+    if servers_by_value.len() < 2 {
+        return None;
+    }
+
+    // Clients rely on the values of the primary. Galera has none, so the majority counts.
+    let (&value, _) = servers_by_value.iter().max_by_key(|(_, servers)| {
+        let has_primary = context.primary().is_some_and(|it| servers.contains(&it));
+        (has_primary, servers.len(), std::cmp::Reverse(servers[0]))
+    })?;
+    let others = servers_by_value
+        .iter()
+        .filter(|(other, _)| **other != value);
+    let deviating: Vec<Ordinal> = others.flat_map(|(_, servers)| servers.clone()).collect();
+
+    let summary = format!("{name} differs between the servers");
+    let mut finding =
+        Finding::new(&rules::SETTINGS_DIFFER, summary).with_pods(context.pod_names(&deviating));
+    for (value, servers) in &servers_by_value {
+        let shown = if value.is_empty() { "(empty)" } else { value };
+        finding = finding.with_evidence(context.pod_names(servers).join(", "), shown);
+    }
+
+    let literal = value
+        .parse::<u64>()
+        .map_or_else(|_| quote_string(value), |number| number.to_string());
+    let commands = DYNAMIC_SHARED_VARIABLES
+        .contains(&name)
+        .then(|| set_global_commands(context, &deviating, &format!("{name}={literal}")));
+    let option = match name {
+        "time_zone" => "default_time_zone",
+        "tx_isolation" => "transaction_isolation",
+        name => name,
+    };
+    let options = vec![format!("{option}={value}")];
+    let set = context.snapshot.stateful_set_of(*deviating.first()?);
+    let finding = fix_by_options(context, set, finding, "Give all the same value", options);
+    Some(finding.with_commands(commands.into_iter().flatten()))
+}

@@ -1,0 +1,109 @@
+//! The findings of the verdict: the present faults, and the advice that `status` leaves to `doctor`.
+
+use crate::decide::finding::{Finding, NextCommand, Severity};
+use crate::decide::manager::mariadb_object;
+use crate::decide::rules::audit::is_advice;
+use crate::decide::rules::{backup, galera, managers, replication, storage, unreadable};
+use crate::model::fact::Why;
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+
+use super::CheckOutcome;
+use super::context::AuditContext;
+use super::fix::{AuditFinding, fix_by_options, set_global_commands};
+
+pub(super) fn check_status(context: &AuditContext) -> CheckOutcome {
+    // Each check says by itself which objects it could not read.
+    let faults = context.verdict.findings.iter().filter(|finding| {
+        finding.rule.severity > Severity::Info && finding.rule != &unreadable::EXTRAS_UNREADABLE
+    });
+    let findings = faults.map(|finding| add_fix(context, finding));
+    CheckOutcome::from_findings(findings, &context.verdict.headline)
+}
+
+pub(super) fn check_advice(context: &AuditContext) -> Result<CheckOutcome, Why> {
+    let mut members = context.snapshot.members.values();
+    if members.all(|member| member.server.as_result().is_err()) {
+        return Err(context.why_no_server());
+    }
+
+    // The check of backups also knows those that the operator does not make.
+    let advice = (context.verdict.findings.iter())
+        .filter(|finding| is_advice(finding.rule.code) && finding.rule != &backup::NO_BACKUPS);
+    let findings = advice.map(|finding| add_fix(context, finding));
+    Ok(CheckOutcome::from_findings(findings, "none"))
+}
+
+/// Adds the fix of a finding whose cause is in the configuration. Any other keeps its commands.
+fn add_fix(context: &AuditContext, original: &Finding) -> AuditFinding {
+    let snapshot = context.snapshot;
+    let mut finding = original.clone();
+    finding
+        .next_commands
+        .retain(|command| !command.is_explain());
+    let pods = original.pods.iter();
+    let servers: Vec<Ordinal> = pods
+        .filter_map(|pod| snapshot.ordinal_of_pod(pod))
+        .collect();
+    let set = snapshot.stateful_set_of(servers.first().copied().unwrap_or(Ordinal::new(0)));
+    let is_operated = mariadb_object(snapshot).is_some();
+    let by_options = |finding, action, options: &[&str]| {
+        let options = options.iter().map(ToString::to_string).collect();
+        fix_by_options(context, set, finding, action, options)
+    };
+
+    match *original.rule {
+        galera::EVEN_SIZE => {
+            let target = &snapshot.objects.stateful_set;
+            let scale = format!("scale {} --replicas {}", target.name, target.replicas + 1);
+            AuditFinding::new(finding, "Add a member.").with_commands([NextCommand::plugin(&scale)])
+        }
+        galera::GCACHE_SHORT => {
+            let place = if is_operated {
+                "spec.galera.providerOptions"
+            } else {
+                "wsrep_provider_options"
+            };
+            let fix = format!("Raise gcache.size in {place}. Each volume needs that much room.");
+            AuditFinding::new(finding, fix)
+        }
+        storage::FLUSH_NOT_ONE => {
+            let option = "innodb_flush_log_at_trx_commit=1";
+            by_options(
+                finding,
+                "Write each commit to disk, now and after a restart",
+                &[option],
+            )
+            .with_commands(set_global_commands(context, &servers, option))
+        }
+        managers::STARTS_WRITABLE | replication::PRIMARY_STARTS_WRITABLE if is_operated => {
+            let fix = "Restart no pod while mariadb-operator is suspended or does not run.";
+            AuditFinding::new(finding, fix)
+        }
+        replication::PRIMARY_STARTS_WRITABLE | replication::RESTARTS_WRITABLE => by_options(
+            finding,
+            "Start every server read-only, if you accept that a crashed primary stays so until \
+             you make it writable",
+            &["read_only=1"],
+        ),
+        replication::NOT_A_CANDIDATE => {
+            // The primary may read the same file, and would lose its log under another name.
+            let primary = context
+                .primary()
+                .and_then(|it| responding_server(snapshot, it));
+            let basename = primary.and_then(|primary| primary.binlog.basename.as_deref());
+            let log_bin = format!("log_bin={}", basename.unwrap_or("mariadb-bin"));
+            let action = "Let the replicas log what they apply, from their next start";
+            by_options(finding, action, &[&log_bin, "log_slave_updates=1"])
+        }
+        replication::SKIPS_ERRORS => {
+            let verify = NextCommand::plugin(&format!("verify-data {}", context.cluster_name()));
+            let fix = "Remove the setting and restart the replica. Rebuild it if its rows differ.";
+            AuditFinding::new(finding, fix).with_commands([verify])
+        }
+        managers::RECOVERY_CHOICE | managers::SWITCHOVER_BUGS => {
+            AuditFinding::new(finding, "Upgrade mariadb-operator to 26.10 or later.")
+        }
+        _ => original.clone().into(),
+    }
+}

@@ -1,0 +1,198 @@
+//! Reads the configuration that `doctor` audits, in one round of parallel requests.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::{join_all, try_join_all};
+
+use crate::api::disruption::list_disruption_budgets;
+use crate::api::objects::NamespaceScope;
+use crate::api::other_writers::find_other_controllers;
+use crate::api::sql::connection::SqlConnection;
+use crate::api::sql::xml::SqlValue;
+use crate::api::writes::{ChangeFailure, ResourceKind, read_labelled_objects, read_object};
+use crate::api::{Api, PodRef};
+use crate::model::audit::{
+    AuditFacts, GlobalVariables, SetDefinition, UnusualTable, UnusualTables, container_named,
+};
+use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::{Node, POD_NAME_LABEL, StatefulSet};
+use crate::model::member_lookup::{galera_state_of, responding_server};
+use crate::model::names::Ordinal;
+use crate::model::quantity::Quantity;
+use crate::model::snapshot::Snapshot;
+
+use super::cron_jobs::list_backup_cron_jobs;
+use super::options::unknown_on_timeout;
+
+/// Lists the tables outside InnoDB or without a primary key, from their definitions alone. A join
+/// of the two lists would take quadratic time. The first column of each table is selected so that a
+/// table which is dropped meanwhile does not seem to lack its key.
+const UNUSUAL_TABLES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, MAX(ENGINE), MAX(has_key) \
+    FROM (SELECT TABLE_SCHEMA, TABLE_NAME, ENGINE, NULL AS has_key FROM information_schema.TABLES \
+    WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') \
+    AND TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') \
+    UNION ALL SELECT TABLE_SCHEMA, TABLE_NAME, NULL, COLUMN_KEY = 'PRI' \
+    FROM information_schema.COLUMNS \
+    WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') \
+    AND (COLUMN_KEY = 'PRI' OR ORDINAL_POSITION = 1)) AS definitions \
+    GROUP BY BINARY TABLE_SCHEMA, BINARY TABLE_NAME \
+    HAVING MAX(ENGINE) IS NOT NULL AND (MAX(ENGINE) <> 'InnoDB' OR MAX(has_key) = 0)";
+
+const ER_STATEMENT_TIMEOUT: u32 = 1969;
+
+/// Reads what an audit requires beside `snapshot`. What is not read within `limit` is unknown.
+/// `nodes` is shared by all clusters.
+pub async fn read_audit_facts(
+    api: &Api,
+    snapshot: &Snapshot,
+    nodes: impl Future<Output = Fact<Vec<Node>>>,
+    limit: Duration,
+) -> AuditFacts {
+    let scope = NamespaceScope::Namespace(&snapshot.target.namespace);
+    let ordinals = snapshot.members.keys().copied();
+    let variables = ordinals
+        .filter(|ordinal| responding_server(snapshot, *ordinal).is_some())
+        .map(|ordinal| async move {
+            let variables = read_within(limit, query_variables(api, snapshot, ordinal));
+            (ordinal, variables.await)
+        });
+
+    let (unusual_tables, variables, definitions, memory_limits, budgets, backup_cron_jobs, nodes) = tokio::join!(
+        Box::pin(read_unusual_tables(api, snapshot, limit)),
+        join_all(variables),
+        Box::pin(read_within(limit, read_definitions(api, snapshot))),
+        Box::pin(read_within(limit, read_memory_limits(api, snapshot))),
+        Box::pin(unknown_on_timeout(
+            limit,
+            list_disruption_budgets(api, scope)
+        )),
+        Box::pin(unknown_on_timeout(
+            limit,
+            list_backup_cron_jobs(api, snapshot)
+        )),
+        nodes,
+    );
+    AuditFacts {
+        definitions,
+        memory_limits,
+        budgets,
+        nodes,
+        backup_cron_jobs,
+        variables: variables.into_iter().collect(),
+        unusual_tables,
+    }
+}
+
+async fn read_within<T>(
+    limit: Duration,
+    read: impl Future<Output = Result<T, ChangeFailure>>,
+) -> Fact<T> {
+    let reason = |failure| match failure {
+        ChangeFailure::SqlError {
+            code: ER_STATEMENT_TIMEOUT,
+            ..
+        } => Why::TimedOut(limit),
+        failure => Why::from(failure),
+    };
+    unknown_on_timeout(limit, async { read.await.map_err(reason).into() }).await
+}
+
+async fn read_definitions(
+    api: &Api,
+    snapshot: &Snapshot,
+) -> Result<BTreeMap<String, SetDefinition>, ChangeFailure> {
+    let sets = snapshot.stateful_sets();
+    let definitions = try_join_all(sets.map(|set| read_definition(api, set))).await?;
+    Ok(definitions.into_iter().collect())
+}
+
+async fn read_definition(
+    api: &Api,
+    set: &StatefulSet,
+) -> Result<(String, SetDefinition), ChangeFailure> {
+    let object = read_object(api, ResourceKind::StatefulSets, &set.namespace, &set.name).await?;
+    let definition = SetDefinition {
+        controllers: find_other_controllers(api, &set.namespace, &object).await,
+        pod_template: object["spec"]["template"].clone(),
+    };
+    Ok((set.name.clone(), definition))
+}
+
+async fn read_memory_limits(
+    api: &Api,
+    snapshot: &Snapshot,
+) -> Result<BTreeMap<Ordinal, u64>, ChangeFailure> {
+    let ordinals = snapshot.members.keys();
+    let names: Vec<String> = ordinals
+        .map(|ordinal| snapshot.pod_name(*ordinal))
+        .collect();
+    let selector = format!("{POD_NAME_LABEL} in ({})", names.join(","));
+    let namespace = &snapshot.target.namespace;
+    let pods = read_labelled_objects(api, ResourceKind::Pods, namespace, &selector).await?;
+
+    let limits = pods.iter().filter_map(|pod| {
+        let name = pod["metadata"]["name"].as_str()?;
+        let container = container_named(pod, &snapshot.layout_of_pod(name).server_container);
+        let limit = container["resources"]["limits"]["memory"].as_str()?;
+        let bytes = limit.parse::<Quantity>().ok()?.bytes;
+        Some((snapshot.ordinal_of_pod(name)?, u64::try_from(bytes).ok()?))
+    });
+    Ok(limits.collect())
+}
+
+async fn query_variables(
+    api: &Api,
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+) -> Result<GlobalVariables, ChangeFailure> {
+    let pod = PodRef::for_member(snapshot, ordinal);
+    let mut connection = SqlConnection::open_read_only(api, &pod).await?;
+    let rows = connection.execute("SHOW GLOBAL VARIABLES").await?;
+    connection.close();
+
+    let variables = rows.into_iter().filter_map(|row| {
+        let [name, value]: [SqlValue; 2] = row.try_into().ok()?;
+        Some((name?, value.unwrap_or_default()))
+    });
+    Ok(GlobalVariables(variables.collect()))
+}
+
+/// Reads the tables of one Synced member: Galera gives all members the same definitions. The last
+/// one is chosen, because writers usually go to the first.
+async fn read_unusual_tables(
+    api: &Api,
+    snapshot: &Snapshot,
+    limit: Duration,
+) -> Fact<UnusualTables> {
+    let is_synced = |ordinal: &Ordinal| {
+        galera_state_of(snapshot, *ordinal).is_some_and(|galera| galera.status.is_synced())
+    };
+    let Some(member) = snapshot.members.keys().copied().rfind(is_synced) else {
+        return Fact::Unknown(Why::NotRunning("no member is Synced".to_owned()));
+    };
+
+    read_within(limit, async {
+        let pod = PodRef::for_member(snapshot, member);
+        let mut connection = SqlConnection::open_read_only(api, &pod).await?;
+        // The server would otherwise continue after this command has given up.
+        let set_limit = format!("SET SESSION max_statement_time = {}", limit.as_secs_f64());
+        connection.execute(&set_limit).await?;
+        let rows = connection.execute(UNUSUAL_TABLES_QUERY).await?;
+        connection.close();
+
+        let tables = rows.into_iter().filter_map(parse_unusual_table).collect();
+        Ok(UnusualTables { member, tables })
+    })
+    .await
+}
+
+fn parse_unusual_table(row: Vec<SqlValue>) -> Option<UnusualTable> {
+    let [database, name, engine, has_key]: [SqlValue; 4] = row.try_into().ok()?;
+    Some(UnusualTable {
+        database: database?,
+        name: name?,
+        engine: engine?,
+        lacks_primary_key: has_key.as_deref() == Some("0"),
+    })
+}

@@ -1,0 +1,119 @@
+//! `doctor` finds what was neglected on real servers, and its fixes work as printed.
+
+use anyhow::{Context, Result, ensure};
+use bed::testing::shape::ClusterKind;
+use serde_json::Value;
+
+use crate::documents::split_shell_words;
+use crate::operations::run_expecting_exit;
+use crate::stage::TestStage;
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
+
+/// Of these, only `keyless` and `long_unique` lack a key, and only `local` is not replicated.
+const TABLES: &str = "CREATE DATABASE audited; USE audited;
+    CREATE TABLE keyless (a INT UNIQUE);
+    CREATE TABLE long_unique (a TEXT NOT NULL UNIQUE, b INT);
+    CREATE TABLE unique_key (a INT, b INT NOT NULL UNIQUE);
+    CREATE TABLE versioned (a INT PRIMARY KEY) WITH SYSTEM VERSIONING;
+    CREATE TABLE `local` (a INT PRIMARY KEY) ENGINE=Aria;
+    CREATE SEQUENCE numbers; CREATE VIEW one AS SELECT 1";
+
+pub fn fixes_work_as_printed(stage: &TestStage) -> Result<()> {
+    let is_galera = stage.cluster.shape.kind == ClusterKind::Galera;
+    stage
+        .cluster
+        .sql(2, "SET GLOBAL max_connections = 77, time_zone = '+02:00'")?;
+    if is_galera {
+        stage.cluster.sql(0, TABLES)?;
+    }
+
+    let before = audit(stage)?;
+    for check in ["upgrade", if is_galera { "recover" } else { "failover" }] {
+        let mut checks = before["checks"].as_array().into_iter().flatten();
+        let result = checks
+            .find(|it| it["name"] == check)
+            .map(|it| &it["result"]);
+        ensure!(
+            result.is_some_and(|it| it != "skipped"),
+            "{check}: {before:#}"
+        );
+    }
+    ensure!(findings(&before, "MDB546").len() == 2, "{before:#}");
+
+    let mut fixed = vec!["MDB187", "MDB371", "MDB460", "MDB546"];
+    for finding in fixed.iter().flat_map(|code| findings(&before, code)) {
+        for command in strings(&finding["next"]) {
+            run_as_printed(stage, command)?;
+        }
+    }
+    if is_galera {
+        run_statements(stage, &before, "MDB272", 2)?;
+        run_statements(stage, &before, "MDB273", 1)?;
+        fixed.extend(["MDB272", "MDB273"]);
+    }
+
+    let after = audit(stage)?;
+    for code in fixed.into_iter().chain(["MDB270", "MDB370", "MDB545"]) {
+        ensure!(findings(&after, code).is_empty(), "{code}: {after:#}");
+    }
+    Ok(())
+}
+
+fn audit(stage: &TestStage) -> Result<Value> {
+    let args = [
+        "doctor",
+        "db",
+        "--fail-on=never",
+        "-ojson",
+        LONG_POD_TIMEOUT_FLAG,
+    ];
+    Ok(serde_json::from_str(
+        &run_expecting_exit(stage, &args, 0)?.stdout,
+    )?)
+}
+
+fn findings<'a>(audit: &'a Value, code: &str) -> Vec<&'a Value> {
+    let all = audit["findings"].as_array().into_iter().flatten();
+    all.filter(|finding| finding["code"] == code).collect()
+}
+
+fn strings(list: &Value) -> Vec<&str> {
+    list.as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
+        .collect()
+}
+
+fn run_as_printed(stage: &TestStage, command: &str) -> Result<()> {
+    let words = split_shell_words(command);
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    match words.as_slice() {
+        // The namespace is added again.
+        ["kubectl", "mariadb", args @ .., "-n", _] => {
+            let args = [args, &[LONG_POD_TIMEOUT_FLAG]].concat();
+            run_expecting_exit(stage, &args, 0).map(drop)
+        }
+        _ => stage.cluster.kubectl(&words[1..]).map(drop),
+    }
+}
+
+/// Runs the `count` statements that fix the finding `code`.
+fn run_statements(stage: &TestStage, audit: &Value, code: &str, count: usize) -> Result<()> {
+    let finding = findings(audit, code).pop();
+    let statements =
+        strings(&finding.with_context(|| format!("{code}: {audit:#}"))?["fix"]["lines"]);
+    ensure!(statements.len() == count, "{statements:?}");
+
+    for statement in statements {
+        let column = if statement.contains("long_unique") {
+            "b"
+        } else {
+            "a"
+        };
+        stage
+            .cluster
+            .sql(0, &statement.replace("COLUMNS", column))?;
+    }
+    Ok(())
+}
