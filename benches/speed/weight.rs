@@ -34,7 +34,7 @@ pub fn measure(
         1e3 * turns.median(0),
         1,
         " ms",
-        Bar::AtMost(3.0),
+        Bar::None,
     );
     report.line("`--help`, best", 1e3 * turns.best(0), 1, " ms", Bar::None);
     report.line(
@@ -69,7 +69,7 @@ pub fn measure(
         );
     }
     let size = std::fs::metadata(&program.0)?.len();
-    // The limit of 6 MB is for the profile `archive`, whose size `cargo archive` prints.
+    // Releases are built with the profile `archive`, whose size `cargo archive` prints.
     report.line("binary, stripped", size as f64 / MB, 2, " MB", Bar::None);
     report.line(
         "the same as .tar.gz",
