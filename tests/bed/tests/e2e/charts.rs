@@ -34,7 +34,7 @@ pub fn restart_after_install(stage: &TestStage) -> Result<()> {
         let restart = ["restart", "db", "--pod=db-0", "-y", LONG_POD_TIMEOUT_FLAG];
         let output = run_expecting_exit(stage, &restart, 0)?;
         ensure!(
-            stdout_contains(&output, "never allows"),
+            output.stderr.contains("never allows"),
             "{}",
             describe_output(&output)
         );
@@ -48,8 +48,9 @@ pub fn restart_after_install(stage: &TestStage) -> Result<()> {
 pub fn apply_after_scale(stage: &TestStage) -> Result<()> {
     let manifest = stage.artifacts_folder.join("release.json");
     let set = json!({
-        "apiVersion": "apps/v1", "kind": "StatefulSet", "spec": {"replicas": 3},
+        "apiVersion": "apps/v1", "kind": "StatefulSet",
         "metadata": {"name": "db", "annotations": {"meta.helm.sh/release-name": "shop"}},
+        "spec": stage.cluster.get_object("statefulset/db")?["spec"],
     });
     std::fs::create_dir_all(&stage.artifacts_folder)?;
     std::fs::write(&manifest, set.to_string())?;

@@ -76,7 +76,9 @@ pub fn failover(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let patch = json!({"spec": {"replication": {"primary": {"autoFailover": false}}}});
     cluster.kubectl(&["patch", MARIADB, "--type=merge", "-p", &patch.to_string()])?;
-    let tablespace = cluster.volume_path(0)?.join("ibdata1");
+    let node = cluster.pod(0)?.node()?.to_owned();
+    let volume = stage.faults.host_path(&node, &cluster.volume_path(0)?)?;
+    let tablespace = volume.join("ibdata1");
 
     let done = run_under_load_and_verify(stage, &primary_service(), 3, || {
         fs::set_permissions(&tablespace, Permissions::from_mode(0o000))?;
