@@ -40,7 +40,6 @@ pub mod model {
     pub use crate::model::names::{Ordinal, Target};
     pub use crate::model::operator::{BackupKind, ClusterMode, OperatorApiGroup};
     pub use crate::model::server::Server;
-    pub use crate::model::sessions::SessionScope;
     pub use crate::model::snapshot::Snapshot;
     pub use crate::model::wsrep::{ClusterStatus, LocalState};
 }

@@ -7,7 +7,6 @@ use kubectl_mariadb::failure::Exit;
 use kubectl_mariadb::internal::api::{
     ExecSession, NamespaceScope, PodRef, SCRIPT_LOADER_ARGV, get_stateful_set,
 };
-use kubectl_mariadb::internal::model::SessionScope;
 use kubectl_mariadb::internal::model::{
     ClusterStatus, Fact, LocalState, NodeReady, Ordinal, Server, Snapshot, SqlObstacle, Target, Why,
 };
@@ -24,12 +23,7 @@ use crate::support::world::{
 };
 
 fn depth() -> ObserveOptions {
-    ObserveOptions {
-        should_exec: true,
-        pod_timeout: Duration::from_secs(2),
-        clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
-        sessions: SessionScope::IfSlow,
-    }
+    ObserveOptions::new(Duration::from_secs(2), Clock::Fixed(Timestamp::UNIX_EPOCH))
 }
 
 async fn look(server: &FakeServer) -> Snapshot {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use kubectl_mariadb::internal::api::NamespaceScope;
-use kubectl_mariadb::internal::model::SessionScope;
 use kubectl_mariadb::internal::model::{
     BackupKind, ClusterManager, ClusterMode, Fact, OperatorApiGroup, OperatorObjects, Ordinal,
     Target, Why,
@@ -18,12 +17,7 @@ use crate::support::server::FakeApiServer;
 use crate::support::world::{SharedWorld, SimCluster, World};
 
 fn depth() -> ObserveOptions {
-    ObserveOptions {
-        should_exec: true,
-        pod_timeout: Duration::from_secs(2),
-        clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
-        sessions: SessionScope::IfSlow,
-    }
+    ObserveOptions::new(Duration::from_secs(2), Clock::Fixed(Timestamp::UNIX_EPOCH))
 }
 
 async fn manager_seen(server: &FakeApiServer) -> ClusterManager {

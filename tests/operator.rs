@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use kubectl_mariadb::internal::decide::compute_verdict;
-use kubectl_mariadb::internal::model::SessionScope;
 use kubectl_mariadb::internal::model::Target;
 use kubectl_mariadb::internal::observe::{ObserveOptions, observe_cluster};
 use kubectl_mariadb::process::Clock;
@@ -76,12 +75,7 @@ async fn codes(name: &str, time: &str) -> BTreeSet<&'static str> {
 
 async fn codes_of((server, target): (FakeApiServer, Target), time: &str) -> BTreeSet<&'static str> {
     let taken: Timestamp = format!("2026-11-20T{time}Z").parse().unwrap();
-    let depth = ObserveOptions {
-        should_exec: false,
-        pod_timeout: Duration::from_secs(2),
-        clock: Clock::Fixed(taken),
-        sessions: SessionScope::IfSlow,
-    };
+    let depth = ObserveOptions::new(Duration::from_secs(2), Clock::Fixed(taken)).with_exec(false);
     let snapshot = observe_cluster(&server.connect().await, &target, depth)
         .await
         .unwrap();
@@ -100,12 +94,9 @@ async fn what_a_new_replica_is_copied_from_is_read() {
         ("galera-ready", None, false),
     ] {
         let (server, target) = recorded(name).await;
-        let depth = ObserveOptions {
-            should_exec: false,
-            pod_timeout: Duration::from_secs(2),
-            clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
-            sessions: SessionScope::IfSlow,
-        };
+        let depth =
+            ObserveOptions::new(Duration::from_secs(2), Clock::Fixed(Timestamp::UNIX_EPOCH))
+                .with_exec(false);
         let snapshot = observe_cluster(&server.connect().await, &target, depth)
             .await
             .unwrap();

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use kubectl_mariadb::internal::api::get_stateful_set;
-use kubectl_mariadb::internal::model::SessionScope;
 use kubectl_mariadb::internal::model::{Fact, Ordinal, Snapshot, Target, Why};
 use kubectl_mariadb::internal::observe::{
     ClusterWatch, ClustersView, ObserveOptions, WatchSelection, observe_cluster,
@@ -21,12 +20,10 @@ use crate::support::world::{ExecBehavior, NodeState, PodState, SharedWorld, SimC
 const EVERY: Duration = Duration::from_millis(100);
 
 fn depth() -> ObserveOptions {
-    ObserveOptions {
-        should_exec: true,
-        pod_timeout: Duration::from_millis(600),
-        clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
-        sessions: SessionScope::IfSlow,
-    }
+    ObserveOptions::new(
+        Duration::from_millis(600),
+        Clock::Fixed(Timestamp::UNIX_EPOCH),
+    )
 }
 
 fn galera() -> SharedWorld {

@@ -8,7 +8,6 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use kube::config::Kubeconfig;
 use kubectl_mariadb::internal::api::{ConnectionFlags, connect};
-use kubectl_mariadb::internal::model::SessionScope;
 use kubectl_mariadb::internal::model::Target;
 use kubectl_mariadb::internal::observe::{
     ObserveOptions, ProbeMode, observe_cluster, probe_script,
@@ -75,12 +74,7 @@ impl Place {
             namespace: namespace.to_owned(),
             name: set.to_owned(),
         };
-        let depth = ObserveOptions {
-            should_exec: false,
-            pod_timeout: Duration::from_secs(10),
-            clock: Clock::System,
-            sessions: SessionScope::IfSlow,
-        };
+        let depth = ObserveOptions::new(Duration::from_secs(10), Clock::System).with_exec(false);
         let snapshot = observe_cluster(&api, &target, depth)
             .await
             .map_err(failed)?;

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use crate::model::names::Target;
 use crate::model::outside::ExternalMemberVolume;
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::ObserveOptions;
 
@@ -28,12 +27,7 @@ impl StepExecutor<'_> {
     ) -> BTreeMap<String, ExternalMemberVolume> {
         let options = GrastateOptions {
             name: None,
-            observe_options: ObserveOptions {
-                should_exec: true,
-                pod_timeout: OBJECT_READ_TIMEOUT,
-                clock: self.clock,
-                sessions: SessionScope::IfSlow,
-            },
+            observe_options: ObserveOptions::new(OBJECT_READ_TIMEOUT, self.clock),
             should_recover_positions: true,
             mode: RunMode::Execute,
         };

@@ -52,11 +52,7 @@ pub fn run_binlog_purge(
             helpers: &helpers,
             target: &target,
             args,
-            observe_options: ObserveOptions {
-                should_exec: true,
-                pod_timeout: request.pod_timeout,
-                clock: process.clock,
-            },
+            observe_options: ObserveOptions::new(request.pod_timeout, process.clock),
             flags: InheritedFlags::new(&request.connection, password_from, false),
             prompter,
             printer,

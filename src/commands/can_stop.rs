@@ -23,7 +23,6 @@ use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::{Ordinal, Target};
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
@@ -50,12 +49,7 @@ pub fn run_can_stop(
     printer: &mut Printer,
 ) -> Exit {
     let flags = InheritedFlags::new(&request.connection, request.password_from.as_ref(), true);
-    let observe_options = ObserveOptions {
-        should_exec: true,
-        pod_timeout: request.pod_timeout,
-        clock: process.clock,
-        sessions: SessionScope::IfSlow,
-    };
+    let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
 
     let work = async {
         let api = connect(

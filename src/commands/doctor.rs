@@ -101,11 +101,7 @@ async fn read_clusters(
     }
 
     let limit = request.pod_timeout;
-    let options = ObserveOptions {
-        should_exec: true,
-        pod_timeout: limit,
-        clock: process.clock,
-    };
+    let options = ObserveOptions::new(limit, process.clock);
     let fleet = Box::pin(observe_requested_clusters(&api, args, options)).await?;
 
     let nodes = observe::read_all_nodes(&api, limit).shared();

@@ -8,7 +8,6 @@ use crate::cli::galera::GrastateArgs;
 use crate::decide::grastate_report::GrastateReport;
 use crate::decide::helper::Helper;
 use crate::failure::{Exit, Failure};
-use crate::model::sessions::SessionScope;
 use crate::observe::ObserveOptions;
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
@@ -47,12 +46,7 @@ pub fn run_grastate(
             consent
         };
 
-        let observe_options = ObserveOptions {
-            should_exec: true,
-            pod_timeout: request.pod_timeout,
-            clock: process.clock,
-            sessions: SessionScope::IfSlow,
-        };
+        let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
         let name = args.target.as_ref();
         let options = GrastateOptions {
             name,

@@ -41,11 +41,7 @@ pub fn run_logs(
         return printer.print_failure(&failure);
     }
 
-    let options = ObserveOptions {
-        should_exec: !args.no_exec,
-        pod_timeout: request.pod_timeout,
-        clock: process.clock,
-    };
+    let options = ObserveOptions::new(request.pod_timeout, process.clock).with_exec(!args.no_exec);
     let since = args.period.start(process.clock.now());
     let work = async {
         let (api, name) = connect_and_select(request, args.target.as_ref(), process).await?;

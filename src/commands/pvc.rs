@@ -10,7 +10,6 @@ use crate::cli::pvc::PvcListArgs;
 use crate::decide::helper::Helper;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
-use crate::model::sessions::SessionScope;
 use crate::observe::ObserveOptions;
 use crate::output::Printer;
 use crate::output::progress::WaitIndicator;
@@ -28,12 +27,7 @@ pub fn run_pvc_list(
 ) -> Exit {
     let mut prompter = Prompter::new(process);
     let waiting = WaitIndicator::new(process.terminal, "reading volumes");
-    let observe_options = ObserveOptions {
-        should_exec: true,
-        pod_timeout: request.pod_timeout,
-        clock: process.clock,
-        sessions: SessionScope::IfSlow,
-    };
+    let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
 
     let mut confirm_helpers = async |target: &Target, planned: &[Helper]| {
         waiting.hide();

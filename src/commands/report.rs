@@ -34,11 +34,7 @@ pub fn run_report(
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
-    let options = ObserveOptions {
-        should_exec: true,
-        pod_timeout: request.pod_timeout,
-        clock: process.clock,
-    };
+    let options = ObserveOptions::new(request.pod_timeout, process.clock);
     let work = async {
         // The file gets its name when it is complete, and is deleted if the command ends earlier.
         let file = create_temporary_file(&args.to)?;

@@ -10,7 +10,6 @@ use crate::cli::{self, CommandLine};
 use crate::decide::stability::{MIN_SNAPSHOT_INTERVAL, compare_snapshots};
 use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure};
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::observe::{self, Fleet, ObserveOptions};
@@ -43,12 +42,8 @@ pub fn run_settled_status(
             &flags,
         )
     };
-    let observe_options = ObserveOptions {
-        should_exec: !args.no_exec,
-        pod_timeout: request.pod_timeout,
-        clock: process.clock,
-        sessions: SessionScope::IfSlow,
-    };
+    let observe_options =
+        ObserveOptions::new(request.pod_timeout, process.clock).with_exec(!args.no_exec);
 
     let work = async {
         let api = connect(

@@ -9,7 +9,6 @@ use crate::cli::{self, CommandLine};
 use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::fact::Why;
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::observe::{self, Fleet, ObserveOptions};
@@ -61,12 +60,8 @@ pub fn run_status(
         } else {
             api
         };
-        let observe_options = ObserveOptions {
-            should_exec: !args.no_exec,
-            pod_timeout: request.pod_timeout,
-            clock: process.clock,
-            sessions: SessionScope::IfSlow,
-        };
+        let observe_options =
+            ObserveOptions::new(request.pod_timeout, process.clock).with_exec(!args.no_exec);
 
         if let Some(target) = &args.target {
             return Ok(Fleet::from(

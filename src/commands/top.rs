@@ -65,10 +65,8 @@ pub fn run_top(
 /// The options of a check that reads all sessions.
 pub(super) const fn all_sessions(request: &CommandLine, process: &Process) -> ObserveOptions {
     ObserveOptions {
-        should_exec: true,
-        pod_timeout: request.pod_timeout,
-        clock: process.clock,
         sessions: SessionScope::Always,
+        ..ObserveOptions::new(request.pod_timeout, process.clock)
     }
 }
 

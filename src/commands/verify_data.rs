@@ -10,7 +10,6 @@ use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::database_name::is_database_name;
 use crate::model::names::Ordinal;
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
 use crate::observe::comparison::{ComparedServerConnection, compare_table};
@@ -42,12 +41,7 @@ pub fn run_verify_data(
         let target =
             select_target_to_change(&api, args.target.as_ref(), false, process.terminal).await?;
 
-        let observe_options = ObserveOptions {
-            should_exec: true,
-            pod_timeout: request.pod_timeout,
-            clock: process.clock,
-            sessions: SessionScope::IfSlow,
-        };
+        let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
         let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
         let comparison = Box::pin(compare_servers(&api, &snapshot, args, printer));
         with_time_limit(args.timeout, "not all tables were compared", comparison).await

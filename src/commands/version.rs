@@ -14,7 +14,6 @@ use crate::decide::versions::VersionGroup;
 use crate::failure::{Exit, Failure};
 use crate::model::fact::{Fact, Why};
 use crate::model::operator_version::OperatorDeployment;
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;
 use crate::observe::{self, ObserveOptions};
@@ -45,12 +44,7 @@ pub fn run_version(
         });
     }
 
-    let observe_options = ObserveOptions {
-        should_exec: true,
-        pod_timeout: request.pod_timeout,
-        clock: process.clock,
-        sessions: SessionScope::IfSlow,
-    };
+    let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
     let work = async {
         let api = connect(
             &(&request.connection).into(),

@@ -18,11 +18,7 @@ pub fn run_pvc_usage(
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
-    let observe_options = ObserveOptions {
-        should_exec: true,
-        pod_timeout: request.pod_timeout,
-        clock: process.clock,
-    };
+    let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
 
     let work = async {
         let flags = (&request.connection).into();

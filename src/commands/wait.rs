@@ -15,7 +15,6 @@ use crate::decide::wait_condition::{ConditionWaiter, WaitProgress};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::kubernetes::StatefulSet;
 use crate::model::peer_sets::without_declared_peers;
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::ObserveOptions;
 use crate::observe::watch::{ClusterWatch, ClustersView, WatchSelection};
@@ -53,12 +52,7 @@ pub fn run_wait(
         .await?;
         let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
         let set = find_stateful_set(&api, args).await?;
-        let observe_options = ObserveOptions {
-            should_exec: true,
-            pod_timeout: request.pod_timeout,
-            clock: process.clock,
-            sessions: SessionScope::IfSlow,
-        };
+        let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
 
         let mut watching = ClusterWatch::start(
             &api,

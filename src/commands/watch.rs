@@ -11,7 +11,6 @@ use crate::cli::{self, CommandLine};
 use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::peer_sets::without_declared_peers;
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::watch::{ClusterWatch, ClustersView, WatchSelection};
 use crate::observe::{self, ObserveOptions};
@@ -83,12 +82,8 @@ pub fn run_status_watch(
         } else {
             api
         };
-        let observe_options = ObserveOptions {
-            should_exec: !args.no_exec,
-            pod_timeout: request.pod_timeout,
-            clock: process.clock,
-            sessions: SessionScope::IfSlow,
-        };
+        let observe_options =
+            ObserveOptions::new(request.pod_timeout, process.clock).with_exec(!args.no_exec);
 
         let watched = select_clusters_to_watch(&api, args, observe_options).await?;
         let mut signals = ScreenSignalListener::new(terminal);
@@ -150,12 +145,7 @@ fn prompt_for_password_once(
         return Ok(None);
     }
 
-    let observe_options = ObserveOptions {
-        should_exec: true,
-        pod_timeout: request.pod_timeout,
-        clock: process.clock,
-        sessions: SessionScope::IfSlow,
-    };
+    let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
     let check = async {
         let api = connect(
             &(&request.connection).into(),

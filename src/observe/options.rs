@@ -21,6 +21,27 @@ pub struct ObserveOptions {
     pub sessions: SessionScope,
 }
 
+impl ObserveOptions {
+    /// The options of an ordinary check, which queries the pods.
+    #[must_use]
+    pub const fn new(pod_timeout: Duration, clock: Clock) -> Self {
+        Self {
+            should_exec: true,
+            pod_timeout,
+            clock,
+            sessions: SessionScope::IfSlow,
+        }
+    }
+
+    #[must_use]
+    pub const fn with_exec(self, should_exec: bool) -> Self {
+        Self {
+            should_exec,
+            ..self
+        }
+    }
+}
+
 pub(super) async fn join_read_task<T>(task: JoinHandle<Fact<T>>) -> Fact<T> {
     task.await
         .unwrap_or_else(|_| Fact::Unknown(Why::Failed("the request was cancelled".into())))

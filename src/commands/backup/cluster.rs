@@ -23,7 +23,6 @@ use crate::model::backup::place::BackupLocation;
 use crate::model::backup::{BackupDescription, LastBackup};
 use crate::model::kubernetes::{Pod, StatefulSet};
 use crate::model::names::{Ordinal, Target};
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::observe::{self, ObserveOptions};
@@ -212,12 +211,7 @@ impl<'a> ClusterHandle<'a> {
 
     /// Observes the cluster as `status` does, including the record of its last backup.
     pub(super) async fn observe(&self, pod_timeout: Duration) -> Result<Snapshot, Failure> {
-        let observe_options = ObserveOptions {
-            should_exec: true,
-            pod_timeout,
-            clock: self.process.clock,
-            sessions: SessionScope::IfSlow,
-        };
+        let observe_options = ObserveOptions::new(pod_timeout, self.process.clock);
         Box::pin(observe::observe_with_journal(
             &self.api,
             &self.target,
@@ -232,12 +226,7 @@ impl<'a> ClusterHandle<'a> {
         pod_timeout: Duration,
     ) -> Result<Snapshot, Failure> {
         let mut snapshot = self.observe(pod_timeout).await?;
-        let observe_options = ObserveOptions {
-            should_exec: true,
-            pod_timeout,
-            clock: self.process.clock,
-            sessions: SessionScope::IfSlow,
-        };
+        let observe_options = ObserveOptions::new(pod_timeout, self.process.clock);
         Box::pin(observe::add_binlog_starts_including_galera(
             &self.api,
             &mut snapshot,

@@ -25,7 +25,6 @@ use crate::model::backup::{
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::operator::BackupKind;
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
@@ -163,12 +162,7 @@ fn run_operator_backup(
         let observation = observe::observe_cluster(
             &cluster.api,
             &cluster.target,
-            ObserveOptions {
-                should_exec: false,
-                pod_timeout: request.pod_timeout,
-                clock: process.clock,
-                sessions: SessionScope::IfSlow,
-            },
+            ObserveOptions::new(request.pod_timeout, process.clock).with_exec(false),
         );
 
         let manager = observation.await?.objects.manager;

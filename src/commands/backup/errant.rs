@@ -12,7 +12,6 @@ use crate::commands::cluster::{parse_pod_name, report_invalid_pod_name};
 use crate::decide::errant::{self, primary_to_compare_with};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::names::Ordinal;
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::observe::{self, ObserveOptions};
@@ -43,12 +42,7 @@ pub fn run_backup_errant(
             process,
         )
         .await?;
-        let observe_options = ObserveOptions {
-            should_exec: true,
-            pod_timeout: request.pod_timeout,
-            clock: process.clock,
-            sessions: SessionScope::IfSlow,
-        };
+        let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
         let mut snapshot =
             observe::observe_cluster(&cluster.api, &cluster.target, observe_options).await?;
 

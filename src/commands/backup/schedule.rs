@@ -23,7 +23,6 @@ use crate::decide::schedules::{
 };
 use crate::failure::{Exit, Failure};
 use crate::model::operator::BackupKind;
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
@@ -116,12 +115,8 @@ async fn observe_cluster(
         select_target_to_change(&api, args.target.as_ref(), args.write.yes, process.terminal);
     let target = target.await?;
 
-    let observe_options = ObserveOptions {
-        should_exec: !args.remove,
-        pod_timeout: request.pod_timeout,
-        clock: process.clock,
-        sessions: SessionScope::IfSlow,
-    };
+    let observe_options =
+        ObserveOptions::new(request.pod_timeout, process.clock).with_exec(!args.remove);
     let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
     Ok((api, snapshot))
 }

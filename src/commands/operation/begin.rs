@@ -35,7 +35,7 @@ use crate::decide::operation::{rebuild as rebuilding, scale as scaling};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::names::{Ordinal, Target};
 use crate::model::target_name::TargetName;
-use crate::observe::{self, ObserveOptions};
+use crate::observe;
 use crate::output::Printer;
 use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
 use crate::process::{Process, run_until_interrupted};
@@ -404,10 +404,7 @@ fn begin_pvc_operation(
                 Box::pin(observe::observe_named_cluster(
                     api,
                     name,
-                    ObserveOptions {
-                        should_exec: false,
-                        ..context.observe_options
-                    },
+                    context.observe_options.with_exec(false),
                 ))
                 .await?;
             }

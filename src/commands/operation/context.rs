@@ -23,7 +23,6 @@ use crate::decide::operation::plan::Plan;
 use crate::decide::operation::switchover::outcome::describe_writable_servers;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::names::{Ordinal, Target};
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::observe::ObserveOptions;
@@ -61,12 +60,7 @@ pub fn run_with_context(
         prompter: Prompter::new(process),
         flags: InheritedFlags::new(&request.connection, request.password_from.as_ref(), false),
         change_flags,
-        observe_options: ObserveOptions {
-            should_exec: true,
-            pod_timeout: request.pod_timeout,
-            clock: process.clock,
-            sessions: SessionScope::IfSlow,
-        },
+        observe_options: ObserveOptions::new(request.pod_timeout, process.clock),
         own_lock_identity: LockHolder {
             user_at_host: process.who.clone(),
             session_id: process.session(),

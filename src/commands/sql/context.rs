@@ -8,7 +8,6 @@ use crate::commands::missing_password;
 use crate::decide::sql::{ChosenServerRole, ServerSelector, SqlEffect, choose_server};
 use crate::failure::{Failure, FailureKind};
 use crate::model::names::stateful_set_of_pod;
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::output::prompt;
@@ -54,12 +53,8 @@ impl SqlContext {
 
         // A pod that the user names is queried whatever its role is, unless statements may write.
         let should_query_servers = args.write || !matches!(args.on, ServerSelector::Pod(_));
-        let observe_options = ObserveOptions {
-            should_exec: should_query_servers,
-            pod_timeout: request.pod_timeout,
-            clock: process.clock,
-            sessions: SessionScope::IfSlow,
-        };
+        let observe_options =
+            ObserveOptions::new(request.pod_timeout, process.clock).with_exec(should_query_servers);
         let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
 
         if login.user.is_some() {

@@ -46,10 +46,7 @@ pub async fn observe_cluster_objects(
         namespace: api.namespace().to_owned(),
         name: name.name().to_owned(),
     };
-    let without_exec = ObserveOptions {
-        should_exec: false,
-        ..options
-    };
+    let without_exec = options.with_exec(false);
 
     let (objects, with_peers) = tokio::try_join!(
         Box::pin(observe_named_cluster(api, name, without_exec)),

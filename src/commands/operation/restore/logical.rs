@@ -27,7 +27,6 @@ use crate::model::backup::{BackupCreationMethod, BackupDescription, BackupFileIn
 use crate::model::dump::DumpReadOptions;
 use crate::model::dump::inventory::DumpInventory;
 use crate::model::names::Ordinal;
-use crate::model::sessions::SessionScope;
 use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
@@ -205,12 +204,7 @@ impl LogicalRestorePreparation<'_> {
             process,
         )
         .await?;
-        let observe_options = ObserveOptions {
-            should_exec: true,
-            pod_timeout: self.request.pod_timeout,
-            clock: process.clock,
-            sessions: SessionScope::IfSlow,
-        };
+        let observe_options = ObserveOptions::new(self.request.pod_timeout, process.clock);
         let snapshot = Box::pin(observe::observe_cluster(
             &site.api,
             &site.target,

@@ -127,7 +127,7 @@ pub fn galera_ddl(stage: &TestStage) -> Result<()> {
     // The statement outlasts the timeout of its connection, and the server completes it.
     drop(ddl.join());
     wait_until("the statement has ended", 5 * DEFAULT_WAIT_TIMEOUT, || {
-        writers.wait_for_next_row(Duration::from_secs(5))
+        writers.wait_for_next_row(Duration::from_secs(5)).map(drop)
     })?;
     cluster.sql(
         0,
