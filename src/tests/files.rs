@@ -18,7 +18,10 @@ pub const RULE_FAMILIES: &[(char, &str)] = &[
     ('5', "Managers: the operator, labels"),
     ('6', "Backups"),
     ('7', "Operations: why a command does not start, or stops"),
-    ('8', "Operations on the primary and on replicas"),
+    (
+        '8',
+        "Operations on the primary, replicas, backups and sessions",
+    ),
     ('9', "What could not be read"),
 ];
 
@@ -27,21 +30,15 @@ fn catalog_markdown() -> String {
     let mut page = String::from(
         "<!-- Generated from src/decide/rules; a test fails when they differ. UPDATE_DOCS=1 cargo test rewrites it. -->\n\
          # Findings\n\n\
-         `kubectl mariadb status` prints findings; `kubectl mariadb explain CODE` prints the same text as this page, offline.\n\
+         `status`, `doctor` and commands that refuse print these codes. `kubectl mariadb explain CODE` prints the same text as this\n\
+         page, offline. In commands, NAME is the name of the cluster or other object, and POD that of the pod.\n\n\
          A code never changes its meaning, and has one severity:\n\n\
          | severity | meaning |\n|---|---|\n\
          | error | something is broken now, or data is at risk; `status` ends with exit code 3. If a command refuses because of it: 5 |\n\
          | warning | the cluster works, but is less safe than it should be; the exit code is 3 only with `--fail-on warning` |\n\
          | info | good to know |\n\n\
          Findings `MDB9xx` say what could not be read. They never lead to exit code 3. If required information is missing, the exit\n\
-         code is 4, or 8 if a permission is missing; missing optional information does not change it.\n\n\
-         * **Galera**: split brain, a cluster with a zero UUID, members that run outside of the cluster, servers that wait for a member\n  \
-         that is gone, incomplete data directories, SST and IST in progress, flow control, the reach of gcache, forgotten bootstrap\n  \
-         switches\n\
-         * **Replication**: stopped and lagging replicas, errant transactions, several writable servers, a read-only primary, replicas of\n  \
-         the wrong server\n\
-         * **Both**: crash loops and their cause, dead nodes, full volumes, PVCs that are being deleted under a running pod, paused\n  \
-         rollouts, wrong passwords\n",
+         code is 4, or 8 if a permission is missing; missing optional information does not change it.\n",
     );
 
     for (digit, name) in RULE_FAMILIES {

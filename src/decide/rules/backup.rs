@@ -2,38 +2,48 @@
 
 rules! {
     NO_BACKUPS = "MDB601", Info, "The operator makes no backups of this cluster",
-    "No `Backup` and no `PhysicalBackup` object names this cluster. Backups may be made by other means, which this plugin cannot see.
+    "No `Backup` or `PhysicalBackup` object names this cluster. Replicas and Galera members are no \
+substitute: they copy a mistake at once.
 
-Without a backup a dropped table or a lost volume of all members is final: replicas and cluster members copy mistakes within milliseconds.";
+`kubectl mariadb backup show NAME` also finds CronJobs and the backups of `backup create`. If \
+there are none, create a schedule with `backup schedule`.";
 
     FAILED = "MDB602", Warning, "The newest run of a backup has failed",
-    "The newest finished job of this backup ended with an error. The logs of its pods show the reason, as long as they exist; usual causes \
-are a wrong credential or address of the object store, a full volume, a timeout, or no replica that can be copied.
+    "The newest Job of this backup has failed. Usual causes: wrong credentials or address of the \
+object store, a full volume, a timeout, or no replica to copy.
 
-The age of the last good backup is shown. Correct the cause, then run the backup once.";
+Read the log of the Job's pod, and correct the cause. Then run it again with `kubectl mariadb \
+backup create NAME --to backup/BACKUP` (or `physicalbackup/BACKUP`).";
 
     FAILED_SHOWN_COMPLETE = "MDB603", Warning, "A failed backup is shown as complete",
-    "The condition Complete of this backup is True, and its reason or its newest job says that it failed: mariadb-operator up to 26.6 sets \
-Complete also for jobs that have failed. Alerts and pipelines that wait for Complete take it for a success, and so does the operator \
-itself: a restore from it, or a new replica, cannot succeed.";
+    "mariadb-operator up to 26.6 sets the condition Complete even after a Job has failed. Alerts \
+and pipelines that wait for it see a success, but this run cannot be restored.
+
+Correct the failure and run the backup again (MDB602). In scripts, use `kubectl mariadb backup \
+show NAME`, which exits with 3 after a failure.";
 
     LATE = "MDB604", Warning, "A scheduled backup is late",
-    "The last success of this scheduled backup is older than two of its intervals, or it has never succeeded. The operator skips a \
-scheduled backup without any message while the cluster is suspended, updating, switching over, resizing or recovering, and up to 26.4 a \
-failed job could stop the schedule for good (43 days have been reported).
+    "This schedule has not succeeded for more than two intervals. The operator silently skips \
+backups while the cluster is suspended, updating, switching over, resizing or recovering. Up to \
+26.4, one failed Job can also stop the schedule.
 
-Check its newest job, and whether the operator is in one of these states.";
+Check `kubectl mariadb backup show NAME` and the other findings. Make a backup now with `kubectl \
+mariadb backup create NAME`.";
 
     WAITS_FOR_READY = "MDB605", Warning, "A backup waits because the cluster is not Ready for the operator",
-    "The backup was requested and has not started: its condition says that the MariaDB is not ready. It starts by itself some seconds \
-after Ready is True. Ready is also False for as long as a rollout is paused half way.";
+    "The operator starts this backup only when the `MariaDB` object is Ready. It is not Ready \
+while a rollout is held halfway, for example.
+
+Follow the other findings; the backup then starts by itself. `kubectl mariadb backup create NAME` \
+makes one without the operator.";
 
     ARCHIVE_AHEAD = "MDB606", Warning, "The operator's binary log archive belongs to an earlier history",
-    "The archive ends with a transaction that the primary has not reached: the binary logs began anew, for example after \
-`restore --method physical`. mariadb-operator skips every log whose number it has archived before, and reports no error. Recent changes are \
-not in the archive, and later it mixes two histories. This finding ends when the primary passes that transaction, but the fault remains.
+    "The binary logs began anew, for example after `restore --method physical`. The operator \
+silently skips logs whose numbers it has archived before, so recent changes are not archived. The \
+fault remains even when this finding disappears.
 
-Begin a new archive. Create a `PointInTimeRecovery` object with an empty prefix, name it in `spec.pointInTimeRecoveryRef`, remove \
-`status.pointInTimeRecovery` from the `MariaDB` object (`kubectl edit --subresource=status`), and make a new physical backup. Keep the old \
-archive for times before the restore.";
+Begin a new archive: create a `PointInTimeRecovery` object with an unused prefix, and name it in \
+`spec.pointInTimeRecoveryRef`. Remove `status.pointInTimeRecovery` from the `MariaDB` object \
+(`kubectl edit --subresource=status`), and make a new physical backup. Keep the old archive for \
+times before the restore.";
 }

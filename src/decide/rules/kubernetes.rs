@@ -2,344 +2,347 @@
 
 rules! {
     SCALED_TO_ZERO = "MDB101", Error, "The StatefulSet is scaled to 0: no server runs",
-    "`spec.replicas` of the StatefulSet is 0, so Kubernetes runs no pod of it. The volumes stay unless \
-`persistentVolumeClaimRetentionPolicy.whenScaled` is `Delete`.
+    "`spec.replicas` is 0, so no pod runs. This may be a planned stop, or part of a recovery: ask \
+before you start it. The PVCs stay, unless `persistentVolumeClaimRetentionPolicy.whenScaled` is \
+`Delete`.
 
-This is either a planned stop, or part of a recovery that a colleague or an operator has started: ask before you scale up.
+Galera: after `kubectl mariadb stop`, run `kubectl mariadb start NAME`. Otherwise run `kubectl \
+mariadb galera recover NAME --replicas N` with the number of members (with mariadb-operator: \
+without `--replicas`). Do not just scale up: pod 0 would start first, even if other members have \
+newer data.
 
-If `kubectl mariadb stop` has stopped a Galera cluster, `kubectl mariadb start NAME` starts it again, the last member first. If it was \
-scaled to 0 in another way, run `kubectl mariadb galera recover NAME --replicas N`: it reads the volumes of the N members and bootstraps \
-the cluster from the most advanced one. Do not just scale a Galera cluster up: that starts pod 0 first, whatever data the others have. \
 Start a single server or a replicating cluster with `kubectl scale`.";
 
     NO_PODS = "MDB102", Error, "The StatefulSet has no pods",
-    "The StatefulSet has `replicas` above 0, and not one of its pods exists. The controller could not create them, or has not tried yet.
+    "`replicas` is above 0, but no pod exists. Usual causes: a quota, an admission webhook or a \
+pod security rule rejects the pod, the service account is missing, or the controller manager is \
+down.
 
-Usual causes: a quota, an admission webhook or a pod security rule refuses the pod; the service account is missing; the controller manager \
-does not run. The reason is in the events of the StatefulSet, not of a pod: `kubectl describe statefulset`.
-
-The volumes are not touched by this. Do not delete PVCs or the StatefulSet to solve it.";
+`kubectl describe statefulset NAME` shows the reason in its events. Correct it, and the pods are \
+created. The data is intact: do not delete the PVCs or the StatefulSet.";
 
     POD_MISSING = "MDB103", Error, "A pod of the StatefulSet does not exist",
-    "The StatefulSet should have a pod with this ordinal, and has none. Either the pod was just deleted and returns in seconds, or the \
-controller cannot create it, or it waits: with `podManagementPolicy: OrderedReady` (the default) the controller creates a pod only when \
-all lower ordinals are Ready, so one pod that never becomes Ready prevents all higher ones.
+    "The pod was just deleted, or the controller cannot create it. With `podManagementPolicy: \
+OrderedReady` (the default), it is created only when all pods with a lower ordinal are Ready.
 
-A missing member counts as lost for the quorum of Galera, unless its server was shut down gracefully, and serves no reads.
-
-Check the events of the StatefulSet, and first the lowest pod that is not Ready.";
+Check again in a few seconds. If it is still missing, repair the lowest pod that is not Ready, or \
+read the events: `kubectl describe statefulset NAME`.";
 
     SET_BEING_DELETED = "MDB104", Error, "The StatefulSet is being deleted",
-    "The StatefulSet has a deletion timestamp. Its pods are being deleted, and the PVCs too if \
-`persistentVolumeClaimRetentionPolicy.whenDeleted` is `Delete`.
+    "Kubernetes is deleting the StatefulSet and its pods. This cannot be undone. The PVCs stay, \
+unless `persistentVolumeClaimRetentionPolicy.whenDeleted` is `Delete`.
 
-A deletion cannot be undone. If it was a mistake, save the PVCs first, because they contain the data: remove the owner reference of the \
-StatefulSet from each PVC, and set the reclaim policy of each PersistentVolume to `Retain`.";
+If it was a mistake and that policy is `Delete`, save the PVCs now (MDB432). Then create the \
+StatefulSet again with the same name: it uses the PVCs that are left.";
 
     UNSCHEDULABLE = "MDB105", Error, "A pod cannot be scheduled on any node",
-    "The scheduler finds no node for this pod; its message gives the reason for each group of nodes. Usual causes: no node has the \
-requested CPU or memory left; a taint without toleration; anti-affinity with fewer nodes than pods; a volume that exists only on a node or \
-in a zone that is cordoned or gone.
+    "The scheduler finds no node for this pod, and its message says why. Usual causes: too little \
+CPU or memory, a taint, anti-affinity with fewer nodes than pods, or a volume on a node or in a \
+zone that is cordoned or gone.
 
-A pod whose volume is on a local disk of a lost node stays Pending until that node is back: its data is there and nowhere else. Do not \
-delete the PVC to get the pod scheduled before you know that another member has all of the data.";
+Remove that cause, for example by adding or uncordoning a node. If a local volume is lost with its \
+node, `kubectl mariadb rebuild POD --new-volume` copies the data from another server. Do not \
+delete the PVC by hand: it may be the only complete copy.";
 
     IMAGE_PULL = "MDB106", Error, "An image cannot be pulled",
-    "The node cannot get the image of this container: wrong name or tag, registry unreachable, or no permission to pull \
-(`imagePullSecrets`).
+    "The node cannot pull the image: the name or tag is wrong, the registry is unreachable, or \
+`imagePullSecrets` is missing. A rollout stops at this pod, and the others keep the old image.
 
-During a rollout this stops the rollout at this pod, and the other members continue with the old image. Set the correct image in the \
-template, then delete this one pod: with `OrderedReady`, the controller does not replace it by itself.";
+Correct the pod template, then delete this pod: with `OrderedReady`, Kubernetes does not replace \
+it by itself.";
 
     INIT_FAILING = "MDB107", Error, "An init container fails",
-    "An init container of this pod ends with an error, so the database container has not been started. Nothing is wrong with the \
-data because of this: the server did not run.
+    "An init container ends with an error, so the server has not started. Usual causes: a volume \
+that is full or not writable, a missing key in a ConfigMap or Secret, or a host name that does not \
+resolve.
 
-Read the log of that init container. Usual causes: a volume that cannot be written (ownership, full), a ConfigMap or Secret without \
-the expected key, a peer that cannot be resolved.";
+Read its log with the printed command, and correct the cause. Kubernetes retries by itself.";
 
     POD_FAILED = "MDB108", Error, "A pod has failed",
-    "The phase of the pod is `Failed`: its containers have ended and are not restarted in this pod. The usual cause is eviction, when the \
-node runs out of memory or disk, or a node that was shut down. The StatefulSet controller deletes and recreates such a pod.
+    "The pod is in phase `Failed`, and its containers are not restarted. Usually it was evicted \
+because the node ran out of memory or disk, or the node was shut down.
 
-If it stays, check the pod's `status.reason` and the conditions of the node.";
+Kubernetes replaces the pod by itself. If it does not, or if this repeats, read the reason in \
+`kubectl describe pod POD`, and check the node.";
 
     STARTING = "MDB109", Warning, "A pod is starting",
-    "The pod or its server was started a short time ago and does not respond to SQL yet. Image pull, mounting, initialisation of an empty \
-directory, InnoDB crash recovery and, with Galera, joining the others all happen in this time.
+    "The pod or its server has just started, and does not accept SQL yet. It may be pulling its \
+image, creating a database, running InnoDB's crash recovery, or joining Galera.
 
-Check again in a minute. A large redo log can make crash recovery take long: 1.5 GB of it took 4.5 s on a fast disk. Make sure that the \
-startup and liveness probes leave time for this; a probe that kills a server during recovery starts the work again.";
+Check again in a minute, or follow its log. Do not restart it: a crash recovery would begin again.";
 
     CANNOT_START = "MDB110", Error, "A container cannot be created",
-    "The node is not able to create or run the container; the reason and message of the kubelet are shown. Usual causes: a ConfigMap \
-or Secret (or a key of one) named in the template does not exist, a bad command, a mount that fails, a security setting that the \
-node refuses.
+    "The kubelet cannot create or run the container, so the server has not started. Usual causes: \
+a missing ConfigMap, Secret or key, a wrong command, a failed mount, or a security setting that \
+the node rejects.
 
-The server has not been started, so the data is as it was.";
+Correct what the kubelet's message names. If you change the pod template, delete this pod \
+afterwards.";
 
     CRASH_LOOP = "MDB111", Error, "A container is crash-looping",
-    "The container ends soon after each start, and Kubernetes waits longer and longer between the starts (10 s, 20 s, 40 s … 5 min). The \
-exit code and the reason of the last run are shown; its log (`kubectl logs -p`) shows why it ended.
+    "The container ends soon after each start, and Kubernetes waits up to 5 minutes before the \
+next one. `status` shows the cause if it finds one in the log. Otherwise read `kubectl logs POD \
+--previous`.
 
-Exit code 137 is a SIGKILL: out of memory (then the reason is `OOMKilled`), a failed liveness probe, or a kill by hand. 134 and 139 are an \
-abort or a crash of the server. With Galera, exit code 1 about 34 s after each start, with `failed to reach primary view` in the log, \
-means that there is no primary component to join: the whole cluster is down, and this pod waits for the others, not the other way round.
+Exit code 137 is a SIGKILL, for example after a failed liveness probe; 134 and 139 are crashes of \
+the server. `failed to reach primary view` in the log means that a Galera member finds no cluster \
+to join (MDB183).
 
-With Galera a crash loop is not harmless: a start that fails replaces the saved position in `grastate.dat` by -1, and a member that is \
-*ahead* of the others loses what only it has at its second restart. Find out why it ends before its next start, and do not delete the pod \
-or its PVC on a guess.";
+Do not delete the pod or its PVC before you know the cause. With Galera, act soon: a member that \
+is ahead of the others loses its extra transactions at its second restart (MDB256).";
 
     CONTAINER_ENDED = "MDB112", Error, "The server's container has ended",
-    "The database container is not running at this moment; Kubernetes restarts it. Exit code, signal and reason are shown. If it starts \
-again, `status` shows it as starting or joining; if not, as crash-looping (MDB111).
+    "The database container has ended, and Kubernetes is about to restart it. A Galera member that \
+was killed has saved no position, so it usually rejoins by a full state transfer (SST).
 
-A member that was killed has left no position in `grastate.dat`. The official image does not recover it at the next start, so such a \
-member usually takes a full state transfer (SST) when it returns, even after a short absence.";
+Read why it ended with `kubectl logs POD --previous`, and check again in a minute. If it keeps \
+ending, `status` reports a crash loop (MDB111).";
 
     OOM_LOOP = "MDB113", Error, "The server is OOMKilled and does not run",
-    "The kernel killed the container because it used more memory than its limit (`OOMKilled`), and it is not running now. A restart does \
-not help: the next run needs as much memory.
+    "The container exceeded its memory limit, and the kernel killed it. A restart does not help, \
+because the server needs as much memory again.
 
-Compare `resources.limits.memory` with `innodb_buffer_pool_size` plus what connections and Galera's cache need; on a Galera member the \
-applying of large transactions counts too. Raise the limit or lower the pool, in the template. Each kill is a crash: InnoDB recovers, \
-Galera may need a full state transfer.";
+Raise `resources.limits.memory`, or lower `innodb_buffer_pool_size`. Leave room beside the buffer \
+pool for connections and, with Galera, for its cache and large transactions.";
 
     OOM_KILLED = "MDB114", Warning, "The server was OOMKilled within the last day",
-    "The last run of this container ended as `OOMKilled`: the kernel killed it at its memory limit. It runs again, but what filled the \
-memory can return, and every such kill is a crash for the cluster.
+    "The container exceeded its memory limit, and the kernel killed it. The server runs again, but \
+this can repeat, and each kill is a crash.
 
-Compare `resources.limits.memory` with `innodb_buffer_pool_size`, the number of connections and their buffers.";
+Raise `resources.limits.memory`, or lower `innodb_buffer_pool_size` or `max_connections`. `kubectl \
+mariadb doctor NAME` checks whether the limit leaves enough room.";
 
     RESTARTED = "MDB115", Info, "The server was restarted within the last hour",
-    "The database container of this pod has ended and was started again. Exit code, signal and time are shown. Code 0 is a clean stop, 137 \
-a SIGKILL, 134 or 139 a crash of the server.
+    "The database container ended and was started again. Exit code 0 is a clean stop, 137 a \
+SIGKILL, and 134 or 139 a crash of the server. Its status counters began at zero again.
 
-The status counters of this server started at zero again, so do not compare its averages and sums with those of the others.";
+If you did not expect the restart, `kubectl mariadb logs NAME --timeline` shows what happened.";
 
     HEALTHY_BUT_NOT_READY = "MDB117", Warning, "A pod is not Ready, although its server is healthy",
-    "The server responds to SQL and is healthy, but the pod is not Ready: Services send it no clients, and a rollout or an ordered start \
-waits for it.
+    "The server works, but its pod is not Ready: Services send it no clients, and a rollout waits \
+for it. The evidence has the readiness probe and its last output.
 
-Either the pod needs a moment (the next probe makes it Ready), or something is wrong with the probe: a password that was changed, a client \
-name that the image no longer has (`mysql` is missing in 11.x images), a timeout below the probe's own start time, a sidecar that is not \
-Ready. The evidence has the probe and its last output.
+If it stays so, correct the probe. Usual causes: a changed password, a call of `mysql` (11.x \
+images have only `mariadb`), too short a timeout, or a sidecar that is not Ready.
 
-`healthcheck.sh` of the official image logs in with `.my-healthcheck.cnf` in the data directory. An SST replaces the accounts with those \
-of the donor, and may not copy that file. Copy it from the data directory of a Ready member.";
+After an SST, `healthcheck.sh` of the official image may have the wrong password. Copy \
+`.my-healthcheck.cnf` from the data directory of a Ready member.";
 
     READY_DOES_NOT_SERVE = "MDB118", Warning, "A pod is Ready, although its server cannot serve clients",
-    "The pod is Ready, so Kubernetes sends clients to it, but its server refuses their statements or does not respond. The readiness probe \
-checks too little: `SELECT 1`, `mysqladmin ping` and `mysqladmin status` all succeed on a Galera member that is non-Primary or partitioned \
-(seen on 10.11).
+    "Kubernetes sends clients to this pod, but they get errors or hang. The readiness probe checks \
+too little: `SELECT 1` and `mariadb-admin ping` succeed even on a non-Primary Galera member.
 
-Clients of the Service get error 1047 or hang on this pod. Use a probe that reads the state, for example `wsrep_ready` = ON and \
-`wsrep_local_state` = 4, or `healthcheck.sh --galera_online` of the official image. Another finding shows why the server does not serve \
-clients.";
+First repair the server; another finding says how. Then use a probe that checks the state, such as \
+`healthcheck.sh --galera_online` of the official image.";
 
     SLOW_START = "MDB119", Error, "A server has been starting for more than ten minutes",
-    "The container has been running for more than ten minutes and its server still does not respond to SQL. No file shows that it receives \
-a state transfer. It is in a very long recovery, waits for something in its start script, or hangs.
+    "The container has been running for more than ten minutes, its server accepts no SQL, and no \
+state transfer is visible. It may be in a long crash recovery, or hang. If there is no server \
+process, the start script is waiting.
 
-The log shows what it did last. Do not kill a server during InnoDB recovery: the recovery would start again. If the container has no \
-server process, its start script is waiting.";
+Read `kubectl logs POD`. If it shows an InnoDB recovery, wait: a restart would begin it again. \
+Otherwise correct what it waits for.";
 
     SERVER_HANGS = "MDB120", Error, "A server process runs but does not respond",
-    "The server accepts connections but does not respond within the deadline, or its process is stopped by a signal (state `T`). Usual \
-causes: storage that does not respond (state `D`), a stopped or frozen process, no CPU.
+    "The server process exists, but does not respond in time. Usual causes: storage that hangs \
+(process state `D`), a stopped process (state `T`), or no CPU. A hung Galera member delays all \
+commits until the others evict it, by default after about 5 s.
 
-In a Galera cluster a hung member delays the commits of all others until they evict it, after about 5 s with default timeouts; after that \
-it is out until it has rejoined.
+Check the node and its storage, then run the printed command. It is `kubectl delete pod` if the \
+cluster can continue without this server, and otherwise `kubectl mariadb restart NAME --pod POD`.
 
-Check the node and its storage first, then restart the pod with the printed command. That is `kubectl delete pod` if the cluster is known \
-to continue without this server, and otherwise `kubectl mariadb restart NAME --pod POD`, which checks more. Do not delete the primary of a replicating cluster before you know what its replicas have.";
+Do not delete the pod of a primary by hand. To promote a replica instead, run `kubectl mariadb \
+failover NAME`.";
 
     NODE_UNRESPONSIVE = "MDB121", Error, "A node of this cluster does not respond",
-    "The kubelet of this node does not report any more, so the node is NotReady. Its pods are shown as last reported. That does not prove \
-that the node is off: in a network partition its servers still run, and clients on that side may still write to them.
+    "The node's kubelet has stopped reporting. The machine may be off, or only unreachable: then \
+its servers still run, and may accept writes. So Kubernetes does not replace its pods.
 
-Kubernetes marks the pods for deletion after a while, but does not replace them until the node responds or is proven gone: this protects \
-you from two servers on one volume. Bring the node back, and the cluster recovers by itself.
+Bring the node back if you can. If the machine is certainly off, run `kubectl taint node NODE \
+node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`, or delete the Node. Its pods then move, \
+unless their volumes are local. If it had the primary, run `kubectl mariadb failover NAME`.
 
-If the machine is certainly off, taint it `node.kubernetes.io/out-of-service=nodeshutdown:NoExecute` (or delete the Node object): then the \
-pods move, with volumes that can. Never force-delete such a pod (`--grace-period=0`) while the machine may still run.";
+Never force-delete the pods while the machine may run: two servers could use one volume.";
 
     NODE_GONE = "MDB122", Error, "A pod is bound to a node that no longer exists",
-    "The Node object that this pod runs on is gone: the machine was removed. The pod is deleted by Kubernetes in a short time and created \
-again elsewhere; a volume on a local disk of that machine does not follow, and the new pod stays Pending.
+    "The pod's Node object was deleted. Kubernetes soon creates the pod on another node. If its \
+volume was on a local disk, the new pod stays Pending.
 
-With Galera and a primary component left, `kubectl mariadb rebuild POD --new-volume` gives this member a new volume and a full state \
-transfer (SST) from the others. It refuses to do so for the last member that has the data.";
+In that case, `kubectl mariadb rebuild POD --new-volume` gives it a new volume with a copy of \
+another server. If it was the primary, run `kubectl mariadb failover NAME` first.";
 
     NODE_NOT_READY = "MDB123", Error, "A node of this cluster reports that it is not ready",
-    "The kubelet of this node responds and reports that the node is not ready; its message is shown (container runtime down, network \
-plugin missing, disk or memory pressure). Running containers usually continue, but probes, exec and restarts on it do not work reliably.";
+    "The kubelet reports a problem, such as a failed container runtime or network plugin. Running \
+containers usually continue, but probes, exec and restarts are unreliable.
+
+`kubectl describe node NODE` shows the condition. Repair the node. If the primary runs there and \
+does not respond, run `kubectl mariadb failover NAME`.";
 
     NODE_CORDONED = "MDB124", Info, "A node of this cluster is cordoned",
-    "The node accepts no new pods: running pods stay, but one that is deleted or evicted does not return to it. If its volume is on a \
-local disk of that node, the pod then stays Pending until the node is uncordoned.
+    "The node accepts no new pods, probably because it is about to be drained. A pod whose volume \
+is on its local disk stays Pending after an eviction, until the node is uncordoned.
 
-It is probably going to be drained. Before another member is stopped, this one must be Synced (or caught up) again.";
+Before the drain, run `kubectl mariadb can-stop --node NODE`. After the maintenance, run `kubectl \
+uncordon NODE`.";
 
     TERMINATING_LONG = "MDB125", Error, "A pod still exists after its grace period",
-    "The pod was deleted and its grace period is over, but it still exists. Usual causes: the node does not respond, a finalizer is left, \
-a volume cannot be unmounted, or the container runtime hangs. No pod of this name is started until it is gone.
+    "The pod was deleted, but has not ended, so Kubernetes cannot replace it. Usual causes: an \
+unresponsive node, a finalizer, a volume that cannot be unmounted, or a hung container runtime.
 
-Do not force-delete it: its server may still run and write to the volume. Find out whether the process is gone first: a Ready node that \
-reports the container as terminated is proof; a node that does not respond is not.";
+`kubectl describe pod POD` shows which. The finalizer `kubectl-mariadb/parked` belongs to an \
+unfinished `rebuild`: resume or abort that. Do not force-delete the pod unless a Ready node \
+reports its container as terminated: the server may still write to the volume.";
 
     TERMINATING = "MDB126", Warning, "A pod is being deleted",
-    "A user, a rollout, a drain or a scale-in has deleted this pod, and its grace period is not over. Its server shuts down. The \
-controller creates the pod again, unless its ordinal was removed by a scale-in.
+    "A user, a rollout, a drain or a scale-in has deleted this pod, and its server is shutting \
+down. Kubernetes creates it again, unless a scale-in has removed its ordinal.
 
-Do not stop another member before this one is back and Synced (or caught up): two of three Galera members that stop at the same moment, \
-even gracefully, can leave the third without quorum (seen in 2 of 5 rounds).";
+Wait until it is back and Synced, or has caught up, before you stop another pod. If two of three \
+Galera members stop at once, even gracefully, the third can lose the quorum.";
 
     VOLUME_NOT_ATTACHED = "MDB127", Error, "A pod waits for a volume that cannot be attached or mounted",
-    "The pod is scheduled, but its node does not get the volume. `Multi-Attach error`: the volume is still attached to another node, where \
-an older pod of this name ran; usually that node does not respond, or the pod there has not ended. Kubernetes detaches the volume after \
-about six minutes if the node is gone for good.
+    "The pod is scheduled, but its node cannot get the volume. `Multi-Attach error` means that the \
+volume is still attached to the node of the previous pod. For other errors, `kubectl describe pod \
+POD` has the driver's message.
 
-Make sure that nothing runs on the volume any more before you force anything: two servers on one volume destroy it. If the node is proven \
-dead (powered off), taint it with `node.kubernetes.io/out-of-service`, and Kubernetes detaches its volumes at once.";
+If that previous node is certainly off, taint it (MDB121), and Kubernetes detaches the volume at \
+once. Otherwise do not force anything: two servers on one volume destroy the data.";
 
     PROBE_KILLS = "MDB128", Error, "The kubelet ends the server because its probe fails",
-    "An event of the kubelet says that it ended the container because its startup or liveness probe failed. A server that needs longer \
-than the probe allows (crash recovery, a state transfer, a big redo log) never completes its start: the kubelet ends each one, and the \
-next one starts again.
+    "The startup or liveness probe fails, so the kubelet restarts the container. A server that \
+needs longer for a crash recovery or a state transfer than the probe allows never completes its \
+start.
 
-Give the startup probe more time (`failureThreshold`), rather than the liveness probe; with mariadb-operator in `spec.startupProbe`. If \
-the server is up and the probe still fails, see what the probe checks: a Galera member outside of the primary component fails many probes, \
-and a restart does not help it.";
+Add a startup probe, or raise its `failureThreshold` (mariadb-operator: `spec.startupProbe`). If \
+the probe fails on a running server, check what it tests: a restart does not help a Galera member \
+outside of the primary component.";
 
     CONTROLLER_BEHIND = "MDB131", Warning, "The StatefulSet controller has not acted on the last change",
-    "`status.observedGeneration` is behind `metadata.generation`: the StatefulSet was changed, and its controller has not processed the \
-change yet. For a second after a change this is normal. If it stays like this, the controller manager is down or overloaded, and no \
-rollout, scale-out or scale-in happens until it works again. The change then takes effect later, perhaps unexpectedly.";
+    "The StatefulSet was changed, and its controller has not processed that yet \
+(`status.observedGeneration` is behind). This is normal for a second.
+
+If it lasts, ask the administrator of the Kubernetes cluster to check kube-controller-manager. \
+Revert a change that you no longer want: it takes effect as soon as the controller works again.";
 
     ROLLOUT_UNFINISHED = "MDB132", Warning, "A rollout has not finished",
-    "Some pods still run an older revision of the pod template. The controller replaces them one by one from the highest ordinal down, and \
-waits for each to be Ready. It is in progress, or waits for a pod that does not become Ready.
+    "Some pods still run an older pod template. The rollout is in progress, or waits for a pod \
+that is not Ready. Kubernetes checks only readiness, not whether a server is Synced or has caught \
+up.
 
-Kubernetes waits for *Ready* only, not for Synced or caught up. With a weak readiness probe, a rollout can stop the next member while the \
-last one is still receiving data. Do not start other changes meanwhile. A rollout that waits for a broken pod continues only after you \
-have corrected the template *and* deleted that pod.";
+Watch it with `kubectl mariadb status NAME --watch`, and start no other change. If a new pod is \
+broken, correct the template, and then delete that pod.";
 
     PARTITION_PAUSED = "MDB133", Warning, "A rollout is held by its partition",
-    "`rollingUpdate.partition` keeps some pods on the older revision: pods with an ordinal of at least start + partition run the new \
-template, the others the old one. A rollout in steps works like this, and is easily forgotten.
+    "`rollingUpdate.partition` keeps the pods with lower ordinals on the old template. This is \
+normal during an upgrade in steps, but easy to forget.
 
-While versions are mixed, make no schema changes: a statement that only the newer server understands has been seen to succeed on it, and \
-to fail on the others without an error for the client (10.11 with 11.8). A held-back pod that is recreated gets the old template, as it \
-should.
-
-To continue, lower the partition when all members are healthy: `kubectl mariadb upgrade NAME --partition N`.";
+`kubectl mariadb upgrade NAME` updates the remaining pods; add `--partition N` to stop at an \
+ordinal. Until then, change no tables: a statement that only the newer version knows can fail on \
+the older servers without an error for the client.";
 
     PARTITION_SET = "MDB134", Info, "A partition is set for the next rollout",
-    "All pods run the newest revision, and `rollingUpdate.partition` is above 0: the next change of the template reaches only pods with \
-an ordinal of at least start + partition. Set it to 0 if that is not wanted.";
+    "All pods run the newest template, but `rollingUpdate.partition` is above 0. So the next \
+change of the template does not reach the pods with lower ordinals.
+
+If that is not intended, set the partition to 0. This restarts no pod.";
 
     ON_DELETE_MIXED = "MDB135", Warning, "Pods run different revisions, and are updated only when they are deleted",
-    "The update strategy is `OnDelete`: a pod gets the newest template only when it is deleted. Some pods still run an older revision, so \
-any accidental deletion, eviction or node failure changes their version or configuration.
+    "With the update strategy `OnDelete`, a pod gets the newest template only when it is deleted. \
+So any eviction or node failure can change the version or configuration of the remaining pods.
 
-Complete the update yourself: delete the remaining pods one at a time, the highest ordinal first and the primary last, each only when all \
-others are Synced (or caught up).";
+Delete them one at a time, the primary last. Before each one, run `kubectl mariadb can-stop POD`.";
 
     CLAIMS_DELETED_WHEN_SCALED = "MDB136", Warning, "A scale-in deletes the volumes",
-    "`persistentVolumeClaimRetentionPolicy.whenScaled` is `Delete`: at every scale-in, Kubernetes deletes the PVCs of the removed pods \
-and, with the usual reclaim policy, the data. Scaling to 0, the first step of many recovery recipes, then deletes *every* data directory: \
-three volumes were gone 6 s after `replicas: 0` on Kubernetes 1.34.
+    "`persistentVolumeClaimRetentionPolicy.whenScaled` is `Delete`: Kubernetes deletes the PVCs of \
+removed pods, usually with their data. Scaling to 0, the first step of many recovery guides, \
+deletes all data within seconds.
 
-Set it to `Retain` before this StatefulSet is scaled: `kubectl patch statefulset NAME --type=merge -p \
+Set it to `Retain` before you scale by hand: `kubectl patch statefulset NAME --type=merge -p \
 '{\"spec\":{\"persistentVolumeClaimRetentionPolicy\":{\"whenScaled\":\"Retain\"}}}'`.";
 
     EXTRA_POD = "MDB137", Warning, "A pod beyond the desired number of replicas still exists",
-    "A pod has an ordinal that the StatefulSet no longer has. A scale-in has not finished: the controller deletes pods from the highest \
-down and, with `OrderedReady`, stops at one that is not Ready. Such a pod is not created again when it is deleted.
+    "A scale-in has not removed this pod yet. Until it is gone, clients may write to it, and it \
+counts for Galera's quorum.
 
-Until it is gone, it counts as a member for Galera's quorum, and clients may write to it.";
+Check again in a minute. With `OrderedReady`, Kubernetes waits while other pods are not Ready: \
+repair those. Or run `kubectl mariadb can-stop POD` and delete the pod; it is not created again.";
 
     NO_SERVER_RUNS = "MDB138", Error, "No server of the StatefulSet runs",
-    "Every container that should run a server is down, so the database is down. The other findings give the reason for each pod; the logs \
-of the last runs (`kubectl logs -p`) say why the servers ended. Without a running server, it is unknown what kind of cluster this is.
+    "All database containers are down. The other findings, or `kubectl logs POD --previous`, give \
+the reasons. First correct a fault that all pods share, such as a wrong image or option, a missing \
+Secret, or full volumes.
 
-If it is a Galera cluster (the log says `WSREP`, and `failed to reach primary view` about 34 s after each start), no member returns by \
-itself, and a restart does not help: run `kubectl mariadb galera recover NAME`, which finds the member with the newest data and bootstraps \
-the cluster from it. Do not bootstrap just any pod.
-
-If it is replication, the primary is what matters: bring its pod back first. If it is one fault in all pods (a bad image, a wrong option, \
-a missing Secret, full volumes), correct that first; the data has not been changed.";
+With replication, bring the primary back first. A Galera cluster (`WSREP` in the log) does not \
+return by itself: run `kubectl mariadb galera recover NAME`, and do not bootstrap a pod by hand.";
 
     SERVICE_TO_BAD_POD = "MDB139", Warning, "A Service sends clients to a server that cannot serve them correctly",
-    "A Service that clients use has a ready endpoint whose server is non-Primary, has left the cluster, is not Synced, or no longer \
-replicates: clients there get errors, wait, or read old rows without noticing. Or it sends clients to both sides of a split brain, and \
-they write to both. Kubernetes decides by the readiness probe of the pod and by `publishNotReadyAddresses`, not by the state of the \
-server.
+    "The Service selects a Ready pod whose server does not respond, is not Synced, or has stopped \
+replicating. Clients there get errors, hang, or read old rows. Or it selects both sides of a split \
+brain: then stop the clients first (MDB203).
 
-The best solution is a readiness probe that checks the state (with Galera `healthcheck.sh --galera_online`; for a replica its threads and \
-its lag). Until then take the pod out of the Service: change a label that the Service selects by, on this one pod. A donor is not \
-reported, because it serves clients. In a split brain stop the clients first, then see MDB203.";
+Repair that server; another finding says how. To keep clients away until then, change a label of \
+the pod that only this Service selects. A readiness probe that checks the state prevents this, \
+such as `healthcheck.sh --galera_online`.";
 
     CONNECTIONS_USED_UP = "MDB140", Error, "A server refuses new clients: all its connections are in use",
-    "`max_connections` clients are connected, so every further one gets error 1040 (Too many connections). Connected clients continue to \
-work. One more connection is reserved for an account with CONNECTION ADMIN; if that is in use too, not even an administrator can connect.
+    "`max_connections` is reached, so new clients get error 1040 (Too many connections). Usual \
+causes: connection pools that are too large, an application that does not close its connections, \
+or statements that queue behind a lock.
 
-Usual causes: an application that does not close its connections, a connection pool times its replicas that is larger than the limit, or \
-statements that wait for a lock and pile up.
-
-Find out which clients use them: `kubectl mariadb sql NAME --on POD -e 'SELECT user, host, command, time, state FROM \
-information_schema.PROCESSLIST'`. If not even that connects, scale the application down or restart its pods: that frees them. `SET GLOBAL \
-max_connections = N` raises the limit at once, until the next start; each connection costs memory.";
+`kubectl mariadb top NAME --by client` shows who uses them, and `kill` ends a client's sessions. \
+If the plugin cannot connect either, scale down or restart the application. `SET GLOBAL \
+max_connections = N` raises the limit until the next start; each connection needs memory.";
 
     ACCEPTS_NO_NETWORK = "MDB141", Error, "A server accepts connections from its own pod only",
-    "The server runs and responds on its socket, but listens on no address that other pods can reach: `skip_networking` is on, or \
-`bind_address` is a loopback address. Every client gets `Connection refused`. A readiness probe that uses the socket does not notice.
+    "The server runs and responds on its socket, but listens on no address that other pods can \
+reach: `skip_networking` is on, or `bind_address` is a loopback address. Every client gets \
+`Connection refused`. A readiness probe that uses the socket does not notice.
 
-Usually the setting is left from an initialisation, or from a configuration for a single machine. Remove it from the configuration \
-(ConfigMap, arguments) or set `bind_address=0.0.0.0`, and restart the server: `kubectl mariadb restart NAME`.";
+Usually the setting is left from an initialisation, or from a configuration for a single machine. \
+Remove it from the configuration (ConfigMap, arguments) or set `bind_address=0.0.0.0`, and restart \
+the server: `kubectl mariadb restart NAME`.";
 
     REJECTS_WRITES = "MDB142", Error, "A server accepts no writes because of a setting",
-    "Clients can connect and read, and every write fails. `innodb_force_recovery` from 4 on and `innodb_read_only` make InnoDB read-only; \
-`tx_read_only` makes transactions read-only unless the client asks for another kind. `read_only` on all members of a Galera cluster is left from \
-maintenance, or from the configuration of a replica: `SET GLOBAL read_only = OFF` on each.
+    "Clients can connect and read, but their writes fail. The evidence names the setting.
 
-`innodb_force_recovery` is there to save rows from a damaged database, not to run one. Dump what can be read \
-(`mariadb-dump --all-databases`), and restore that into an empty data directory. If the damage is repaired or never was there, remove \
-the setting from the configuration and restart the server: `kubectl mariadb restart NAME`. `SET GLOBAL tx_read_only = OFF` works at \
-once, for new connections.";
+`read_only` on all Galera members, or `tx_read_only`: set it to OFF with `SET GLOBAL` on each \
+server. `innodb_read_only`: remove it from the configuration, and run `kubectl mariadb restart \
+NAME`.
+
+`innodb_force_recovery` of 4 or more is only for saving rows from a damaged database: dump them, \
+and restore the dump into an empty server. If there is no damage, remove the setting and restart.";
 
     FEW_CONNECTIONS_LEFT = "MDB143", Warning, "A server has few connections left",
-    "No more than 5 % of `max_connections` are free. When none is left, new clients get error 1040 (Too many connections), and so do \
-probes, backups and this plugin.
+    "At most 5 % of `max_connections` are free. When none is left, new clients, probes and backups \
+get error 1040 (Too many connections).
 
-See which clients use them (`SHOW PROCESSLIST`): connections that sleep for hours belong to a pool that is too large, or to an application \
-that does not close them. `SET GLOBAL max_connections = N` raises the limit until the next start.";
+`kubectl mariadb top NAME --by client` shows who uses them. Reduce that client's connection pool, \
+or raise the limit until the next start with `SET GLOBAL max_connections = N`.";
 
     SERVER_DIED = "MDB144", Error, "The server has died, but its container still runs",
-    "No server process runs in the container, although one has run since the container was started. The main process of the container is \
-another one, such as a script or `tail`, so Kubernetes sees a running container and restarts nothing.
+    "The server process has ended, but the container's main process, such as a script, still runs. \
+So Kubernetes restarts nothing.
 
-Why it ended is in its error log; in the log of the pod only if the server writes there. The data is as after a crash: InnoDB recovers \
-at the next start. A new pod starts the server again: `kubectl mariadb restart NAME --pod POD`.
-
-To let Kubernetes notice the next time, start the server with `exec` as the last command of the start script, or add a liveness probe.";
+Read the reason in `kubectl mariadb logs NAME --pod POD`, then run the printed command, usually \
+`kubectl mariadb restart NAME --pod POD`. To let Kubernetes notice the next time, start the server \
+with `exec`, or add a liveness probe.";
 
     OPERATION_UNFINISHED = "MDB145", Warning, "An operation of `kubectl mariadb` is unfinished",
-    "An operation was started on this cluster, and has not ended. Until it does, the cluster may intentionally be scaled down or run \
-several versions, and no other operation can start. Only an unfinished `pvc prune` or `pvc expand` gives way to others.
+    "An operation has begun on this cluster, and has not ended. It may explain other findings, and \
+it blocks other operations (`pvc prune` and `pvc expand` do not).
 
-If it is still running, wait for it. If it was interrupted (a closed laptop, a lost connection), complete it with `kubectl mariadb \
-operation resume NAME`, or revert it with `kubectl mariadb operation abort NAME` while that is possible. `kubectl mariadb operation show \
-NAME` lists its steps. Do not change the number of replicas by hand: that would stop the operation.
+`kubectl mariadb operation show NAME` shows who runs it, and its steps. If it was interrupted, run \
+`kubectl mariadb operation resume NAME` or `kubectl mariadb operation abort NAME`. Do not scale \
+the cluster by hand meanwhile.
 
-If the cluster has failed meanwhile, the operation would wait for it until its time limit. `status` then prints `operation abort --give-up`, \
-which removes the lock so that the cluster can be repaired, and lists what the operation has left undone.";
+If the cluster has failed and the operation cannot continue, `status` prints `operation abort \
+--give-up`. That removes the lock, and lists what is left undone.";
 
     NO_POD_READY = "MDB146", Error, "No pod is Ready, although the servers run",
-    "The readiness probe fails in every pod, so Services send clients nowhere. The evidence has the probe and its last output.
+    "The readiness probe fails in every pod, so Services have no server for clients. The evidence \
+has the probe and its last output.
 
-`Access denied` usually means that a password was changed in the database, but not in the Secret that the probe reads. Set the old password \
-again. Or put the new one into the Secret and restart the pods, because a container reads its variables only when it starts. Until then, \
-`--password-from` lets this plugin log in. A liveness probe with the same login restarts the server again and again (MDB128).";
+`Access denied` usually means that a password was changed in the database, but not in the probe's \
+Secret. Set the old password again, or put the new one into the Secret and restart the pods. Until \
+then, `--password-from` lets this plugin log in.";
 }

@@ -3,238 +3,243 @@
 
 rules! {
     SUSPENDED = "MDB501", Warning, "The operator is suspended: no failover, no recovery",
-    "`spec.suspend` is true: mariadb-operator does nothing for this cluster. It does not fail over, does not recover a crashed Galera \
-cluster, does not apply changes of its object, and starts no physical backup. Its status shows roles and replicas as they were before the \
-suspension. Kubernetes still recreates pods.
+    "`spec.suspend` is true, so mariadb-operator does no failover, recovery, rollout or physical \
+backup, and its status is out of date. An operation of this plugin may have suspended it: `kubectl \
+mariadb operation show NAME` shows that.
 
-`kubectl mariadb unsuspend NAME` resumes the operator. It refuses while the operator would do harm at once: all changes that were made to \
-the object meanwhile take effect together (a switchover, a new replica count, a rollout), and a cluster that is not healthy is bootstrapped \
-or scaled to 0. So do not set `spec.suspend` to false with kubectl.
-
-An operation of this plugin suspends the operator while it runs, and resumes it afterwards: `kubectl mariadb operation show NAME`.";
+Otherwise run `kubectl mariadb unsuspend NAME`, which first checks that the operator would do no \
+harm. Do not change `spec.suspend` with kubectl: all pending changes take effect at once, and the \
+operator may bootstrap an unhealthy cluster or scale it to 0.";
 
     STOPPED = "MDB502", Error, "The operator has stopped: it cannot reconcile its own object",
-    "The condition Ready says `Error reconciling Spec`. This is the operator's first step, and an error in it ends every reconciliation: \
-Services, roles, failover, recovery, updates and backups of this cluster are not handled until it is solved. The servers continue to run.
+    "The operator fails at its first step (`Error reconciling Spec`), so it does no failover, \
+recovery, update or backup for this cluster. The servers keep running.
 
-The usual cause is a value that the operator's own webhook refuses, but that was set without it: `kubectl scale` is not checked, so \
-`--replicas=1` on a replicated cluster is accepted, and then the webhook refuses the operator's own changes. Correct the value in the \
-object (usually `spec.replicas`); the message names it.";
+Correct the value in the `MariaDB` object that the message names. Usually it is `spec.replicas` \
+after a `kubectl scale`, which skips the operator's validation.";
 
     STEP_FAILS = "MDB503", Warning, "A step of the operator fails repeatedly",
-    "The condition Ready is False with the reason Failed for more than a minute. The operator's work on a cluster is a sequence of steps; \
-the named one fails, and all later ones wait: the StatefulSet, Services, replication, labels, Galera recovery and SQL objects, in this \
-order.
+    "One of the operator's steps has been failing for more than a minute, and all later ones wait. \
+That can include Services, replication, role labels and Galera recovery.
 
-Read the message, and the operator's log for the same moment. For a tenth of a second after the first start this is normal.";
+Correct what the message of the condition Ready names. `kubectl mariadb logs NAME --operator` \
+shows more. The operator retries by itself.";
 
     BLOCKED = "MDB504", Error, "A step of the operator has failed and blocks all later ones",
-    "A scale-out, the first initialisation or the rebuild of a replica ended in an error. The operator tries the same again every 30 s and \
-does none of its later steps: no updates, no Service changes, no replication repair, no failover of roles.
+    "A scale-out, the first initialisation or the rebuild of a replica has failed. The operator \
+keeps retrying, and does no update, repair or failover meanwhile.
 
-`ScaleOutError` with `storage PVCs already exist`: PVCs of an earlier scale-in prevent the scale-out. Set `replicas` back to the number of \
-running pods. `kubectl mariadb pvc prune NAME` then deletes the volumes of pods that no longer exist, if they have nothing that the \
-cluster lacks. `InitError`: the PVCs of a new cluster exist already. `ReplicaRecoverError`: see the backup that the rebuild is made from.";
+`ScaleOutError` with `storage PVCs already exist`: set `spec.replicas` back to the number of \
+running pods, run `kubectl mariadb pvc prune NAME`, and scale again.
+
+`InitError`: the new cluster's PVCs exist already; `kubectl mariadb pvc list NAME` shows them. \
+`ReplicaRecoverError`: check the backup for the rebuild with `kubectl describe physicalbackup`.";
 
     FORCED_BOOTSTRAP_LEFT = "MDB505", Error, "A forced bootstrap is left in the object: the next crash can lose data",
-    "`galera.recovery.forceClusterBootstrapInPod` is set while the cluster runs. Now it does nothing. At the next total crash the operator \
-bootstraps from that pod without comparing positions, whatever the others have committed since: acknowledged rows that this pod lacks are \
-gone, under a new state UUID, with Ready True and without an event. This was reproduced. The operator never clears the field.
+    "`spec.galera.recovery.forceClusterBootstrapInPod` is still set; the operator never clears it. \
+After the next outage, it bootstraps that pod without comparing positions, and silently erases \
+newer rows of the other members.
 
-Remove it now.";
+Remove the field now with the printed command.";
 
     FORCED_BOOTSTRAP_PENDING = "MDB506", Warning, "The operator bootstraps from a pod that was chosen by hand",
-    "The operator is recovering the cluster, and `galera.recovery.forceClusterBootstrapInPod` names the pod to bootstrap from. It reads no \
-positions and compares nothing: what only other pods have is lost.
+    "The operator is recovering the cluster from the pod in \
+`spec.galera.recovery.forceClusterBootstrapInPod`. It compares no positions, so rows that only \
+other members have are lost.
 
-If you did not set it yourself just now, compare the positions of all pods before the bootstrap happens. Remove the field as soon as the \
-cluster runs again.";
+Unless you are sure of that pod, run `kubectl mariadb galera recover NAME` now: it interrupts the \
+operator if data could be lost. Remove the field with the printed command when the cluster runs \
+again.";
 
     RECOVERING = "MDB507", Warning, "The operator is recovering the Galera cluster",
-    "The condition GaleraReady is False: the operator takes the cluster for lost, and recovers it. It reads the state files of all pods; \
-if they do not decide, it scales the StatefulSet to 0 and runs a job per pod that recovers the position; it bootstraps one pod, restarts \
-the others one after the other, and waits until all are Ready. Three small members took 107 s after a clean stop and 190 s after a crash.
+    "GaleraReady is False, and the operator is recovering the cluster. It may scale the \
+StatefulSet to 0 to read the positions, then bootstraps one pod and restarts the others. This \
+takes minutes, and makes no progress while a pod cannot be scheduled.
 
-Do not bootstrap by hand at the same time. It needs every ordinal: one pod that cannot be scheduled stops the recovery, and after 10 \
-minutes it starts again from the beginning. `status.galeraRecovery` is kept after a success, so it proves nothing by itself.";
+Do not bootstrap by hand meanwhile. `kubectl mariadb galera recover NAME` waits while the operator \
+recovers correctly, and interrupts it if data could be lost.";
 
     MISLEADING_READY = "MDB508", Warning, "The operator shows Ready, although the servers have errors",
-    "The condition Ready of the `MariaDB` object is True, but this check of the servers found an error. The operator checks readiness of \
-pods and the size of a Galera cluster, and does not refresh Ready in several of its steps: it does not see a split brain, a cluster of one \
-member of three, or a replica that replicates from the wrong server.
+    "The `MariaDB` object says Ready, but the servers have errors. The operator does not detect a \
+split brain or a replica with the wrong source, for example, so alerts on that condition stay \
+silent.
 
-Trust the servers: the other findings show what is wrong. Alerts that use this condition do not fire.";
+Trust the servers, and follow the other findings.";
 
     PRIMARY_DIFFERS = "MDB509", Error, "The operator and the servers disagree on which pod is the primary",
-    "`status.currentPrimary` names one pod, but the replicas replicate from another one. The operator uses `status.currentPrimary` for its \
-Service for writers, its role labels, its failover and its next switchover.
+    "`status.currentPrimary` is not the server that the replicas replicate from. Usually a server \
+was promoted by SQL. The operator's Service for writers, its failover and its next switchover use \
+the wrong pod.
 
-If a server was promoted by SQL, the operator does not notice that. Suspend the operator before anything else changes, compare the GTIDs \
-of both, and make the object agree (`replication.primary.podIndex`). During a switchover the two differ for some seconds.";
+Run `kubectl mariadb suspend NAME` before anything else changes. Compare the GTIDs of both \
+servers, and set `spec.replication.primary.podIndex` to the right one.";
 
     PRIMARY_NOT_SERVING = "MDB510", Error, "The operator sends writers to a pod that does not serve clients",
-    "`status.currentPrimary` of this Galera cluster is a pod whose server does not serve clients, while others do. Clients of the \
-`-primary` Service reach no server, or one that refuses their statements.
+    "The `-primary` Service selects a Galera member that cannot serve clients, although other \
+members can. Writes through that Service fail.
 
-The operator moves it by itself (`primary.autoFailover`) when the pod loses readiness, which takes some 35 s if the server hangs, and only \
-while GaleraReady is True. If it does not: `kubectl mariadb failover NAME` sets `galera.primary.podIndex` to a pod that serves.";
+With `autoFailover`, the operator moves the Service when the pod becomes NotReady, but only while \
+GaleraReady is True. To move it now, run `kubectl mariadb failover NAME`.";
 
     SWITCHING = "MDB511", Warning, "A switchover of the operator is in progress",
-    "The condition PrimarySwitched is False: the operator has made the primary read-only, and waits until all replicas have everything. \
-With default settings this takes 10 s, which is the acknowledgement timeout of semi-synchronous replication. Check again in half a minute.";
+    "The operator is moving the primary (PrimarySwitched is False). Clients cannot write until the \
+replicas have caught up, which takes about 10 s with default settings.
+
+Check again in half a minute.";
 
     SWITCHOVER_HANGS = "MDB512", Error, "A switchover of the operator hangs, and the primary may be read-only",
-    "The condition PrimarySwitched has been False for more than a minute. The operator's switchover has no deadline: while one replica \
-cannot reach the primary's position, the primary stays read-only (3 hours have been reported), and the operator tries again each time.
+    "The operator has been moving the primary for more than a minute, and has no time limit. \
+Clients cannot write while it waits for a replica.
 
-The message of Ready and the other findings name the replica: usually one that replicates from the wrong source or whose threads are \
-stopped. To cancel the switchover, set `primary.podIndex` back to the current primary. If a rollout requested it, it requests it again at \
-once: first suspend the operator, or set the update strategy to `OnDelete`.";
+Repair the replica that the other findings name; usually it is stopped, or has the wrong source \
+(MDB335). Or cancel the switchover: set `primary.podIndex` back to the current primary. During a \
+rollout, run `kubectl mariadb suspend NAME` first, or the operator begins again.";
 
     SWITCHOVER_PENDING = "MDB513", Warning, "A switchover of the operator is pending",
-    "`primary.podIndex` of the object differs from `status.currentPrimaryPodIndex`, and no switchover is in progress. It starts as soon as \
-the operator's other steps allow it; if the operator is suspended, at the moment it is resumed.
+    "`primary.podIndex` of the `MariaDB` object names another pod than the current primary. The \
+operator switches over as soon as it can, or as soon as it is resumed.
 
-If it is no longer needed, set `podIndex` back to the current primary.";
+If you do not want that, set `podIndex` back to the current primary.";
 
     ROLE_LABEL = "MDB514", Warning, "A role label does not match the role of the server",
-    "The role in a label of the pod is not the role that its server has by SQL. The manager of the cluster writes these labels: the \
-operator only on pods that are Ready, and only if its earlier steps succeed; scripts only when they are run.
+    "The pod's role label is wrong, so a Service that selects by it sends clients to the wrong \
+server.
 
-A Service or a tool that selects by this label sends clients to the wrong server. Find out why the manager does not update the label, then \
-correct it.";
+mariadb-operator updates the label only on Ready pods, and only while it is not suspended or \
+blocked: follow the other findings. Without an operator, correct it with `kubectl label pod POD \
+KEY=VALUE --overwrite`.";
 
     PRIMARY_SERVICE = "MDB515", Warning, "The operator's Service for writers selects another pod than its status names",
-    "The `-primary` Service selects a pod that is not `status.currentPrimary`. After a change, the Service is updated within a second or \
-two, unless an earlier step of the operator fails or waits.";
+    "The `-primary` Service does not select `status.currentPrimary`. This is normal for a few \
+seconds after a change.
+
+If it lasts, the operator is suspended, or blocked at an earlier step. Follow the other findings, \
+or read `kubectl mariadb logs NAME --operator`.";
 
     UPDATE_PAUSED = "MDB516", Warning, "An unfinished rollout prevents backups and repairs",
-    "Some pods run the new revision and some the old one, and the operator's condition Updated is False. For as long as this lasts it \
-starts no backup (logical nor physical) and archives no binary logs, adds no new replicas safely, rebuilds none, resizes nothing, and \
-moves no Galera primary. Failover of a replicating cluster still works. Ready shows False without the reason.
+    "A partition or the strategy `OnDelete` holds a rollout halfway. Until it ends, the operator \
+makes no backups, archives no binary logs, rebuilds no replica, resizes no volume, and moves no \
+Galera primary. Failover with replication still works.
 
-A partition or the strategy `OnDelete` holds the rollout forever. Complete it, or revert the template.";
+Complete the rollout with `kubectl mariadb upgrade NAME`, or revert the change in the `MariaDB` \
+object.";
 
     ROLLOUT_STUCK = "MDB517", Warning, "The operator's rollout is stuck",
-    "The condition Updated has been False for more than ten minutes with the strategy `ReplicasFirstPrimaryLast`. Before the operator \
-replaces a pod, all pods must be Ready. So a pod that cannot become Ready with the new template stops the rollout, and also the rollout of \
-the correction. Correct the template, then delete the broken pod by hand, so that it starts with the newest one.";
+    "The rollout has been unfinished for more than ten minutes. The operator replaces a pod only \
+while all are Ready, so one broken pod also blocks the rollout of its fix.
+
+Correct the `MariaDB` object, then delete the broken pod, so that it starts with the newest \
+template.";
 
     REPLICAS_DIFFER = "MDB518", Warning, "The StatefulSet and the `MariaDB` object have different numbers of replicas",
-    "`spec.replicas` of the `MariaDB` object and of its StatefulSet differ. The operator applies the number only if it is not suspended, \
-its earlier steps succeed, and its update strategy is not `Never` (then a scale-in is never done, and Ready stays True). A StatefulSet at \
-0 may be part of a Galera recovery that reads positions.
+    "The operator has not applied `spec.replicas`. It is suspended, is blocked at an earlier step, \
+or has the update strategy `Never`. During a Galera recovery, it also scales the StatefulSet to 0.
 
-Never scale the StatefulSet itself: the operator reverts that.";
+Follow the other findings, or set `spec.replicas` of the `MariaDB` object back. Never scale the \
+StatefulSet itself: the operator reverts that.";
 
     LEFTOVER_BACKUP_CLAIM = "MDB519", Warning, "A PVC of an earlier scale-out is left and can block the next one",
-    "The operator's temporary backup for new or rebuilt replicas leaves its PVC behind (`-pb-scaleout`, `-pb-recovery`). The next one uses \
-it again. On node-local storage it is bound to one node, and the next backup may have to run on another: then its pod is never scheduled, \
-and the scale-out waits forever without an error.
+    "The operator has left the PVC of a temporary backup (`-pb-scaleout` or `-pb-recovery`), and \
+will use it again. On local disks, it can keep the next backup from being scheduled, and the \
+scale-out then hangs.
 
-Delete it when no scale-out and no rebuild is in progress.";
+While no scale-out or rebuild runs, delete it with `kubectl delete pvc NAME`.";
 
     OLD_CLAIMS = "MDB520", Info, "PVCs of removed pods are left",
-    "There are PVCs of ordinals that the StatefulSet no longer has. With replication under mariadb-operator they make the next scale-out \
-fail (`storage PVCs already exist`). With Galera, and on sets without an operator, a new pod starts on the old data, which is correct only \
-if it has the same history.
+    "A scale-in has left these PVCs. With replication, they make the operator's next scale-out \
+fail (`storage PVCs already exist`). With Galera, new members would start on the old data.
 
-`kubectl mariadb pvc list NAME` shows them. `kubectl mariadb pvc prune NAME` reads their data and deletes those that have nothing that the \
-cluster lacks.";
+`kubectl mariadb pvc prune NAME` reads them, and deletes those that have nothing that the cluster \
+lacks.";
 
     DELETED = "MDB521", Error, "The operator's object is being deleted",
-    "The `MariaDB` object has a deletion timestamp. Kubernetes deletes the StatefulSet, Services and Secrets that it owns with it. The \
-Secret of the root password stays.
+    "Kubernetes is deleting the `MariaDB` object with its StatefulSet and Services. This cannot be \
+undone. The Secret of the root password stays.
 
-The PersistentVolumeClaims stay, too, unless `spec.storage.pvcRetentionPolicy` says `whenDeleted: Delete` (mariadb-operator 25.10.4 and \
-later): then the finding MDB432 shows how to keep them. A deletion cannot be undone. A new object of the same name and kind uses the PVCs \
-that stayed.";
+The PVCs stay too, unless `spec.storage.pvcRetentionPolicy` has `whenDeleted: Delete`: then save \
+them now (MDB432). To get the cluster back, create the object again with the same name; it uses \
+the PVCs that are left.";
 
     NOT_OWNED = "MDB522", Warning, "A `MariaDB` object of this name does not own the StatefulSet",
-    "There is a `MariaDB` object with the name of the StatefulSet, but the owner reference of the StatefulSet does not name it: the \
-StatefulSet was created in another way, or by an older object that is gone. The operator changes the StatefulSet nevertheless if their \
-templates differ.
+    "There is a `MariaDB` object with the name of the StatefulSet, but the owner reference of the \
+StatefulSet does not name it: the StatefulSet was created in another way, or by an older object \
+that is gone. The operator changes the StatefulSet nevertheless if their templates differ.
 
 Find out which of them should manage this cluster, and remove or suspend the other one.";
 
     STARTS_WRITABLE = "MDB523", Info, "The operator makes replicas read-only only after they have started",
-    "The operator's configuration has no `read_only` and no `log_slave_updates`: a restarted server accepts writes until the operator has \
-configured it again, and a promoted replica starts a binary log of its own. The operator is needed for every restart; while it is \
-suspended or stuck, a restarted replica stays writable.";
+    "The operator's configuration does not set `read_only`. A restarted replica accepts writes \
+until the operator configures it, and stays writable while the operator is suspended or stuck.
+
+No action is needed while the operator works. Otherwise run `kubectl mariadb status NAME` after \
+each restart: it prints the command that makes the replica read-only.";
 
     SCALE_OUT_HANGS = "MDB524", Error, "A scale-out of the operator is stuck",
-    "The condition ScaledOut has been False for more than five minutes. The operator copies the data for the new replicas with a temporary \
-backup; it waits for that for up to an hour, and does none of its later steps meanwhile: no updates, no Service changes, no replication \
-repair.
+    "The scale-out has been running for more than five minutes. The operator waits up to an hour \
+for its temporary backup, and does no update or repair meanwhile. For a large database, this may \
+be normal.
 
-On node-local storage, the usual cause is a PVC `-pb-scaleout` of an earlier scale-out: it is bound to another node than the one on which \
-the backup has to run, so the backup's pod is never scheduled. Set `replicas` back to the number of running pods, delete that PVC, and \
-scale out again.";
+If the backup's pod is Pending, the usual cause is an old PVC `-pb-scaleout` on another node. Set \
+`spec.replicas` back to the number of running pods, delete that PVC, and scale again.";
 
     NO_STATEFUL_SET = "MDB525", Error, "A `MariaDB` object has no StatefulSet: none of its servers runs",
-    "The object exists, but no StatefulSet has its name. The operator creates the StatefulSet only after its first steps for the object \
-have succeeded (secrets, configuration, service account, Services). So if one of them fails, no server runs and there is no pod, and \
-monitoring that counts StatefulSets or pods does not notice that one is missing.
+    "The operator has not created the StatefulSet, so no server runs. This is normal for a few \
+seconds after the object is created.
 
-The condition Ready names the step that fails. If there is no condition at all, no operator has handled the object: none runs, it does not \
-watch this namespace, or it uses another API group. A suspended object is not handled either. In the first seconds after the creation of \
-the object, all this is normal. If the StatefulSet was deleted, the operator creates it again, with the old PVCs.";
+`kubectl describe mariadb NAME` shows the step that fails in the condition Ready. Without any \
+condition, check that the operator runs, watches this namespace and uses this API group, and that \
+the object is not suspended. A deleted StatefulSet is created again, with its old PVCs.";
 
     ARCHIVE_FAILS = "MDB526", Warning, "Binary logs are not archived",
-    "The condition BinlogsArchived is False: the operator's agent could not copy the binary logs to the object store (mariadb-operator \
-26.3 and later, with a `PointInTimeRecovery`). The cluster works. But a restore is only possible up to the last log that was archived, and \
-the servers purge their binary logs when these expire, archived or not.
+    "The operator's agent cannot copy binary logs to the object store (BinlogsArchived is False). \
+The cluster works, but a point-in-time restore ends at the last archived log.
 
-The message shows the reason: usually credentials, the address or the certificate of the object store, or a bucket that is full. The agent \
-tries again by itself. When it succeeds before the oldest missing log expires (`binlog_expire_logs_seconds`), nothing is missing; \
-otherwise take a new physical backup.";
+Correct what the message names: usually the credentials, address or certificate of the store, or a \
+full bucket. The agent retries by itself. If logs have expired meanwhile \
+(`binlog_expire_logs_seconds`), make a new physical backup.";
 
     MAINTENANCE_BLOCKS_CLIENTS = "MDB527", Error, "The operator's maintenance mode blocks clients",
-    "`spec.maintenance` of the `MariaDB` object is enabled with `cordon` (the Services select no pod) or `readOnly` (every server is \
-read-only), so clients cannot connect or cannot write. This was requested in the object.
+    "`spec.maintenance` of the `MariaDB` object has `cordon` (clients cannot connect) or \
+`readOnly` (they cannot write).
 
-To end it, set `spec.maintenance.enabled` to false with the command that is printed. Do not change `read_only` or the Services by hand: \
-the operator reverts that within 10 seconds.
-
-If you do not know why it is on, ask first: it may be part of a switchover between two clusters, and the other cluster may accept the \
-writes.";
+If you do not know why, ask first: during a switchover between two clusters, the other one may \
+accept the writes. The printed command ends the mode. Do not change `read_only` or the Services by \
+hand: the operator reverts that.";
 
     MAINTENANCE = "MDB528", Warning, "The operator's maintenance mode is on",
-    "`spec.maintenance` of the `MariaDB` object is enabled. Clients can still connect and write, but with `drainConnections` the operator \
-ends connections that are older than the grace period. While the operator is suspended, it does not enforce the mode; it does so as soon \
-as it is resumed.
+    "`spec.maintenance` of the `MariaDB` object is enabled. Clients can still connect and write, \
+but with `drainConnections` the operator ends connections that are older than the grace period. \
+While the operator is suspended, it does not enforce the mode; it does so as soon as it is \
+resumed.
 
 To end it, set `spec.maintenance.enabled` to false with the command that is printed.";
 
     RECOVERY_CHOICE = "MDB531", Info, "This operator's Galera recovery may choose the wrong pod",
-    "Up to 26.6 the operator's recovery takes the first pod with `safe_to_bootstrap: 1` without comparing positions, and never compares \
-state UUIDs: an old pod that was stopped gracefully wins over newer data. 26.10 takes the highest position, and still does not compare \
-UUIDs. The version is that of the operator's Deployment or, if that cannot be read, of the operator image in the pods; then the operator \
-itself may be newer.
+    "Before 26.10, the operator bootstraps the first pod with `safe_to_bootstrap: 1`, even if \
+others have newer data. No version up to 26.10 compares state UUIDs.
 
-When all members are down, compare the positions of all pods before the operator bootstraps one (`kubectl mariadb galera grastate NAME`), \
-and suspend the operator if it would choose the wrong one.";
+Upgrade the operator. After an outage, run `kubectl mariadb galera recover NAME`: it interrupts \
+the operator if data could be lost. If the evidence is the agent's image, the operator itself may \
+already be newer.";
 
     SWITCHOVER_BUGS = "MDB532", Info, "This operator's switchover has known bugs",
-    "Before 26.10 the operator can leave a new primary read-only after error 1948, wipes the binary log of a replica whose role it does \
-not recognise, and leaves a replica that was not Ready during a failover on the old primary for good. The version is that of the \
-operator's Deployment or, if that cannot be read, of the operator image in the pods; then the operator itself may be newer.
+    "Before 26.10, the operator can leave a new primary read-only (error 1948), delete a replica's \
+binary logs, or leave a NotReady replica on the old primary.
 
-After each switchover and failover, check `Master_Host` of every replica and `read_only` of every server: `kubectl mariadb status` does \
-that.";
+Upgrade the operator. Until then, run `kubectl mariadb status NAME` after each switchover and \
+failover. If the evidence is the agent's image, the operator itself may already be newer.";
 
     CERTIFICATE_EXPIRING = "MDB541", Warning, "The servers' certificate expires soon",
-    "The certificate of the servers expires within two weeks, or is in the last third of a shorter validity. If mariadb-operator or \
-cert-manager issues it, it should have been renewed long before; something prevents that (the operator is suspended or stuck in an earlier \
-step, or an issuer does not respond). The operator's renewal restarts the pods, one after the other.
+    "The certificate expires within two weeks, or is in the last third of a shorter validity.
 
-If you issue the certificate yourself, put the new one into its Secret, and let each server read it with `FLUSH SSL` or a restart. The \
-dates shown are those of the file. A running server uses the certificate that was there when it started or when `FLUSH SSL` was last run.";
+If mariadb-operator or cert-manager issues it, the renewal is overdue: check that the operator is \
+not suspended or blocked, and that the issuer works. Otherwise put a new certificate into its \
+Secret. A server uses the new file only after `FLUSH SSL` or a restart.";
 
     CERTIFICATE_EXPIRED = "MDB542", Error, "The servers' certificate has expired",
-    "The certificate of the servers is no longer valid. Clients that check it cannot connect; replication, state transfers and an \
-operator's own connections that use TLS fail at their next attempt. Existing connections continue.
+    "Clients that verify the certificate cannot connect. Replication, state transfers and the \
+operator fail at their next TLS connection. Open connections continue.
 
-Find out why it was not renewed: the operator is suspended or stuck in an earlier step, an issuer does not respond, or it has to be \
-renewed by hand. A server reads a new file at `FLUSH SSL` or at its start.";
+Renew it: check that the operator is not suspended or blocked and that the issuer works, or put a \
+new one into its Secret. Then run `FLUSH SSL` on each server, or restart it.";
 }
