@@ -26,24 +26,6 @@ const PICTURES: &[Picture] = &[
         world: hung_member,
     },
     Picture {
-        file: "status-60",
-        columns: 60,
-        args: &["status", "db"],
-        world: hung_member,
-    },
-    Picture {
-        file: "status-120",
-        columns: 120,
-        args: &["status", "db"],
-        world: hung_member,
-    },
-    Picture {
-        file: "switchover",
-        columns: 80,
-        args: &["switchover", "db", "--dry-run=server"],
-        world: led_by_another,
-    },
-    Picture {
         file: "fleet",
         columns: 80,
         args: &["status", "-A"],
@@ -181,10 +163,14 @@ async fn the_documents_show_real_screens() {
 /// Commands are not wrapped, so that they can be copied.
 #[tokio::test]
 async fn screens_fit_the_terminal_and_say_the_same_without_colour() {
-    for picture in PICTURES
-        .iter()
-        .filter(|picture| picture.columns == 80 && picture.file != "can-stop")
-    {
+    let switchover = Picture {
+        file: "switchover",
+        columns: 80,
+        args: &["switchover", "db", "--dry-run=server"],
+        world: led_by_another,
+    };
+    let pictures = PICTURES.iter().filter(|picture| picture.file != "can-stop");
+    for picture in pictures.chain([&switchover]) {
         for columns in [60, 80, 120] {
             let picture = Picture {
                 columns,

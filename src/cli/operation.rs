@@ -91,8 +91,8 @@ pub struct RebuildArgs {
 /// tables of each server are upgraded.
 ///
 /// The command ends at --partition. Run it again with a lower partition to continue; --image is
-/// optional then. `operation abort`, or --image with the old image, reverts the upgrade as long as
-/// the series is the same.
+/// optional then. Within a series, --image with the old image reverts the upgrade; so does
+/// `operation abort` while the command that set the image is unfinished.
 #[derive(Args, Clone, Debug)]
 pub struct UpgradeArgs {
     /// Image for the database container [default: the one in the pod template]
@@ -365,13 +365,13 @@ pub enum OperationVerb {
     /// Complete an unfinished operation
     ///
     /// An operation that is still being carried out cannot be resumed: its heartbeat must not
-    /// change for 60 seconds.
+    /// change for 60 seconds. A restore has no time limit unless you give --timeout.
     Resume(ResumeArgs),
     /// Revert an unfinished operation, step by step
     ///
     /// Only fields that still have the value that the operation wrote are reverted. After an
     /// irreversible step, the operation can only be completed with `operation resume`, or ended
-    /// with --give-up.
+    /// with --give-up. A restore has no time limit unless you give --timeout.
     Abort(AbortArgs),
 }
 

@@ -38,6 +38,10 @@ fn exit_codes_page_is_current() {
         text.push_str(&format!("| {} | {} |\n", exit.code(), exit.meaning()));
     }
     text.push_str(
+        "\nAny command exits with 101 if the plugin crashes. That is a bug: please report the message. If a change was in progress, \
+         `kubectl mariadb operation list` shows it.\n",
+    );
+    text.push_str(
         "\n`galera grastate`: 0 a member is elected, or there is a primary component and no election is required; 4 a required \
          fact (files, a position, a server) is unknown; 5 everything was read, and no member can be bootstrapped; 7 you answered \
          no to the question about helper pods; 8 a permission is missing. A dry run whose helper pods would be accepted exits \

@@ -149,7 +149,7 @@ fn render_page(data: &str) -> Result<String> {
             heading = row.heading;
             write!(
                 page,
-                "\n## {heading}\n\n| what happens | what the plugin does | tried on | time |\n|---|---|---|---:|\n"
+                "\n## {heading}\n\n| what happens | what the plugin does | tried on | rows checked |\n|---|---|---|---:|\n"
             )?;
         }
 
@@ -167,34 +167,36 @@ fn render_page(data: &str) -> Result<String> {
 fn render_row(row: &ReliabilityRow, records: &[&StoredRecord]) -> String {
     let mut sources = vec!["StatefulSet", "mariadb-operator", "Bitnami chart"];
     sources.retain(|source| records.iter().any(|record| record.setup.source == *source));
-    let seconds: Vec<f32> = records.iter().filter_map(|record| record.seconds).collect();
-    let (shortest, longest) = seconds
-        .iter()
-        .fold((f32::MAX, 0_f32), |(shortest, longest), next| {
-            (shortest.min(*next), longest.max(*next))
-        });
+    let tried_on = sources
+        .join(", ")
+        .replace("Bitnami chart", "Bitnami imitation");
 
-    let time = match seconds.len() {
-        0 => String::new(),
-        _ if shortest.total_cmp(&longest).is_eq() => format!("{longest:.0} s"),
-        _ => format!("{shortest:.0}–{longest:.0} s"),
-    };
+    let acknowledged_rows = records
+        .iter()
+        .filter_map(|record| record.acknowledged_rows)
+        .reduce(usize::saturating_add)
+        .map(|rows| rows.to_string())
+        .unwrap_or_default();
     format!(
-        "| {} | {} | {} | {time} |",
-        row.scenario,
-        row.plugin_behavior,
-        sources.join(", ")
+        "| {} | {} | {tried_on} | {acknowledged_rows} |",
+        row.scenario, row.plugin_behavior
     )
 }
 
 const PAGE_HEADER: &str = "<!-- Written by `cargo bed test --all` from what its trials saw. -->
 # Reliability
 
-What the plugin does when something goes wrong, as tried on real clusters of three servers, MariaDB 10.11 and 11.8. In every trial
-that has a time, clients write before or during the fault; afterwards each row that was acknowledged to them is looked for on every server, and
-all servers must hold the same. None was missing, except where the table says so.
+What the plugin does when something goes wrong, as tried on real servers with MariaDB 10.11 and 11.8. `cargo bed test --all` repeats all
+trials. \"Bitnami imitation\" is [not the real chart](support.md#helm-charts).
 
-Times run from the command to its end, on two cores that carry the whole cluster. `cargo bed test --all` repeats all trials.
+The last column counts the rows that were acknowledged to clients before or during the fault. Afterwards the trial looks for them on every
+server. Acknowledged rows were missing only in these cases:
+
+* `innodb_flush_log_at_trx_commit` was not 1.
+* After a `failover`, no replica had received them. The plugin saved them to a file.
+* The user accepted their loss, or chose one side of a split brain or an earlier backup.
+
+[Performance](performance.md) has the times. The duration of each trial, on a busy machine, is in `tests/bed/reliability.json`.
 ";
 
 #[cfg(test)]

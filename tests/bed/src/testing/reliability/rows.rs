@@ -58,7 +58,7 @@ pub const ROWS: &[ReliabilityRow] = &[
     ReliabilityRow {
         heading: OUTAGE_HEADING,
         scenario: "The servers ran with `innodb_flush_log_at_trx_commit` 0 or 2",
-        plugin_behavior: "`galera recover` announces that up to one second of writes may be lost; this is the one case where acknowledged rows were missing (at most 79 of 4712)",
+        plugin_behavior: "`galera recover` announces that up to one second of writes may be lost; at most 79 of 4712 acknowledged rows were missing",
         trials: &["recover::not_flushed"],
     },
     ReliabilityRow {
@@ -121,7 +121,7 @@ pub const ROWS: &[ReliabilityRow] = &[
     ReliabilityRow {
         heading: OUTAGE_HEADING,
         scenario: "mariadb-operator would bootstrap from a member that is behind",
-        plugin_behavior: "`galera recover` suspends the operator, elects, and names the right pod to it",
+        plugin_behavior: "`galera recover` suspends the operator, elects, and bootstraps the most advanced member",
         trials: &["steering::would_lose", "steering::chosen"],
     },
     ReliabilityRow {
@@ -203,7 +203,7 @@ pub const ROWS: &[ReliabilityRow] = &[
     ReliabilityRow {
         heading: MEMBERS_HEADING,
         scenario: "The primary hangs, crash-loops, is deleted or partitioned from its replicas, or its node is off",
-        plugin_behavior: "`failover` promotes the replica that has received most (time: until it is writable). The transactions that it saves to a file are exactly those that are missing",
+        plugin_behavior: "`failover` promotes the replica that has received most. Transactions that no replica received are missing, and exactly these are saved to a file",
         trials: &[
             "failover::hung",
             "failover::killed",
@@ -302,7 +302,7 @@ pub const ROWS: &[ReliabilityRow] = &[
     ReliabilityRow {
         heading: PLANNED_WORK_HEADING,
         scenario: "`switchover`, fifty times in a row under load",
-        plugin_behavior: "moves the primary and its clients and keeps every acknowledged row; clients cannot write for about a second at most each time",
+        plugin_behavior: "moves the primary and its clients and keeps every acknowledged row; writes [pause briefly](performance.md#moving-the-primary)",
         trials: &["switchover::in_turn", "switchover::fifty_times"],
     },
     ReliabilityRow {
@@ -313,15 +313,20 @@ pub const ROWS: &[ReliabilityRow] = &[
     },
     ReliabilityRow {
         heading: PLANNED_WORK_HEADING,
-        scenario: "`scale` from 3 to 5 to 3 to 1 and back",
+        scenario: "`scale` up to 5 members, down to 1, and back",
         plugin_behavior: "adds and removes one member at a time, copies the data for a new replica, and keeps every volume",
         trials: &[
             "scale::out_and_in",
             "scale::when_scaled_delete",
-            "scale::operated",
             "scale::new_replica",
             "scale::replicas_come_and_go",
         ],
+    },
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
+        scenario: "`scale` from 3 to 4 to 3 to 4, with replication and a backup template",
+        plugin_behavior: "lets the operator add and remove one replica at a time; the other pods keep running",
+        trials: &["scale::operated"],
     },
     ReliabilityRow {
         heading: PLANNED_WORK_HEADING,
@@ -398,7 +403,7 @@ pub const ROWS: &[ReliabilityRow] = &[
     },
     ReliabilityRow {
         heading: BACKUPS_HEADING,
-        scenario: "Rows of one server are changed behind the back of the others, while clients write",
+        scenario: "Rows are changed on one server only, while clients write",
         plugin_behavior: "`verify-data` names exactly these rows",
         trials: &["verify::differences"],
     },

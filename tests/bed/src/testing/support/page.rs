@@ -10,6 +10,20 @@ Each command ran on real servers in the [test bed](../tests/bed/README.md), whil
 that the cluster was healthy and writable afterwards, and that every acknowledged row was on every server. A refusal counts as a failure.
 ";
 
+const HELM_CHARTS: &str = "\
+## Helm charts
+
+The trials use imitations of Bitnami's charts and images. These real charts were installed with Helm, and tried by hand only:
+
+| chart | version |
+|---|---|
+| Bitnami `mariadb` | 23.0.1 |
+| Bitnami `mariadb-galera` | 16.0.2 |
+| CloudPirates `mariadb` | 0.16.11 |
+
+They ran on our own images, for Bitnami's charts with Bitnami's start scripts of 2021. Bitnami's current images were not tested.
+";
+
 pub(super) fn render_page(results: &SupportResults) -> String {
     let acknowledged_rows: usize = results
         .values()
@@ -29,7 +43,7 @@ pub(super) fn render_page(results: &SupportResults) -> String {
 
     format!(
         "{PAGE_HEADER}\n{}\n{acknowledged_rows} acknowledged rows were compared.\n\n\
-         ## The clusters\n\n{}\n## The commands\n\n{}",
+         ## The clusters\n\n{}\n{HELM_CHARTS}\n## The commands\n\n{}",
         render_matrix(results),
         render_table(&["cluster", "what it is"], clusters),
         render_table(&["command", "what is tried"], commands),
