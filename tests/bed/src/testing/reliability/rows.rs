@@ -40,13 +40,17 @@ pub const ROWS: &[ReliabilityRow] = &[
     },
     ReliabilityRow {
         heading: OUTAGE_HEADING,
-        scenario: "The same, while positions are only read",
-        plugin_behavior: "`galera grastate` names the member to bootstrap from, its seqno, and what every other choice would lose",
+        scenario: "Positions are only read: after a crash, a clean stop or an interrupted SST, or with a foreign or lost volume",
+        plugin_behavior: "`galera grastate` names the member to bootstrap from and what every other choice would lose, or says why there is none",
         trials: &[
             "grastate::crash",
             "grastate::crash_loop",
             "grastate::clean_stop",
             "grastate::simultaneous_stop",
+            "grastate::half_copy",
+            "grastate::foreign_history",
+            "grastate::lost_node",
+            "grastate::volume_gone",
         ],
     },
     ReliabilityRow {
@@ -65,27 +69,19 @@ pub const ROWS: &[ReliabilityRow] = &[
         heading: OUTAGE_HEADING,
         scenario: "A server dies during an SST, and the others with it",
         plugin_behavior: "`galera recover` finds the half-copied data directory and never bootstraps from it",
-        trials: &[
-            "recover::half_copy",
-            "recover::donor_killed",
-            "grastate::half_copy",
-        ],
+        trials: &["recover::half_copy", "recover::donor_killed"],
     },
     ReliabilityRow {
         heading: OUTAGE_HEADING,
         scenario: "One volume holds another history, with the highest seqno",
         plugin_behavior: "`galera recover` refuses until it is decided which history counts",
-        trials: &["recover::foreign_history", "grastate::foreign_history"],
+        trials: &["recover::foreign_history"],
     },
     ReliabilityRow {
         heading: OUTAGE_HEADING,
         scenario: "One member is lost with its node and its volume",
         plugin_behavior: "`galera recover` refuses until the user accepts that what only this volume held is lost; then the member gets a new volume",
-        trials: &[
-            "recover::with_its_node",
-            "grastate::lost_node",
-            "grastate::volume_gone",
-        ],
+        trials: &["recover::with_its_node"],
     },
     ReliabilityRow {
         heading: OUTAGE_HEADING,
@@ -123,12 +119,6 @@ pub const ROWS: &[ReliabilityRow] = &[
         scenario: "mariadb-operator would bootstrap from a member that is behind",
         plugin_behavior: "`galera recover` suspends the operator, elects, and bootstraps the most advanced member",
         trials: &["steering::would_lose", "steering::chosen"],
-    },
-    ReliabilityRow {
-        heading: OUTAGE_HEADING,
-        scenario: "The same recovery by hand, for comparison",
-        plugin_behavior: "scaling to 0, a pod for each volume that recovers its position, marking one as safe, scaling to 3",
-        trials: &["recover::by_hand"],
     },
     ReliabilityRow {
         heading: MEMBERS_HEADING,
