@@ -20,6 +20,7 @@ mod look;
 mod manager;
 mod manual;
 mod objects;
+mod oidc;
 mod operations;
 mod operator;
 mod permissions;

@@ -13,7 +13,7 @@ use tower::filter::AsyncFilterLayer;
 
 use crate::failure::{Failure, FailureKind};
 
-use super::credential::{CredentialGeneration, PluginCredential, PluginError};
+use super::credential::{CredentialError, CredentialGeneration, RenewableCredential};
 use super::log::LogLayer;
 
 /// Provides the HTTP client for the current credential. Clones share the same client.
@@ -23,7 +23,7 @@ pub(super) struct ClientProvider(Arc<ClientProviderState>);
 struct ClientProviderState {
     config: Config,
     log_layer: LogLayer,
-    credential: Option<PluginCredential>,
+    credential: Option<RenewableCredential>,
     /// The HTTP client in use. It is replaced when the client certificate changes, because a
     /// certificate is bound to the connection.
     active_client: Mutex<ActiveClient>,
@@ -41,7 +41,7 @@ impl ClientProvider {
     /// cannot be used.
     pub async fn new(
         config: Config,
-        credential: Option<PluginCredential>,
+        credential: Option<RenewableCredential>,
         log_layer: LogLayer,
     ) -> Result<Self, Failure> {
         let credential_generation = match &credential {
@@ -89,9 +89,12 @@ impl ClientProvider {
         current.clone()
     }
 
-    /// Replaces a credential that the API server has rejected (401). Returns `false` if there is no
-    /// credential plugin to ask.
-    pub async fn replace_credential(&self, rejected: &ActiveClient) -> Result<bool, PluginError> {
+    /// Replaces a credential that the API server has rejected (401). Returns `false` if it cannot be
+    /// renewed.
+    pub async fn replace_credential(
+        &self,
+        rejected: &ActiveClient,
+    ) -> Result<bool, CredentialError> {
         let Some(credential) = &self.0.credential else {
             return Ok(false);
         };
@@ -106,7 +109,7 @@ impl ClientProvider {
 /// blocking command.
 async fn build_client(
     config: &Config,
-    credential: Option<&PluginCredential>,
+    credential: Option<&RenewableCredential>,
     log: &LogLayer,
 ) -> Result<Client, Failure> {
     let mut config = config.clone();

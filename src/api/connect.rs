@@ -13,7 +13,7 @@ use rustls_pki_types::pem::PemObject as _;
 use crate::failure::{Failure, FailureKind};
 
 use super::client_provider::ClientProvider;
-use super::credential::{CredentialPlugin, PluginCredential};
+use super::credential::{CredentialPlugin, CredentialSource, OidcProvider, RenewableCredential};
 use super::flags::ConnectionFlags;
 use super::kubeconfig::{self, ResolvedKubeconfig};
 use super::log::LogLayer;
@@ -27,15 +27,15 @@ const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount
 /// use up all the time of a command.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Prepares a connection. Runs the credential plugin, if there is one, and sends nothing to the API
-/// server yet.
+/// Prepares a connection. Runs the credential plugin or refreshes an expired ID token, and sends
+/// nothing to the API server yet.
 ///
 /// `env` is the process environment and `home` the home directory; nothing else is read from the
 /// process.
 ///
 /// # Errors
 /// [`FailureKind::Usage`] if flags or kubeconfig contain nothing usable,
-/// [`FailureKind::Unauthorized`] if the credential plugin fails.
+/// [`FailureKind::Unauthorized`] if no credential can be obtained.
 pub async fn connect(
     flags: &ConnectionFlags,
     env: &BTreeMap<String, String>,
@@ -45,39 +45,37 @@ pub async fn connect(
     let ResolvedKubeconfig {
         cluster,
         mut user,
+        user_name,
         namespace,
     } = access;
     let server = cluster.server.clone().unwrap_or_default();
     let url = parse_server_url(&server)?;
 
-    let credential = match user
-        .exec
-        .take()
-        .filter(|_| !has_credentials_overriding_plugin(&user))
-    {
-        Some(exec) => {
-            let cluster_info = if exec.provide_cluster_info {
-                Some(cluster_info_for_credential_plugin(&cluster)?)
-            } else {
-                None
-            };
-            let credential = PluginCredential::from_plugin(CredentialPlugin::new(
-                exec,
-                cluster_info,
-                env,
-                flags.is_unattended,
-            ))
-            .await
-            .map_err(|problem| {
-                let failure = Failure::new(FailureKind::Unauthorized, problem.to_string());
-                if let Some(hint) = problem.hint() {
-                    failure.with_hint(hint)
-                } else {
-                    failure
-                }
-            })?;
-            Some(credential)
+    let exec = user.exec.take();
+    let oidc = user
+        .auth_provider
+        .take_if(|provider| provider.name == "oidc");
+    let source = match (oidc, exec) {
+        _ if has_overriding_credentials(&user) => None,
+        (Some(oidc), _) => Some(CredentialSource::Oidc(Arc::new(OidcProvider::new(
+            user_name,
+            oidc.config,
+            kubeconfig::kubeconfig_paths(flags, env, home),
+            env,
+            flags.is_unattended,
+        )))),
+        (None, Some(exec)) => {
+            let cluster_info = exec
+                .provide_cluster_info
+                .then(|| cluster_info_for_credential_plugin(&cluster))
+                .transpose()?;
+            let plugin = CredentialPlugin::new(exec, cluster_info, env, flags.is_unattended);
+            Some(CredentialSource::Plugin(Arc::new(plugin)))
         }
+        (None, None) => None,
+    };
+    let credential = match source {
+        Some(source) => Some(obtain_first_credential(source).await?),
         None => None,
     };
 
@@ -102,9 +100,19 @@ pub async fn connect(
     })
 }
 
-/// Whether the user entry has credentials that kubectl and kube prefer to those of a credential
-/// plugin.
-fn has_credentials_overriding_plugin(user: &AuthInfo) -> bool {
+async fn obtain_first_credential(source: CredentialSource) -> Result<RenewableCredential, Failure> {
+    let credential = RenewableCredential::from_source(source).await;
+    credential.map_err(|problem| {
+        let failure = Failure::new(FailureKind::Unauthorized, problem.to_string());
+        match problem.hint() {
+            Some(hint) => failure.with_hint(hint),
+            None => failure,
+        }
+    })
+}
+
+/// Whether the user entry has credentials that kubectl prefers to those of a [`CredentialSource`].
+fn has_overriding_credentials(user: &AuthInfo) -> bool {
     let has_basic_auth = user.username.is_some() && user.password.is_some();
     has_basic_auth
         || user.auth_provider.is_some()

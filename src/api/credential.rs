@@ -1,8 +1,11 @@
-//! Credential plugins (`users[].user.exec` of a kubeconfig).
+//! Credentials that expire: those of a credential plugin (`users[].user.exec` of a kubeconfig), and
+//! the ID tokens of [`oidc`].
 //!
 //! kube 5.0.0 runs a plugin three times for one client, without a time limit, and discards its
 //! error message. This code runs it once, and again before its credential expires or when the API
 //! server does not accept it any more.
+
+mod oidc;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,6 +25,8 @@ use tokio::sync::Mutex;
 use tower::BoxError;
 use tower::filter::AsyncPredicate;
 
+pub(super) use self::oidc::OidcProvider;
+
 /// The time limit for a credential plugin that may not prompt the user. It leaves time for requests
 /// to a login service.
 const UNATTENDED_PLUGIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -31,23 +36,38 @@ const INTERACTIVE_PLUGIN_TIMEOUT: Duration = Duration::from_secs(300);
 const RENEWAL_MARGIN: Duration = Duration::from_secs(10);
 
 /// A credential plugin of a kubeconfig, with everything that is needed to run it.
-#[derive(Clone)]
 pub(super) struct CredentialPlugin {
-    exec: Arc<ExecConfig>,
+    exec: ExecConfig,
     cluster: Option<ExecAuthCluster>,
     env: BTreeMap<String, String>,
     is_unattended: bool,
 }
 
-/// The current credential from a kubeconfig credential plugin. The credential is added to every
-/// request, and is renewed shortly before it expires.
+/// What issues the credentials of a user entry.
 #[derive(Clone)]
-pub(super) struct PluginCredential {
-    plugin: CredentialPlugin,
+pub(super) enum CredentialSource {
+    Plugin(Arc<CredentialPlugin>),
+    Oidc(Arc<OidcProvider>),
+}
+
+impl CredentialSource {
+    async fn obtain_credential(&self) -> Result<CredentialStatus, CredentialError> {
+        match self {
+            Self::Plugin(plugin) => plugin.run().await,
+            Self::Oidc(provider) => Arc::clone(provider).obtain_credential().await,
+        }
+    }
+}
+
+/// The current credential of a source. It is added to every request, and is renewed shortly before
+/// it expires.
+#[derive(Clone)]
+pub(super) struct RenewableCredential {
+    source: CredentialSource,
     latest_credential: Arc<Mutex<IssuedCredential>>,
 }
 
-/// The last credential from the plugin.
+/// The last credential from the source.
 struct IssuedCredential {
     status: CredentialStatus,
     generation: CredentialGeneration,
@@ -80,14 +100,21 @@ struct CredentialStatus {
     client_key_data: Option<String>,
 }
 
-/// The reason why a kubeconfig credential plugin did not return a credential.
+impl CredentialStatus {
+    fn is_expiring(&self) -> bool {
+        self.expiration_timestamp
+            .is_some_and(|expiry| Timestamp::now() + RENEWAL_MARGIN > expiry)
+    }
+}
+
+/// The reason why a source did not return a credential.
 #[derive(Debug)]
-pub(super) struct PluginError {
+pub(super) struct CredentialError {
     message: String,
     hint: Option<String>,
 }
 
-impl PluginError {
+impl CredentialError {
     fn new(message: String) -> Self {
         Self {
             message,
@@ -100,26 +127,26 @@ impl PluginError {
     }
 }
 
-impl fmt::Display for PluginError {
+impl fmt::Display for CredentialError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
     }
 }
 
-impl std::error::Error for PluginError {}
+impl std::error::Error for CredentialError {}
 
-impl PluginCredential {
-    /// Runs the plugin for the first time.
+impl RenewableCredential {
+    /// Obtains the first credential.
     ///
     /// # Errors
-    /// The plugin cannot be run, fails, takes too long, or prints invalid output.
-    pub(super) async fn from_plugin(plugin: CredentialPlugin) -> Result<Self, PluginError> {
+    /// The source fails, takes too long, or returns something invalid.
+    pub(super) async fn from_source(source: CredentialSource) -> Result<Self, CredentialError> {
         let current = IssuedCredential {
-            status: plugin.run().await?,
+            status: source.obtain_credential().await?,
             generation: CredentialGeneration::default(),
         };
         Ok(Self {
-            plugin,
+            source,
             latest_credential: Arc::new(Mutex::new(current)),
         })
     }
@@ -139,8 +166,8 @@ impl PluginCredential {
         self.latest_credential.lock().await.generation
     }
 
-    /// Runs the plugin again if its credential is about to expire. Returns the generation of the
-    /// credential that is current afterwards.
+    /// Renews a credential that is about to expire. Returns the generation of the credential that
+    /// is current afterwards.
     pub(super) async fn renew_if_expiring(&self) -> CredentialGeneration {
         let mut current = self.latest_credential.lock().await;
         // If this fails, the request that follows fails, too, and reports the reason.
@@ -148,27 +175,26 @@ impl PluginCredential {
         current.generation
     }
 
-    /// Runs the credential plugin to replace the `rejected` credential. Does nothing if another
-    /// request has replaced it already.
+    /// Replaces the `rejected` credential, unless another request has replaced it already.
     pub(super) async fn replace_rejected(
         &self,
         rejected: CredentialGeneration,
-    ) -> Result<(), PluginError> {
+    ) -> Result<(), CredentialError> {
         let credential = self.clone();
         // A login continues after the request that requires it has timed out, so that the next one
         // can use it.
         let login = tokio::spawn(async move {
             let mut current = credential.latest_credential.lock().await;
             if current.generation == rejected {
-                let status = credential.plugin.run().await?;
+                let status = credential.source.obtain_credential().await?;
                 current.replace(status);
             }
             Ok(())
         });
 
         login.await.unwrap_or_else(|problem| {
-            Err(PluginError::new(format!(
-                "the credential plugin was interrupted: {problem}"
+            Err(CredentialError::new(format!(
+                "the login was interrupted: {problem}"
             )))
         })
     }
@@ -176,18 +202,14 @@ impl PluginCredential {
     async fn renew_locked_if_expiring(
         &self,
         current: &mut IssuedCredential,
-    ) -> Result<(), PluginError> {
-        if current
-            .status
-            .expiration_timestamp
-            .is_some_and(|expiry| Timestamp::now() + RENEWAL_MARGIN > expiry)
-        {
-            current.replace(self.plugin.run().await?);
+    ) -> Result<(), CredentialError> {
+        if current.status.is_expiring() {
+            current.replace(self.source.obtain_credential().await?);
         }
         Ok(())
     }
 
-    async fn authorization_header(&self) -> Result<Option<HeaderValue>, PluginError> {
+    async fn authorization_header(&self) -> Result<Option<HeaderValue>, CredentialError> {
         let mut current = self.latest_credential.lock().await;
         // A certificate belongs to the connection, and cannot be exchanged while it is open.
         if current.status.client_certificate_data.is_none() {
@@ -198,15 +220,14 @@ impl PluginCredential {
             return Ok(None);
         };
         let mut value = HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| {
-            self.plugin
-                .invalid_output_error("its token has line breaks")
+            CredentialError::new("the token of this context has line breaks".to_owned())
         })?;
         value.set_sensitive(true);
         Ok(Some(value))
     }
 }
 
-impl AsyncPredicate<http::Request<Body>> for PluginCredential {
+impl AsyncPredicate<http::Request<Body>> for RenewableCredential {
     type Future = BoxFuture<'static, Result<Self::Request, BoxError>>;
     type Request = http::Request<Body>;
 
@@ -231,7 +252,7 @@ impl CredentialPlugin {
         is_unattended: bool,
     ) -> Self {
         Self {
-            exec: Arc::new(exec),
+            exec,
             cluster,
             env: env.clone(),
             is_unattended,
@@ -242,7 +263,7 @@ impl CredentialPlugin {
         self.exec.command.as_deref().unwrap_or_default()
     }
 
-    async fn run(&self) -> Result<CredentialStatus, PluginError> {
+    async fn run(&self) -> Result<CredentialStatus, CredentialError> {
         let is_interactive = self.may_prompt_user()?;
         let limit = if is_interactive {
             INTERACTIVE_PLUGIN_TIMEOUT
@@ -253,13 +274,13 @@ impl CredentialPlugin {
         let output = tokio::time::timeout(limit, self.build_command(is_interactive)?.output())
             .await
             .map_err(|_| {
-                PluginError::new(format!(
+                CredentialError::new(format!(
                     "the credential plugin {} did not end within {}s",
                     self.program(),
                     limit.as_secs()
                 ))
             })?;
-        let output = output.map_err(|problem| PluginError {
+        let output = output.map_err(|problem| CredentialError {
             message: format!(
                 "the credential plugin {} cannot be run: {problem}",
                 self.program()
@@ -271,21 +292,23 @@ impl CredentialPlugin {
     }
 
     /// Whether the plugin may ask the user at the terminal.
-    fn may_prompt_user(&self) -> Result<bool, PluginError> {
+    fn may_prompt_user(&self) -> Result<bool, CredentialError> {
         let has_terminal = !self.is_unattended && std::io::stdin().is_terminal();
         match self.exec.interactive_mode {
             Some(ExecInteractiveMode::Never) => Ok(false),
-            Some(ExecInteractiveMode::Always) if !has_terminal => Err(PluginError::new(format!(
-                "the credential plugin {} requires a terminal, and there is none",
-                self.program()
-            ))),
+            Some(ExecInteractiveMode::Always) if !has_terminal => {
+                Err(CredentialError::new(format!(
+                    "the credential plugin {} requires a terminal, and there is none",
+                    self.program()
+                )))
+            }
             _ => Ok(has_terminal),
         }
     }
 
-    fn build_command(&self, is_interactive: bool) -> Result<Command, PluginError> {
+    fn build_command(&self, is_interactive: bool) -> Result<Command, CredentialError> {
         if self.program().is_empty() {
-            return Err(PluginError::new(
+            return Err(CredentialError::new(
                 "the user entry has an exec credential plugin without a command".into(),
             ));
         }
@@ -299,7 +322,7 @@ impl CredentialPlugin {
             },
         };
         let info = serde_json::to_string(&info)
-            .map_err(|problem| PluginError::new(problem.to_string()))?;
+            .map_err(|problem| CredentialError::new(problem.to_string()))?;
         let extra_env = self
             .exec
             .env
@@ -324,7 +347,7 @@ impl CredentialPlugin {
         Ok(command)
     }
 
-    fn parse_output(&self, output: &Output) -> Result<CredentialStatus, PluginError> {
+    fn parse_output(&self, output: &Output) -> Result<CredentialStatus, CredentialError> {
         if !output.status.success() {
             let reason = String::from_utf8_lossy(&output.stderr);
             let reason = reason
@@ -332,7 +355,7 @@ impl CredentialPlugin {
                 .rev()
                 .find(|line| !line.trim().is_empty())
                 .unwrap_or("it gave no reason");
-            return Err(PluginError::new(format!(
+            return Err(CredentialError::new(format!(
                 "the credential plugin {} failed ({}): {reason}",
                 self.program(),
                 output.status
@@ -356,8 +379,8 @@ impl CredentialPlugin {
         Ok(status)
     }
 
-    fn invalid_output_error(&self, reason: &str) -> PluginError {
-        PluginError::new(format!(
+    fn invalid_output_error(&self, reason: &str) -> CredentialError {
+        CredentialError::new(format!(
             "the output of the credential plugin {} cannot be used: {reason}",
             self.program()
         ))

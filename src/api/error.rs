@@ -9,7 +9,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
 
 use super::ApiRequest;
-use super::credential::PluginError;
+use super::credential::CredentialError;
 
 /// A failed request to the API server. Callers convert it to a [`Failure`] if the command cannot
 /// continue without the result, and otherwise to a [`Why`], the reason for an unknown value.
@@ -98,8 +98,10 @@ impl ApiError {
             kube::Error::Api(status) => {
                 Self::from_status(api_request, server, status.code, &status.message)
             }
-            kube::Error::Service(cause) => match cause.downcast_ref::<PluginError>() {
-                Some(plugin_error) => Self::from_plugin_error(api_request, plugin_error),
+            kube::Error::Service(cause) => match cause.downcast_ref::<CredentialError>() {
+                Some(credential_error) => {
+                    Self::from_credential_error(api_request, credential_error)
+                }
                 None => Self::from_connection_error(api_request, server, cause.as_ref()),
             },
             kube::Error::HyperError(cause) => {
@@ -112,18 +114,18 @@ impl ApiError {
         }
     }
 
-    /// The error for a request that was not sent because the credential plugin failed.
-    pub(super) fn from_plugin_error(
+    /// The error for a request that was not sent because no credential could be obtained.
+    pub(super) fn from_credential_error(
         api_request: &ApiRequest<'_>,
-        plugin_error: &PluginError,
+        credential_error: &CredentialError,
     ) -> Self {
         Self {
             was_never_sent: true,
             ..Self::new(
                 api_request,
                 FailureKind::Unauthorized,
-                plugin_error.to_string(),
-                plugin_error.hint(),
+                credential_error.to_string(),
+                credential_error.hint(),
             )
         }
     }
@@ -248,7 +250,7 @@ fn error_chain<'a>(error: DynError<'a>) -> impl Iterator<Item = DynError<'a>> {
 
 /// Returns the message of the innermost error in a chain of errors. The outer errors only say where
 /// it happened.
-fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
+pub(super) fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     error_chain(error)
         .last()
         .map(ToString::to_string)

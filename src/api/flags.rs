@@ -29,7 +29,7 @@ pub struct ConnectionFlags {
     pub client_key: Option<PathBuf>,
     /// The time limit of each request; `None` (0 on the command line) means no limit.
     pub request_timeout: Option<Duration>,
-    /// Whether credential plugins must run without prompting the user.
+    /// Whether the run cannot prompt the user and may be cut short, as a completion is.
     pub is_unattended: bool,
     pub request_log: RequestLog,
 }

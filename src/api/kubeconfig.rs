@@ -19,6 +19,8 @@ use super::flags::ConnectionFlags;
 pub(super) struct ResolvedKubeconfig {
     pub cluster: Cluster,
     pub user: AuthInfo,
+    /// The name of the user entry; empty if there is none.
+    pub user_name: String,
     pub namespace: String,
 }
 
@@ -73,18 +75,8 @@ pub(super) fn load_kubeconfig(
         });
     }
 
-    let listed = env.get("KUBECONFIG").map_or("", String::as_str);
-    let mut paths: Vec<PathBuf> = std::env::split_paths(listed)
-        .filter(|path| !path.as_os_str().is_empty())
-        .collect();
-    if paths.is_empty()
-        && let Some(home) = home
-    {
-        paths.push(home.join(".kube").join("config"));
-    }
-
     let mut merged = Kubeconfig::default();
-    for path in &paths {
+    for path in &kubeconfig_paths(flags, env, home) {
         // A file that does not exist is skipped, as kubectl does.
         let Some(next) = read_kubeconfig(path)? else {
             continue;
@@ -101,6 +93,28 @@ pub(super) fn load_kubeconfig(
     }
 
     Ok(merged)
+}
+
+/// The files that may hold kubeconfig entries. The first one that has an entry counts.
+pub(super) fn kubeconfig_paths(
+    flags: &ConnectionFlags,
+    env: &BTreeMap<String, String>,
+    home: Option<&Path>,
+) -> Vec<PathBuf> {
+    if let Some(path) = &flags.kubeconfig {
+        return vec![path.clone()];
+    }
+
+    let listed = env.get("KUBECONFIG").map_or("", String::as_str);
+    let mut paths: Vec<PathBuf> = std::env::split_paths(listed)
+        .filter(|path| !path.as_os_str().is_empty())
+        .collect();
+    if paths.is_empty()
+        && let Some(home) = home
+    {
+        paths.push(home.join(".kube").join("config"));
+    }
+    paths
 }
 
 fn read_kubeconfig(path: &Path) -> Result<Option<Kubeconfig>, Failure> {
@@ -181,13 +195,10 @@ fn select_entries(
         )?,
     };
 
-    let user = match flags
-        .user
-        .as_ref()
-        .or(context.user.as_ref())
-        .filter(|name| !name.is_empty())
-    {
-        Some(name) => find_entry(
+    let user_name = flags.user.clone().or(context.user).unwrap_or_default();
+    let user = match user_name.as_str() {
+        "" => AuthInfo::default(),
+        name => find_entry(
             "user",
             name,
             kubeconfig
@@ -195,12 +206,12 @@ fn select_entries(
                 .iter()
                 .map(|entry| (&entry.name, &entry.auth_info)),
         )?,
-        None => AuthInfo::default(),
     };
 
     Ok(Some(ResolvedKubeconfig {
         cluster,
         user,
+        user_name,
         namespace: context.namespace.unwrap_or_default(),
     }))
 }
@@ -280,6 +291,7 @@ fn in_cluster_config(
             token_file: Some(file("token").to_string_lossy().into_owned()),
             ..AuthInfo::default()
         },
+        user_name: String::new(),
         namespace: namespace.unwrap_or_default().trim().to_owned(),
     })
 }

@@ -260,7 +260,9 @@ impl Api {
         self.client_provider
             .replace_credential(used)
             .await
-            .map_err(|plugin_error| ApiError::from_plugin_error(api_request, &plugin_error))
+            .map_err(|credential_error| {
+                ApiError::from_credential_error(api_request, &credential_error)
+            })
     }
 
     /// Reads one object.
