@@ -239,10 +239,33 @@ impl BackupLocation {
     #[must_use]
     pub fn local_file_name(&self) -> String {
         let path = self.path();
-        let name = path.rsplit('/').find(|part| !part.is_empty());
+        let is_local = matches!(self, Self::Local(_));
+        let name = path
+            .rsplit(|letter| letter == '/' || (is_local && letter == std::path::MAIN_SEPARATOR))
+            .find(|part| !part.is_empty());
+
         let is_reserved = |letter: char| letter.is_control() || r#"<>:"\|?*"#.contains(letter);
-        name.unwrap_or("backup").replace(is_reserved, "-")
+        let name = name.unwrap_or("backup").replace(is_reserved, "-");
+        if is_windows_device_name(&name) {
+            format!("_{name}")
+        } else {
+            name
+        }
     }
+}
+
+/// Whether Windows takes this file name for a device, as it does `aux.sql`.
+fn is_windows_device_name(name: &str) -> bool {
+    let stem = name.split('.').next().unwrap_or(name);
+    matches!(
+        stem.trim_end().to_ascii_uppercase().as_bytes(),
+        b"CON"
+            | b"PRN"
+            | b"AUX"
+            | b"NUL"
+            | [b'C', b'O', b'M', b'0'..=b'9']
+            | [b'L', b'P', b'T', b'0'..=b'9']
+    )
 }
 
 impl PvcPath {

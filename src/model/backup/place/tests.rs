@@ -76,8 +76,24 @@ fn files_are_named_within_folders() {
             file
         );
     }
-    assert_eq!(
-        parse_location("s3://b/a/backup.2026-12-24T03:00:00Z.sql").local_file_name(),
-        "backup.2026-12-24T03-00-00Z.sql"
-    );
+}
+
+#[test]
+fn local_copies_have_names_that_windows_accepts() {
+    for (stored_name, local_name) in [
+        (
+            "backup.2026-12-24T03:00:00Z.sql",
+            "backup.2026-12-24T03-00-00Z.sql",
+        ),
+        ("a?b*.sql", "a-b-.sql"),
+        ("aux.sql.zst", "_aux.sql.zst"),
+        ("Com1", "_Com1"),
+        ("auxiliary.sql", "auxiliary.sql"),
+    ] {
+        for folder in ["s3://b/a", "pvc/b", "backups"] {
+            let place = parse_location(&format!("{folder}/{stored_name}"));
+            assert_eq!(place.local_file_name(), local_name);
+            assert!(place.path().ends_with(stored_name), "{place} is renamed");
+        }
+    }
 }
