@@ -1,25 +1,30 @@
 # A template, made by the code in release/: nothing is at these addresses, and the checksums are zeros. krew cannot install it.
-# `cargo archive --url https://…` writes mariadb.yaml, with the addresses and checksums of a release, beside its archives.
+# `cargo archive --url … --homepage …` writes mariadb.yaml, with the addresses and checksums of a release, beside its archives.
 apiVersion: krew.googlecontainertools.github.com/v1alpha2
 kind: Plugin
 metadata:
-  # krew wants the file to be called like this: mariadb.yaml.
+  # krew requires the file to have this name: mariadb.yaml.
   name: mariadb
 spec:
   version: v0.1.0
-  homepage: https://releases.example
-  shortDescription: Tell what is true of MariaDB clusters
+  shortDescription: Diagnose, repair and back up MariaDB clusters
   description: |
-    For the person on call for MariaDB: tells what is true of a cluster by
-    asking its servers, not what is believed of it, and what to do next.
-    Works with Galera and GTID replication, run by mariadb-operator, by a
-    chart or by a StatefulSet of your own. Not a product of MariaDB plc or of
-    the MariaDB Foundation.
-  caveats: |
-    So that kubectl also completes names of clusters, give the plugin its
-    second name beside the first (on Windows: copy it):
+    For the person on call for MariaDB. Asks the servers what is wrong, names
+    the next command, and checks each step of a change before it makes it.
 
-      ln -s kubectl-mariadb ${KREW_ROOT:-$HOME/.krew}/bin/kubectl_complete-mariadb
+    * Diagnose: status, top, logs, doctor, report, sql, verify-data
+    * Repair: galera recover, failover, rebuild, kill, binlog purge
+    * Change: switchover, upgrade, restart, scale, stop, start, pvc
+    * Back up: backup (also on a schedule), restore (also to a point in time)
+
+    Works with Galera, replication and single servers, run by
+    mariadb-operator, by a chart or by a StatefulSet of your own. Not a product
+    of MariaDB plc or of the MariaDB Foundation.
+  caveats: |
+    Most commands require the permission to exec into the database pods.
+
+    To let kubectl complete commands and names of clusters, run:
+      kubectl mariadb completion --install
   platforms:
     - selector:
         matchLabels:

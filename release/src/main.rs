@@ -3,13 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use clap::Parser;
 use flate2::Compression;
 
+use release::VERSION;
 use release::archive::{Archive, checksums, pack};
 use release::build::{Built, build, tools};
-use release::manifest::{self, NOWHERE};
+use release::manifest::{self, Addresses, NOWHERE};
 use release::materials;
 use release::platform::{ALL, Platform};
 
@@ -23,6 +24,12 @@ struct Args {
     /// Where the archives will be, for the manifest
     #[arg(long, default_value = NOWHERE)]
     url: String,
+    /// The project's page, for the manifest
+    #[arg(long, value_name = "URL")]
+    homepage: Option<String>,
+    /// Make the release of this Git tag: it must name the version, and all six archives are required
+    #[arg(long, requires_all = ["url", "homepage"], conflicts_with = "platforms")]
+    tag: Option<String>,
 }
 
 fn main() -> ExitCode {
@@ -36,9 +43,17 @@ fn main() -> ExitCode {
     }
 }
 
-/// Whether every platform has its archive, or at least compiles where it cannot be linked.
+/// Whether every platform has its archive. Without a tag, it suffices that a platform compiles
+/// where it cannot be linked.
 fn run(args: &Args) -> Result<bool> {
+    if let Some(tag) = &args.tag {
+        ensure!(
+            *tag == format!("v{VERSION}"),
+            "the tag is {tag}, but Cargo.toml has the version {VERSION}"
+        );
+    }
     tools()?;
+
     let folder = std::env::var_os("CARGO_TARGET_DIR")
         .map_or_else(|| release::workspace().join("target"), PathBuf::from);
     let into = folder.join("archives");
@@ -66,7 +81,11 @@ fn run(args: &Args) -> Result<bool> {
     if !archives.is_empty() {
         std::fs::write(into.join("checksums.txt"), checksums(&archives))?;
         let file = into.join("mariadb.yaml");
-        std::fs::write(&file, manifest::of(&args.url, &archives))?;
+        let addresses = Addresses {
+            downloads: &args.url,
+            homepage: args.homepage.as_deref(),
+        };
+        std::fs::write(&file, manifest::of(addresses, &archives))?;
         let nowhere = if args.url == NOWHERE {
             "; without --url its addresses lead nowhere"
         } else {
@@ -80,7 +99,7 @@ fn run(args: &Args) -> Result<bool> {
         ));
     }
     println!("{}", told.join("\n"));
-    Ok(whole)
+    Ok(whole && (args.tag.is_none() || archives.len() == ALL.len()))
 }
 
 fn one(platform: Platform, folder: &Path, into: &Path) -> Result<Result<Archive, &'static str>> {

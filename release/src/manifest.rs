@@ -13,58 +13,75 @@ pub const NOWHERE: &str = "https://releases.example";
 /// The first lines of `krew-manifest.yaml`.
 const TEMPLATE: &str = "\
 # A template, made by the code in release/: nothing is at these addresses, and the checksums are zeros. krew cannot install it.
-# `cargo archive --url https://…` writes mariadb.yaml, with the addresses and checksums of a release, beside its archives.
+# `cargo archive --url … --homepage …` writes mariadb.yaml, with the addresses and checksums of a release, beside its archives.
 ";
 
-const HEAD: &str = r"apiVersion: krew.googlecontainertools.github.com/v1alpha2
-kind: Plugin
-metadata:
-  # krew wants the file to be called like this: mariadb.yaml.
-  name: mariadb
-spec:
-  version: vVERSION
-  homepage: https://releases.example
-  shortDescription: Tell what is true of MariaDB clusters
+const DESCRIPTIONS: &str = r"  shortDescription: Diagnose, repair and back up MariaDB clusters
   description: |
-    For the person on call for MariaDB: tells what is true of a cluster by
-    asking its servers, not what is believed of it, and what to do next.
-    Works with Galera and GTID replication, run by mariadb-operator, by a
-    chart or by a StatefulSet of your own. Not a product of MariaDB plc or of
-    the MariaDB Foundation.
-  caveats: |
-    So that kubectl also completes names of clusters, give the plugin its
-    second name beside the first (on Windows: copy it):
+    For the person on call for MariaDB. Asks the servers what is wrong, names
+    the next command, and checks each step of a change before it makes it.
 
-      ln -s kubectl-mariadb ${KREW_ROOT:-$HOME/.krew}/bin/kubectl_complete-mariadb
-  platforms:
+    * Diagnose: status, top, logs, doctor, report, sql, verify-data
+    * Repair: galera recover, failover, rebuild, kill, binlog purge
+    * Change: switchover, upgrade, restart, scale, stop, start, pvc
+    * Back up: backup (also on a schedule), restore (also to a point in time)
+
+    Works with Galera, replication and single servers, run by
+    mariadb-operator, by a chart or by a StatefulSet of your own. Not a product
+    of MariaDB plc or of the MariaDB Foundation.
+  caveats: |
+    Most commands require the permission to exec into the database pods.
+
+    To let kubectl complete commands and names of clusters, run:
+      kubectl mariadb completion --install
 ";
 
-/// The manifest of these archives, all below `url`.
+/// Where a release is published.
+#[derive(Clone, Copy)]
+pub struct Addresses<'a> {
+    /// The archives are in its folder `vVERSION`.
+    pub downloads: &'a str,
+    /// The page that krew shows as the plugin's documentation.
+    pub homepage: Option<&'a str>,
+}
+
+impl Addresses<'_> {
+    pub const UNPUBLISHED: Self = Self {
+        downloads: NOWHERE,
+        homepage: None,
+    };
+}
+
+/// The manifest of these archives.
 #[must_use]
-pub fn of(url: &str, archives: &[Archive]) -> String {
-    let platforms = archives
+pub fn of(addresses: Addresses<'_>, archives: &[Archive]) -> String {
+    let entries = archives
         .iter()
-        .map(|archive| (archive.platform, archive.sha256.as_str()));
-    head(url)
-        + &platforms
-            .map(|(platform, sha256)| entry(platform, url, sha256))
-            .collect::<String>()
+        .map(|archive| entry(archive.platform, addresses.downloads, &archive.sha256));
+    head(addresses.homepage) + &entries.collect::<String>()
 }
 
 /// `krew-manifest.yaml`.
 #[must_use]
 pub fn of_repository() -> String {
     let no_sum = "0".repeat(64);
-    TEMPLATE.to_owned()
-        + &head(NOWHERE)
-        + &ALL
-            .into_iter()
-            .map(|platform| entry(platform, NOWHERE, &no_sum))
-            .collect::<String>()
+    let entries = ALL.map(|platform| entry(platform, NOWHERE, &no_sum));
+    TEMPLATE.to_owned() + &head(None) + &entries.concat()
 }
 
-fn head(url: &str) -> String {
-    HEAD.replace("VERSION", VERSION).replace(NOWHERE, url)
+fn head(homepage: Option<&str>) -> String {
+    let homepage = homepage.map_or_else(String::new, |url| format!("  homepage: {url}\n"));
+    format!(
+        "apiVersion: krew.googlecontainertools.github.com/v1alpha2
+kind: Plugin
+metadata:
+  # krew requires the file to have this name: mariadb.yaml.
+  name: mariadb
+spec:
+  version: v{VERSION}
+{homepage}{DESCRIPTIONS}  platforms:
+"
+    )
 }
 
 fn entry(platform: Platform, url: &str, sha256: &str) -> String {
@@ -155,6 +172,20 @@ mod tests {
             found == of_repository(),
             "krew-manifest.yaml differs; run: UPDATE_DOCS=1 cargo test -p release"
         );
+    }
+
+    #[test]
+    fn binstall_finds_the_archive_of_each_platform() {
+        let cargo_toml = std::fs::read_to_string(crate::workspace().join("Cargo.toml")).unwrap();
+
+        for platform in ALL {
+            let archive = platform.archive().replace(VERSION, "{ version }");
+            let setting = format!(
+                "{}.pkg-url = \"{{ repo }}/releases/download/v{{ version }}/{archive}\"",
+                platform.target
+            );
+            assert!(cargo_toml.contains(&setting), "Cargo.toml lacks {setting}");
+        }
     }
 
     /// What krew and its index demand.

@@ -2,7 +2,6 @@
 
 use std::env;
 use std::fs;
-use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
@@ -21,8 +20,8 @@ use super::fleet::{create, set};
 
 const NAMESPACE: &str = "installed";
 
-/// krew installs the archive by its manifest, kubectl runs the plugin, and with the second name
-/// from the manifest's caveats kubectl completes names of clusters.
+/// krew installs the archive by its manifest, kubectl runs the plugin, and after the command in the
+/// manifest's caveats kubectl completes names of clusters.
 pub fn is_installed_by_krew_and_completed_by_kubectl(bed: &Bed) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let root = folder.path().join("krew");
@@ -38,7 +37,11 @@ pub fn is_installed_by_krew_and_completed_by_kubectl(bed: &Bed) -> Result<()> {
         "kubectl mariadb version said {said:?}"
     );
 
-    symlink("kubectl-mariadb", bin.join("kubectl_complete-mariadb"))?;
+    run_checked(&mut on_path(
+        bed,
+        &bin,
+        &["mariadb", "completion", "--install"],
+    )?)?;
     create(
         bed,
         &[json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}})],
@@ -81,7 +84,10 @@ fn install(folder: &Path, root: &Path) -> Result<()> {
     let file = folder.join("mariadb.yaml");
     fs::write(
         &file,
-        manifest::of(manifest::NOWHERE, std::slice::from_ref(&packed)),
+        manifest::of(
+            manifest::Addresses::UNPUBLISHED,
+            std::slice::from_ref(&packed),
+        ),
     )?;
     let krew = components::ensure_krew(&Cache::open()?, &ProgressReporter::new())?;
     let mut install = Command::new(krew);

@@ -25,6 +25,7 @@ mod folders;
 mod formats;
 mod grastate;
 mod groups;
+mod krew;
 mod logs;
 mod mixes;
 mod operations;
@@ -126,11 +127,15 @@ fn run() -> Result<ExitCode> {
         // the module proxy can be reached.
         bed::operator::install_operator(&bed, &ProgressReporter::new())?;
     }
-    if catalogue
-        .iter()
-        .flat_map(|group| &group.scenarios)
-        .any(|scenario| scenario.name.contains("bucket"))
-    {
+    let has_trial = |name: &str| {
+        let mut scenarios = catalogue.iter().flat_map(|group| &group.scenarios);
+        scenarios.any(|scenario| scenario.name.contains(name))
+    };
+    if has_trial("krew::") {
+        // Without them only that trial fails, and says why.
+        let _ = krew::ensure_programs();
+    }
+    if has_trial("bucket") {
         // Without it only that trial fails, and says why.
         let _ =
             bed::components::ensure_minio(&bed::cache::Cache::open()?, &ProgressReporter::new());

@@ -7,6 +7,7 @@ use super::{KEEPS, SPOILS, group, habit_groups, mix_group};
 use crate::failover;
 use crate::grastate;
 use crate::groups::TestGroup;
+use crate::krew;
 use crate::operations;
 use crate::permissions;
 use crate::recover;
@@ -137,7 +138,14 @@ pub(super) fn smoke_groups() -> Vec<TestGroup> {
         ),
         group(
             ClusterShape::new(ClusterKind::Single, V11_8),
-            &[("released::dumps", SPOILS, released::dumps)],
+            &[
+                (
+                    "krew::installs_from_an_index",
+                    KEEPS,
+                    krew::installs_from_an_index,
+                ),
+                ("released::dumps", SPOILS, released::dumps),
+            ],
         ),
     ];
     groups.extend(habit_groups(&[Habit::Sidecar], V11_8));
