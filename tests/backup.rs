@@ -55,8 +55,11 @@ async fn a_backup_is_a_whole_file_and_its_description() {
         fs::read_to_string(&file).unwrap(),
         render_dump("shop", "all rows")
     );
-    let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(&file).unwrap().permissions());
-    assert_eq!(mode & 0o777, 0o600, "others could read it");
+    #[cfg(unix)]
+    {
+        let mode = std::os::unix::fs::MetadataExt::mode(&fs::metadata(&file).unwrap());
+        assert_eq!(mode & 0o777, 0o600, "others could read it");
+    }
     let again = with(&server, CREATE, &file).await;
     assert!(
         again.exit_code == 2 && again.stderr.contains("exists already"),

@@ -1,7 +1,8 @@
-//! The commands that are more than one call of the library.
+//! The command line, and the commands that are more than one call of the library.
 
 pub mod bench;
 mod cargo;
 pub mod demo;
+pub mod dispatch;
 pub mod shell;
 pub mod test;

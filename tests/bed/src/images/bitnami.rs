@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail};
 
 use super::archive::Image;
 use super::layer::{Layer, LayerWriter};
+use crate::testing::shape::BitnamiFlavor;
 
 /// The UID that the images run as, which has no user name there.
 const BITNAMI_UID: u32 = 1001;
@@ -29,33 +30,6 @@ pub const SOURCE_FILES: [&str; 4] = [
     RUN_SCRIPT,
     RUN_GALERA_SCRIPT,
 ];
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BitnamiFlavor {
-    /// `bitnami/mariadb`
-    Standalone,
-    /// `bitnami/mariadb-galera`
-    Galera,
-}
-
-impl BitnamiFlavor {
-    /// The name of the chart, and of the folder with its start scripts.
-    #[must_use]
-    pub const fn chart_name(self) -> &'static str {
-        match self {
-            Self::Standalone => "mariadb",
-            Self::Galera => "mariadb-galera",
-        }
-    }
-
-    #[must_use]
-    pub fn image_name(self, series: &str) -> String {
-        match self {
-            Self::Standalone => format!("bed.local/bitnami-mariadb:{series}"),
-            Self::Galera => format!("bed.local/mariadb-galera:{series}"),
-        }
-    }
-}
 
 /// The image of `flavor` above `official`. Its last layer is a new file in `folder`.
 pub(super) fn build_image(

@@ -13,11 +13,12 @@ use serde::{Deserialize, Serialize};
 
 use super::apt::AptSources;
 use super::archive::{self, Image};
-use super::bitnami::{self, BitnamiFlavor};
+use super::bitnami;
 use super::debian::{DPKG_EXCLUDED_PATHS, DPKG_INCLUDED_PATHS, DebianTree, LAYER_EXCLUDED_PATHS};
 use super::layer::{Layer, LayerWriter, write_changes, write_tree};
 use crate::cache::{Cache, digest};
 use crate::progress::{ProgressReporter, ProgressStep};
+use crate::testing::shape::BitnamiFlavor;
 
 /// A Debian release with a MariaDB series of its own.
 #[derive(Debug, Clone, Copy)]

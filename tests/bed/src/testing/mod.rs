@@ -1,17 +1,31 @@
 //! For tests: database clusters, writers, an oracle, and faults that any later run can undo.
 
+#[cfg(target_os = "linux")]
 pub mod artifacts;
+#[cfg(target_os = "linux")]
 pub mod audit;
+#[cfg(target_os = "linux")]
 pub mod cluster;
+#[cfg(target_os = "linux")]
 pub mod faults;
+#[cfg(target_os = "linux")]
 pub mod ledger;
+#[cfg(target_os = "linux")]
 pub mod oracle;
+#[cfg(target_os = "linux")]
 pub mod passed;
+#[cfg(target_os = "linux")]
 pub mod plugin;
+#[cfg(target_os = "linux")]
 mod poll;
+#[cfg(target_os = "linux")]
 pub mod reliability;
+#[cfg(target_os = "linux")]
 pub mod run;
 pub mod shape;
+#[cfg(target_os = "linux")]
 pub mod support;
+#[cfg(target_os = "linux")]
 pub mod user;
+#[cfg(target_os = "linux")]
 pub mod writers;

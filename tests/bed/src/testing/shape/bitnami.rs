@@ -9,7 +9,6 @@ use super::{
     WRITER_DATABASE, WRITER_USER, container_resources, restricted_security_context,
     spread_constraints, with_probe_timing,
 };
-use crate::images::bitnami::BitnamiFlavor;
 
 const VOLUME_MOUNT_PATH: &str = "/bitnami/mariadb";
 
@@ -17,6 +16,33 @@ const MARIADB_HOME: &str = "/opt/bitnami/mariadb";
 
 /// The container command that the chart renders when neither bootstrap value is set.
 const GALERA_COMMAND: &str = "exec /opt/bitnami/scripts/mariadb-galera/entrypoint.sh /opt/bitnami/scripts/mariadb-galera/run.sh";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BitnamiFlavor {
+    /// `bitnami/mariadb`
+    Standalone,
+    /// `bitnami/mariadb-galera`
+    Galera,
+}
+
+impl BitnamiFlavor {
+    /// The name of the chart, and of the folder with its start scripts.
+    #[must_use]
+    pub const fn chart_name(self) -> &'static str {
+        match self {
+            Self::Standalone => "mariadb",
+            Self::Galera => "mariadb-galera",
+        }
+    }
+
+    #[must_use]
+    pub fn image_name(self, series: &str) -> String {
+        match self {
+            Self::Standalone => format!("bed.local/bitnami-mariadb:{series}"),
+            Self::Galera => format!("bed.local/mariadb-galera:{series}"),
+        }
+    }
+}
 
 fn flavor_of(shape: &ClusterShape) -> BitnamiFlavor {
     if shape.kind == ClusterKind::Galera {

@@ -13,6 +13,7 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
+pub use bitnami::BitnamiFlavor;
 pub use habit::Habit;
 pub use mix::HabitMix;
 pub use plain::{GaleraStart, PlainOptions, ReadinessCheck};

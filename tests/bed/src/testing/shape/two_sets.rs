@@ -3,12 +3,12 @@
 
 use serde_json::{Value, json};
 
+use super::bitnami::BitnamiFlavor;
 use super::habit::push_item;
 use super::{
     CLUSTER_NAME, ClusterShape, PASSWORD_SECRET, PodLayout, SMALL_SERVER_CONFIG, WRITER_DATABASE,
     WRITER_USER, container_resources, restricted_security_context, with_probe_timing,
 };
-use crate::images::bitnami::BitnamiFlavor;
 
 /// The name of the primary's StatefulSet, and of its Service.
 pub const PRIMARY_SET: &str = "db-primary";
