@@ -1,0 +1,53 @@
+# Everything that needs neither root nor a cluster. `cargo bed test` adds the trials on real servers.
+name: Check
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+env:
+  # A newer clippy has new lints, which must not fail an unrelated change.
+  RUSTUP_TOOLCHAIN: 1.95.0
+
+jobs:
+  rust:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-latest, macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --component clippy --component rustfmt
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo fmt --all --check
+      - run: cargo clippy --locked --all-targets -- --deny=warnings
+      - run: cargo quick
+        timeout-minutes: 40
+        # Some tests run `sh` or drive a Unix terminal.
+        continue-on-error: ${{ runner.os == 'Windows' }}
+
+  scripts-and-dependencies:
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: git ls-files '*.sh' | grep -vxFf tests/bed/unchecked-scripts.txt | xargs shellcheck
+      - uses: taiki-e/install-action@v2
+        with:
+          tool: cargo-deny
+      - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal
+      - run: cargo deny --locked check licenses sources
