@@ -74,8 +74,13 @@ fn create_temporary_file(path: &Path) -> Result<tempfile::NamedTempFile, Failure
     }
 
     let directory = path.parent().filter(|it| !it.as_os_str().is_empty());
-    let created = tempfile::NamedTempFile::new_in(directory.unwrap_or_else(|| Path::new(".")));
-    created.map_err(|error| Failure {
+    let directory = directory.unwrap_or_else(|| Path::new("."));
+    if !directory.is_dir() {
+        let message = format!("there is no directory {}", directory.display());
+        return Err(Failure::new(FailureKind::Usage, message).with_hint("create it first"));
+    }
+
+    tempfile::NamedTempFile::new_in(directory).map_err(|error| Failure {
         kind: FailureKind::Usage,
         ..write_failure(path, &error.kind().into())
     })

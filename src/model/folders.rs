@@ -1,8 +1,6 @@
 //! Where the directories that a server writes to are stored, and so whether they outlive a
 //! container, a pod or a node.
 
-mod written_volumes;
-
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -10,8 +8,6 @@ use serde::{Deserialize, Serialize};
 use super::kubernetes::{Mount, VolumeSource};
 use super::names::Ordinal;
 use super::snapshot::{Member, Snapshot};
-
-pub use written_volumes::WrittenVolume;
 
 /// The kinds of files for which a server can have a separate directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -231,7 +227,7 @@ impl Snapshot {
     /// The volume mount that contains `path`. If the mount point was observed in the container
     /// (`observed_path`), that mount is returned. Otherwise it is the mount with the longest
     /// matching path.
-    fn mount_containing(
+    pub(super) fn mount_containing(
         &self,
         ordinal: Ordinal,
         path: &str,
@@ -247,7 +243,7 @@ impl Snapshot {
         }
     }
 
-    fn storage_medium(&self, ordinal: Ordinal, mount: Option<&Mount>) -> StorageMedium {
+    pub(super) fn storage_medium(&self, ordinal: Ordinal, mount: Option<&Mount>) -> StorageMedium {
         let set = &self.stateful_set_of(ordinal);
         let Some(mount) = mount else {
             return StorageMedium::ContainerLayer;

@@ -67,4 +67,5 @@ pub mod version;
 pub mod volume_contents;
 pub mod volumes;
 pub mod writer_service;
+pub mod written_volumes;
 pub mod wsrep;

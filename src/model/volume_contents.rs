@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::folders::{FolderContents, WrittenVolume, is_within_folder};
+use super::folders::{FolderContents, is_within_folder};
 use super::server::Server;
+use super::written_volumes::WrittenVolume;
 
 /// A kind of files on a volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -237,7 +237,7 @@ impl CommandOutput for AuditReport {
         }
 
         out.end_line();
-        for check in &self.checks {
+        for (index, check) in self.checks.iter().enumerate() {
             let (style, word) = match check.result {
                 CheckResult::Passed => (TextStyle::Good, "passed"),
                 CheckResult::Found => (TextStyle::Warning, "found"),
@@ -247,7 +247,12 @@ impl CommandOutput for AuditReport {
                 Span::plain(format!("{:<11}", check.name)),
                 Span::new(style, format!("{word:<9}")),
             ];
-            out.push_wrapped(prefix, TextStyle::Plain, &check.message);
+            let mut earlier = self.checks[..index].iter();
+            let message = match earlier.find(|it| it.message == check.message) {
+                Some(same) if check.result == CheckResult::Skipped => format!("see {}", same.name),
+                _ => check.message.clone(),
+            };
+            out.push_wrapped(prefix, TextStyle::Plain, &message);
         }
         for unread in &self.unread_facts {
             let pod = unread.pod.as_deref().unwrap_or(&self.name);

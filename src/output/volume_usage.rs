@@ -12,12 +12,13 @@ use crate::decide::exit_code_of_unread;
 use crate::failure::Exit;
 use crate::model::fact::Why;
 use crate::model::file_system::FILLING_PERCENT;
-use crate::model::folders::{StorageMedium, WrittenVolume};
+use crate::model::folders::StorageMedium;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::transfer::ByteSize;
 use crate::model::volume_contents::{FileKind, FolderListings, KindUsage};
+use crate::model::written_volumes::WrittenVolume;
 
 /// What uses the volumes that the servers of a cluster write to.
 #[derive(Debug, Serialize)]
@@ -145,6 +146,18 @@ impl UsedVolume {
         }
     }
 
+    fn is_filling(&self) -> bool {
+        self.used_percent.max(self.inodes_used_percent.unwrap_or(0)) >= FILLING_PERCENT
+    }
+
+    /// Whether the volume only holds a directory such as an empty `tmpdir`, and has room.
+    fn is_negligible(&self) -> bool {
+        let mut kinds = self.contents.iter().map(|content| content.kind);
+        self.pvc.is_none()
+            && !self.is_filling()
+            && kinds.all(|kind| matches!(kind, FileKind::Elsewhere | FileKind::OtherFiles))
+    }
+
     fn render(&self, out: &mut StyledText) {
         let pvc = self.pvc.as_ref().map(|name| format!(" (PVC {name})"));
         let inodes = self.inodes_used_percent.filter(|it| *it >= FILLING_PERCENT);
@@ -158,8 +171,7 @@ impl UsedVolume {
             ByteSize(self.available_bytes),
             inodes.map_or_else(String::new, |it| format!(", {it} % of inodes used")),
         );
-        let is_filling = self.used_percent >= FILLING_PERCENT || inodes.is_some();
-        let style = if is_filling {
+        let style = if self.is_filling() {
             TextStyle::Warning
         } else {
             TextStyle::Heading
@@ -209,13 +221,15 @@ impl VolumeContent {
 impl CommandOutput for VolumeUsageReport {
     const KIND: &'static str = "VolumeUsage";
 
-    fn render(&self, _wide: bool, out: &mut StyledText) {
+    fn render(&self, wide: bool, out: &mut StyledText) {
         if self.volumes.is_empty() && self.unread.is_empty() {
             out.push_line(TextStyle::Plain, format!("{} has no pods.", self.name));
         }
-        for (index, volume) in self.volumes.iter().enumerate() {
+        let volumes = self.volumes.iter();
+        let shown: Vec<_> = volumes.filter(|it| wide || !it.is_negligible()).collect();
+        for (index, volume) in shown.iter().enumerate() {
             volume.render(out);
-            if index + 1 < self.volumes.len() + self.unread.len() {
+            if index + 1 < shown.len() + self.unread.len() {
                 out.end_line();
             }
         }

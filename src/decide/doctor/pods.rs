@@ -11,7 +11,7 @@ use crate::decide::rules::audit as rules;
 use crate::model::audit::GlobalVariables;
 use crate::model::fact::Why;
 use crate::model::kubernetes::{Probe, ProbeHandler, StatefulSet};
-use crate::model::member_lookup::member_pod;
+use crate::model::member_lookup::{member_pod, responding_server};
 use crate::model::names::Ordinal;
 use crate::model::transfer::ByteSize;
 
@@ -119,7 +119,9 @@ fn ignored_sigterm_finding(context: &AuditContext, set: &StatefulSet) -> Option<
     let is_killed = |ordinal: &Ordinal| {
         let member = context.snapshot.members.get(ordinal);
         let files = member.and_then(|member| member.data_dir.as_result().ok());
-        files.is_some_and(|files| files.is_killed_on_pod_stop)
+        // While a start script still initialises the database, it has not yet called `exec`.
+        let has_started = responding_server(context.snapshot, *ordinal).is_some();
+        has_started && files.is_some_and(|files| files.is_killed_on_pod_stop)
     };
     let killed: Vec<Ordinal> = set.desired_ordinals().filter(is_killed).collect();
     let pods = context.pod_names(&killed);

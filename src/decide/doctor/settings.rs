@@ -41,9 +41,19 @@ const STATIC_SHARED_VARIABLES: [&str; 4] = [
     "wsrep_gtid_mode",
 ];
 
+fn has_binlog(variables: &GlobalVariables) -> bool {
+    variables.text("log_bin") == Some("ON")
+}
+
+/// Whether the variable has an effect. Galera's write sets have the format of the binary log.
+fn is_in_effect(name: &str, variables: &GlobalVariables) -> bool {
+    !name.starts_with("binlog_")
+        || has_binlog(variables)
+        || variables.text("wsrep_on") == Some("ON")
+}
+
 pub(super) fn check_binlog_expiry(context: &AuditContext) -> Result<CheckOutcome, Why> {
     let variables = context.variables()?;
-    let has_binlog = |variables: &GlobalVariables| variables.text("log_bin") == Some("ON");
     let keeps_all_logs = |variables: &GlobalVariables| {
         variables.number("binlog_expire_logs_seconds") == Some(0)
             && variables.number("max_binlog_total_size").unwrap_or(0) == 0
@@ -101,7 +111,10 @@ fn difference_finding(
 ) -> Option<AuditFinding> {
     let mut servers_by_value: BTreeMap<&str, Vec<Ordinal>> = BTreeMap::new();
     for (ordinal, variables) in variables {
-        if let Some(value) = variables.text(name) {
+        if let Some(value) = variables
+            .text(name)
+            .filter(|_| is_in_effect(name, variables))
+        {
             servers_by_value.entry(value).or_default().push(*ordinal);
         }
     }

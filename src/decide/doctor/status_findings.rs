@@ -80,12 +80,15 @@ fn add_fix(context: &AuditContext, original: &Finding) -> AuditFinding {
             let fix = "Restart no pod while mariadb-operator is suspended or does not run.";
             AuditFinding::new(finding, fix)
         }
-        replication::PRIMARY_STARTS_WRITABLE | replication::RESTARTS_WRITABLE => by_options(
-            finding,
-            "Start every server read-only, if you accept that a crashed primary stays so until \
-             you make it writable",
-            &["read_only=1"],
-        ),
+        replication::PRIMARY_STARTS_WRITABLE | replication::RESTARTS_WRITABLE => {
+            let action = "Start every server read-only. The primary then needs the command below \
+                          after each start that this plugin does not make";
+            let make_writable = context.primary().map(|primary| {
+                let (name, pod) = (context.cluster_name(), snapshot.pod_name(primary));
+                NextCommand::plugin(&format!("switchover {name} --to {pod}"))
+            });
+            by_options(finding, action, &["read_only=1"]).with_commands(make_writable)
+        }
         replication::NOT_A_CANDIDATE => {
             // The primary may read the same file, and would lose its log under another name.
             let primary = context

@@ -538,6 +538,9 @@ fn no_patch_is_suggested_that_is_unsafe_or_would_be_reverted() {
 fn the_operator_gets_a_patch_of_its_object() {
     let mut cluster = Cluster::new(operator_managed_galera());
     cluster.limit_memory(1024);
+    let set = &mut cluster.snapshot.objects.stateful_set;
+    set.update_strategy = UpdateStrategy::OnDelete;
+    set.pod_layout.image = "mariadb:10.11".to_owned();
 
     let patch = json!({"spec": {"resources": {"limits": {"memory": "1536Mi"}}}});
     assert_eq!(
@@ -577,6 +580,27 @@ fn replicas_are_given_the_value_of_the_primary() {
         commands(&cluster.find(&rules::SETTINGS_DIFFER).unwrap()),
         ["db-1", "db-2"].map(|pod| format!("sql db --on {pod} --write --execute {statement}"))
     );
+}
+
+#[test]
+fn the_format_of_a_binary_log_that_is_not_written_is_not_compared() {
+    let mut cluster = Cluster::replication();
+    cluster.set_variable(0, "binlog_format", "ROW");
+    cluster.set_variable(1, "binlog_format", "MIXED");
+    assert!(cluster.find(&rules::SETTINGS_DIFFER).is_some());
+
+    cluster.set_variable(1, "log_bin", "OFF");
+    assert_eq!(cluster.find(&rules::SETTINGS_DIFFER), None);
+}
+
+#[test]
+fn a_start_script_that_still_initialises_the_database_is_not_blamed() {
+    let mut cluster = Cluster::replication();
+    member_files_mut(&mut cluster.snapshot, 2).is_killed_on_pod_stop = true;
+    let member = cluster.snapshot.members.get_mut(&Ordinal::new(2)).unwrap();
+    member.server = Fact::Unknown(Why::NotRunning("it is starting".to_owned()));
+
+    assert_eq!(cluster.find(&rules::UNCLEAN_SHUTDOWN), None);
 }
 
 #[test]

@@ -42,8 +42,9 @@ one that did not would have to leave the cluster. Change large tables with an on
     "The primary confirms a commit only after a replica has received it, and no replica has acknowledged for 10 s. The replicas are down, \
 disconnected, or have `rpl_semi_sync_slave_enabled=OFF`. The commits wait until `rpl_semi_sync_master_timeout` has passed.
 
-Bring a replica back; the commits then complete at once. If that is not possible, `SET GLOBAL rpl_semi_sync_master_enabled=OFF` on the primary \
-lets them complete without a second copy: a failover would then lose them. Do not kill the waiting sessions: that also commits without a copy.";
+Bring a replica back. If it had received the commits before it began to acknowledge, switch `rpl_semi_sync_master_enabled` off and on again \
+on the primary; `status` prints both statements. Without any replica, leaving it off lets the commits complete without a second copy: a \
+failover would then lose them. Do not kill the waiting sessions: that also commits without a copy.";
 
     PROTECTED_SESSION = "MDB825", Error, "The session must not be killed",
     "`kill` never ends replication, Galera appliers, an SST, a backup, a DDL statement in Galera, a commit that is under way, or the sessions \

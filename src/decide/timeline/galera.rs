@@ -203,11 +203,25 @@ impl View {
     }
 }
 
+/// Only the number of members is given if their names are equal. Galera cuts them at 31 characters.
 fn describe_primary_view(
     previous: Option<&BTreeSet<String>>,
     members: &BTreeSet<String>,
 ) -> (Severity, String) {
     let previous = previous.unwrap_or(members);
+    if members
+        .iter()
+        .chain(previous)
+        .any(|name| name.ends_with(')'))
+    {
+        let severity = if members.len() < previous.len() {
+            Severity::Warning
+        } else {
+            Severity::Info
+        };
+        return (severity, format!("primary component of {}", members.len()));
+    }
+
     let (left, joined) = (previous - members, members - previous);
     let changes = [(&left, "left"), (&joined, "joined")].into_iter();
     let mut parts: Vec<String> = changes

@@ -188,6 +188,3 @@ impl<'a> TimelineBuilder<'a> {
 fn text_between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
     Some(text.split_once(before)?.1.split_once(after)?.0)
 }
-
-#[cfg(test)]
-mod tests;

@@ -66,6 +66,8 @@ impl ServerHistory {
 
         match level_and_message(text) {
             Some(("Note", message)) => self.read_note(line, message, incidents),
+            // Listing the databases logs this for each other folder, such as `lost+found`.
+            Some(("ERROR", message)) if message.starts_with("Invalid (old?) table or data") => {}
             Some(("ERROR", message)) => self.read_error(line, message, incidents),
             Some(("Warning", message)) if message.contains("Disk is full") => {
                 self.add_error(line, incidents);

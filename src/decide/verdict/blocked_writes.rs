@@ -30,6 +30,11 @@ const MAX_REPORTED_BLOCKERS: usize = 3;
 const ENABLE_SEMI_SYNC_SQL: &str =
     "SET GLOBAL rpl_semi_sync_slave_enabled=ON; STOP SLAVE IO_THREAD; START SLAVE IO_THREAD";
 
+/// A replica never acknowledges what it has received before its semi-sync began. This ends the
+/// wait for such a commit.
+const RESTART_SEMI_SYNC_SQL: &str =
+    "SET GLOBAL rpl_semi_sync_master_enabled=OFF; SET GLOBAL rpl_semi_sync_master_enabled=ON";
+
 /// Returns a finding for each blocker of clients. `earlier` are the findings of the other checks.
 pub(super) fn blocked_write_findings(
     context: &VerdictContext,
@@ -146,12 +151,12 @@ fn semi_sync_finding(
     let mut finding = new_finding(member, tree)
         .with_evidence(format!("Slaves_connected on {primary}"), connected);
 
+    let written = &member.server.gtid_variables.binlog_pos;
+    let mut replicas_without_setting = Vec::new();
+    let mut has_second_copy = false;
     for (ordinal, server) in context.responding_servers() {
-        let Some(channel) = server
-            .channels
-            .first()
-            .filter(|_| ordinal != member.ordinal)
-        else {
+        let channel = server.channels.first();
+        let Some(channel) = channel.filter(|_| ordinal != member.ordinal) else {
             continue;
         };
         let pod = context.pod_name(ordinal);
@@ -159,9 +164,19 @@ fn semi_sync_finding(
             finding = finding.with_evidence(format!("IO thread of {pod}"), "not connected");
         } else if !server.semi_sync.is_enabled_as_replica {
             finding = finding.with_evidence(format!("rpl_semi_sync_slave_enabled on {pod}"), "OFF");
-            let command = NextCommand::sql_write(name, &pod, ENABLE_SEMI_SYNC_SQL);
-            finding.next_commands.push(command);
+            replicas_without_setting.push(pod);
+        } else if channel.gtid_io_pos.covers(written) {
+            finding = finding.with_evidence(pod, "has received the waiting commits");
+            has_second_copy = true;
         }
+    }
+
+    let restart = NextCommand::sql_write(name, primary, RESTART_SEMI_SYNC_SQL);
+    if has_second_copy {
+        finding.next_commands.push(restart);
+    } else if let Some(replica) = replicas_without_setting.first() {
+        let enable = NextCommand::sql_write(name, replica, ENABLE_SEMI_SYNC_SQL);
+        finding.next_commands.extend([enable, restart]);
     }
 
     if finding.next_commands.is_empty() && !has_error {

@@ -18,6 +18,8 @@ use crate::model::text_log::{LogKind, LogLine, LogPosition, LogSource};
 const QUIET_PERIOD: Duration = Duration::from_millis(500);
 /// How long after its start a reader that has failed is replaced, if the container still runs.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// How often a followed log may fail in a row, as it does while its pod is replaced.
+const TOLERATED_FAILURES: u8 = 2;
 /// How many batches of lines a reader may be ahead. This limits the memory for each log.
 const BUFFERED_BATCHES: usize = 4;
 
@@ -33,6 +35,9 @@ pub(super) struct Feed {
     patience: Patience,
     /// Why the last reader has failed.
     failure: Option<Why>,
+    reported_failure: Option<Why>,
+    /// How many more readers may fail without a report.
+    tolerated_failures: u8,
 }
 
 /// How long the lines of other logs wait for the next line of a log.
@@ -54,6 +59,8 @@ impl Feed {
             receiver: None,
             patience: Patience::Unlimited,
             failure: None,
+            reported_failure: None,
+            tolerated_failures: 0,
         }
     }
 
@@ -109,14 +116,22 @@ impl Feed {
             Some(Ok(mut lines)) => {
                 lines.retain(|line| self.position.advance(line.at));
                 (self.lines, self.failure) = (lines.into(), None);
+                self.reported_failure = None;
                 if is_following {
                     self.patience = Patience::Until(Instant::now() + QUIET_PERIOD);
+                    self.tolerated_failures = TOLERATED_FAILURES;
                 }
                 Poll::Ready(None)
             }
             Some(Err(why)) => {
                 self.receiver = None;
-                let is_new = self.failure.replace(why.clone()).as_ref() != Some(&why);
+                self.failure = Some(why.clone());
+                if self.tolerated_failures > 0 && !matches!(why, Why::Forbidden(_)) {
+                    self.tolerated_failures -= 1;
+                    return Poll::Ready(None);
+                }
+
+                let is_new = self.reported_failure.replace(why.clone()).as_ref() != Some(&why);
                 Poll::Ready(is_new.then_some(why))
             }
             None => {

@@ -1,7 +1,8 @@
 use super::*;
 use crate::model::file_system::FileSystemUsage;
-use crate::model::folders::{FolderContents, StorageMedium, WrittenVolume};
+use crate::model::folders::{FolderContents, StorageMedium};
 use crate::model::volume_contents::FileKind;
+use crate::model::written_volumes::WrittenVolume;
 
 const OUTPUT: &str = "folder 7 /tmp\nsizes\n0\t.\ninodes\n1\t.
 folder 1792 /var/lib/mysql

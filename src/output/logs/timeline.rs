@@ -17,6 +17,9 @@ use crate::output::status::UnreadFact;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Span, StyledText};
 
+/// The most characters of a pod's name that the screen shows in full.
+const MAX_FULL_NAME_CHARS: usize = 18;
+
 /// What happened to a cluster, as far as its logs, events and journals show.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -71,6 +74,16 @@ impl Timeline {
             unseen: unread_facts(unread),
         }
     }
+
+    /// The beginning that all pod names share, if they are too long to be repeated in each line.
+    fn omitted_prefix(&self) -> Option<&str> {
+        let pods = || self.entries.iter().flat_map(|entry| &entry.pods);
+        let longest = pods().max_by_key(|pod| pod.len())?;
+        let mut prefixes = longest.rmatch_indices('-').map(|(end, _)| &longest[..end]);
+        prefixes
+            .find(|prefix| pods().all(|pod| pod.starts_with(prefix)))
+            .filter(|_| longest.len() > MAX_FULL_NAME_CHARS)
+    }
 }
 
 impl TimelineEntry {
@@ -113,22 +126,31 @@ fn day_of(time: Timestamp) -> String {
 impl CommandOutput for Timeline {
     const KIND: &'static str = "Timeline";
 
-    fn render(&self, _wide: bool, out: &mut StyledText) {
-        let widths = self
-            .entries
-            .iter()
-            .map(|entry| entry.label().chars().count());
-        let width = widths.max().unwrap_or_default();
+    fn render(&self, wide: bool, out: &mut StyledText) {
+        let omitted = self.omitted_prefix().filter(|_| !wide);
+        let shorten = |text: String| match omitted {
+            Some(prefix) => text.replace(&format!("{prefix}-"), "…-"),
+            None => text,
+        };
+        let labels = self.entries.iter().map(|entry| shorten(entry.label()));
+        let width = labels
+            .map(|it| it.chars().count())
+            .max()
+            .unwrap_or_default();
+        if let Some(prefix) = omitted {
+            out.push_line(TextStyle::Plain, format!("… is {prefix}"));
+        }
 
         for day in (self.entries).chunk_by(|one, other| day_of(one.time) == day_of(other.time)) {
             out.push_line(TextStyle::Heading, format!("{} (UTC)", day_of(day[0].time)));
             for entry in day {
-                let prefix = format!("{}  {:width$}  ", entry.time.strftime("%T"), entry.label());
+                let label = shorten(entry.label());
+                let prefix = format!("{}  {label:width$}  ", entry.time.strftime("%T"));
                 let style = match entry.severity {
                     Severity::Info => TextStyle::Plain,
                     severity => severity.into(),
                 };
-                out.push_wrapped(vec![Span::plain(prefix)], style, &entry.text());
+                out.push_wrapped(vec![Span::plain(prefix)], style, &shorten(entry.text()));
             }
         }
 
@@ -156,3 +178,6 @@ impl CommandOutput for Timeline {
         exit_for_unread(&self.unseen)
     }
 }
+
+#[cfg(test)]
+mod tests;

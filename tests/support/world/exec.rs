@@ -171,7 +171,8 @@ impl SharedWorld {
         if script.last().is_some_and(|line| line == "keep") {
             return self.save_master_info(exec, cluster, ordinal).await;
         }
-        if script.iter().any(|line| line.contains("mariadb-backup")) {
+        let is_watch = script.iter().any(|line| line.starts_with("sessions_sql="));
+        if !is_watch && script.iter().any(|line| line.contains("mariadb-backup")) {
             return self.send_copy(exec, cluster, ordinal, script).await;
         }
         if script.iter().any(|line| line.contains("mariadb-upgrade")) {

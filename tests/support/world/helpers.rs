@@ -97,7 +97,7 @@ impl HelperJobs {
         metadata["ownerReferences"] = json!([{"kind": "Job", "name": name, "uid": job["metadata"]["uid"], "controller": true}]);
 
         let has_ended = match job["metadata"]["labels"]["kubectl-mariadb/helper"].as_str() {
-            Some("inspect" | "store" | "drill") => false,
+            Some("inspect" | "purge" | "store" | "drill") => false,
             Some("seed") => seeded_ordinals.contains(&job_ordinal(job)),
             _ => true,
         };

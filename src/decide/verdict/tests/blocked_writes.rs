@@ -129,3 +129,23 @@ fn a_missing_acknowledgement_leads_to_the_replica() {
         "{command}"
     );
 }
+
+#[test]
+fn a_commit_that_a_replica_has_without_an_acknowledgement_is_released() {
+    let mut snapshot = healthy_replication();
+    wait_in(&mut snapshot, SEMI_SYNC, 20);
+    let written = server_report_mut(&mut snapshot, 0)
+        .gtid_variables
+        .binlog_pos
+        .clone();
+    let replica = server_report_mut(&mut snapshot, 1);
+    replica.semi_sync.is_enabled_as_replica = true;
+    replica.channels[0].gtid_io_pos = written;
+
+    let commands = &compute_verdict(&snapshot).findings[0].next_commands;
+    let command = format!("{:?}", commands[0]);
+    assert!(
+        command.contains("db-0") && command.contains("master_enabled=ON"),
+        "{command}"
+    );
+}

@@ -64,7 +64,11 @@ fn fill_placeholders(line: &str) -> String {
         .and_then(|(before, rest)| Some((before, rest.split_once('}')?)))
     {
         filled.push_str(before);
-        filled.push_str(if what == "replicas" { "3" } else { "db" });
+        filled.push_str(match what {
+            "replicas" => "3",
+            "id" => "db-0:3",
+            _ => "db",
+        });
         rest = after;
     }
     filled.push_str(rest);
@@ -72,6 +76,7 @@ fn fill_placeholders(line: &str) -> String {
     let word = |word: &str| match word {
         "NAME" | "POD" | "TARGET" | "[NAME]" => "db-0".to_owned(),
         "N" | "M" => "3".to_owned(),
+        "POD:N" => "db-0:3".to_owned(),
         "SIZE" => "20Gi".to_owned(),
         word => word.to_owned(),
     };

@@ -76,7 +76,7 @@ pub fn crash_loop(stage: &TestStage) -> Result<()> {
     })?;
 
     let began = Instant::now();
-    run_printed_purge(stage, "MDB111")?;
+    run_printed_purge(stage, "MDB171")?;
     writers.wait_for_next_row(Duration::from_secs(360))?;
     let took = began.elapsed();
 
@@ -132,16 +132,17 @@ fn fill_data_volume(stage: &TestStage) -> Result<()> {
     Ok(())
 }
 
-/// Checks that `status` is Critical, and runs the purge that it prints for the finding `code`.
+/// Checks that `status` is Critical, and runs the purge that it prints for the finding that has
+/// `code` as its own or as its reason.
 fn run_printed_purge(stage: &TestStage, code: &str) -> Result<()> {
     let status = stage.expect_status(&ExpectedStatus {
         exit_code: 3,
-        required_codes: &[code],
-        forbidden_codes: &[],
         table_texts: &["Critical"],
+        ..ExpectedStatus::default()
     })?;
-    let findings = status.findings().filter(|finding| finding["code"] == code);
-    let printed = findings
+    let printed = status
+        .findings()
+        .filter(|finding| finding["code"] == code || finding["reason"]["code"] == code)
         .flat_map(|finding| finding["next"].as_array().into_iter().flatten())
         .find_map(|command| {
             command

@@ -16,7 +16,7 @@ const TABLES: &str = "CREATE DATABASE audited; USE audited;
     CREATE TABLE unique_key (a INT, b INT NOT NULL UNIQUE);
     CREATE TABLE versioned (a INT PRIMARY KEY) WITH SYSTEM VERSIONING;
     CREATE TABLE `local` (a INT PRIMARY KEY) ENGINE=Aria;
-    CREATE SEQUENCE numbers; CREATE VIEW one AS SELECT 1";
+    CREATE SEQUENCE numbers INCREMENT BY 0; CREATE VIEW one AS SELECT 1";
 
 pub fn fixes_work_as_printed(stage: &TestStage) -> Result<()> {
     let is_galera = stage.cluster.shape.kind == ClusterKind::Galera;

@@ -34,10 +34,9 @@ pub fn galera_outage(stage: &TestStage) -> Result<()> {
     std::thread::sleep(Duration::from_secs(10));
     stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     let member_killed = [
+        "db-2 SST from db-",
+        "db-2 joined",
         "db-2 container mariadb was killed",
-        "db-2 left",
-        "db-2 IST from db-",
-        "with crash recovery",
     ];
     ensure_timeline_shows(stage, &member_killed)?;
 

@@ -151,6 +151,13 @@ pub fn semi_sync(stage: &TestStage) -> Result<()> {
         5,
     )?;
     run_first_command(stage, &finding, &[])?;
+
+    let finding = wait_for_finding(stage, "MDB365", "has received the waiting commits")?;
+    run_first_command(stage, &finding, &[])?;
+    let enabled = stage
+        .cluster
+        .sql(0, "SELECT @@rpl_semi_sync_master_enabled")?;
+    ensure!(enabled.trim() == "1", "semi-sync is off");
     finish(stage, writers, "a missing semi-sync acknowledgement")
 }
 

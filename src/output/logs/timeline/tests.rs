@@ -1,16 +1,18 @@
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use jiff::tz::Offset;
 
-use super::*;
+use super::Timeline;
 use crate::decide::MissingFacts;
+use crate::decide::timeline::TimelineBuilder;
 use crate::model::fact::Fact;
 use crate::model::kubernetes::{ContainerTermination, Event};
+use crate::model::snapshot::Snapshot;
 use crate::model::testing::{healthy_galera, noon, operator_managed_replication};
-use crate::model::text_log::LogSource;
 use crate::model::text_log::times::LineClock;
+use crate::model::text_log::{LogKind, LogLine, LogSource};
 use crate::output::CommandOutput as _;
-use crate::output::logs::timeline::Timeline;
 use crate::output::schema::assert_matches_schema;
 use crate::output::styled::StyledText;
 
@@ -35,7 +37,7 @@ fn lines_of(pod: &str, kind: LogKind, text: &str) -> Vec<LogLine> {
 /// The lines of files in a folder of `tests/fixtures/logs`.
 macro_rules! recorded_lines {
     ($folder:literal: $($file:literal),+) => {
-        [$(recorded_file($file, include_str!(concat!("../../../tests/fixtures/logs/", $folder, "/", $file)))),+].concat()
+        [$(recorded_file($file, include_str!(concat!("../../../../tests/fixtures/logs/", $folder, "/", $file)))),+].concat()
     };
 }
 
@@ -176,4 +178,28 @@ fn a_crash_loop_of_a_night_is_two_lines() {
     let lines = ["db-0", "db-1", "db-2"].map(|pod| lines_of(pod, LogKind::ErrorFile, &log));
 
     insta::assert_snapshot!(screen(&healthy_galera(), lines.concat()));
+}
+
+#[test]
+fn long_names_are_shortened_and_a_foreign_folder_is_no_incident() {
+    let log = "2026-12-26 3:00:00 7 [ERROR] Invalid (old?) table or database name 'lost+found'\n\
+               2026-12-26 3:01:00 5 [Note] Slave I/O thread: connected to master \
+               'copier@webshop-mariadb-primary-0.db:3306',replication starts at GTID position ''\n";
+    let log = log.replace(" 3:", "  3:");
+    let pods = ["webshop-mariadb-secondary-0", "webshop-mariadb-replica-0"];
+    let lines = pods.map(|pod| lines_of(pod, LogKind::ErrorFile, &log));
+
+    insta::assert_snapshot!(screen(&healthy_galera(), lines.concat()));
+}
+
+#[test]
+fn members_with_equal_names_are_counted() {
+    let log = include_str!("../../../../tests/fixtures/logs/restarts/db-0.log");
+    let log = log.replace(", db-1", ", db-0").replace(", db-2", ", db-0");
+
+    let screen = screen(
+        &healthy_galera(),
+        lines_of("db-0", LogKind::Container, &log),
+    );
+    assert!(screen.contains("primary component of 3"), "{screen}");
 }

@@ -1,8 +1,8 @@
 //! The volumes that a server writes to, and how full they are.
 
-use super::{FolderContents, StorageMedium, is_same_path, is_within_folder};
 use crate::model::disk::DataDirState;
 use crate::model::file_system::FileSystemUsage;
+use crate::model::folders::{FolderContents, StorageMedium, is_same_path, is_within_folder};
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
