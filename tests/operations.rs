@@ -223,6 +223,7 @@ pub fn without_waits(text: &str) -> String {
 
 async fn played(server: &FakeApiServer, args: &[&str], exit: u8) -> RunOutput {
     let run = run_quickly(server, args).await;
+    run.assert_progress_is_readable();
     assert_eq!(
         run.exit_code, exit,
         "{args:?}\n{}{}",

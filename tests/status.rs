@@ -220,6 +220,24 @@ async fn a_deployment_is_named_where_no_set_is_found() {
 }
 
 #[tokio::test]
+async fn a_pod_names_its_cluster() {
+    let status = async |name| shown(galera(|_| {}), &["status", name, "-n", "shop"]).await;
+
+    let cluster = status("db").await;
+    assert_eq!(status("db-1").await, cluster);
+    assert_eq!(status("pod/db-2").await, cluster);
+    let beyond = status("db-7").await;
+    assert!(beyond.contains("there is no StatefulSet db-7"), "{beyond}");
+
+    let namesakes = [
+        SimCluster::galera("shop", "db", 3),
+        SimCluster::galera("shop", "db-1", 3),
+    ];
+    let namesake = shown(namesakes, &["status", "db-1", "-n", "shop"]).await;
+    assert!(namesake.contains("shop/db-1: Galera"), "{namesake}");
+}
+
+#[tokio::test]
 async fn unknown_names() {
     insta::assert_snapshot!(
         "wrong_name",

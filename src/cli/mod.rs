@@ -3,6 +3,7 @@
 pub mod backup;
 pub mod binlog;
 pub mod can_stop;
+mod command_groups;
 pub mod complete;
 mod completion;
 pub mod doctor;
@@ -227,17 +228,24 @@ pub fn parse_command_line(
     width: Option<u16>,
 ) -> Result<CommandLine, EarlyExit> {
     let args: Vec<OsString> = args.into_iter().collect();
-    let command = manual::command_with_manual(width.map_or(80, usize::from).clamp(60, 100));
+    let width = width.map_or(80, usize::from).clamp(60, 100);
+    let command = manual::command_with_manual(width);
 
     // clap copies the global options into every command, which is half of the work for a line that
     // names none, such as `--help`.
-    let has_subcommand = args
+    let names_command = args
         .iter()
-        .any(|arg| arg == "help" || command.find_subcommand(arg).is_some());
-    let command = if has_subcommand {
+        .any(|arg| command.find_subcommand(arg).is_some());
+    let command = if names_command || args.iter().any(|arg| arg == "help") {
         command
     } else {
         command.mut_args(|arg| arg.global(false))
+    };
+
+    let command = if names_command {
+        command
+    } else {
+        command_groups::group_commands_in_help(command, width)
     };
 
     // `restore` has no default timeout: how long a dump takes depends only on its size.

@@ -3,15 +3,19 @@
 use clap::{Args, ValueEnum};
 
 use crate::decide::finding::Severity;
-use crate::model::target_name::TargetName;
+use crate::model::target_name::{InvalidTargetName, TargetName};
 
 /// Show the state of clusters, what is wrong, and what to do
+///
+/// The screen shows the verdict, its cause and the next command. -o wide shows every finding, with
+/// all of its evidence and commands.
 ///
 /// The exit code is the verdict: 0 no finding at or above --fail-on, 3 such a finding, 4 a required
 /// fact could not be read, 8 a permission is missing.
 #[derive(Args, Clone, Debug)]
 pub struct StatusArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: all clusters of the namespace]
+    /// NAME, sts/NAME, mariadb/NAME, or one of its pods [default: all clusters of the namespace]
+    #[arg(value_parser = parse_cluster_or_pod)]
     pub target: Option<TargetName>,
     /// Show the clusters of all namespaces
     #[arg(short = 'A', long, conflicts_with = "target")]
@@ -32,6 +36,14 @@ pub struct StatusArgs {
     /// Lowest severity of a finding that sets exit code 3
     #[arg(long, value_name = "SEVERITY", value_enum, default_value_t)]
     pub fail_on: FailOn,
+}
+
+/// Parses the name of a cluster. `pod/NAME` becomes a bare name, which may be that of a pod.
+fn parse_cluster_or_pod(text: &str) -> Result<TargetName, InvalidTargetName> {
+    match (text.parse(), text.split_once('/')) {
+        (Err(InvalidTargetName::NamesAPod), Some((_, pod))) => pod.parse(),
+        (parsed, _) => parsed,
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

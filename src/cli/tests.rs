@@ -192,7 +192,7 @@ fn status_takes_a_target_or_a_choice_of_clusters() {
     for line in [
         "status db -A",
         "status db -l app=db",
-        "status pod/db-0",
+        "status svc/db",
         "status Db",
         "status a b",
         "status --fail-on bad",

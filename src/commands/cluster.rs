@@ -2,7 +2,9 @@
 
 use crate::api::Api;
 use crate::api::deployments::explain_unsupported_deployment;
-use crate::api::objects::{NamespaceScope, list_stateful_sets};
+use crate::api::objects::{
+    NamespaceScope, PodFilter, get_stateful_set, list_pods, list_stateful_sets,
+};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::names::{Ordinal, Target};
 use crate::model::peer_sets::without_declared_peers;
@@ -85,6 +87,37 @@ pub async fn select_target_to_change(
         .with_hint(format!("the only one is {}", found.name)));
     }
     Ok(found)
+}
+
+/// The StatefulSet of the pod `named`, if no StatefulSet has that name itself. Otherwise `named`.
+pub async fn resolve_pod_to_cluster(api: &Api, named: &TargetName) -> TargetName {
+    let (TargetName::AnyKind(name), Some((set, ordinal))) = (named, parse_pod_name(named.name()))
+    else {
+        return named.clone();
+    };
+
+    let namespace = api.namespace();
+    let only_pod = PodFilter::Ordinals {
+        set,
+        ordinals: ordinal.number()..ordinal.number().saturating_add(1),
+    };
+    let (namesake, owner, pods) = Box::pin(futures::future::join3(
+        get_stateful_set(api, namespace, name),
+        get_stateful_set(api, namespace, set),
+        list_pods(api, NamespaceScope::Namespace(namespace), &only_pod),
+    ))
+    .await;
+
+    // The pod may be missing at the moment, or remain from a larger StatefulSet.
+    let is_member = owner.is_ok_and(|owner| {
+        owner.desired_ordinals().any(|desired| desired == ordinal)
+            || pods.is_ok_and(|pods| pods.into_values().flatten().next().is_some())
+    });
+    if is_member && namesake.is_err_and(|failure| failure.kind == FailureKind::NotFound) {
+        TargetName::StatefulSet(set.to_owned())
+    } else {
+        named.clone()
+    }
 }
 
 /// Splits the name of a pod into the name of its StatefulSet and its ordinal.

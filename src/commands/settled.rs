@@ -18,6 +18,7 @@ use crate::output::command_line::InheritedFlags;
 use crate::output::status::ClusterStatusReport;
 use crate::process::{Process, run_async};
 
+use super::cluster::resolve_pod_to_cluster;
 use super::missing_password;
 use super::status::{no_cluster_failure, show_statuses};
 
@@ -135,8 +136,9 @@ async fn observe_selected_clusters(
     observe_options: ObserveOptions,
 ) -> Result<Fleet, Failure> {
     if let Some(target) = &args.target {
+        let target = resolve_pod_to_cluster(api, target).await;
         return Ok(Fleet::from(
-            observe::observe_named_target(api, target, observe_options).await?,
+            observe::observe_named_target(api, &target, observe_options).await?,
         ));
     }
 

@@ -18,6 +18,7 @@ use crate::output::progress::with_spinner;
 use crate::output::status::{ClusterStatusReport, StatusList};
 use crate::process::{Process, run_async};
 
+use super::cluster::resolve_pod_to_cluster;
 use super::missing_password;
 
 /// Runs `status`. A single cluster is shown in detail, and several clusters as a table with one row
@@ -64,8 +65,9 @@ pub fn run_status(
             ObserveOptions::new(request.pod_timeout, process.clock).with_exec(!args.no_exec);
 
         if let Some(target) = &args.target {
+            let target = resolve_pod_to_cluster(&api, target).await;
             return Ok(Fleet::from(
-                observe::observe_named_target(&api, target, observe_options).await?,
+                observe::observe_named_target(&api, &target, observe_options).await?,
             ));
         }
 

@@ -20,6 +20,7 @@ use crate::output::status::{ClusterStatusReport, StatusHistory};
 use crate::process::keys::{KeyReader, ScreenSignal, ScreenSignalListener};
 use crate::process::{Process, Terminal, run_async};
 
+use super::cluster::resolve_pod_to_cluster;
 use super::missing_password;
 use super::status::no_cluster_failure;
 
@@ -201,6 +202,7 @@ async fn select_clusters_to_watch(
     observe_options: ObserveOptions,
 ) -> Result<WatchSelection, Failure> {
     if let Some(target) = &args.target {
+        let target = resolve_pod_to_cluster(api, target).await;
         let set = get_stateful_set(api, api.namespace(), target.name()).await?;
         return WatchSelection::for_cluster_of(api, &set, observe_options).await;
     }

@@ -105,6 +105,36 @@ impl StyledText {
         Self { flags, ..self }
     }
 
+    /// Creates empty text with the same settings, for a part that is measured before it is appended.
+    #[must_use]
+    pub fn empty_copy(&self) -> Self {
+        Self {
+            spans: Vec::new(),
+            flags: self.flags.clone(),
+            ..*self
+        }
+    }
+
+    pub fn append(&mut self, other: Self) {
+        self.spans.extend(other.spans);
+    }
+
+    /// The number of lines on the terminal, which breaks those that are too long.
+    #[must_use]
+    pub fn height(&self) -> usize {
+        let width = self.max_table_width.unwrap_or(DEFAULT_WIDTH).max(1);
+        let text = self.to_terminal_string(false);
+        let heights = text
+            .lines()
+            .map(|line| text_width(line).div_ceil(width).max(1));
+        heights.sum()
+    }
+
+    #[must_use]
+    pub const fn has_table_headers(&self) -> bool {
+        self.has_table_headers
+    }
+
     /// The maximum width of a table. `None` if unlimited.
     #[must_use]
     pub const fn table_width(&self) -> Option<usize> {
@@ -135,19 +165,40 @@ impl StyledText {
     /// Appends `prefix`, then `text` wrapped at the terminal's width. Further lines are indented to
     /// the start of `text`.
     pub fn push_wrapped(&mut self, prefix: Vec<Span>, style: TextStyle, text: &str) {
+        self.push_shortened(prefix, style, text, usize::MAX);
+    }
+
+    /// Like [`Self::push_wrapped`], but text that needs more than `max_lines` ends with `…`. Returns
+    /// whether the text is complete.
+    pub fn push_shortened(
+        &mut self,
+        prefix: Vec<Span>,
+        style: TextStyle,
+        text: &str,
+        max_lines: usize,
+    ) -> bool {
         let indent: usize = prefix.iter().map(|span| text_width(&span.text)).sum();
         self.spans.extend(prefix);
 
         let text = self.flags.add_to_quoted_commands(text);
-        for (number, line) in wrap_text(&text, self.max_prose_width.saturating_sub(indent).max(20))
-            .into_iter()
-            .enumerate()
-        {
+        let width = self.max_prose_width.saturating_sub(indent).max(20);
+        let mut lines = wrap_text(&text, width);
+        let is_complete = lines.len() <= max_lines;
+        if !is_complete {
+            lines.truncate(max_lines);
+            if let Some(last) = lines.last_mut() {
+                let shorter = wrap_text(last, width - 2).into_iter().next();
+                *last = format!("{} …", shorter.unwrap_or_default());
+            }
+        }
+
+        for (number, line) in lines.into_iter().enumerate() {
             if number > 0 {
                 self.push_plain(" ".repeat(indent));
             }
             self.push_line(style, line);
         }
+        is_complete
     }
 
     /// Appends a table without borders. Columns that do not fit the terminal are dropped, the most

@@ -7,9 +7,23 @@ pub struct PrintedFinding<'a> {
     pub text: &'a str,
 }
 
-/// The findings of `status`, in the printed order.
+/// The findings of `status`, in the printed order. Each ends where a line is not indented.
 pub fn findings(stdout: &str) -> Vec<PrintedFinding<'_>> {
-    stdout.split("\n\n").filter_map(parse_finding).collect()
+    let mut starts: Vec<usize> = (stdout.match_indices('\n').map(|(at, _)| at + 1))
+        .filter(|start| !stdout[*start..].starts_with(' '))
+        .collect();
+    starts.push(stdout.len());
+
+    let blocks = starts.windows(2).map(|pair| &stdout[pair[0]..pair[1]]);
+    blocks.filter_map(parse_finding).collect()
+}
+
+/// The number of lines that a text takes on a terminal of 80 columns.
+pub fn height(text: &str) -> usize {
+    let heights = text
+        .lines()
+        .map(|line| line.chars().count().div_ceil(80).max(1));
+    heights.sum()
 }
 
 fn parse_finding(text: &str) -> Option<PrintedFinding<'_>> {

@@ -1,6 +1,6 @@
 //! A user who knows nothing but what is printed.
 //!
-//! The user runs the commands of the first finding of `status` in their order. If a command prints
+//! The user runs the one command that `status` prints below its first finding. If a command prints
 //! commands of its own, those come next. After a change that prints none, the user runs `status`.
 //! Where all commands only show something, the text must name a real obstacle, which the user then
 //! removes. So every session has to end with a healthy cluster.
@@ -32,6 +32,8 @@ pub enum Defect {
     EndlessWait,
     /// A command does not work as it is printed.
     Unusable(String),
+    /// The screen of `status` does not fit the terminal, or has several commands.
+    TooLong,
     /// The world contradicts the text.
     Untrue(String),
     RowsLost(Vec<Row>),
@@ -85,6 +87,15 @@ impl User {
         loop {
             let status = self.parse(STATUS)?.remove(0);
             let screen = self.run_plugin(&status).await?.stdout;
+            let pod_count = screen
+                .lines()
+                .filter(|line| line.starts_with("db-"))
+                .count();
+            if screen::height(&screen) > 20 + pod_count.max(3)
+                || screen::listed_commands(&screen).len() > 1
+            {
+                return Err(Defect::TooLong);
+            }
             if screen.starts_with("Healthy") {
                 return self.ledger.check_healthy(&self.site);
             }
@@ -249,6 +260,7 @@ impl User {
         let args: Vec<String> = invocation.words[2..].iter().map(in_folder).collect();
         let run = self.site.run_plugin(&args).await;
         remove_saved_transactions(&run.stdout);
+        run.assert_progress_is_readable();
 
         let output = format!("{}{}", run.stderr, run.stdout);
         writeln!(self.transcript, "{output}[exit {}]", run.exit_code).unwrap();

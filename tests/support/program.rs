@@ -310,3 +310,30 @@ pub async fn run_with_env(
         .unwrap();
     RunOutput::new(&to_owned_args(args), exit, &captured)
 }
+
+impl RunOutput {
+    /// Asserts that the numbers of the steps only grow, and that no wait for a start quotes the
+    /// error of the client.
+    pub fn assert_progress_is_readable(&self) {
+        let number_and_total = |line: &str| {
+            let (number, total) = line.strip_prefix('[')?.split_once(']')?.0.split_once('/')?;
+            number.parse::<u32>().ok().zip(total.parse::<u32>().ok())
+        };
+
+        let mut last_number = 0;
+        for (number, total) in self.stderr.lines().filter_map(number_and_total) {
+            assert!(last_number < number && number <= total, "{}", self.stderr);
+            last_number = number;
+        }
+
+        let mut waits = self.stderr.split("waiting: ").skip(1);
+        let quotes_error = |rest: &str| {
+            let lines = rest.lines().enumerate();
+            let is_part = |(index, line): &(usize, &str)| *index == 0 || line.starts_with("      ");
+            lines
+                .take_while(is_part)
+                .any(|(_, line)| line.contains("2002"))
+        };
+        assert!(!waits.any(quotes_error), "{}", self.stderr);
+    }
+}

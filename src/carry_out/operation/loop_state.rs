@@ -28,6 +28,11 @@ pub(super) struct OperationLoopState {
     /// Whether the user has been told that the operation will stop.
     pub has_announced_stop: bool,
     pub wait_reason: String,
+    /// Since when the loop has been waiting for the same thing. `None` if it does not wait, or if
+    /// the wait must be checked at full pace.
+    pub steady_wait_since: Option<Instant>,
+    /// Whether the latest observation ended in a wait.
+    pub is_waiting: bool,
 }
 
 /// What the operation loop decided after one observation of the cluster. Consecutive observations
@@ -55,6 +60,8 @@ impl OperationLoopState {
             has_new_result: false,
             has_announced_stop: false,
             wait_reason,
+            steady_wait_since: None,
+            is_waiting: false,
         }
     }
 
@@ -74,6 +81,26 @@ impl OperationLoopState {
                 false
             }
         }
+    }
+
+    /// Records that the loop waits for `why`. A reason in which only numbers have changed continues
+    /// the same wait. Returns whether the text is new.
+    pub fn record_wait(&mut self, why: &str, can_check_less_often: bool) -> bool {
+        let words = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
+        let since = (self.steady_wait_since).filter(|_| words(&self.wait_reason) == words(why));
+        self.steady_wait_since = can_check_less_often.then(|| since.unwrap_or_else(Instant::now));
+        self.is_waiting = true;
+
+        std::mem::replace(&mut self.wait_reason, why.to_owned()) != why
+    }
+
+    /// Ends an iteration of the loop, and returns how long its wait has lasted unchanged.
+    pub fn end_iteration(&mut self) -> Duration {
+        if !std::mem::take(&mut self.is_waiting) {
+            self.steady_wait_since = None;
+        }
+        self.steady_wait_since
+            .map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     pub fn reset_conclusion(&mut self) {

@@ -17,6 +17,8 @@ use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::manager::is_mariadb_object_unreadable;
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::lifecycle::journal::{Operation, Outcome};
+use crate::decide::operation::lifecycle::pacing::check_interval_after;
+use crate::decide::operation::lifecycle::step_numbers::StepCounter;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action::RequiredSnapshots;
 use crate::decide::operation::plan::{Decision, Plan, Step};
@@ -47,6 +49,7 @@ pub struct OperationRunner<'a> {
     pub interrupt_count: &'a Cell<u32>,
     /// The deadline of the whole command. `None`: there is no time limit.
     pub deadline: Option<Instant>,
+    pub step_counter: Cell<StepCounter>,
 }
 
 /// Takes a snapshot of the cluster. If `bootstrap_node` is given, the temporary bootstrap pod is
@@ -157,9 +160,21 @@ impl OperationRunner<'_> {
                 Ok(()) => {}
                 Err(end) => return end,
             }
+            let waited = state.end_iteration();
             if !std::mem::take(&mut state.has_new_result) {
-                tokio::time::sleep(self.pace.check).await;
+                self.pause_before_next_check(waited).await;
             }
+        }
+    }
+
+    /// Pauses longer after a long wait. Ctrl-C and the deadline end the additional pause.
+    async fn pause_before_next_check(&self, waited: Duration) {
+        let shortest = self.pace.check;
+        tokio::time::sleep(shortest).await;
+
+        let additional = check_interval_after(waited, shortest).saturating_sub(shortest);
+        if !additional.is_zero() {
+            let _ = tokio::time::timeout(additional, self.wait_for_interrupt()).await;
         }
     }
 
@@ -505,13 +520,12 @@ impl OperationRunner<'_> {
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         state.reset_conclusion();
-        state.has_waited_for_joiner = handle
-            .journal
-            .current_operation
-            .as_ref()
-            .is_some_and(|operation| operation.is_waiting_for_joiner(snapshot));
-        if state.wait_reason != why {
-            why.clone_into(&mut state.wait_reason);
+        let operation = handle.journal.current_operation.as_ref();
+        state.has_waited_for_joiner =
+            operation.is_some_and(|operation| operation.is_waiting_for_joiner(snapshot));
+        let can_check_less_often =
+            operation.is_some_and(|operation| operation.can_check_less_often(snapshot));
+        if state.record_wait(why, can_check_less_often) {
             report_progress(&OperationEvent::Waiting { why });
         }
 

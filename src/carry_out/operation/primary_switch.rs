@@ -245,19 +245,7 @@ impl OperationRunner<'_> {
             return Ok(false);
         }
 
-        let total = handle
-            .journal
-            .current_operation
-            .as_ref()
-            .map_or(0, |operation| operation.confirmed_plan.steps.len())
-            .max(plan.steps.len());
-        for (index, step) in steps.iter().enumerate() {
-            report_progress(&OperationEvent::StepStarted {
-                number: total + 2 - plan.steps.len() + index,
-                total,
-                step,
-            });
-        }
+        self.report_step_starts(handle, &steps, plan.steps.len() - 1, report_progress);
         Ok(true)
     }
 }

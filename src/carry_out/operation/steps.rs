@@ -155,7 +155,7 @@ impl OperationRunner<'_> {
     }
 
     /// Completes after Ctrl-C, or at the deadline of the command.
-    async fn wait_for_interrupt(&self) {
+    pub(super) async fn wait_for_interrupt(&self) {
         while self.interrupt_count.get() == 0 && !self.is_past_deadline() {
             tokio::time::sleep(self.pace.check).await;
         }
@@ -173,31 +173,7 @@ impl OperationRunner<'_> {
     ) -> Result<bool, OperationEnd> {
         let steps = &plan.steps[..count];
         if state.record_attempt(&steps[0].id) {
-            let total = handle
-                .journal
-                .current_operation
-                .as_ref()
-                .map_or(0, |operation| operation.confirmed_plan.steps.len())
-                .max(plan.steps.len());
-            // A correction is planned alone, but keeps the number that it had when it was
-            // confirmed.
-            let mut confirmed_steps = handle
-                .journal
-                .current_operation
-                .iter()
-                .flat_map(|operation| &operation.confirmed_plan.steps);
-            let first_number = confirmed_steps
-                .position(|step| {
-                    step.skips_confirmation && step.id == steps[0].id && plan.steps.len() == 1
-                })
-                .map_or(total + 1 - plan.steps.len(), |index| index + 1);
-            for (number, step) in (first_number..).zip(steps) {
-                report_progress(&OperationEvent::StepStarted {
-                    number,
-                    total,
-                    step,
-                });
-            }
+            self.report_step_starts(handle, steps, plan.steps.len(), report_progress);
         }
 
         let at = snapshot.taken_at;
@@ -225,6 +201,25 @@ impl OperationRunner<'_> {
             .is_some_and(|operation| {
                 handle.time_since_write() <= operation.lease_duration(self.pace.silence)
             }))
+    }
+
+    /// Reports that `steps` begin. They are the first of the `remaining_count` steps of the plan.
+    pub(super) fn report_step_starts(
+        &self,
+        handle: &JournalHandle<'_>,
+        steps: &[Step],
+        remaining_count: usize,
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
+    ) {
+        let operation = handle.journal.current_operation.as_ref();
+        let confirmed = operation.map_or(&[][..], |operation| &operation.confirmed_plan.steps);
+
+        let mut counter = self.step_counter.get();
+        for (index, step) in steps.iter().enumerate() {
+            let place = counter.count(confirmed, step, remaining_count.saturating_sub(index + 1));
+            report_progress(&OperationEvent::StepStarted { place, step });
+        }
+        self.step_counter.set(counter);
     }
 
     pub(super) fn step_executor(&self, handle: &JournalHandle<'_>) -> StepExecutor<'_> {

@@ -18,6 +18,7 @@ use crate::commands::backup::save_errant_to_file;
 use crate::commands::cluster::select_target_to_change;
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::lifecycle::journal::{LockHolder, Operation};
+use crate::decide::operation::lifecycle::step_numbers::StepCounter;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::Plan;
 use crate::decide::operation::switchover::outcome::describe_writable_servers;
@@ -43,6 +44,8 @@ pub struct OperationContext<'a> {
     pub observe_options: ObserveOptions,
     pub own_lock_identity: LockHolder,
     pub deadline: Option<Instant>,
+    /// The number of the latest step that this command has begun. A further plan continues from it.
+    pub last_step_number: usize,
     pub interrupt_count: &'a Cell<u32>,
 }
 
@@ -61,6 +64,7 @@ pub fn run_with_context(
         flags: InheritedFlags::new(&request.connection, request.password_from.as_ref(), false),
         change_flags,
         observe_options: ObserveOptions::new(request.pod_timeout, process.clock),
+        last_step_number: 0,
         own_lock_identity: LockHolder {
             user_at_host: process.who.clone(),
             session_id: process.session(),
@@ -150,9 +154,10 @@ pub async fn confirm_plan(
     plan: &Plan,
 ) -> Result<Option<OperationOutput>, Failure> {
     let planned = messages.plan_output(plan, None);
+    let first_number = context.last_step_number + 1;
     context
         .printer
-        .print_to_stderr(|out| planned.render_steps(out));
+        .print_to_stderr(|out| planned.render_steps(first_number, out));
 
     if context.change_flags.yes {
         return Ok(None);
@@ -195,6 +200,7 @@ pub async fn run_confirmed_operation(
         stateful_set_json,
         interrupt_count: context.interrupt_count,
         deadline: context.deadline,
+        step_counter: Cell::new(StepCounter::after(context.last_step_number)),
     };
     let wait_indicator = WaitIndicator::new(context.process.terminal, "running");
 
@@ -205,10 +211,13 @@ pub async fn run_confirmed_operation(
             printer.print_operation_progress(&ProgressEvent::new(event));
             wait_indicator.unhide();
         };
-        match wait_indicator
+        let end = wait_indicator
             .show_during(Box::pin(runner.run_operation(handle, &mut report_progress)))
-            .await
-        {
+            .await;
+        context.last_step_number = runner.step_counter.get().last_number();
+        (runner.step_counter).set(StepCounter::after(context.last_step_number));
+
+        match end {
             // The files that were read decide how the operation continues, so the new plan must be
             // confirmed as well.
             OperationEnd::PlanChanged(plan)

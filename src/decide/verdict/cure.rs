@@ -165,12 +165,15 @@ const SECONDARY_SYMPTOM_RULES: &[&Rule] = &[
     &sessions::SEMI_SYNC_WAIT,
 ];
 
+/// Whether a finding of `rule` may have the commands of another one that has to be solved first.
+pub(super) fn may_borrow_commands(rule: &Rule) -> bool {
+    SECONDARY_SYMPTOM_RULES.contains(&rule) || replication::repair_may_need_other_server(rule)
+}
+
 /// If `finding` depends on another error, returns the commands that repair that error. An error on
 /// the same pod is preferred.
 fn commands_for_root_cause(finding: &Finding, findings: &[Finding]) -> Option<Vec<NextCommand>> {
-    if !SECONDARY_SYMPTOM_RULES.contains(&finding.rule)
-        && !replication::repair_may_need_other_server(finding.rule)
-    {
+    if !may_borrow_commands(finding.rule) {
         return None;
     }
 

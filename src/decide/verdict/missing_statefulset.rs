@@ -55,6 +55,7 @@ pub fn verdict_without_statefulset(unmade: &ClusterWithoutStatefulSet) -> Verdic
     let state = ClusterState::Critical;
     Verdict {
         state,
+        overview: None,
         headline: format!("{}: {}", state.name(), finding.summary),
         findings: vec![finding],
     }

@@ -7,6 +7,7 @@ mod blocked_writes;
 mod clients;
 mod context;
 mod cure;
+mod focus;
 mod galera;
 mod kubernetes;
 mod managers;
@@ -67,6 +68,9 @@ pub struct Verdict {
     pub state: ClusterState,
     /// A one-line summary that begins with the state.
     pub headline: String,
+    /// The state of the topology, such as `2 of 3 members Synced in one primary component`. `None`
+    /// if too little is known.
+    pub overview: Option<String>,
     /// The findings, the most severe first.
     pub findings: Vec<Finding>,
 }
@@ -119,9 +123,12 @@ fn verdict_with(
     }
 
     let state = cluster_state(&context, &findings);
+    let overview =
+        galera::galera_summary(&context).or_else(|| replication::replication_summary(&context));
     Verdict {
         state,
-        headline: format_headline(&context, state, &findings),
+        headline: format_headline(overview.clone(), state, &findings),
+        overview,
         findings,
     }
 }
@@ -289,19 +296,17 @@ fn cluster_state(context: &VerdictContext, findings: &[Finding]) -> ClusterState
 
 /// The one-line summary, such as `Degraded: 2 of 3 members Synced in one primary component; the
 /// server of db-2 is crash-looping (2 more findings)`.
-fn format_headline(context: &VerdictContext, state: ClusterState, findings: &[Finding]) -> String {
-    let topology_summary =
-        galera::galera_summary(context).or_else(|| replication::replication_summary(context));
+fn format_headline(overview: Option<String>, state: ClusterState, findings: &[Finding]) -> String {
     let worst = findings.first().filter(|finding| {
         rule_weight(finding.rule) > FindingWeight::Info && state != ClusterState::Healthy
     });
     let parts: Vec<String> = match (state, worst) {
         (ClusterState::Critical, Some(worst)) => vec![worst.summary.clone()],
-        (_, Some(worst)) => topology_summary
+        (_, Some(worst)) => overview
             .into_iter()
             .chain([worst.summary.clone()])
             .collect(),
-        (_, None) => topology_summary.into_iter().collect(),
+        (_, None) => overview.into_iter().collect(),
     };
 
     let more_count = findings
@@ -324,4 +329,4 @@ fn format_headline(context: &VerdictContext, state: ClusterState, findings: &[Fi
 }
 
 #[cfg(test)]
-pub(in crate::decide) mod tests;
+pub mod tests;

@@ -45,7 +45,7 @@ pub(super) fn election_headline(report: &GrastateReport) -> String {
         ElectionOutcome::NotNeeded { primary_members } => {
             let forms = singular_or_plural(primary_members, "forms", "form");
             format!(
-                "{} {forms} a primary component: no bootstrap is required, and one would create a second cluster",
+                "no bootstrap is required: {} {forms} a primary component, and a bootstrap would create a second cluster",
                 join_pod_names(report, primary_members)
             )
         }
@@ -82,7 +82,7 @@ pub(super) fn election_headline(report: &GrastateReport) -> String {
             if is_final {
                 format!("no member can be bootstrapped: {first}")
             } else {
-                format!("the election has no result yet: {first}")
+                format!("the member to bootstrap is not known yet: {first}")
             }
         }
     }

@@ -9,19 +9,7 @@ use super::messages::{self, short_uuid};
 use super::{GrastateMember, GrastateOutput, HelperStatus};
 
 pub(super) fn render_grastate(output: &GrastateOutput, wide: bool, out: &mut StyledText) {
-    let (word, label) = match output.election.result.as_str() {
-        "elected" => ("Elected", TextStyle::Good),
-        "notNeeded" => ("Not needed", TextStyle::Good),
-        _ if output.exit_code == crate::failure::Exit::Refused.code() => {
-            ("Refused", TextStyle::Error)
-        }
-        _ => ("Unknown", TextStyle::Warning),
-    };
-    out.push_wrapped(
-        vec![Span::new(label, word), Span::plain(": ")],
-        TextStyle::Plain,
-        &output.election.message,
-    );
+    render_answer(output, out);
 
     let read_count = output
         .members
@@ -37,17 +25,48 @@ pub(super) fn render_grastate(output: &GrastateOutput, wide: bool, out: &mut Sty
     );
     out.push_wrapped(Vec::new(), TextStyle::Faint, &line);
 
+    for command in &output.next_commands {
+        out.push_plain("  → ")
+            .push_line(TextStyle::Command, command);
+    }
+
     if !output.members.is_empty() {
         out.end_line();
         render_member_table(output, wide, out);
+        render_legend(out);
     }
     render_member_notes(output, out);
     render_warnings(output, out);
     render_helper_pods(output, out);
+}
 
-    for command in &output.next_commands {
-        out.end_line();
-        out.push_plain("→ ").push_line(TextStyle::Command, command);
+/// Writes which member can be bootstrapped, or why none can.
+fn render_answer(output: &GrastateOutput, out: &mut StyledText) {
+    let style = match output.election.result.as_str() {
+        "elected" | "notNeeded" => TextStyle::Good,
+        _ if output.exit_code == crate::failure::Exit::Refused.code() => TextStyle::Error,
+        _ => TextStyle::Warning,
+    };
+
+    // The answer of an election begins with the name of a pod, which keeps its case.
+    let mut answer = output.election.message.clone();
+    if let Some(first) = answer
+        .get_mut(..1)
+        .filter(|_| output.election.result != "elected")
+    {
+        first.make_ascii_uppercase();
+    }
+    out.push_wrapped(Vec::new(), style, &answer);
+}
+
+/// Explains the columns of the table, unless it has no headers.
+fn render_legend(out: &mut StyledText) {
+    const LEGEND: &str = "\
+        UUID, SEQNO (-1: not saved), SAFE (safe_to_bootstrap): from grastate.dat.\n\
+        VIEW: gvwstate.dat. MARKS: files of an unfinished SST. POSITION: the member's last write \
+        set. TRUST: its data is whole, or must never be bootstrapped.";
+    if out.has_table_headers() {
+        out.push_wrapped(Vec::new(), TextStyle::Faint, LEGEND);
     }
 }
 

@@ -149,7 +149,7 @@ impl PlanOutput {
 
     /// Writes the plan's safety checks, steps, possible data losses and notes. This text is shown
     /// in a dry run, and before the user is asked to confirm.
-    pub fn render_steps(&self, out: &mut StyledText) {
+    pub fn render_steps(&self, first_number: usize, out: &mut StyledText) {
         for server in &self.checked_servers {
             out.push_line(
                 TextStyle::Heading,
@@ -174,9 +174,9 @@ impl PlanOutput {
             ),
         );
 
-        let width = self.steps.len().to_string().len();
-        for (number, step) in self.steps.iter().enumerate() {
-            let prefix = Span::plain(format!("  {:>width$}  ", number + 1));
+        let width = (first_number - 1 + self.steps.len()).to_string().len();
+        for (number, step) in (first_number..).zip(&self.steps) {
+            let prefix = Span::plain(format!("  {number:>width$}  "));
             out.push_wrapped(vec![prefix], TextStyle::Plain, &step.description);
             let indent = " ".repeat(width + 4);
             if step.is_irreversible {
@@ -212,7 +212,7 @@ impl CommandOutput for PlanOutput {
     const KIND: &'static str = "Plan";
 
     fn render(&self, _wide: bool, out: &mut StyledText) {
-        self.render_steps(out);
+        self.render_steps(1, out);
         out.push_line(TextStyle::Faint, "Nothing was changed.");
     }
 
@@ -344,6 +344,37 @@ pub struct ProgressEvent {
     #[serde(rename = "total")]
     pub step_count: Option<usize>,
     pub message: String,
+    /// Whether the user has read the whole message in the plan.
+    #[serde(skip)]
+    is_in_plan: bool,
+}
+
+/// The words with which the description of a step turns from what it does to why or how it does it.
+const STEP_DETAIL_OPENERS: [&str; 16] = [
+    ": ",
+    "; ",
+    " (",
+    ", and ",
+    ", so that ",
+    ", because ",
+    ", which ",
+    ", whose ",
+    ", with ",
+    ", to check ",
+    ", unless ",
+    ", as every ",
+    " with `",
+    " with helper pods",
+    " with a helper pod",
+    " with mariadb-backup",
+];
+
+/// What a step does, without its reason, its means and what it waits for.
+fn step_phrase(description: &str) -> &str {
+    let starts = STEP_DETAIL_OPENERS
+        .iter()
+        .filter_map(|opener| description.find(opener));
+    &description[..starts.min().unwrap_or(description.len())]
 }
 
 impl ProgressEvent {
@@ -355,17 +386,15 @@ impl ProgressEvent {
             step_number: None,
             step_count: None,
             message: message.to_owned(),
+            is_in_plan: false,
         };
 
         match event {
-            OperationEvent::StepStarted {
-                number,
-                total,
-                step,
-            } => Self {
+            OperationEvent::StepStarted { place, step } => Self {
                 step: Some(step.id.clone()),
-                step_number: Some(*number),
-                step_count: Some(*total),
+                step_number: Some(place.number),
+                step_count: Some(place.total),
+                is_in_plan: place.is_planned,
                 ..plain("begins", &step.description)
             },
             OperationEvent::Waiting { why } => plain("waits", why),
@@ -392,7 +421,11 @@ impl ProgressEvent {
 
     fn prefix_style_and_message(&self) -> (Span, TextStyle, String) {
         let indent = Span::plain("      ");
-        let message = self.message.clone();
+        let message = if self.is_in_plan {
+            step_phrase(&self.message).to_owned()
+        } else {
+            self.message.clone()
+        };
         match (
             self.step_number.zip(self.step_count),
             self.event_kind.as_str(),

@@ -8,10 +8,11 @@ use crate::output::age::format_duration;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Column, Span, StyledText};
 
-/// Writes the Galera section of `status`: components, state UUIDs, state transfers, flow control,
-/// and how far back the gcache goes.
-pub(super) fn render_galera(galera: &GaleraStatus, out: &mut StyledText) {
-    out.end_line();
+/// The width of the column of labels.
+pub(super) const LABEL_WIDTH: usize = 19;
+
+/// Writes the components of a Galera cluster with their members.
+pub(super) fn render_components(galera: &GaleraStatus, out: &mut StyledText) {
     let is_split_brain = galera
         .components
         .iter()
@@ -50,7 +51,21 @@ pub(super) fn render_galera(galera: &GaleraStatus, out: &mut StyledText) {
             &galera.pods_without_component.join(", "),
         );
     }
+}
 
+pub(super) fn render_transfers(galera: &GaleraStatus, out: &mut StyledText) {
+    for transfer in &galera.transfers {
+        render_labelled_line(
+            out,
+            "state transfer",
+            TextStyle::Warning,
+            &transfer.describe(),
+        );
+    }
+}
+
+/// Writes the state UUIDs, flow control, and how far back the gcache goes.
+pub(super) fn render_galera_details(galera: &GaleraStatus, out: &mut StyledText) {
     for uuid in galera.state_uuids() {
         let is_zero = uuid.bytes().all(|byte| byte == b'0' || byte == b'-');
         render_labelled_line(
@@ -62,15 +77,6 @@ pub(super) fn render_galera(galera: &GaleraStatus, out: &mut StyledText) {
                 TextStyle::Plain
             },
             uuid,
-        );
-    }
-
-    for transfer in &galera.transfers {
-        render_labelled_line(
-            out,
-            "state transfer",
-            TextStyle::Warning,
-            &transfer.describe(),
         );
     }
 
@@ -160,10 +166,6 @@ pub(super) fn render_replication(
 
 /// Writes the age and location of the last backup.
 pub(super) fn render_last_backup(status: &ClusterStatusReport, out: &mut StyledText) {
-    if status.galera.is_none() {
-        out.end_line();
-    }
-
     let Some(backup) = &status.last_backup else {
         return render_labelled_line(out, "last backup", TextStyle::Plain, "none known");
     };
@@ -193,10 +195,10 @@ pub(super) fn render_last_backup(status: &ClusterStatusReport, out: &mut StyledT
     );
 }
 
-fn render_labelled_line(out: &mut StyledText, name: &str, label: TextStyle, text: &str) {
-    out.push_wrapped(
-        vec![Span::new(label, format!("{name:<19}"))],
-        TextStyle::Plain,
-        text,
-    );
+pub(super) fn label(name: &str, style: TextStyle) -> Vec<Span> {
+    vec![Span::new(style, format!("{name:<LABEL_WIDTH$}"))]
+}
+
+fn render_labelled_line(out: &mut StyledText, name: &str, style: TextStyle, text: &str) {
+    out.push_wrapped(label(name, style), TextStyle::Plain, text);
 }

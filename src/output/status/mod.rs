@@ -1,6 +1,7 @@
 //! The `status` document of one cluster, built from a snapshot and its verdict.
 
 mod blocks;
+mod brief;
 mod changes;
 mod galera;
 mod list;
@@ -18,6 +19,7 @@ mod without_stateful_set;
 use jiff::Timestamp;
 use serde::Serialize;
 
+use self::brief::BriefSelection;
 pub use self::changes::describe_changes;
 use self::galera::DonorsAndJoiners;
 pub use self::galera::GaleraStatus;
@@ -146,6 +148,9 @@ pub struct ClusterStatusReport {
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
     doctor_command: Option<String>,
+    #[serde(skip)]
+    #[cfg_attr(test, schemars(skip))]
+    brief: BriefSelection,
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
     exit: Exit,
@@ -346,6 +351,7 @@ impl ClusterStatusReport {
             stability: None,
             doctor_command: (fail_on != Some(Severity::Info))
                 .then(|| flags.format_command(&doctor, &snapshot.target.namespace)),
+            brief: BriefSelection::new(verdict, fail_on, flags, &snapshot.target.namespace),
             exit,
         }
     }
@@ -506,7 +512,11 @@ impl CommandOutput for ClusterStatusReport {
     const KIND: &'static str = "Status";
 
     fn render(&self, wide: bool, out: &mut StyledText) {
-        table::render_status(self, wide, out);
+        if wide {
+            table::render_wide_status(self, out);
+        } else {
+            brief::render_brief_status(self, out);
+        }
     }
 
     fn name_lines(&self) -> Vec<String> {

@@ -1,4 +1,4 @@
-//! The text output of `status` for one cluster.
+//! The screen of `status -o wide` for one cluster, and the parts that the default screen shares.
 
 use std::collections::BTreeMap;
 
@@ -15,29 +15,41 @@ use crate::output::styled::{Column, Span, StyledText};
 const VOLUME_WARNING_PERCENT: u64 = 80;
 const VOLUME_ERROR_PERCENT: u64 = 95;
 
-pub(super) fn render_status(status: &ClusterStatusReport, wide: bool, out: &mut StyledText) {
+pub(super) fn render_wide_status(status: &ClusterStatusReport, out: &mut StyledText) {
     render_headline(status, out);
+    render_context(status, out);
     render_connection_loss(status, out);
-    render_stability(status, out);
+    render_stability(status, usize::MAX, out);
     render_findings(status, out);
 
     if status.has_stateful_set {
         out.end_line();
-        render_pod_table(status, wide, out);
+        render_pod_table(status, true, out);
     }
-    render_unknown_reasons(status, out);
+    for (reason, pods) in pods_by_unknown_reason(status, false) {
+        out.push_wrapped(
+            vec![Span::new(TextStyle::Warning, "? ")],
+            TextStyle::Plain,
+            &format!("{}: {reason}", pods.join(", ")),
+        );
+    }
 
-    if let Some(galera) = &status.galera {
-        blocks::render_galera(galera, out);
-    }
     if let Some(replication) = &status.replication {
         blocks::render_replication(status, replication, out);
     }
     if status.has_stateful_set {
+        out.end_line();
+        if let Some(galera) = &status.galera {
+            blocks::render_components(galera, out);
+            blocks::render_transfers(galera, out);
+            blocks::render_galera_details(galera, out);
+        }
         blocks::render_last_backup(status, out);
     }
-    render_advice_hint(status, out);
-    render_unread_optional_facts(status, out);
+    if let Some(text) = describe_unread_optional_facts(status) {
+        out.end_line();
+        out.push_wrapped(Vec::new(), TextStyle::Faint, &text);
+    }
 }
 
 pub(super) const fn state_style(state: ClusterState) -> TextStyle {
@@ -57,7 +69,10 @@ fn render_headline(status: &ClusterStatusReport, out: &mut StyledText) {
         TextStyle::Plain,
         rest,
     );
+}
 
+/// Writes which cluster this is, when it was checked, and what manages it.
+pub(super) fn render_context(status: &ClusterStatusReport, out: &mut StyledText) {
     let versions = match &status.versions[..] {
         [] => String::new(),
         versions => format!(", MariaDB {}", versions.join(" and ")),
@@ -93,7 +108,7 @@ fn render_headline(status: &ClusterStatusReport, out: &mut StyledText) {
     }
 }
 
-fn render_connection_loss(status: &ClusterStatusReport, out: &mut StyledText) {
+pub(super) fn render_connection_loss(status: &ClusterStatusReport, out: &mut StyledText) {
     let Some(lost) = &status.connection_loss else {
         return;
     };
@@ -107,7 +122,11 @@ fn render_connection_loss(status: &ClusterStatusReport, out: &mut StyledText) {
     out.push_wrapped(Vec::new(), TextStyle::Error, &text);
 }
 
-fn render_stability(status: &ClusterStatusReport, out: &mut StyledText) {
+pub(super) fn render_stability(
+    status: &ClusterStatusReport,
+    max_reasons: usize,
+    out: &mut StyledText,
+) {
     let Some(settled) = &status.stability else {
         return;
     };
@@ -130,16 +149,19 @@ fn render_stability(status: &ClusterStatusReport, out: &mut StyledText) {
         TextStyle::Plain,
         &format!(": {checks} do not agree"),
     );
-    for reason in settled.changes.iter().chain(&settled.unread_facts) {
+    for reason in settled
+        .changes
+        .iter()
+        .chain(&settled.unread_facts)
+        .take(max_reasons)
+    {
         out.push_wrapped(vec![Span::plain("  - ")], TextStyle::Faint, reason);
     }
 }
 
 fn render_findings(status: &ClusterStatusReport, out: &mut StyledText) {
-    let shown = status.findings.iter().filter(|finding| {
-        finding.code != rules::unreadable::EXTRAS_UNREADABLE.code
-            && !status.leaves_to_doctor(finding)
-    });
+    let shown = (status.findings.iter())
+        .filter(|finding| finding.code != rules::unreadable::EXTRAS_UNREADABLE.code);
     for finding in shown {
         out.end_line();
         finding.render_summary_and_evidence(out);
@@ -147,22 +169,17 @@ fn render_findings(status: &ClusterStatusReport, out: &mut StyledText) {
     }
 }
 
-/// Names `doctor` if the screen has left findings to it.
-fn render_advice_hint(status: &ClusterStatusReport, out: &mut StyledText) {
-    let has_advice = (status.findings.iter()).any(|finding| status.leaves_to_doctor(finding));
-    if let Some(command) = status.doctor_command.as_ref().filter(|_| has_advice) {
-        out.push_plain(format!("{:<19}", "advice"))
-            .push_line(TextStyle::Command, command);
-    }
-}
-
 impl FindingStatus {
-    pub(in crate::output) fn render_summary_and_evidence(&self, out: &mut StyledText) {
-        let prefix = vec![
+    /// The severity and the code, which stand before the summary.
+    pub(super) fn label(&self) -> Vec<Span> {
+        vec![
             Span::new(self.severity.into(), self.severity.name()),
             Span::plain(format!(" {}  ", self.code)),
-        ];
-        out.push_wrapped(prefix, TextStyle::Plain, &self.summary);
+        ]
+    }
+
+    pub(in crate::output) fn render_summary_and_evidence(&self, out: &mut StyledText) {
+        out.push_wrapped(self.label(), TextStyle::Plain, &self.summary);
         for evidence in &self.evidence {
             out.push_wrapped(
                 vec![Span::plain("  - ")],
@@ -183,7 +200,7 @@ impl FindingStatus {
 /// A function that computes one cell in the table of pods.
 type PodCellFn = fn(&ClusterStatusReport, &PodStatus) -> Span;
 
-fn render_pod_table(status: &ClusterStatusReport, wide: bool, out: &mut StyledText) {
+pub(super) fn render_pod_table(status: &ClusterStatusReport, wide: bool, out: &mut StyledText) {
     let is_galera = status.topology == TopologyStatus::Galera;
     let is_replication = status.topology == TopologyStatus::Replication;
     let column = |header, drop_priority, cell: PodCellFn| {
@@ -390,15 +407,22 @@ pub(super) fn format_percent(fraction: f64) -> String {
     format!("{:.1}%", fraction * 100.0)
 }
 
-/// Writes why values in the pod table are unknown (shown as `?`). Pods with the same reason share a
-/// line.
-fn render_unknown_reasons(status: &ClusterStatusReport, out: &mut StyledText) {
+/// Why values in the pod table are unknown (shown as `?`), each reason with its pods. With
+/// `is_brief`, a server that has not opened its socket is described without the client's error.
+pub(super) fn pods_by_unknown_reason(
+    status: &ClusterStatusReport,
+    is_brief: bool,
+) -> BTreeMap<String, Vec<&str>> {
+    let not_listening = "the server accepts no connections".to_owned();
     let mut pods_by_reason: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for pod in status.pods.iter().filter(|pod| !is_down(pod)) {
-        let server = pod
-            .server_unknown_reason
-            .as_ref()
-            .map(|unknown| &unknown.message);
+        let server = pod.server_unknown_reason.as_ref().map(|unknown| {
+            if is_brief && unknown.is_closed_socket() {
+                &not_listening
+            } else {
+                &unknown.message
+            }
+        });
         let files = pod
             .files_unknown_reason
             .as_ref()
@@ -421,18 +445,12 @@ fn render_unknown_reasons(status: &ClusterStatusReport, out: &mut StyledText) {
         }
     }
 
-    for (reason, pods) in pods_by_reason {
-        out.push_wrapped(
-            vec![Span::new(TextStyle::Warning, "? ")],
-            TextStyle::Plain,
-            &format!("{}: {reason}", pods.join(", ")),
-        );
-    }
+    pods_by_reason
 }
 
-/// Writes the last line of `status`, which lists the optional information that could not be read,
-/// for example because a permission is missing.
-fn render_unread_optional_facts(status: &ClusterStatusReport, out: &mut StyledText) {
+/// The last line of `status`, which lists the optional information that could not be read, for
+/// example because a permission is missing.
+pub(super) fn describe_unread_optional_facts(status: &ClusterStatusReport) -> Option<String> {
     let (forbidden, failed): (Vec<&UnreadFact>, Vec<&UnreadFact>) = status
         .unread_facts
         .iter()
@@ -455,12 +473,6 @@ fn render_unread_optional_facts(status: &ClusterStatusReport, out: &mut StyledTe
         parts.push(format!("could not be read: {}", failed.join(", ")));
     }
 
-    if !parts.is_empty() {
-        out.end_line();
-        out.push_wrapped(
-            Vec::new(),
-            TextStyle::Faint,
-            &format!("{}; the verdict does not depend on this", parts.join("; ")),
-        );
-    }
+    (!parts.is_empty())
+        .then(|| format!("{}; the verdict does not depend on this", parts.join("; ")))
 }

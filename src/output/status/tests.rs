@@ -2,11 +2,13 @@
 
 use insta::assert_snapshot;
 use jiff::Timestamp;
+use proptest::prelude::{ProptestConfig, proptest};
 
 use super::{ClusterStatusReport, StatusList};
 use crate::cli::global::{ColourMode, ConnectionArgs, OutputArgs, OutputFormat};
 use crate::decide::compute_verdict;
 use crate::decide::finding::Severity;
+use crate::decide::verdict::tests::{case_snapshots, properties::damaged_snapshots};
 use crate::failure::Exit;
 use crate::model::disk::{SstProcess, TransferSide};
 use crate::model::fact::{Fact, SqlObstacle, Why};
@@ -76,6 +78,79 @@ fn checked_text_output(snapshot: &Snapshot) -> String {
         ColourMode::Auto,
     ));
     format!("exit code {}\n{text}", status.exit_code)
+}
+
+/// Asserts that the screen fits 80 × 24 with the next prompt, has one next command if something is
+/// wrong, and hides nothing from `-o wide`. Returns the screen.
+fn assert_screen_is_brief(snapshot: &Snapshot) -> String {
+    let status = status_of(snapshot);
+    let screen = print_at_80_columns(&status, OutputFormat::Table, ColourMode::Never);
+    let heights = screen
+        .lines()
+        .map(|line| line.chars().count().div_ceil(80).max(1));
+    assert!(
+        heights.sum::<usize>() <= 20 + status.pods.len().max(3),
+        "{screen}"
+    );
+    assert!(screen.starts_with(status.state.name()), "{screen}");
+
+    let problems: Vec<_> = (status.findings.iter())
+        .filter(|finding| finding.severity > Severity::Info)
+        .collect();
+    let command_count = screen
+        .lines()
+        .filter(|line| line.starts_with("  → "))
+        .count();
+    assert!(command_count <= 1, "{screen}");
+    assert!(command_count == 1 || problems.is_empty(), "{screen}");
+
+    let wide = print_at_80_columns(&status, OutputFormat::Wide, ColourMode::Never);
+    for finding in problems {
+        assert!(
+            screen.contains(&finding.code) || screen.contains('…'),
+            "{screen}"
+        );
+        let mut texts = finding.next_commands.iter().chain([&finding.code]);
+        assert!(texts.all(|text| wide.contains(text)), "{wide}");
+    }
+    screen
+}
+
+/// With `--nocapture`, this prints the screens.
+#[test]
+fn the_screen_is_brief_in_the_case_of_every_finding() {
+    for (code, snapshot) in case_snapshots() {
+        println!("=== {code}\n{}", assert_screen_is_brief(&snapshot));
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn the_screen_is_brief_however_little_is_known(snapshot in damaged_snapshots()) {
+        assert_screen_is_brief(&snapshot);
+    }
+}
+
+#[test]
+fn commands_that_save_data_only_together_are_one_line() {
+    let mut cases = case_snapshots().into_iter();
+    let (_, mut snapshot) = cases.find(|(code, _)| *code == "MDB256").unwrap();
+    snapshot.objects.stateful_set.deletes_claims_when_scaled = true;
+
+    let screen = assert_screen_is_brief(&snapshot);
+    let chain = r#""Retain"}}}' -n shop && kubectl scale statefulset/db --replicas=0"#;
+    assert!(screen.contains(chain), "{screen}");
+}
+
+#[test]
+fn the_command_that_saves_volumes_comes_before_that_of_their_deletion() {
+    let mut cases = case_snapshots().into_iter();
+    let (_, snapshot) = cases.find(|(code, _)| *code == "MDB432").unwrap();
+
+    let screen = assert_screen_is_brief(&snapshot);
+    assert!(screen.contains("→ kubectl patch "), "{screen}");
 }
 
 fn backdate_pods(snapshot: &mut Snapshot) {

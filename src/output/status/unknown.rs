@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::decide::MissingFact;
-use crate::model::fact::{Fact, Why};
+use crate::model::fact::{Fact, SqlObstacle, Why};
 
 /// The reason why a value could not be determined, and is therefore `null` in the output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -15,6 +15,13 @@ pub struct UnknownReason {
     /// `NotRunning`.
     pub reason: String,
     pub message: String,
+}
+
+impl UnknownReason {
+    /// Whether nothing listens on the socket of a server, as during every start.
+    pub(super) fn is_closed_socket(&self) -> bool {
+        self.reason == SqlObstacle::NoSocket.reason_code()
+    }
 }
 
 impl From<&Why> for UnknownReason {

@@ -1,5 +1,6 @@
 //! The `status` document of a `MariaDB` object that has no StatefulSet.
 
+use super::brief::BriefSelection;
 use super::manager::{ManagerKind, ManagerStatus, OperatorStatus};
 use super::{ClusterStatusReport, FindingStatus, TopologyStatus, UnreadFact};
 use crate::decide::finding::Severity;
@@ -42,6 +43,7 @@ impl ClusterStatusReport {
                 .iter()
                 .map(|finding| FindingStatus::new(finding, &target, flags))
                 .collect(),
+            brief: BriefSelection::new(&verdict, fail_on, flags, &target.namespace),
             headline: verdict.headline,
             namespace: target.namespace,
             name: target.name,

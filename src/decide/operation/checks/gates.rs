@@ -9,6 +9,7 @@ use crate::decide::exit::missing_facts;
 use crate::decide::operation::plan::waiting::{STATEFUL_SET_CONTROLLER_TIMEOUT, wait_decision};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::decide::wait_reason::WaitReason;
 use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::galera::GaleraComponents;
 use crate::model::kubernetes::{Pod, PodManagement};
@@ -34,7 +35,7 @@ pub fn require_complete_snapshot(snapshot: &Snapshot) -> Result<(), Why> {
     };
     Err(match (gap.pod, gap.why) {
         (None, why) | (_, why @ Why::Forbidden(_)) => why,
-        (Some(pod), why) => Why::Failed(format!("{pod}: {why}")),
+        (Some(pod), why) => Why::Failed(WaitReason::for_server(&pod, &why).into()),
     })
 }
 

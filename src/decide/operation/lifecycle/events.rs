@@ -1,6 +1,7 @@
 //! What a running operation reports to its command: its progress, and how it has ended.
 
 use crate::decide::operation::lifecycle::journal::LockHolder;
+use crate::decide::operation::lifecycle::step_numbers::StepNumber;
 use crate::decide::operation::plan::{Plan, Step};
 use crate::decide::refusal::Refusal;
 use crate::failure::Failure;
@@ -9,10 +10,8 @@ use crate::model::snapshot::Snapshot;
 
 /// A progress report from a running operation.
 pub enum OperationEvent<'a> {
-    /// The operation begins a step of its plan: step `number` of `total`.
     StepStarted {
-        number: usize,
-        total: usize,
+        place: StepNumber,
         step: &'a Step,
     },
     Waiting {

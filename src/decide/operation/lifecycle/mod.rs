@@ -10,6 +10,7 @@ pub mod journal;
 pub mod pacing;
 pub mod preview;
 pub mod resumption;
+pub mod step_numbers;
 pub mod stored_form;
 pub mod task;
 pub mod wait_times;

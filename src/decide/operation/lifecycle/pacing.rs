@@ -21,7 +21,31 @@ use crate::decide::operation::primary_move::WRITE_OUTAGE_TIMEOUT;
 /// Each attempt may take a minute.
 const MAX_READ_ATTEMPTS: u32 = 3;
 
+/// The interval between two checks is at most this fraction of the time waited so far, and so is
+/// the delay with which the end of a wait is noticed.
+const WAIT_TO_INTERVAL_RATIO: u32 = 50;
+
+/// The longest interval between two checks, as a multiple of the shortest.
+const MAX_INTERVAL_FACTOR: u32 = 7;
+
+/// The interval between two checks of a wait that has lasted for `waited`.
+#[must_use]
+pub fn check_interval_after(waited: Duration, shortest: Duration) -> Duration {
+    (waited / WAIT_TO_INTERVAL_RATIO).clamp(shortest, shortest * MAX_INTERVAL_FACTOR)
+}
+
 impl Operation {
+    /// Whether a long wait may be checked less often. It may not while clients cannot write because
+    /// of this operation, nor while a pod stops: how its server ended is visible only for a moment.
+    #[must_use]
+    pub fn can_check_less_often(&self, snapshot: &Snapshot) -> bool {
+        let mut pods = snapshot
+            .members
+            .values()
+            .filter_map(|member| member.pod.as_ref());
+        !self.interrupts_writes() && pods.all(|pod| pod.deletion_timestamp.is_none())
+    }
+
     /// Decides what the operation, or its abort, does next.
     ///
     /// # Errors
@@ -189,3 +213,6 @@ impl Operation {
         (begins_write_downtime && plan.steps.iter().any(promotes)).then_some(primary_move)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -6,7 +6,7 @@ mod commands;
 pub(in crate::decide) mod galera;
 mod kubernetes;
 mod managers;
-mod properties;
+pub mod properties;
 mod replication;
 mod services;
 mod start;
@@ -70,6 +70,18 @@ fn all_cases() -> Vec<RuleCase> {
         managers::manager_cases(),
     ];
     first.into_iter().chain(last).flatten().collect()
+}
+
+/// The snapshots of all cases and of their near misses, each with the code of its rule.
+pub fn case_snapshots() -> Vec<(&'static str, Snapshot)> {
+    let snapshots = |case: RuleCase| {
+        [case.trigger, case.near_miss].map(|change| {
+            let mut snapshot = (case.base)();
+            change(&mut snapshot);
+            (case.rule.code, snapshot)
+        })
+    };
+    all_cases().into_iter().flat_map(snapshots).collect()
 }
 
 #[test]

@@ -107,18 +107,25 @@ fn apply_damage(snapshot: &mut Snapshot, kind: u32, ordinal: u32, why: &Why) {
     }
 }
 
+/// Recorded and healthy clusters, each with up to six damages.
+pub fn damaged_snapshots() -> impl Strategy<Value = Snapshot> {
+    let damages = proptest::collection::vec((0..16u32, 0..4u32, 0..13usize), 0..7);
+    (0..8usize, damages).prop_map(|(base, damages)| {
+        let mut snapshot = base_snapshots().swap_remove(base);
+        for (kind, ordinal, why) in damages {
+            apply_damage(&mut snapshot, kind, ordinal, &all_whys()[why]);
+        }
+        snapshot
+    })
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: ProptestConfig::default().cases.max(600), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn every_check_gets_a_verdict_and_none_is_healthy_with_a_pod_unknown(
-        base in 0..8usize,
-        steps in proptest::collection::vec((0..16u32, 0..4u32, 0..13usize), 0..7),
+        snapshot in damaged_snapshots(),
     ) {
-        let mut snapshot = base_snapshots().swap_remove(base);
-        for (what, ordinal, why) in steps {
-            apply_damage(&mut snapshot, what, ordinal, &all_whys()[why]);
-        }
         let answer = compute_verdict(&snapshot);
         let unknown: Vec<String> = snapshot
             .objects

@@ -509,7 +509,9 @@ fn ist_or_sst_note(
         )
     } else {
         format!(
-            "Each pod rejoins by IST, not SST, if it lacks fewer than about {fewest_cached} write sets: the donors have cached these."
+            "Each pod rejoins by IST, not SST, if the writes during its restart fit into a \
+             donor's gcache. That has about {fewest_cached} write sets now, and room for more \
+             unless it has reached gcache.size."
         )
     })
 }

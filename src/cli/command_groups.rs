@@ -1,0 +1,81 @@
+//! The list of commands in `--help`, grouped by purpose. clap itself has one heading for all.
+
+use clap::Command;
+use clap::builder::StyledStr;
+
+/// The headings with their commands. Any other command is listed last.
+const COMMAND_GROUPS: [(&str, &[&str]); 4] = [
+    (
+        "Inspection Commands",
+        &[
+            "status",
+            "top",
+            "logs",
+            "doctor",
+            "verify-data",
+            "can-stop",
+            "wait",
+            "report",
+        ],
+    ),
+    (
+        "Repair Commands",
+        &[
+            "galera",
+            "failover",
+            "rebuild",
+            "kill",
+            "binlog",
+            "operation",
+        ],
+    ),
+    (
+        "Maintenance Commands",
+        &[
+            "switchover",
+            "upgrade",
+            "restart",
+            "scale",
+            "pvc",
+            "stop",
+            "start",
+            "suspend",
+            "unsuspend",
+        ],
+    ),
+    ("Data Commands", &["sql", "backup", "restore"]),
+];
+
+/// Makes the help of `root`, which is wrapped at `width`, list its commands in groups.
+pub(super) fn group_commands_in_help(root: Command, width: usize) -> Command {
+    let is_ungrouped = |name: &&str| COMMAND_GROUPS.iter().all(|(_, it)| !it.contains(name));
+    let others: Vec<&str> = (root.get_subcommands().map(Command::get_name))
+        .filter(is_ungrouped)
+        .collect();
+
+    let mut template = StyledStr::from("{about}\n\n{usage-heading} {usage}\n\n");
+    for (heading, names) in COMMAND_GROUPS {
+        template.push_str(&render_group(&root, heading, names, width));
+    }
+    template.push_str(&render_group(&root, "Other Commands", &others, width));
+    let header = root.get_styles().get_header();
+    template.push_str(&format!(
+        "{header}Options:{header:#}\n{{options}}{{after-help}}"
+    ));
+    root.help_template(template)
+}
+
+/// Lets clap lay out one group, as the help of a command that has only these subcommands.
+fn render_group(root: &Command, heading: &'static str, names: &[&str], width: usize) -> String {
+    let commands = names.iter().filter_map(|name| root.find_subcommand(name));
+    let commands = (commands.cloned().enumerate()).map(|(place, it)| it.display_order(place));
+    let help = Command::new("")
+        .subcommands(commands)
+        .subcommand_help_heading(heading)
+        .disable_help_flag(true)
+        .disable_help_subcommand(true)
+        .help_template("{all-args}")
+        .term_width(width)
+        .render_help();
+    format!("{}\n", help.ansi())
+}
