@@ -21,12 +21,12 @@ fn the_users_flags_are_given_again_and_the_token_is_not() {
     );
     assert_eq!(
         flags.format_command(&plugin_command(&["status", "db"]), "shop"),
-        r"kubectl mariadb status db -n shop --kubeconfig '/etc/it'\''s' --context 'prod eu' --password-from secret/db-root:password"
+        r#"kubectl mariadb status db -n shop --kubeconfig "/etc/it's" --context 'prod eu' --password-from secret/db-root:password"#
     );
     let logs = ["logs", "db-0"].map(str::to_owned).to_vec();
     assert_eq!(
         flags.format_command(&NextCommand::Kubectl(logs), "shop"),
-        r"kubectl logs db-0 -n shop --kubeconfig '/etc/it'\''s' --context 'prod eu'"
+        r#"kubectl logs db-0 -n shop --kubeconfig "/etc/it's" --context 'prod eu'"#
     );
 }
 
@@ -122,4 +122,10 @@ fn the_flag_for_gitops_is_repeated_where_the_same_command_accepts_it() {
     for arguments in ["upgrade db --image old", "status db"] {
         assert_eq!(printed(arguments), format!("kubectl mariadb {arguments}"));
     }
+}
+
+#[test]
+fn a_statement_with_a_string_is_in_double_quotes_unless_the_shell_would_expand_it() {
+    assert_eq!(shell_quote("SET a='b'"), r#""SET a='b'""#);
+    assert_eq!(shell_quote("SET a='$b'"), r"'SET a='\''$b'\'''");
 }
