@@ -83,6 +83,21 @@ async fn container_logs_and_files_are_merged_by_time() {
 }
 
 #[tokio::test]
+async fn the_name_of_a_pod_selects_its_log_and_for_other_commands_its_cluster() {
+    let server = interleaved().serve().await;
+
+    let run = run_plugin(&server, &["logs", "db-1"]).await;
+    assert_eq!(run.stdout, "db-1 two\ndb-1 last\n", "{}", run.stderr);
+
+    for command in [&["top"][..], &["doctor"], &["pvc", "usage"]] {
+        let run = run_plugin(&server, &[command, &["db-1"]].concat()).await;
+        let of_cluster = run_plugin(&server, &[command, &["db"]].concat()).await;
+        assert_eq!(run.exit_code, of_cluster.exit_code, "{}", run.stderr);
+        assert_eq!(run.stdout.lines().next(), of_cluster.stdout.lines().next());
+    }
+}
+
+#[tokio::test]
 async fn a_dead_node_does_not_hide_the_other_logs() {
     let world = interleaved();
     world.lock().cluster("db").member(1).exec = ExecBehavior::Hangs;

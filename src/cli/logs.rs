@@ -22,7 +22,7 @@ use crate::model::target_name::TargetName;
 /// Exit code 4: a log could not be read; 8: a permission is missing. The other logs are printed.
 #[derive(Args, Clone, Debug)]
 pub struct LogsArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    /// NAME, sts/NAME, mariadb/NAME or a pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Print only what happened, from the logs, events and operations
     #[arg(

@@ -1,17 +1,20 @@
 //! Selects the cluster that a command works on.
 
 use crate::api::Api;
+use crate::api::connect::connect;
 use crate::api::deployments::explain_unsupported_deployment;
 use crate::api::objects::{
     NamespaceScope, PodFilter, get_stateful_set, list_pods, list_stateful_sets,
 };
+use crate::api::secret::with_password_from_secret;
+use crate::cli::CommandLine;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::names::{Ordinal, Target};
 use crate::model::peer_sets::without_declared_peers;
 use crate::model::target_name::TargetName;
 use crate::output::Printer;
 use crate::output::prompt::{can_prompt_choice, prompt_choice};
-use crate::process::Terminal;
+use crate::process::{Process, Terminal};
 
 /// Selects the named StatefulSet, or the only one in the namespace. If there are several, the user
 /// chooses one at the terminal.
@@ -63,6 +66,24 @@ pub async fn select_target(
         name: names.swap_remove(index),
         namespace,
     })
+}
+
+/// Connects to the API server, and selects the cluster for a command that only reads it: the named
+/// one, that of a named pod, or the only one.
+pub async fn connect_and_select(
+    request: &CommandLine,
+    named: Option<&TargetName>,
+    process: &Process,
+) -> Result<(Api, TargetName), Failure> {
+    let flags = (&request.connection).into();
+    let api = connect(&flags, &process.env, process.home.as_deref()).await?;
+    let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
+
+    let name = match named {
+        Some(name) => resolve_pod_to_cluster(&api, name).await,
+        None => TargetName::AnyKind(select_target(&api, None, process.terminal).await?.name),
+    };
+    Ok((api, name))
 }
 
 /// Selects the cluster for a command that changes it. With `--yes`, the user must name it.

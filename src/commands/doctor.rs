@@ -21,6 +21,7 @@ use crate::output::doctor::{AuditList, AuditReport};
 use crate::output::progress::with_spinner;
 use crate::process::{Process, run_async};
 
+use super::cluster::resolve_pod_to_cluster;
 use super::missing_password::prompt_if_password_missing;
 use super::status::no_cluster_failure;
 
@@ -119,7 +120,8 @@ async fn observe_requested_clusters(
     options: ObserveOptions,
 ) -> Result<Fleet, Failure> {
     if let Some(target) = &args.target {
-        return Ok(observe::observe_named_target(api, target, options)
+        let target = resolve_pod_to_cluster(api, target).await;
+        return Ok(observe::observe_named_target(api, &target, options)
             .await?
             .into());
     }

@@ -4,11 +4,9 @@ use std::io;
 
 use jiff::Timestamp;
 
-use super::cluster::select_target;
+use super::cluster::connect_and_select;
 use crate::api::Api;
-use crate::api::connect::connect;
 use crate::api::line_stream::LogRange;
-use crate::api::secret::with_password_from_secret;
 use crate::carry_out::journal::StoredJournal;
 use crate::cli::CommandLine;
 use crate::cli::global::OutputFormat;
@@ -79,23 +77,6 @@ fn unsupported_format_failure(args: &LogsArgs, format: OutputFormat) -> Option<F
     )
 }
 
-/// Connects to the API server, and returns the name of the cluster: the given one, or the only one.
-pub(super) async fn connect_and_select(
-    request: &CommandLine,
-    named: Option<&TargetName>,
-    process: &Process,
-) -> Result<(Api, TargetName), Failure> {
-    let flags = (&request.connection).into();
-    let api = connect(&flags, &process.env, process.home.as_deref()).await?;
-    let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
-
-    let name = match named {
-        Some(name) => name.clone(),
-        None => TargetName::AnyKind(select_target(&api, None, process.terminal).await?.name),
-    };
-    Ok((api, name))
-}
-
 async fn open_logs(
     api: &Api,
     snapshot: &Snapshot,
@@ -103,7 +84,7 @@ async fn open_logs(
     since: Option<Timestamp>,
     options: ObserveOptions,
 ) -> Result<MergedLogs, Failure> {
-    let selection = selection_of(args);
+    let selection = selection_of(args, snapshot);
     selection
         .check(snapshot)
         .map_err(|problem| Failure::new(FailureKind::NotFound, problem.to_string()))?;
@@ -127,14 +108,18 @@ async fn open_logs(
     Ok(logs)
 }
 
-fn selection_of(args: &LogsArgs) -> LogSelection {
+fn selection_of(args: &LogsArgs, snapshot: &Snapshot) -> LogSelection {
     let files = [
         (LogKind::ErrorFile, !args.no_exec),
         (LogKind::Sst, !args.no_exec),
         (LogKind::Slow, args.slow),
     ];
+    let named_pod = (args.target.iter().map(TargetName::name))
+        .filter(|name| snapshot.ordinal_of_pod(name).is_some());
+    let pods = named_pod.chain(args.pod.iter().map(|pod| pod.0.as_str()));
+
     LogSelection {
-        pods: args.pod.iter().map(|pod| pod.0.clone()).collect(),
+        pods: pods.map(str::to_owned).collect(),
         containers: (args.container.clone())
             .map_or(ContainerChoice::Server, ContainerChoice::Named),
         runs: if args.previous {

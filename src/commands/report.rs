@@ -3,7 +3,8 @@
 use std::io;
 use std::path::Path;
 
-use super::logs::{connect_and_select, read_records};
+use super::cluster::connect_and_select;
+use super::logs::read_records;
 use crate::api::Api;
 use crate::api::line_stream::LogRange;
 use crate::cli::CommandLine;

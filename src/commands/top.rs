@@ -6,9 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 use crate::api::Api;
-use crate::api::connect::connect;
 use crate::api::objects::get_stateful_set;
-use crate::api::secret::with_password_from_secret;
 use crate::cli::CommandLine;
 use crate::cli::sessions::TopArgs;
 use crate::failure::{Exit, Failure, FailureKind};
@@ -26,7 +24,7 @@ use crate::output::sessions::top::TopReport;
 use crate::process::keys::{KeyReader, ScreenSignal, ScreenSignalListener};
 use crate::process::{Process, Terminal, run_async};
 
-use super::cluster::select_target;
+use super::cluster::connect_and_select;
 use super::watch::{unsupported_format_failure, watch_forbidden_failure};
 
 /// How often each server is queried, and the screen is refreshed, during `top --watch`.
@@ -47,7 +45,7 @@ pub fn run_top(
     }
 
     let work = async {
-        let (api, name) = connect_to_cluster(request, args, process).await?;
+        let (api, name) = connect_and_select(request, args.target.as_ref(), process).await?;
         let observation =
             observe::observe_named_cluster(&api, &name, all_sessions(request, process));
         let observed = Box::pin(observe_with_clients(&api, observation, request.pod_timeout));
@@ -70,25 +68,6 @@ pub(super) const fn all_sessions(request: &CommandLine, process: &Process) -> Ob
     }
 }
 
-async fn connect_to_cluster(
-    request: &CommandLine,
-    args: &TopArgs,
-    process: &Process,
-) -> Result<(Api, TargetName), Failure> {
-    let api = connect(
-        &(&request.connection).into(),
-        &process.env,
-        process.home.as_deref(),
-    )
-    .await?;
-    let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
-    let name = match &args.target {
-        Some(name) => name.clone(),
-        None => TargetName::AnyKind(select_target(&api, None, process.terminal).await?.name),
-    };
-    Ok((api, name))
-}
-
 fn watch_sessions(
     request: &CommandLine,
     args: &TopArgs,
@@ -109,7 +88,7 @@ fn watch_sessions(
 
     let work = async {
         // The choice of a cluster reads keys itself, so it comes first.
-        let (api, name) = connect_to_cluster(request, args, process).await?;
+        let (api, name) = connect_and_select(request, args.target.as_ref(), process).await?;
         let mut watch = SessionWatch::start(api, &name, all_sessions(request, process)).await?;
         let mut keys = KeyReader::new(terminal, &mut stdin);
         let mut signals = ScreenSignalListener::new(terminal);

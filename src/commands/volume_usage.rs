@@ -1,8 +1,6 @@
 //! The `pvc usage` command.
 
-use super::cluster::select_target;
-use crate::api::connect::connect;
-use crate::api::secret::with_password_from_secret;
+use super::cluster::connect_and_select;
 use crate::cli::CommandLine;
 use crate::cli::pvc::PvcUsageArgs;
 use crate::failure::Exit;
@@ -21,16 +19,8 @@ pub fn run_pvc_usage(
     let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
 
     let work = async {
-        let flags = (&request.connection).into();
-        let api = connect(&flags, &process.env, process.home.as_deref()).await?;
-        let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
-        let name = args.target.as_ref().map(|target| target.name().to_owned());
-        let target = select_target(&api, name, process.terminal).await?;
-
-        let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
-        if let Some(name) = &args.target {
-            observe::ensure_kind_matches(name, &snapshot)?;
-        }
+        let (api, name) = connect_and_select(request, args.target.as_ref(), process).await?;
+        let snapshot = observe::observe_named_cluster(&api, &name, observe_options).await?;
         let listings = list_server_folders(&api, &snapshot).await;
         Ok(VolumeUsageReport::new(&snapshot, listings))
     };
