@@ -80,6 +80,7 @@ pub fn crash_loop(stage: &TestStage) -> Result<()> {
     writers.wait_for_next_row(Duration::from_secs(360))?;
     let took = began.elapsed();
 
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     run_expecting_exit(
         stage,
         &["binlog", "purge", "db", "--keep", "3d", "--yes"],

@@ -31,6 +31,8 @@ const GALERA: &[(&str, &[i32])] = &[
     ("top db --by statement", &[0]),
     ("top db --by client", &[0]),
     ("kill db --blockers", &[0]),
+    ("logs db --timeline", &[0]),
+    ("pvc usage db", &[0]),
     (
         "sql db --write -e \"INSTALL SONAME 'metadata_lock_info'\"",
         &[0],
@@ -41,10 +43,10 @@ const GALERA: &[(&str, &[i32])] = &[
     ("operation show db", &[0]),
     ("operation resume db", &[0]),
     ("operation abort db", &[0]),
-    ("backup create db --to db.sql", &[0]),
+    ("backup create db --to db.sql.zst", &[0]),
     ("backup show db", &[0]),
-    ("backup verify db.sql --level start", &[0]),
-    ("restore db --from db.sql", &[0]),
+    ("backup verify db.sql.zst --level start", &[0]),
+    ("restore db --from db.sql.zst", &[0]),
     ("restart db --pod db-2", &[0]),
     ("upgrade db --image mariadb:11.8.6 --dry-run", &[0]),
     ("upgrade db --image mariadb:11.8.6 --partition 2", &[0]),
@@ -83,6 +85,19 @@ const REPLICATION: &[(&str, &[i32])] = &[
     ("upgrade db --follow --partition 2", &[5]),
 ];
 
+/// The beginnings of the commands that get no `--yes`.
+const NEVER_ASK: [&str; 9] = [
+    "status",
+    "version",
+    "can-stop",
+    "top",
+    "logs",
+    "sql",
+    "pvc usage",
+    "operation show",
+    "backup ",
+];
+
 /// Commands that another test covers.
 const ELSEWHERE: &[(&str, &str)] = &[
     ("stop", "operations::stop_and_start"),
@@ -106,6 +121,36 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "backup::to_a_second",
     ),
     ("backup list pvc/backups", "backup::to_a_second"),
+    (
+        "backup schedule db --cron '0 3 * * *' --to pvc/backups --size 20Gi --keep 14d",
+        "point_in_time::from_a_schedule",
+    ),
+    (
+        "backup show db --from pvc/backups/monday",
+        "point_in_time::from_a_schedule",
+    ),
+    (
+        "restore db --from pvc/backups/monday --table shop.orders --to-time 2026-12-24T14:31:59Z",
+        "dumps::parts_of_a_backup",
+    ),
+    (
+        "restore db --from pvc/backups/monday -D shop --into shop_before --to-time 2026-12-24T14:31:59Z",
+        "dumps::parts_of_a_backup",
+    ),
+    (
+        "sql db --write -e 'INSERT IGNORE INTO shop.orders SELECT * FROM shop_before.orders; DROP DATABASE shop_before'",
+        "sql::right_server_of_galera",
+    ),
+    (
+        "restore db --from export.zip --into shop",
+        "dumps::as_the_client_loads_them",
+    ),
+    (
+        "restore db --from export.zip --into shop --dry-run=client",
+        "dumps::as_the_client_loads_them",
+    ),
+    ("binlog purge db --free 20Gi", "disk::primary_full"),
+    ("pvc expand db --size 200Gi", "volumes::expanded"),
     (
         "restore db --from pvc/backups/monday --method physical",
         "restore::destroyed",
@@ -168,7 +213,7 @@ pub fn typed(stage: &TestStage) -> Result<()> {
 fn type_in(stage: &TestStage, line: &str, exits: &[i32]) -> Result<()> {
     let mut args: Vec<String> = split_shell_words(line);
     for arg in &mut args {
-        if arg.ends_with(".sql") {
+        if arg.ends_with(".sql.zst") {
             *arg = stage
                 .artifacts_folder
                 .join(&arg)
@@ -179,13 +224,8 @@ fn type_in(stage: &TestStage, line: &str, exits: &[i32]) -> Result<()> {
             arg.clone_from(&stage.upgrade_images.other.image);
         }
     }
-    let reads =
-        ["status", "version", "can-stop", "top", "sql", "explain"].contains(&args[0].as_str());
-    let asks = !reads
-        && !line.contains("--dry-run")
-        && !["operation show", "backup "]
-            .iter()
-            .any(|words| line.starts_with(words));
+    let asks =
+        !line.contains("--dry-run") && !NEVER_ASK.iter().any(|words| line.starts_with(words));
     let more = [LONG_POD_TIMEOUT_FLAG, "-n", &stage.cluster.namespace].map(str::to_owned);
     args.extend(more.into_iter().chain(asks.then(|| "--yes".to_owned())));
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
@@ -238,7 +278,8 @@ fn shown() -> Result<BTreeSet<String>> {
                 };
                 let command = rest[..end.unwrap_or(rest.len())]
                     .trim()
-                    .replace("-n shop ", "");
+                    .replace("-n shop ", "")
+                    .replace("-n NAMESPACE NAME", "db");
                 let command = command
                     .replace(" POD", " db-2")
                     .replace(" OLD", " mariadb:11.8.6");
