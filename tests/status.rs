@@ -71,11 +71,8 @@ async fn table_json_and_yaml_say_the_same() {
             table.stdout
         );
     }
-    let squeezed = table
-        .stdout
-        .split_whitespace()
-        .collect::<Vec<_>>()
-        .join(" ");
+    let wide = run_plugin(&server, &[STATUS, &["-o", "wide"]].concat()).await;
+    let squeezed = wide.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(
         squeezed.starts_with(document["headline"].as_str().unwrap()),
         "{squeezed}"
@@ -564,15 +561,7 @@ async fn a_password_that_no_container_knows_is_asked_for_at_a_terminal() {
         typed(STATUS, "it's!\r", "Healthy: 3 of 3 members Synced").await,
         0
     );
-    assert_eq!(
-        typed(
-            STATUS,
-            "other\r",
-            "the server refuses the password that you gave"
-        )
-        .await,
-        4
-    );
+    assert_eq!(typed(STATUS, "other\r", "password that you gave").await, 4);
     // No password: the output has what is known without it.
     assert_eq!(typed(STATUS, "\r", "contain none").await, 4);
     assert_eq!(

@@ -302,7 +302,7 @@ impl ServerPurge {
 
     /// Reduces this plan to the files that `after` shows to be gone.
     #[must_use]
-    pub fn as_carried_out(mut self, after: &BinlogFiles) -> Self {
+    pub fn reduced_to_deleted(mut self, after: &BinlogFiles) -> Self {
         let remaining = after.files.iter().filter(|it| it.modified_at.is_some());
         let remaining: BTreeSet<&str> = remaining.map(BinlogFile::name).collect();
         let planned = &self.logs.files[..self.purge_count];

@@ -250,7 +250,7 @@ fn only_files_that_are_gone_count_as_deleted() {
     after.files.remove(0);
     let planned = purge_of_first(&single_server_snapshot(), five_logs(2), EVERYTHING);
 
-    let purge = planned.as_carried_out(&after);
+    let purge = planned.reduced_to_deleted(&after);
     assert_eq!(
         (purge.purge_count, purge.shortfall),
         (1, Some(Shortfall::KeptByServer))

@@ -137,12 +137,12 @@ impl BinlogPurgeReport {
     ) -> Self {
         let snapshot = context.snapshot;
         let after = |ordinal| outcomes?.logs_after.get(&ordinal);
-        let as_carried_out = |purge: &ServerPurge| match after(purge.ordinal) {
+        let reduced_to_deleted = |purge: &ServerPurge| match after(purge.ordinal) {
             None => Some(purge.clone()),
-            Some(logs) => Some(purge.clone().as_carried_out(logs.as_ref().ok()?)),
+            Some(logs) => Some(purge.clone().reduced_to_deleted(logs.as_ref().ok()?)),
         };
         let plan = PurgePlan {
-            servers: plan.servers.iter().filter_map(as_carried_out).collect(),
+            servers: plan.servers.iter().filter_map(reduced_to_deleted).collect(),
             unread: plan.unread.clone(),
         };
 

@@ -201,15 +201,15 @@ impl<'a> BriefScreen<'a> {
         let is_quoted = |value: &String| {
             value.len() >= MIN_QUOTED_VALUE_LENGTH && cause.summary.contains(value)
         };
-        let is_closed_socket = |value: &String| {
+        let is_below_table = |value: &String| {
             let mut reasons = self
                 .status
                 .pods
                 .iter()
                 .flat_map(|pod| &pod.server_unknown_reason);
-            reasons.any(|unknown| unknown.is_closed_socket() && unknown.message == *value)
+            reasons.any(|unknown| unknown.message == *value)
         };
-        let is_new = |it: &&EvidenceStatus| !is_quoted(&it.value) && !is_closed_socket(&it.value);
+        let is_new = |it: &&EvidenceStatus| !is_quoted(&it.value) && !is_below_table(&it.value);
 
         let pods: Vec<&str> = self.status.pods.iter().map(|pod| &*pod.name).collect();
         merge_equal_evidence(cause.evidence.iter().filter(is_new), &pods)

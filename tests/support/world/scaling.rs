@@ -102,7 +102,11 @@ impl SimCluster {
             .as_ref()
             .filter(|operator| operator.is_active)?;
         let index = |value: &Value| value.as_u64().map(|index| u32::try_from(index).unwrap());
-        let wanted = index(&operator.spec["replication"]["primary"]["podIndex"])?;
+        let mode = match self.engine {
+            ClusterEngine::Galera(_) => "galera",
+            ClusterEngine::Gtid(_) => "replication",
+        };
+        let wanted = index(&operator.spec[mode]["primary"]["podIndex"])?;
         let current = index(&operator.status["currentPrimaryPodIndex"])?;
         (wanted != current).then_some((current, wanted))
     }
@@ -113,6 +117,17 @@ impl SimCluster {
         let Some((from, to)) = self.pending_switchover() else {
             return;
         };
+        if matches!(self.engine, ClusterEngine::Gtid(_)) {
+            self.switch_roles(from, to);
+        }
+
+        let pod = self.pod_name(to);
+        let operator = self.operator();
+        operator.status["currentPrimaryPodIndex"] = json!(to);
+        operator.status["currentPrimary"] = json!(pod);
+    }
+
+    fn switch_roles(&mut self, from: u32, to: u32) {
         let others: Vec<u32> = self
             .members
             .keys()
@@ -128,11 +143,6 @@ impl SimCluster {
         for ordinal in others {
             replication.set_source(ordinal, to);
         }
-
-        let pod = self.pod_name(to);
-        let operator = self.operator();
-        operator.status["currentPrimaryPodIndex"] = json!(to);
-        operator.status["currentPrimary"] = json!(pod);
     }
 
     fn begin_scale_out(&mut self, replicas: u32) {
