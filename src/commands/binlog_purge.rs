@@ -125,13 +125,13 @@ impl<'a> PurgeCommand<'a> {
 
     async fn observe(&self) -> Result<Snapshot, Failure> {
         let (api, target, options) = (self.api, self.target, self.observe_options);
-        let (snapshot, scheduled_backup) = tokio::join!(
+        let (snapshot, scheduled) = tokio::join!(
             Box::pin(observe::observe_with_journal(api, target, options)),
-            cron_jobs::read_last_scheduled_backup(api, target, options.pod_timeout)
+            cron_jobs::ScheduleCronJobs::list(api, &target.namespace, options.pod_timeout)
         );
 
         let mut snapshot = snapshot?;
-        snapshot.objects.last_scheduled_backup = scheduled_backup;
+        scheduled.add_to_snapshot(&mut snapshot);
         if let Some(name) = &self.args.target {
             observe::ensure_kind_matches(name, &snapshot)?;
         }

@@ -89,12 +89,10 @@ pub fn run_status(
         // The table of several clusters prints no commands.
         if let [only] = fleet.clusters.as_mut_slice() {
             observe::add_claim_nodes_if_unschedulable(&api, only, observe_options).await;
-            only.objects.last_scheduled_backup = observe::cron_jobs::read_last_scheduled_backup(
-                &api,
-                &only.target,
-                observe_options.pod_timeout,
-            )
-            .await;
+            let (namespace, limit) = (&only.target.namespace, observe_options.pod_timeout);
+            let scheduled =
+                observe::cron_jobs::ScheduleCronJobs::list(&api, namespace, limit).await;
+            scheduled.add_to_snapshot(only);
         }
         for unmade in &fleet.clusters_without_stateful_set {
             printer.print_if_jsonl(&unmade_status(unmade));

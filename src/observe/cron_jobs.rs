@@ -10,7 +10,6 @@ use crate::api::Api;
 use crate::api::writes::{ResourceKind, read_all_objects, read_labelled_objects};
 use crate::model::backup::{BackupCreationMethod, LastBackup};
 use crate::model::fact::{Fact, Why};
-use crate::model::names::Target;
 use crate::model::schedule::{
     BINLOG_COPY_JOB_ANNOTATION, BackupCronJob, CLUSTER_LABEL, STORAGE_ANNOTATION,
 };
@@ -26,26 +25,21 @@ pub async fn list_backup_cron_jobs(api: &Api, snapshot: &Snapshot) -> Fact<Vec<B
         .into_iter()
         .flatten()
         .map(|service| service.name.clone());
+    let sets = set_names(snapshot);
     let pods = snapshot
-        .objects
-        .stateful_set
-        .desired_ordinals()
-        .map(|ordinal| snapshot.pod_name(ordinal));
-    let names: Vec<String> = services
-        .chain(pods)
-        .chain([snapshot.target.name.clone()])
-        .collect();
+        .stateful_sets()
+        .flat_map(|set| (set.desired_ordinals()).map(|ordinal| ordinal.pod_name(&set.name)));
+    let names: Vec<String> = services.chain(pods).chain(sets.clone()).collect();
 
     let found = read_all_objects(api, ResourceKind::CronJobs, &snapshot.target.namespace)
         .await
         .map_err(Why::from);
     found
         .map(|all| {
-            let backs_up_cluster =
-                |object: &&Value| match object["metadata"]["labels"].get(CLUSTER_LABEL) {
-                    Some(cluster) => *cluster == *snapshot.target.name,
-                    None => looks_like_backup_of(object, &names),
-                };
+            let backs_up_cluster = |object: &&Value| {
+                is_scheduled_for(object, &sets)
+                    .unwrap_or_else(|| looks_like_backup_of(object, &names))
+            };
             all.iter()
                 .filter(backs_up_cluster)
                 .filter_map(parse_cron_job)
@@ -54,32 +48,53 @@ pub async fn list_backup_cron_jobs(api: &Api, snapshot: &Snapshot) -> Fact<Vec<B
         .into()
 }
 
-/// Returns the latest successful backup made by the CronJobs that `backup schedule` created.
-/// Returns `None` if there is none, or if the CronJobs cannot be read; `backup show` reports that
-/// error.
-pub async fn read_last_scheduled_backup(
-    api: &Api,
-    target: &Target,
-    limit: Duration,
-) -> Option<Box<LastBackup>> {
-    let selector = format!("{CLUSTER_LABEL}={}", target.name);
-    let found = read_labelled_objects(api, ResourceKind::CronJobs, &target.namespace, &selector);
-    let found = timeout(limit, found).await.ok()?;
-    let cron_jobs = found.ok()?.into_iter().filter_map(|it| parse_cron_job(&it));
+/// The CronJobs that `backup schedule` created in a namespace.
+pub struct ScheduleCronJobs(Vec<Value>);
 
-    let backups = cron_jobs
-        .filter(|it| !it.copies_binlogs)
-        .filter_map(|cron_job| {
-            Some(LastBackup {
-                location: format!("cronjob/{}", cron_job.name),
-                local_host: None,
-                method: BackupCreationMethod::Logical,
-                as_of: cron_job.last_success_at?,
-                size_bytes: None,
-                description: None,
-            })
-        });
-    backups.max_by_key(|backup| backup.as_of).map(Box::new)
+impl ScheduleCronJobs {
+    /// The list is empty if the CronJobs cannot be read; `backup show` reports that error.
+    pub async fn list(api: &Api, namespace: &str, limit: Duration) -> Self {
+        let found = read_labelled_objects(api, ResourceKind::CronJobs, namespace, CLUSTER_LABEL);
+        let found = timeout(limit, found).await.ok().and_then(Result::ok);
+        Self(found.unwrap_or_default())
+    }
+
+    /// Adds the latest successful backup of the cluster.
+    pub fn add_to_snapshot(&self, snapshot: &mut Snapshot) {
+        snapshot.objects.last_scheduled_backup =
+            self.last_backup(&set_names(snapshot)).map(Box::new);
+    }
+
+    fn last_backup(&self, sets: &[String]) -> Option<LastBackup> {
+        let backups = (self.0.iter())
+            .filter(|object| is_scheduled_for(object, sets) == Some(true))
+            .filter_map(parse_cron_job)
+            .filter(|it| !it.copies_binlogs)
+            .filter_map(|cron_job| {
+                Some(LastBackup {
+                    location: format!("cronjob/{}", cron_job.name),
+                    local_host: None,
+                    method: BackupCreationMethod::Logical,
+                    as_of: cron_job.last_success_at?,
+                    size_bytes: None,
+                    description: None,
+                })
+            });
+        backups.max_by_key(|backup| backup.as_of)
+    }
+}
+
+fn set_names(snapshot: &Snapshot) -> Vec<String> {
+    snapshot
+        .stateful_sets()
+        .map(|set| set.name.clone())
+        .collect()
+}
+
+/// Whether `backup schedule` created the CronJob for one of `sets`. `None`: another tool created it.
+fn is_scheduled_for(object: &Value, sets: &[String]) -> Option<bool> {
+    let name = object["metadata"]["labels"].get(CLUSTER_LABEL)?;
+    Some(sets.iter().any(|set| name == set))
 }
 
 fn pod_spec(cron_job: &Value) -> &Value {
@@ -134,3 +149,6 @@ fn parse_cron_job(object: &Value) -> Option<BackupCronJob> {
         copies_binlogs: annotations[BINLOG_COPY_JOB_ANNOTATION] == "true",
     })
 }
+
+#[cfg(test)]
+mod tests;

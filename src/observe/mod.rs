@@ -116,7 +116,7 @@ pub async fn observe_named_target(
         observe_options.pod_timeout,
     );
     let scheduled =
-        cron_jobs::read_last_scheduled_backup(api, &target, observe_options.pod_timeout);
+        cron_jobs::ScheduleCronJobs::list(api, &target.namespace, observe_options.pod_timeout);
     let observed = Box::pin(observe_target(
         api,
         &target,
@@ -128,7 +128,7 @@ pub async fn observe_named_target(
 
     if let ObservedTarget::Cluster(snapshot) = &mut found {
         journals.add_to_snapshot(snapshot);
-        snapshot.objects.last_scheduled_backup = scheduled;
+        scheduled.add_to_snapshot(snapshot);
         Box::pin(add_claim_nodes_if_unschedulable(
             api,
             snapshot,
