@@ -137,7 +137,7 @@ pub fn verify_member_synced(
     let server = member
         .server
         .as_result()
-        .map_err(|why| WaitReason::new(format!("{name}: {why}")))?;
+        .map_err(|why| WaitReason::for_server(&name, Some(member), why))?;
     let galera = server
         .galera
         .as_ref()

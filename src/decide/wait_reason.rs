@@ -2,7 +2,9 @@
 
 use std::fmt;
 
+use crate::model::disk::ServerProcess;
 use crate::model::fact::{SqlObstacle, Why};
+use crate::model::snapshot::Member;
 
 /// The reason why an operation cannot continue yet, worded to follow "waiting: ". It is not a
 /// failure: the caller waits and observes the cluster again. If the operation has not begun, the
@@ -17,12 +19,22 @@ impl WaitReason {
 
     /// The wait for the server of `pod`, which cannot be queried for the reason `why`.
     #[must_use]
-    pub fn for_server(pod: &str, why: &Why) -> Self {
+    pub fn for_server(pod: &str, member: Option<&Member>, why: &Why) -> Self {
+        let files = member.and_then(|member| member.data_dir.as_result().ok());
+        let has_process =
+            files.is_some_and(|it| matches!(it.process, ServerProcess::Running { .. }));
+
         Self(match why {
             Why::SqlUnavailable {
                 obstacle: SqlObstacle::NoSocket,
                 ..
-            } => format!("{pod} is starting: its server accepts no connections yet"),
+            } => {
+                if has_process {
+                    format!("{pod} is starting")
+                } else {
+                    format!("{pod} accepts no connections")
+                }
+            }
             _ => format!("{pod}: {why}"),
         })
     }

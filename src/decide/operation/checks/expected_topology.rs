@@ -435,7 +435,7 @@ fn verify_server_responds(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), W
         .server
         .as_result()
         .map(drop)
-        .map_err(|why| WaitReason::for_server(&name, why))
+        .map_err(|why| WaitReason::for_server(&name, Some(member), why))
 }
 
 fn verify_pod_ready(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), WaitReason> {

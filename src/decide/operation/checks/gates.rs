@@ -35,7 +35,10 @@ pub fn require_complete_snapshot(snapshot: &Snapshot) -> Result<(), Why> {
     };
     Err(match (gap.pod, gap.why) {
         (None, why) | (_, why @ Why::Forbidden(_)) => why,
-        (Some(pod), why) => Why::Failed(WaitReason::for_server(&pod, &why).into()),
+        (Some(pod), why) => {
+            let member = (snapshot.ordinal_of_pod(&pod)).and_then(|it| snapshot.members.get(&it));
+            Why::Failed(WaitReason::for_server(&pod, member, &why).into())
+        }
     })
 }
 

@@ -57,7 +57,7 @@ pub(super) fn ensure_members_healthy(
         member
             .server
             .as_result()
-            .map_err(|why| WaitReason::for_server(&name, why))?;
+            .map_err(|why| WaitReason::for_server(&name, Some(member), why))?;
     }
     Ok(())
 }
