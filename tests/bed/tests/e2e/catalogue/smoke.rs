@@ -13,6 +13,7 @@ use crate::permissions;
 use crate::recover;
 use crate::replica;
 use crate::scale;
+use crate::sessions;
 use crate::sql;
 use crate::status::{self, galera, nodes, operator, replication, single};
 use crate::switchover;
@@ -67,6 +68,7 @@ pub(super) fn smoke_groups() -> Vec<TestGroup> {
                     KEEPS,
                     replication::two_writable_servers,
                 ),
+                ("sessions::locks", KEEPS, sessions::locks),
                 ("scale::new_replica", KEEPS, scale::new_replica),
                 ("switchover::in_turn", KEEPS, switchover::in_turn),
                 ("failover::hung", KEEPS, failover::hung),
