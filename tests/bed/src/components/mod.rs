@@ -1,6 +1,6 @@
-//! The programs that the bed runs. Kubernetes comes from conda-forge where possible. Otherwise it
-//! is built from the Go module proxy as one static binary, as CoreDNS, mariadb-operator and krew
-//! always are.
+//! The programs that the bed runs. Kubernetes and CoreDNS come from conda-forge where possible.
+//! Otherwise each is built from the Go module proxy as one static binary, as mariadb-operator and
+//! krew always are.
 
 mod conda;
 mod go;
@@ -47,6 +47,10 @@ const USUAL_OPERATOR_BUILD_TIME: Duration = Duration::from_secs(165);
 const KUBERNETES_PACKAGES: [&str; 3] =
     ["kubernetes-server", "kubernetes-node", "kubernetes-client"];
 
+/// The only CoreDNS of conda-forge, a static program. It is older than [`COREDNS_SOURCE`], but it
+/// reads the same EndpointSlices.
+const COREDNS_PACKAGE: &str = "coredns=1.8.4";
+
 const KUBERNETES_SOURCE: GoSource = GoSource {
     main: MainPackage::Inline(include_str!("../../go/kubernetes/main.go")),
     go_mod: include_str!("../../go/kubernetes/go.mod"),
@@ -87,21 +91,45 @@ const OPERATOR_MANIFESTS: [&str; 3] = [
 /// # Errors
 /// If they can neither be fetched nor built (no disk space, no network, no usable Go).
 pub fn ensure_kubernetes(cache: &Cache, progress: &ProgressReporter) -> Result<PathBuf> {
-    cache.get_or_build("kubernetes", &digest([KUBERNETES_VERSION, KUBERNETES_SOURCE.go_mod, KUBERNETES_SOURCE.go_sum]), |dir| {
-        if !conda::is_available() {
-            progress.print_line("Kubernetes is built. With `micromamba` on PATH, it would be fetched within seconds.");
-            return build_kubernetes(cache, progress, dir);
-        }
-
-        let activity = format!("fetching Kubernetes {KUBERNETES_VERSION}");
+    let source = KUBERNETES_SOURCE;
+    let digest = digest([KUBERNETES_VERSION, source.go_mod, source.go_sum]);
+    cache.get_or_build("kubernetes", &digest, |dir| {
+        let name = format!("Kubernetes {KUBERNETES_VERSION}");
         let packages = KUBERNETES_PACKAGES.map(|package| format!("{package}={KUBERNETES_VERSION}"));
-        let fetched = progress.run_step(activity, Some(USUAL_FETCH_DURATION), |step| conda::install_programs(&packages, KUBERNETES_PROGRAMS, dir, step));
-        fetched.or_else(|cause| {
-            progress.print_line(&format!("Kubernetes cannot be fetched, so it is built, which takes much longer. {cause:#}"));
-            fs::remove_dir_all(dir)?;
-            fs::create_dir(dir)?;
+        fetch_or_build(&name, &packages, KUBERNETES_PROGRAMS, dir, progress, || {
             build_kubernetes(cache, progress, dir)
         })
+    })
+}
+
+/// Puts the `programs` of conda-forge's `packages` into `dir`, or has `build` do so if they cannot
+/// be fetched. `name` is what the user knows them as.
+fn fetch_or_build(
+    name: &str,
+    packages: &[String],
+    programs: &[&str],
+    dir: &Path,
+    progress: &ProgressReporter,
+    build: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    if !conda::is_available() {
+        progress.print_line(&format!(
+            "{name} is built. With `micromamba` on PATH, it would be fetched within seconds."
+        ));
+        return build();
+    }
+
+    let activity = format!("fetching {name}");
+    let fetched = progress.run_step(activity, Some(USUAL_FETCH_DURATION), |step| {
+        conda::install_programs(packages, programs, dir, step)
+    });
+    fetched.or_else(|cause| {
+        progress.print_line(&format!(
+            "{name} cannot be fetched, so it is built, which takes much longer. {cause:#}"
+        ));
+        fs::remove_dir_all(dir)?;
+        fs::create_dir(dir)?;
+        build()
     })
 }
 
@@ -124,17 +152,21 @@ fn build_kubernetes(cache: &Cache, progress: &ProgressReporter, dir: &Path) -> R
         .try_for_each(|program| symlink("kubernetes", dir.join(program)))?)
 }
 
-/// Returns the path of a static `coredns`, building it if it is not cached.
+/// Returns the path of a static `coredns`, fetching or building it if it is not cached.
 ///
 /// # Errors
-/// If there is no usable Go, or the build fails (no disk space, no module proxy).
+/// If it can neither be fetched nor built (no disk space, no network, no usable Go).
 pub fn ensure_coredns(cache: &Cache, progress: &ProgressReporter) -> Result<PathBuf> {
-    let go = GoCompiler::find(cache, progress)?;
-    let ldflags = "-s -w";
-    let digest = go.build_digest(&COREDNS_SOURCE, ldflags);
+    let source = COREDNS_SOURCE;
+    let (MainPackage::Inline(main) | MainPackage::Imported(main)) = source.main;
+    let digest = digest([COREDNS_PACKAGE, main, source.go_mod, source.go_sum]);
     let dir = cache.get_or_build("coredns", &digest, |dir| {
-        progress.run_step("building CoreDNS", Some(USUAL_COREDNS_BUILD_TIME), |step| {
-            go.build(&COREDNS_SOURCE, ldflags, "coredns", dir, step)
+        let packages = [COREDNS_PACKAGE.to_owned()];
+        fetch_or_build("CoreDNS", &packages, &["coredns"], dir, progress, || {
+            let go = GoCompiler::find(cache, progress)?;
+            progress.run_step("building CoreDNS", Some(USUAL_COREDNS_BUILD_TIME), |step| {
+                go.build(&source, "-s -w", "coredns", dir, step)
+            })
         })
     })?;
     Ok(dir.join("coredns"))
