@@ -72,7 +72,20 @@ pub fn cargo_command(args: &[&str]) -> Command {
         .args(args)
         .current_dir(workspace_root())
         .stdin(Stdio::null());
+
+    // The build script of ring watches these variables. With them, this cargo would rebuild ring
+    // and all that depends on it, and so would the next cargo without them.
+    for (name, _) in env::vars_os() {
+        if describes_package(&name.to_string_lossy()) {
+            cargo.env_remove(name);
+        }
+    }
     cargo
+}
+
+/// Whether `cargo run` sets this environment variable to describe the package of the program.
+fn describes_package(variable: &str) -> bool {
+    variable.starts_with("CARGO_PKG_") || variable.starts_with("CARGO_MANIFEST_")
 }
 
 /// Runs the cargo build that `args` describe and returns its executables.
@@ -110,4 +123,19 @@ pub fn cargo_build(args: &[&str]) -> Result<BuildArtifacts> {
 pub fn workspace_root() -> PathBuf {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     package.ancestors().nth(2).unwrap_or(package).to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cargo_keeps_the_settings_of_the_user_but_not_the_description_of_this_package() {
+        for variable in ["CARGO_MANIFEST_DIR", "CARGO_PKG_NAME"] {
+            assert!(describes_package(variable), "{variable}");
+        }
+        for variable in ["CARGO", "CARGO_HOME", "CARGO_TARGET_DIR"] {
+            assert!(!describes_package(variable), "{variable}");
+        }
+    }
 }
