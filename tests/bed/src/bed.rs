@@ -191,7 +191,6 @@ impl Bed {
     pub fn up(&self, options: &UpOptions) -> Result<()> {
         let progress = &options.progress;
         self.layout.node(options.nodes)?;
-        host::prepare_host(progress)?;
         let (kubernetes, images) = build_binaries_and_images(options)?;
 
         let _lock = lock_state_dir()?;
@@ -470,10 +469,14 @@ impl Bed {
     }
 }
 
-/// Builds the Kubernetes binaries and, unless the bed is API-only, the node images. Returns the
-/// folder of each.
-fn build_binaries_and_images(options: &UpOptions) -> Result<(PathBuf, Option<PathBuf>)> {
+/// Prepares the host, and builds the Kubernetes binaries and, unless the bed is API-only, the node
+/// images. Returns the folder of each. It starts nothing.
+///
+/// # Errors
+/// A one-sentence description of what is missing or cannot be built.
+pub fn build_binaries_and_images(options: &UpOptions) -> Result<(PathBuf, Option<PathBuf>)> {
     let progress = &options.progress;
+    host::prepare_host(progress)?;
     if options.api_only {
         host::install_packages(components::BUILD_PACKAGES, progress)?;
         return Ok((

@@ -33,6 +33,15 @@ impl ProgressReporter {
         }
     }
 
+    /// A reporter that prints plain lines even on a terminal, where other programs may print, too.
+    #[must_use]
+    pub const fn plain() -> Self {
+        Self {
+            spinners: None,
+            is_silent: false,
+        }
+    }
+
     /// A reporter that shows nothing.
     #[must_use]
     pub const fn silent() -> Self {

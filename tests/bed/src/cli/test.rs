@@ -7,11 +7,11 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use bed::host;
+use bed::cache::Cache;
 use bed::progress::{ProgressReporter, format_duration};
 use bed::testing::plugin::BINARY_ENV_VAR;
 use bed::testing::reliability;
-use bed::{Bed, UpOptions};
+use bed::{Bed, UpOptions, components, host, images};
 use jiff::SignedDuration;
 
 use super::cargo::{BuildArtifacts, cargo_build, cargo_command, workspace_root};
@@ -77,11 +77,14 @@ pub fn run(bed: &Bed, args: &TestArgs) -> Result<ExitCode> {
     let start = Instant::now();
     let api_bed = Bed::open(&format!("{}api", bed.layout().name()))?;
     let mut outcomes = Vec::new();
+    let mut bed_build = None;
     if args.filter.is_empty() {
         outcomes.push(run_tier("formatting", || {
             run_cargo_check(&["fmt", "--all", "--check"])
         }));
         outcomes.push(run_tier("shell scripts", check_shell_scripts));
+        // Not earlier: only one apt-get can install at a time.
+        bed_build = Some(std::thread::spawn(build_for_trials));
         // `--all-targets` leaves out the tests that require a bed.
         for (name, targets) in [
             ("lints", "--all-targets"),
@@ -102,6 +105,15 @@ pub fn run(bed: &Bed, args: &TestArgs) -> Result<ExitCode> {
         ])?);
         Ok(TestCounts::default())
     }));
+    if let Some(bed_build) = bed_build {
+        // Tests have deadlines, so they get the cores to themselves.
+        outcomes.push(run_tier("rest of the bed's build", || {
+            if let Ok(Err(cause)) = bed_build.join() {
+                eprintln!("bed: {cause:#}\nThe tier that needs it tries again.");
+            }
+            Ok(TestCounts::default())
+        }));
+    }
     if let Some(built) = &built {
         outcomes.push(run_tier("tiers 1 and 2: hermetic", || {
             run_and_count(cargo_command(&["quick"]).args(&args.filter))
@@ -125,6 +137,21 @@ pub fn run(bed: &Bed, args: &TestArgs) -> Result<ExitCode> {
     }
 
     Ok(print_summary(bed, &outcomes, start.elapsed()))
+}
+
+/// Fetches and builds the programs and images that the selection of trials needs. This runs beside
+/// cargo, since each of the two often leaves a core idle.
+fn build_for_trials() -> Result<()> {
+    let options = UpOptions {
+        progress: ProgressReporter::plain(),
+        ..UpOptions::default()
+    };
+    bed::build_binaries_and_images(&options)?;
+
+    let cache = Cache::open()?;
+    images::ensure_operator_archive(&cache, &options.progress)?;
+    components::ensure_krew(&cache, &options.progress)?;
+    Ok(())
 }
 
 fn print_summary(bed: &Bed, outcomes: &[TierOutcome], duration: Duration) -> ExitCode {
