@@ -9,7 +9,7 @@ use bed::testing::plugin::BINARY_ENV_VAR;
 use bed::testing::shape::CLUSTER_NAME;
 
 use super::cargo::cargo_build;
-use super::demo::{self, DEMO_NAMESPACE, DemoSource};
+use super::demo::{self, BuildProfile, DEMO_NAMESPACE, DemoSource};
 use super::shell::set_bed_environment;
 
 /// Runs the benchmark inside the bed's network; `parts` selects parts of it.
@@ -25,7 +25,8 @@ pub fn run(bed: &Bed, parts: &[String]) -> Result<ExitCode> {
         "--bench=speed",
         "--no-run",
     ])?;
-    let plugin = demo::prepare_demo(bed, DemoSource::Plain, &ProgressReporter::new())?;
+    let progress = ProgressReporter::new();
+    let plugin = demo::prepare_demo(bed, DemoSource::Plain, BuildProfile::Release, &progress)?;
 
     bed.enter_network()?;
     let mut bench = Command::new(speed.test_path("speed")?);

@@ -20,6 +20,17 @@ use super::shell::set_bed_environment;
 /// The namespace of the demo cluster that runs from a plain StatefulSet.
 pub const DEMO_NAMESPACE: &str = "demo";
 
+/// The arguments of cargo that build the plugin soonest. The dependencies that it shares with the
+/// bed are reused, because the level is that of the alias `bed`, and there is no `--package`, which
+/// would change their features.
+const QUICKEST_BUILD: &[&str] = &[
+    "build",
+    "--bin=kubectl-mariadb",
+    "--config=profile.dev.opt-level=0",
+    "--config=profile.dev.debug=false",
+    "--config=profile.dev.incremental=false",
+];
+
 /// Where to show it.
 #[derive(clap::Args)]
 pub struct DemoArgs {
@@ -86,7 +97,7 @@ pub fn run(bed: &Bed, args: &DemoArgs) -> Result<ExitCode> {
         return run_on_own_cluster(&build_plugin(BuildProfile::Release, &progress)?, args);
     }
 
-    let plugin = prepare_demo(bed, args.source, &progress)?;
+    let plugin = prepare_demo(bed, args.source, BuildProfile::Dev, &progress)?;
     let namespace = args.source.namespace();
     println!("\n$ kubectl mariadb status -n {namespace} {CLUSTER_NAME}");
     let mut status = bed.command(&[
@@ -109,21 +120,30 @@ pub fn run(bed: &Bed, args: &DemoArgs) -> Result<ExitCode> {
 ///
 /// # Errors
 /// A one-sentence description of what does not work.
-pub fn prepare_demo(bed: &Bed, source: DemoSource, progress: &ProgressReporter) -> Result<PathBuf> {
+pub fn prepare_demo(
+    bed: &Bed,
+    source: DemoSource,
+    profile: BuildProfile,
+    progress: &ProgressReporter,
+) -> Result<PathBuf> {
     let options = UpOptions {
         with_operator: source == DemoSource::Operator,
         progress: progress.clone(),
         ..UpOptions::default()
     };
-    let plugin = std::thread::scope(|scope| {
-        // Run both in parallel: each leaves a core idle now and then.
-        let built = scope.spawn(|| build_plugin(BuildProfile::Dev, progress));
+    std::thread::scope(|scope| {
+        // The build uses the cores that downloads and starting servers leave idle.
+        let built = scope.spawn(|| build_plugin(profile, progress));
         bed.up(&options)?;
+        start_cluster(bed, source, progress)?;
         built
             .join()
             .map_err(|_| anyhow::anyhow!("The build of the plugin panicked."))?
-    })?;
+    })
+}
 
+/// Creates the demo cluster of `source`, and waits until it is ready.
+fn start_cluster(bed: &Bed, source: DemoSource, progress: &ProgressReporter) -> Result<()> {
     create_cluster(bed, source)?;
     let namespace = source.namespace();
     let from = source.description();
@@ -140,29 +160,28 @@ pub fn prepare_demo(bed: &Bed, source: DemoSource, progress: &ProgressReporter) 
             "The Galera cluster does not start; look at it with `cargo bed shell -- kubectl -n {namespace} describe pods`."
         );
         Ok(())
-    })?;
-    Ok(plugin)
+    })
 }
 
 /// How the plugin is built.
 #[derive(Clone, Copy)]
-enum BuildProfile {
-    /// The dev profile, which the tests share, so it is ready sooner.
+pub enum BuildProfile {
+    /// The dev profile, reduced to [`QUICKEST_BUILD`].
     Dev,
-    /// The release profile, for a binary that the user keeps.
+    /// The release profile, for a binary that the user keeps or that is measured.
     Release,
 }
 
 fn build_plugin(profile: BuildProfile, progress: &ProgressReporter) -> Result<PathBuf> {
-    let (name, usual_seconds) = match profile {
-        BuildProfile::Dev => ("dev", 330),
-        BuildProfile::Release => ("release", 220),
+    let (args, usual_seconds): (&[&str], _) = match profile {
+        BuildProfile::Dev => (QUICKEST_BUILD, 330),
+        BuildProfile::Release => (&["build", "--release", "--package=kubectl-mariadb"], 360),
     };
     progress.run_step(
         "building the plugin",
         Some(Duration::from_secs(usual_seconds)),
         |_| {
-            let built = cargo_build(&["build", "--profile", name, "--package=kubectl-mariadb"])?;
+            let built = cargo_build(args)?;
             built.binary_path("kubectl-mariadb").map(Path::to_owned)
         },
     )
