@@ -29,7 +29,7 @@ fn world_with(clusters: impl IntoIterator<Item = SimCluster>) -> SharedWorld {
 }
 
 /// Galera without a backup, of which one member was configured by hand.
-pub fn neglected() -> SharedWorld {
+fn neglected() -> SharedWorld {
     let world = world_with([SimCluster::galera("shop", "db", 3)]);
     world
         .lock()

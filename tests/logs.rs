@@ -17,18 +17,6 @@ fn with_logs(logs: [&'static str; 3]) -> SharedWorld {
     World::with_clusters([cluster])
 }
 
-/// The pod db-2 was deleted, and the server of db-1 has crashed.
-pub fn with_incidents() -> SharedWorld {
-    with_logs([
-        include_str!("fixtures/logs/restarts/db-0.log"),
-        concat!(
-            include_str!("fixtures/logs/restarts/db-1.previous.log"),
-            include_str!("fixtures/logs/restarts/db-1.log")
-        ),
-        include_str!("fixtures/logs/restarts/db-2.log"),
-    ])
-}
-
 fn interleaved() -> SharedWorld {
     with_logs([
         "2026-01-02T03:00:01Z one\n2026-01-02T03:00:05.5Z five \u{1b}[2J\n",

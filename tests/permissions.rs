@@ -93,7 +93,7 @@ fn with_volume_left() -> SharedWorld {
 }
 
 /// Every server was killed, and none restarts by itself.
-pub fn crashed() -> SharedWorld {
+fn crashed() -> SharedWorld {
     let world = controlled();
     world.lock().cluster("db").as_galera().kill(&[0, 1, 2]);
     (0..3).for_each(|ordinal| world.lock().cluster("db").crash_loop(ordinal));
@@ -108,7 +108,7 @@ fn crashes() -> SharedWorld {
 }
 
 /// The node with the volume of one member is gone.
-pub fn without_node() -> SharedWorld {
+fn without_node() -> SharedWorld {
     let world = controlled();
     let mut locked = world.lock();
     let cluster = locked.cluster("db");
@@ -144,20 +144,20 @@ pub fn led_by_another() -> SharedWorld {
 }
 
 /// The server of the primary does not respond.
-pub fn hangs() -> SharedWorld {
+fn hangs() -> SharedWorld {
     let world = led_by_another();
     world.lock().cluster("db").member(1).sql = SqlBehavior::Unresponsive;
     world
 }
 
 /// A scale-in has left two volumes: before the second deletion the journal is there already.
-pub fn scaled_in() -> SharedWorld {
+fn scaled_in() -> SharedWorld {
     let mut cluster = SimCluster::galera("shop", "db", 5).with_controller(false);
     cluster.scale(3);
     World::with_clusters([cluster])
 }
 
-pub fn operated() -> SharedWorld {
+fn operated() -> SharedWorld {
     World::with_clusters([SimCluster::galera("shop", "db", 3)
         .with_controller(false)
         .with_active_operator()])
@@ -184,7 +184,7 @@ fn with_secret() -> SharedWorld {
     world
 }
 
-pub fn fleet() -> SharedWorld {
+fn fleet() -> SharedWorld {
     World::with_clusters([
         SimCluster::galera("shop", "db", 3),
         SimCluster::replication("shop", "users", 3).with_passive_operator(),

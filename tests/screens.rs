@@ -57,7 +57,7 @@ const PICTURES: &[Picture] = &[
     },
 ];
 
-pub fn hung_member() -> SharedWorld {
+fn hung_member() -> SharedWorld {
     let mut db = SimCluster::galera("shop", "db", 3);
     db.member(2).sql = SqlBehavior::Refuses(
         "ERROR 2013 (HY000): Lost connection to server at 'handshake: reading initial communication packet', system error: 110",
@@ -65,7 +65,7 @@ pub fn hung_member() -> SharedWorld {
     World::with_clusters([db])
 }
 
-pub fn fleet() -> SharedWorld {
+fn fleet() -> SharedWorld {
     let mut orders = SimCluster::galera("shop", "orders", 3);
     orders.as_galera().kill(&[0, 1, 2]);
     for ordinal in 0..3 {
@@ -97,7 +97,7 @@ fn no_exec_permission() -> SharedWorld {
 }
 
 /// All killed at one moment with db-1 further than the others; the set is scaled to 0.
-pub fn killed() -> SharedWorld {
+fn killed() -> SharedWorld {
     let mut db = SimCluster::galera("shop", "db", 3);
     db.as_galera().kill(&[0, 1, 2]);
     db.as_galera().fall_behind(0, 6);
@@ -108,7 +108,7 @@ pub fn killed() -> SharedWorld {
 }
 
 /// The first pod of each cluster is on n1: a member that others can do without, and a primary.
-pub fn node() -> SharedWorld {
+fn node() -> SharedWorld {
     World::with_clusters([
         SimCluster::galera("shop", "db", 3),
         SimCluster::replication("shop", "users", 2),

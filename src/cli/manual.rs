@@ -219,7 +219,10 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
         command: "restart",
         examples: &[
             ("Restart all pods, one at a time", "restart db"),
-            ("Restart a pod whose server hangs", "restart db --pod db-2"),
+            (
+                "Restart one pod, also if its server hangs",
+                "restart db --pod db-2",
+            ),
         ],
         exit_codes: WRITE_COMMAND_EXITS,
     },
@@ -467,6 +470,10 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
                 "binlog purge db --keep 3d",
             ),
             (
+                "In an emergency: keep only the last minute, and what replicas need",
+                "binlog purge db --keep 1m",
+            ),
+            (
                 "Only show what would make 20 GiB available on the volume of db-0",
                 "binlog purge db --free 20Gi --on db-0 --dry-run",
             ),
@@ -504,7 +511,7 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
         command: "operation resume",
         examples: &[
             (
-                "Complete an operation whose command was killed",
+                "Complete an operation that was stopped or killed",
                 "operation resume db",
             ),
             (

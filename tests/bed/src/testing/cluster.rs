@@ -111,7 +111,13 @@ impl TestCluster {
             writer: random_name("writer", 16)?,
             replication: random_name("replication", 16)?,
         };
-        let namespace = random_name(&shape.name().replace('_', "-"), 6)?;
+        let namespace = match shape.namespace {
+            Some(name) => {
+                wait_until_namespace_is_free(bed, name)?;
+                name.to_owned()
+            }
+            None => random_name(&shape.name().replace('_', "-"), 6)?,
+        };
         let cluster = Self {
             bed: bed.clone(),
             namespace,
@@ -491,6 +497,13 @@ impl TestCluster {
         ])
         .map(drop)
     }
+}
+
+/// The deletion of an earlier cluster in this namespace may not be complete yet.
+fn wait_until_namespace_is_free(bed: &Bed, name: &str) -> Result<()> {
+    let target = format!("namespace/{name}");
+    let wait = bed.kubectl(&["wait", "--for=delete", &target, "--timeout=120s"]);
+    checked_stdout(wait, "", Duration::from_secs(130)).map(drop)
 }
 
 /// Deletes every namespace that a test left, and waits until they are gone.

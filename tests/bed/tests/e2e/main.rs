@@ -20,6 +20,7 @@ mod doctor;
 mod documents;
 mod dumps;
 mod exactness;
+mod examples;
 mod failover;
 mod folders;
 mod formats;

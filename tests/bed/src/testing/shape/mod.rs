@@ -96,6 +96,8 @@ pub struct ClusterShape {
     pub size: &'static str,
     /// Whether mariadb-operator requires a node for each member. It cannot be changed later.
     pub has_anti_affinity: bool,
+    /// Default: a random name.
+    pub namespace: Option<&'static str>,
 }
 
 /// The names, paths and port that a test needs to find in the pods of a shape.
@@ -133,6 +135,7 @@ impl ClusterShape {
             storage_class: "bed-dir",
             size: "1Gi",
             has_anti_affinity: true,
+            namespace: None,
         }
     }
 

@@ -1,5 +1,6 @@
 //! All scenarios, in groups that share a cluster.
 
+mod examples;
 mod restores;
 mod slow;
 mod smoke;
@@ -63,6 +64,7 @@ pub fn build_catalogue(all: bool) -> Vec<TestGroup> {
         groups.extend(faults(V10_11, V11_8));
         groups.extend(restores::restore_groups());
         groups.extend(slow::slow_status_groups(V11_8));
+        groups.extend(examples::example_groups());
         forget_repeated(&mut groups);
     }
     groups

@@ -1,0 +1,35 @@
+//! Runs the examples of `docs/commands.md` on real servers and writes their output into that page.
+//! Each trial renews its own examples, so that any of them can be repeated alone.
+
+mod animation;
+pub mod galera;
+mod recorder;
+pub mod replication;
+mod screencast;
+mod shop;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+
+use crate::stage::TestStage;
+use recorder::Recorder;
+
+/// The namespace of the examples.
+pub const NAMESPACE: &str = "shop";
+
+pub fn operator(stage: &TestStage) -> Result<()> {
+    Recorder::run(stage, |recorder| {
+        recorder.record("version", 0)?;
+        recorder.record("suspend db -y", 0)?;
+        recorder.record("unsuspend db -y", 0)?;
+        recorder.record("explain MDB120", 0)?;
+        recorder.record("explain 5", 0)
+    })
+}
+
+fn docs_path(file: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../docs")
+        .join(file)
+}
