@@ -4,6 +4,7 @@ mod waiting;
 
 use std::fmt;
 
+use crate::model::fact::{SqlObstacle, Why};
 use crate::model::galera::GaleraComponents;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
@@ -13,6 +14,7 @@ use crate::model::topology::{ReplicationPrimary, Topology};
 use crate::model::wsrep::LocalState;
 
 use super::verdict::{ClusterState, compute_verdict};
+use super::wait_reason::WaitReason;
 
 pub use waiting::{ConditionWaiter, WaitProgress};
 
@@ -125,6 +127,8 @@ fn galera_sync_problems(snapshot: &Snapshot) -> Vec<String> {
     let [component] = primaries[..] else {
         let problem = if primaries.is_empty() {
             "there is no primary component"
+        } else if groups.split_brain_components().is_empty() {
+            "the membership is changing"
         } else {
             "there is more than one primary component"
         };
@@ -317,6 +321,17 @@ fn describe_unresponsive_server(snapshot: &Snapshot, ordinal: Ordinal) -> String
         .members
         .get(&ordinal)
         .and_then(|member| member.server.as_result().err());
+    if let Some(
+        why @ Why::SqlUnavailable {
+            obstacle: SqlObstacle::NoSocket,
+            ..
+        },
+    ) = why
+    {
+        let member = snapshot.members.get(&ordinal);
+        return WaitReason::for_server(&snapshot.pod_name(ordinal), member, why).into();
+    }
+
     format!(
         "{} does not respond: {}",
         snapshot.pod_name(ordinal),

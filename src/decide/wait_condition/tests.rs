@@ -5,6 +5,7 @@ use crate::model::testing::{
     replicas_of_external_primary, running_channel_from, server_report_mut, single_server_snapshot,
     snapshot_from_servers, split_brain_galera, zero_uuid_galera,
 };
+use crate::model::wsrep::ClusterStatus;
 
 fn describe_missing(condition: &WaitCondition, snapshot: &Snapshot) -> String {
     match evaluate_condition(condition, snapshot) {
@@ -82,6 +83,24 @@ fn what_is_missing_is_listed() {
     assert_eq!(
         evaluate_condition(&primary_is("db-0"), &unresponsive),
         ConditionState::Met
+    );
+}
+
+#[test]
+fn views_of_two_moments_are_no_split_brain() {
+    let mut snapshot = partitioned_galera();
+    let all = galera_state_mut(&mut snapshot, 2)
+        .last_primary_view_members
+        .clone();
+    for ordinal in [1, 2] {
+        let galera = galera_state_mut(&mut snapshot, ordinal);
+        galera.last_primary_view_members.clone_from(&all);
+        galera.status.cluster_status = ClusterStatus::Primary;
+    }
+
+    assert_eq!(
+        describe_missing(&WaitCondition::Synced, &snapshot),
+        "the membership is changing"
     );
 }
 
