@@ -23,6 +23,7 @@ leave_out_foreign_folders() {
     name=${folder##*/}
     case $name in
       lost+found|.*) ;;
+      '#binlog_cache_files') continue ;;
       *) if $as test -r "$folder"; then
           any_exists "$folder"/* && ! any_exists "$folder"/*.index "$folder"/ibdata* "$folder"/ib_logfile* "$folder"/undo[0-9]* "$folder"/aria_log* &&
             note_left_out "the folder $name, which is not a database"

@@ -359,12 +359,9 @@ impl CommandOutput for VersionReport {
         } in &self.notes
         {
             out.push_wrapped(
-                vec![Span::new(
-                    TextStyle::Warning,
-                    format!("note {cluster_or_operator_name}: "),
-                )],
+                vec![Span::new(TextStyle::Warning, "note ")],
                 TextStyle::Plain,
-                message,
+                &format!("{cluster_or_operator_name}: {message}"),
             );
         }
     }
