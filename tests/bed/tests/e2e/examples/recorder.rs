@@ -81,7 +81,7 @@ impl<'a> Recorder<'a> {
         Ok(command.stdin(Stdio::null()).stdout(Stdio::null()).spawn()?)
     }
 
-    /// The plugin as `alice@laptop` runs it, with stderr joined to stdout.
+    /// The plugin as `admin@laptop` runs it, with stderr joined to stdout.
     pub fn command(&self, line: &str) -> Command {
         let line = line.replace(EXAMPLE_IMAGE, &self.newest_image());
         let plugin = self.stage.plugin.with_kubeconfig(&self.kubeconfig);
@@ -97,7 +97,7 @@ impl<'a> Recorder<'a> {
             .args(split_shell_words(&line))
             .env_clear()
             .envs(environment.filter_map(|(name, value)| Some((name, value?))))
-            .env("USER", "alice");
+            .env("USER", "admin");
         command
     }
 
