@@ -18,6 +18,13 @@ pub fn findings(stdout: &str) -> Vec<PrintedFinding<'_>> {
     blocks.filter_map(parse_finding).collect()
 }
 
+/// The first paragraph of `status`. It may be the summary of a finding that then has only its title.
+pub fn verdict(stdout: &str) -> &str {
+    let mut starts = stdout.match_indices('\n').map(|(at, _)| at + 1);
+    let end = starts.find(|start| !stdout[*start..].starts_with(' '));
+    &stdout[..end.unwrap_or(stdout.len())]
+}
+
 /// The number of lines that a text takes on a terminal of 80 columns.
 pub fn height(text: &str) -> usize {
     let heights = text

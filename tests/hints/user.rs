@@ -116,8 +116,9 @@ impl User {
     async fn follow_first_finding(&mut self, screen: &str) -> Result<(), Defect> {
         let findings = screen::findings(screen);
         let first = findings.first().ok_or(Defect::DeadEnd)?;
+        let verdict = screen::verdict(screen);
         let mut advice = Advice {
-            text: first.text.to_owned(),
+            text: format!("{verdict}{}", first.text),
             commands: screen::listed_commands(first.text),
             is_optional: false,
         };
@@ -141,7 +142,7 @@ impl User {
             let mut reports = findings
                 .iter()
                 .filter(|it| it.code == obstacle.finding_code());
-            reports.any(|finding| finding.text.contains(&obstacle.pod()))
+            reports.any(|finding| format!("{verdict}{}", finding.text).contains(&obstacle.pod()))
         };
         let obstacle = self.obstacle_named_in(&advice.text, is_reported);
         self.remove_obstacle(obstacle.ok_or(Defect::DeadEnd)?)
