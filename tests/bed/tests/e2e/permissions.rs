@@ -224,7 +224,9 @@ fn run_as(stage: &TestStage, user: &str, group: &str, args: &[&str]) -> Result<P
     };
     let mut all = vec!["--as", user, "--as-group", group];
     // Commands for all namespaces get no `--namespace`.
-    if group != EVERYWHERE && !args.contains(&"-n") {
+    let selects_namespaces =
+        |arg: &&str| ["-A", "-n"].contains(arg) || (*arg == "--node" && group == EVERYWHERE);
+    if !args.iter().any(selects_namespaces) {
         all.push(&namespace);
     }
     // The words to complete come last, and `__complete` comes first.
