@@ -43,7 +43,13 @@ spec:
     spec:
       terminationGracePeriodSeconds: 0
       containers:
-      - {name: mariadb, image: "bed.local/mariadb:11.8", imagePullPolicy: Never, command: [sleep, "3600"]}
+      - name: mariadb
+        image: bed.local/mariadb:11.8
+        imagePullPolicy: Never
+        command: [sleep, "3600"]
+        ports: [{containerPort: 3306}]
+        volumeMounts: [{name: data, mountPath: /var/lib/mysql}]
+      volumes: [{name: data, emptyDir: {}}]
 MANIFEST
 	k wait statefulset/db --for=jsonpath='{.status.readyReplicas}'=3 --timeout=5m >/dev/null
 }
@@ -79,6 +85,8 @@ trap 'kubectl delete namespace "$namespace" --wait=false >/dev/null' EXIT
 create_pods
 
 in_each_pod "yes '$line' | head -n 500 >/proc/1/fd/1"
+# A run that fails would look fast.
+[ "$(logs --tail=-1 | wc -l)" = 1500 ]
 compare '3 × 500 lines'
 # The kubelet rotates a log at 10 MiB, and serves only the newest part.
 in_each_pod "yes '$line' | head -n 49500 >/proc/1/fd/1"
