@@ -74,8 +74,10 @@ async fn container_logs_and_files_are_merged_by_time() {
 async fn the_name_of_a_pod_selects_its_log_and_for_other_commands_its_cluster() {
     let server = interleaved().serve().await;
 
-    let run = run_plugin(&server, &["logs", "db-1"]).await;
-    assert_eq!(run.stdout, "db-1 two\ndb-1 last\n", "{}", run.stderr);
+    for pod in ["db-1", "pod/db-1"] {
+        let run = run_plugin(&server, &["logs", pod]).await;
+        assert_eq!(run.stdout, "db-1 two\ndb-1 last\n", "{}", run.stderr);
+    }
 
     for command in [&["top"][..], &["doctor"], &["pvc", "usage"]] {
         let run = run_plugin(&server, &[command, &["db-1"]].concat()).await;

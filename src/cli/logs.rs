@@ -9,6 +9,7 @@ use regex::Regex;
 
 use super::duration;
 use super::pod_name::PodName;
+use super::status::parse_cluster_or_pod;
 use crate::model::target_name::TargetName;
 
 /// Print the logs of all pods, merged by time
@@ -23,6 +24,7 @@ use crate::model::target_name::TargetName;
 #[derive(Args, Clone, Debug)]
 pub struct LogsArgs {
     /// NAME, sts/NAME, mariadb/NAME or a pod [default: the only cluster of the namespace]
+    #[arg(value_parser = parse_cluster_or_pod)]
     pub target: Option<TargetName>,
     /// Print only what happened, from the logs, events and operations
     #[arg(

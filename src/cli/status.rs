@@ -39,7 +39,7 @@ pub struct StatusArgs {
 }
 
 /// Parses the name of a cluster. `pod/NAME` becomes a bare name, which may be that of a pod.
-fn parse_cluster_or_pod(text: &str) -> Result<TargetName, InvalidTargetName> {
+pub(super) fn parse_cluster_or_pod(text: &str) -> Result<TargetName, InvalidTargetName> {
     match (text.parse(), text.split_once('/')) {
         (Err(InvalidTargetName::NamesAPod), Some((_, pod))) => pod.parse(),
         (parsed, _) => parsed,
