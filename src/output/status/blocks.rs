@@ -195,10 +195,10 @@ pub(super) fn render_last_backup(status: &ClusterStatusReport, out: &mut StyledT
     );
 }
 
-pub(super) fn label(name: &str, style: TextStyle) -> Vec<Span> {
+pub(super) fn fact_label(name: &str, style: TextStyle) -> Vec<Span> {
     vec![Span::new(style, format!("{name:<LABEL_WIDTH$}"))]
 }
 
 fn render_labelled_line(out: &mut StyledText, name: &str, style: TextStyle, text: &str) {
-    out.push_wrapped(label(name, style), TextStyle::Plain, text);
+    out.push_wrapped(fact_label(name, style), TextStyle::Plain, text);
 }

@@ -296,7 +296,7 @@ impl<'a> BriefScreen<'a> {
         let mut is_complete = false;
         if !notes.is_empty() && self.detail.has_facts {
             let summaries: Vec<&str> = notes.iter().map(|note| &*note.summary).collect();
-            let label = blocks::label("notes", TextStyle::Plain);
+            let label = blocks::fact_label("notes", TextStyle::Plain);
             is_complete = out.push_shortened(label, TextStyle::Plain, &summaries.join("; "), 1);
         }
         if let Some(command) = &self.status.doctor_command
@@ -328,7 +328,7 @@ impl<'a> BriefScreen<'a> {
         }
 
         if !parts.is_empty() {
-            let label = blocks::label("-o wide adds", TextStyle::Faint);
+            let label = blocks::fact_label("-o wide adds", TextStyle::Faint);
             out.push_shortened(label, TextStyle::Faint, &parts.join(", "), 1);
         }
     }
