@@ -29,6 +29,8 @@ pub struct DebianRelease {
     /// Further packages. The official images have `zstd` and Bitnami's do not, so backups are tried
     /// with and without it.
     extra_packages: &'static [&'static str],
+    /// Programs that Debian's packages have, and the official image of the series lacks.
+    removed_programs: &'static [&'static str],
 }
 
 /// The releases whose MariaDB the bed runs.
@@ -37,11 +39,21 @@ pub const RELEASES: [DebianRelease; 2] = [
         suite: "bookworm",
         series: "10.11",
         extra_packages: &[],
+        removed_programs: &[],
     },
     DebianRelease {
         suite: "trixie",
         series: "11.8",
         extra_packages: &["zstd"],
+        removed_programs: &[
+            "usr/bin/mysql",
+            "usr/bin/mysql_install_db",
+            "usr/bin/mysql_upgrade",
+            "usr/bin/mysqladmin",
+            "usr/bin/mysqld_safe",
+            "usr/bin/mysqldump",
+            "usr/sbin/mysqld",
+        ],
     },
 ];
 
@@ -69,6 +81,7 @@ impl DebianRelease {
         let top = TOP_LAYER_FILES
             .iter()
             .flat_map(|(name, _, content)| [*name, *content])
+            .chain(self.removed_programs.iter().copied())
             .chain(bitnami::SOURCE_FILES);
         digest([ARCHIVE_RECIPE_VERSION, &layers].into_iter().chain(top))
     }
@@ -239,7 +252,7 @@ pub fn ensure_archive(
         progress.run_step(
             format!("packing the images of MariaDB {series}"),
             None,
-            |_| pack_archive(series, ReleaseLayers::read(&layers)?, dir, &name),
+            |_| pack_archive(release, ReleaseLayers::read(&layers)?, dir, &name),
         )
     })?;
     Ok(dir.join(name))
@@ -343,8 +356,14 @@ fn with_relative_path(layer: Layer) -> Result<Layer> {
 }
 
 /// Writes the archive `name` in `dir`.
-fn pack_archive(series: &str, layers: ReleaseLayers, dir: &Path, name: &str) -> Result<()> {
-    let top = write_top_layer(&dir.join("top.tar"))?;
+fn pack_archive(
+    release: DebianRelease,
+    layers: ReleaseLayers,
+    dir: &Path,
+    name: &str,
+) -> Result<()> {
+    let series = release.series;
+    let top = write_top_layer(release, &dir.join("top.tar"))?;
     let mut temporary_layers = vec![top.path.clone()];
     let image = |version: &str, layer: &Layer, names: Vec<String>| Image {
         names,
@@ -405,7 +424,7 @@ fn pack_archive(series: &str, layers: ReleaseLayers, dir: &Path, name: &str) -> 
 
 /// Writes the layer that turns MariaDB's packages into an image: entry point, configuration and
 /// mount points.
-fn write_top_layer(path: &Path) -> Result<Layer> {
+fn write_top_layer(release: DebianRelease, path: &Path) -> Result<Layer> {
     let (_, mysql_uid, home) = MYSQL_USER;
     let mut writer = LayerWriter::create(path)?;
     for folder in [
@@ -420,6 +439,9 @@ fn write_top_layer(path: &Path) -> Result<Layer> {
     writer.add_symlink("etc/mysql/my.cnf", "mariadb.cnf")?;
     for (name, mode, content) in TOP_LAYER_FILES {
         writer.add_file(name, mode, content.as_bytes())?;
+    }
+    for program in release.removed_programs {
+        writer.add_whiteout(Path::new(program))?;
     }
     writer.add_folder("run/mysqld", 0o1777, mysql_uid)?;
     for folder in ["var/cache", "var/log"] {
