@@ -1,6 +1,8 @@
 //! Shell scripts for containers: how they are sent, and the functions that all scripts with SQL
 //! share.
 
+use crate::model::sql::session::{dialect_assignments, unlimited_session_sql};
+
 /// The command that reads a script from stdin, up to the line `--go`, and runs it. The rest of
 /// stdin is the script's input.
 ///
@@ -14,7 +16,14 @@ pub const SCRIPT_LOADER_ARGV: [&str; 3] = [
 
 /// Shell functions that find the MariaDB server in a container, the client program, and an account
 /// to log in with.
-pub const CLIENT_SHELL_FUNCTIONS: &str = include_str!("sql/client.sh");
+pub const CLIENT_SHELL_FUNCTIONS: &str = concat!(
+    "unlimited_session='",
+    unlimited_session_sql!(),
+    "'\nsession_setup=$unlimited_session'",
+    dialect_assignments!(),
+    "'\n",
+    include_str!("sql/client.sh")
+);
 
 /// Formats shell variables as `name='value'` lines. A value may contain any character except NUL.
 #[must_use]

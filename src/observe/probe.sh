@@ -300,7 +300,7 @@ look_at_backup_programs() {
 
 # Writes the results to descriptor 3; prints the errors and the exit code of the client.
 run_client() { # run_client OPTIONS…
-  { printf '%s\n' "$no_sync_wait" "$sql" "$view" "$end_sql" "$sessions_sql" |
+  { printf '%s\n' "$no_sync_wait" "$session_setup;" "$sql" "$view" "$end_sql" "$sessions_sql" |
     $limit $as "$client" $plain --user="$user" ${socket:+--socket="$socket"} $tcp --connect-timeout=2 --default-character-set=utf8mb4 \
       --batch --unbuffered --no-auto-rehash "$@" 2>&1 >&3; echo "exit $?"; }
 }

@@ -45,6 +45,9 @@ pub struct SqlLogin {
     /// A password that the user gave, instead of the one in the container.
     pub password: Option<String>,
     pub database: Option<String>,
+    /// Whether the session keeps the server's defaults, as the statements of a user expect.
+    /// Otherwise it begins with [`crate::model::sql::session::SESSION_SETUP_SQL`].
+    pub keeps_server_defaults: bool,
 }
 
 impl SqlLogin {
@@ -428,6 +431,7 @@ async fn kill_and_wait(
     let deadline = Instant::now() + limit;
     let login = SqlLogin {
         database: None,
+        keeps_server_defaults: false,
         ..login.clone()
     };
     let (mut session, status) = ClientSession::open(api, pod, &login, true, limit).await?;
@@ -482,6 +486,14 @@ fn client_script(login: &SqlLogin, on_error: OnError) -> String {
         ("database", login.database.as_deref().unwrap_or_default()),
         ("delimiter", CLIENT_DELIMITER),
         ("on_error", on_error),
+        (
+            "own_session",
+            if login.keeps_server_defaults {
+                ""
+            } else {
+                "yes"
+            },
+        ),
     ];
 
     let mut text = script::shell_assignments(&settings);

@@ -1,5 +1,6 @@
 # Finds the server process of a container, a client, the socket and an account. POSIX sh, shared by all scripts that run SQL in a pod.
 # Set by the caller: given_user (an account other than that of the container, or empty) and given (a password from the user, or empty).
+# unlimited_session and session_setup are the statements of model/sql/session.rs.
 
 # Finds the server process, and reads its options: paths, the port, and those that bootstrap a cluster.
 find_server() {
@@ -177,7 +178,8 @@ listens() { # listens PORT: whether the port is open on all addresses or on 127.
 
 # Prints the result of the statements on stdin, after find_client and log_in.
 query() { # query OPTIONS…
-  $as "$client" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls --default-character-set=utf8mb4 --batch --skip-column-names "$@"
+  $as "$client" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls --default-character-set=utf8mb4 --batch --skip-column-names \
+    --skip-safe-updates --init-command="$session_setup" "$@"
 }
 
 ask() { echo "$1" | query; }

@@ -183,7 +183,6 @@ finish() {
   probes="User = 'healthcheck' AND Host IN ('localhost', '127.0.0.1', '::1')"
   beat
   query >&2 <<SQL || fail "the restored files could not be adapted to the cluster"
-SET SESSION sql_mode = '';
 SET GLOBAL gtid_slave_pos = '';
 $(ask "SELECT CONCAT('DROP DATABASE ', SCHEMA_NAME, ';') FROM information_schema.SCHEMATA WHERE SCHEMA_NAME RLIKE '^kubectl_mariadb_[a-z0-9_]*\$'")
 UPDATE mysql.event SET originator = IF(status = 'ENABLED' OR name IN ($events), 0, 4294967295), status = 'SLAVESIDE_DISABLED' WHERE status <> 'DISABLED';

@@ -75,6 +75,7 @@ impl SqlContext {
         };
 
         let login = SqlLogin {
+            keeps_server_defaults: true,
             password: Some(password.reveal().to_owned()),
             ..login
         };
@@ -152,6 +153,7 @@ async fn resolve_login(
         return Ok((
             api_with_password,
             SqlLogin {
+                keeps_server_defaults: true,
                 user: None,
                 password,
                 database,
@@ -181,6 +183,7 @@ async fn resolve_login(
     Ok((
         api,
         SqlLogin {
+            keeps_server_defaults: true,
             user: Some(user.clone()),
             password: Some(password),
             database,

@@ -21,7 +21,7 @@ use super::rewrite::{DatabaseNameMap, RestoreDestination, StatementRewrite, use_
 /// definitions. The lock timeout is shortened, so that a client cannot block the load for a day.
 /// Backslash escapes are enabled, because the dump parser assumes them.
 pub(super) const LOAD_SESSION_SETUP_SQL: &str = "SET SESSION innodb_strict_mode = OFF, lock_wait_timeout = 60, \
-    max_statement_time = 0, sql_mode = REPLACE(@@sql_mode, 'NO_BACKSLASH_ESCAPES', '')";
+    sql_mode = REPLACE(@@sql_mode, 'NO_BACKSLASH_ESCAPES', SPACE(0))";
 
 /// How many bytes are loaded into a staging database per transaction. This avoids a flush for every
 /// row, and stays far below the size limit of a Galera write set.

@@ -4,6 +4,7 @@ pub mod compare;
 pub mod guard;
 pub mod local;
 pub mod piece;
+pub mod session;
 pub mod shell;
 pub mod split;
 

@@ -19,7 +19,7 @@ replay() {
   errors=$volume/.kubectl-mariadb/replay-errors
   reached=$(print_statements 2>"$errors.decoder" |
     query --binary-mode --comments --local-infile --max-allowed-packet=1G --skip-reconnect --loose-skip-print-query-on-error \
-      --init-command='SET SESSION innodb_strict_mode = OFF' 2>"$errors" | tail -n 1)
+      --init-command="$unlimited_session,innodb_strict_mode=OFF" 2>"$errors" | tail -n 1)
   rest
   [ "$reached" = "reached $last." ] ||
     fail "the binary logs were not applied up to $last: $(cat "$errors" "$errors.decoder" | grep -a -m 1 -i -e error || echo "$reached")"
