@@ -46,7 +46,9 @@ pub(super) fn detect_backup_method(path: &Path) -> io::Result<Option<BackupCreat
 
 pub(super) const fn backup_method_for(content: BackupContentType) -> Option<BackupCreationMethod> {
     match content {
-        BackupContentType::Sql => Some(BackupCreationMethod::Logical),
+        BackupContentType::Sql | BackupContentType::TarOfDumps => {
+            Some(BackupCreationMethod::Logical)
+        }
         BackupContentType::Mbstream | BackupContentType::Tar => {
             Some(BackupCreationMethod::Physical)
         }

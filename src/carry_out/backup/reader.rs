@@ -13,6 +13,8 @@ use crate::model::dump::{DumpChunks, DumpError, DumpReader};
 const CHUNK_SIZE: u64 = 256 << 10;
 /// How many bytes are read to detect a format: enough for the header of a tar archive.
 const FORMAT_DETECTION_BYTES: u64 = 512;
+/// How many bytes of a tar archive are searched for the names of its files.
+const TAR_DETECTION_BYTES: u64 = 64 << 10;
 /// How many nested layers of compression are accepted. Some versions of mariadb-operator compress
 /// twice.
 const MAX_COMPRESSION_LAYERS: usize = 3;
@@ -30,6 +32,8 @@ pub enum BackupContentType {
     /// The output of `mariadb-backup --stream`.
     Mbstream,
     Tar,
+    /// A tar archive that has a dump among its first files, and no file of a data directory.
+    TarOfDumps,
     /// Binary data that is not a backup.
     Unknown,
     Empty,
@@ -81,7 +85,12 @@ pub fn decompress(mut stream: ByteStream) -> io::Result<DecompressedFile> {
                 open_zip_entry(copy)?
             }
             _ => {
-                let content_type = detect_content_type(&head);
+                let mut content_type = detect_content_type(&head);
+                if content_type == BackupContentType::Tar {
+                    let first_files;
+                    (first_files, bytes) = peek_bytes(bytes, TAR_DETECTION_BYTES)?;
+                    content_type = detect_tar_content(&first_files);
+                }
                 return Ok(DecompressedFile {
                     content_type,
                     bytes,
@@ -125,7 +134,9 @@ fn text_chunks(file: DecompressedFile) -> Result<DumpChunks, DumpError> {
     let rejection = match file.content_type {
         BackupContentType::Sql | BackupContentType::Empty => None,
         BackupContentType::Mbstream => Some("it is a physical backup, not SQL"),
-        BackupContentType::Tar => Some("it is a tar archive, not SQL: extract the dump first"),
+        BackupContentType::Tar | BackupContentType::TarOfDumps => {
+            Some("it is a tar archive, not SQL: unpack it with `tar -xf`, and name the dump")
+        }
         BackupContentType::Unknown => {
             Some("it is neither SQL nor compressed by gzip, zstd, xz, bzip2 or zip")
         }
@@ -163,13 +174,42 @@ fn detect_content_type(head: &[u8]) -> BackupContentType {
     }
 }
 
+fn detect_tar_content(head: &[u8]) -> BackupContentType {
+    const SERVER_FILE_MARKS: [&str; 6] = [".ibd", ".frm", "db.opt", "ibdata", "ib_", "aria_log"];
+
+    let mut archive = tar::Archive::new(head);
+    let entries = archive
+        .entries()
+        .into_iter()
+        .flatten()
+        .map_while(Result::ok);
+    let names: Vec<String> = entries
+        .map(|entry| String::from_utf8_lossy(&entry.path_bytes()).to_lowercase())
+        .collect();
+    let (dumps, others): (Vec<_>, Vec<_>) = names.iter().partition(|name| {
+        name.split('.')
+            .skip(1)
+            .any(|it| it == "sql" || it == "dump")
+    });
+    let has_server_file = others
+        .iter()
+        .any(|name| SERVER_FILE_MARKS.iter().any(|mark| name.contains(mark)));
+
+    if dumps.is_empty() || has_server_file {
+        BackupContentType::Tar
+    } else {
+        BackupContentType::TarOfDumps
+    }
+}
+
+fn peek_head(stream: ByteStream) -> io::Result<(Vec<u8>, ByteStream)> {
+    peek_bytes(stream, FORMAT_DETECTION_BYTES)
+}
+
 /// Returns the first bytes of a stream, and a stream that still begins with them.
-fn peek_head(mut stream: ByteStream) -> io::Result<(Vec<u8>, ByteStream)> {
+fn peek_bytes(mut stream: ByteStream, length: u64) -> io::Result<(Vec<u8>, ByteStream)> {
     let mut head = Vec::new();
-    stream
-        .by_ref()
-        .take(FORMAT_DETECTION_BYTES)
-        .read_to_end(&mut head)?;
+    stream.by_ref().take(length).read_to_end(&mut head)?;
     Ok((head.clone(), Box::new(Cursor::new(head).chain(stream))))
 }
 

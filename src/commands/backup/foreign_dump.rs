@@ -8,6 +8,7 @@ use crate::carry_out::backup::storage::{Storage, StorageError};
 use crate::model::backup::StoredBackupFile;
 use crate::model::backup::place::BackupLocation;
 use crate::model::dump::DumpError;
+use crate::model::dump::inventory::DumpInventory;
 
 /// Reads a dump to its end, and returns `true` if it has the closing line that proves it complete.
 /// Only mariadb-dump and mysqldump write such a line.
@@ -42,7 +43,5 @@ async fn check_local_dump_is_complete(
 }
 
 fn has_dump_completed_line(path: &Path) -> Result<bool, DumpError> {
-    let mut statements = read_dump(path)?;
-    statements.try_for_each(|statement| statement.map(drop))?;
-    Ok(statements.is_from_mariadb_dump())
+    Ok(DumpInventory::scan(read_dump(path)?)?.is_from_mariadb_dump)
 }

@@ -98,6 +98,7 @@ impl SqlFile {
         }
 
         summary.is_truncated_dump = reader.is_truncated();
+        summary.skipped_notices_note = reader.skipped_notices.note();
         if summary.statement_count == 0 {
             return Err(no_statement_failure());
         }

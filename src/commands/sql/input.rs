@@ -67,12 +67,13 @@ impl Iterator for InputStatements {
 }
 
 /// The size and completeness of an input, found by reading all of it.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct InputSummary {
     pub statement_count: u64,
     pub byte_count: u64,
     /// Whether the input contains output of mariadb-dump that was cut off before its end.
     pub is_truncated_dump: bool,
+    pub skipped_notices_note: Option<String>,
 }
 
 impl SqlInput {
@@ -177,6 +178,10 @@ impl ValidatedSqlInput {
         self.summary.is_truncated_dump
     }
 
+    pub fn skipped_notices_note(&self) -> Option<&str> {
+        self.summary.skipped_notices_note.as_deref()
+    }
+
     /// Returns what the statements may change on a server. The result holds for any quoting rules
     /// that the server may use.
     pub fn effect(&self) -> SqlEffect {
@@ -206,7 +211,7 @@ impl ValidatedSqlInput {
     /// If the input is malformed or requires `--write` under these rules.
     pub fn statements(&self, quoting: Quoting) -> Result<InputStatements, Failure> {
         let summary = if quoting == self.quoting {
-            self.summary
+            self.summary.clone()
         } else {
             self.input.validate_statements(quoting, self.allow_write)?
         };

@@ -46,6 +46,9 @@ pub fn run_on_one_server(
         let context = load_context(request, args, process, &mut interrupts).await?;
         let server = context.choose_server(args, input.effect())?;
         print_chosen_server(&server, task_printer);
+        if let Some(note) = input.skipped_notices_note() {
+            task_printer.print_remark(note);
+        }
         if input.is_truncated_dump() {
             task_printer.print_remark("the dump is incomplete: mariadb-dump ends with `-- Dump completed`, and this file does not");
         }

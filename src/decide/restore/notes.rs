@@ -42,6 +42,7 @@ impl RestoreInputs {
 
         notes.extend(self.account_notes(job));
         notes.extend(self.skipped_statements_note());
+        notes.extend(self.inventory.skipped_notices.note());
         let settings: BTreeSet<&str> = job
             .temporary_settings
             .iter()
@@ -63,7 +64,10 @@ impl RestoreInputs {
             .any(|database| !self.objects_to_replace_or_drop(database).is_empty())
     }
 
-    fn objects_to_replace_or_drop(&self, database: &RestoredDatabase) -> BTreeSet<ObjectKey> {
+    pub(super) fn objects_to_replace_or_drop(
+        &self,
+        database: &RestoredDatabase,
+    ) -> BTreeSet<ObjectKey> {
         let empty = LiveDatabaseObjects::new();
         let live = self
             .pre_restore_state

@@ -6,6 +6,7 @@ use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::{
     AssignedVariable, Assignment, CreateStatement, ObjectKind, ObjectName,
 };
+use crate::model::dump::qualified_names::find_qualified_objects;
 use crate::model::dump::tokens::Token;
 use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name, with_utf8_charset};
 
@@ -117,15 +118,7 @@ impl<'a> StatementRewrite<'a> {
             .take_while(|it| it.end() <= end)
             .collect();
 
-        for (index, window) in tokens.windows(3).enumerate() {
-            let [database, dot, object] = window else {
-                continue;
-            };
-            let is_inner_part = index > 0 && tokens[index - 1].is_one_of(&[".", "@"]);
-            if is_inner_part || !database.is_identifier() || !dot.is_keyword_or_symbol(".") {
-                continue;
-            }
-
+        for (database, object) in find_qualified_objects(&tokens) {
             let source = self.statement.normalize_name(&database.unquoted());
             let translated = names
                 .map_object_database(&source, &self.statement.normalize_name(&object.unquoted()));

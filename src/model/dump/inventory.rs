@@ -6,9 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::database_name::{SCRATCH_DATABASE_PREFIX, is_builtin_database, is_database_name};
 
+use super::foreign_text::{SkippedNotices, ensure_is_sql};
 use super::meaning::{
     Account, CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
 };
+use super::table_size::TableSize;
 use super::tokens::{Token, Tokens};
 use super::values::InsertedRows;
 use super::versioning::RowEndColumn;
@@ -82,6 +84,7 @@ pub struct DumpInventory {
     /// The location of the first `LOAD DATA` statement.
     pub first_load_data: Option<DumpLocation>,
     pub is_from_mariadb_dump: bool,
+    pub skipped_notices: SkippedNotices,
     /// Whether this inventory was built without reading the dump file. It then has only the names
     /// of the databases.
     pub has_only_database_names: bool,
@@ -138,6 +141,7 @@ pub struct DumpedObject {
 pub struct DumpedTableDetails {
     /// The total size of the table's `INSERT` statements.
     pub insert_bytes: u64,
+    pub size: TableSize,
     /// Whether the dump changes or deletes rows of the table, or alters the table.
     pub is_modified: bool,
     is_altered_after_inserts: bool,
@@ -165,12 +169,14 @@ impl DumpInventory {
             if lacks_delimiter(&statement) {
                 return Err(DumpError::MissingDelimiter(statement.location));
             }
+            ensure_is_sql(&statement)?;
             builder.is_in_default_database = !reader.has_selected_database();
             builder.add_statement(statement);
         }
 
         let mut inventory = builder.inventory;
         inventory.is_from_mariadb_dump = reader.is_from_mariadb_dump();
+        inventory.skipped_notices = reader.skipped_notices;
         inventory.depends_on_load_order |=
             builder.has_foreign_keys_before_inserts && !builder.disables_foreign_key_checks;
         inventory
@@ -233,6 +239,7 @@ impl InventoryBuilder {
             StatementMeaning::AlterTable(table) => {
                 self.has_foreign_keys |= contains_token(&statement, "REFERENCES");
                 if let Some(object) = self.object_entry(&statement, ObjectKind::Table, table) {
+                    object.table_details.size.add_definition(&statement, table);
                     follows_rows = object.table_details.insert_bytes > 0;
                     object.table_details.is_altered_after_inserts |= follows_rows;
                     object.table_details.is_modified = true;
@@ -298,6 +305,10 @@ impl InventoryBuilder {
             return;
         }
 
+        object
+            .table_details
+            .size
+            .add_rows(&statement.text[table.span.end..]);
         object.table_details.insert_bytes += statement.text.len() as u64;
         object.table_details.is_modified |= change != RowChange::Insert;
         let is_altered_after_rows = object.table_details.is_altered_after_inserts;
@@ -359,6 +370,10 @@ impl InventoryBuilder {
                     needs_trust_function_creators(statement.tokens());
             }
             ObjectKind::Table => {
+                object
+                    .table_details
+                    .size
+                    .add_definition(statement, &creation.name);
                 record_table_properties(statement, &mut object.table_details);
                 self.has_foreign_keys |= contains_token(statement, "REFERENCES");
                 self.inventory.depends_on_load_order |=

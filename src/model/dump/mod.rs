@@ -2,10 +2,13 @@
 //!
 //! Everything here works on bytes: a dump may be in any character set, and may contain raw BLOBs.
 
+pub mod foreign_text;
 pub mod inventory;
 pub mod meaning;
+pub mod qualified_names;
 mod reader;
 mod split;
+pub mod table_size;
 pub mod tokens;
 pub mod values;
 pub mod versioning;
@@ -85,6 +88,12 @@ pub enum DumpError {
     StatementTooLarge(DumpLocation),
     #[error("{command} in {at} is a command of the mariadb client, not SQL: remove it")]
     ClientCommand { at: DumpLocation, command: String },
+    #[error("{at} is not SQL ({beginning}): correct or remove it")]
+    NotSql { at: DumpLocation, beginning: String },
+    #[error(
+        "it may be incomplete: {at} is an error of the program that wrote it ({message}). Dump again, or remove that line to load what is there"
+    )]
+    ProducerFailed { at: DumpLocation, message: String },
     #[error("the statement in {0} lacks its delimiter")]
     MissingDelimiter(DumpLocation),
     #[error("DELIMITER in {0} requires one word without backslashes, such as //")]

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::sql::Quoting;
 
+use super::foreign_text::SkippedNotices;
 use super::meaning::{
     AssignedVariable, Assignment, ObjectName, StatementMeaning, classify_statement,
 };
@@ -115,6 +116,7 @@ pub struct DumpReader {
     has_case_insensitive_names: bool,
     accepts_truncation: bool,
     is_truncated: bool,
+    pub skipped_notices: SkippedNotices,
 }
 
 impl DumpReader {
@@ -132,6 +134,7 @@ impl DumpReader {
             has_case_insensitive_names: false,
             accepts_truncation: false,
             is_truncated: false,
+            skipped_notices: SkippedNotices::default(),
         }
     }
 
@@ -207,6 +210,7 @@ impl DumpReader {
             match file.next_entry(self.quoting)? {
                 None => drop(self.files.pop()),
                 Some((_, DumpEntry::SandboxModeLine)) => self.source_file_opener = None,
+                Some((location, DumpEntry::Notice)) => self.skipped_notices.add(location),
                 Some((_, DumpEntry::Comment(line))) => self.update_state_from_comment(&line)?,
                 Some((location, DumpEntry::SourceCommand(name))) => {
                     self.open_sourced_file(location, name)?;

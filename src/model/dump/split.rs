@@ -6,6 +6,7 @@ use memchr::{memchr, memchr_iter, memchr2, memmem};
 
 use crate::model::sql::Quoting;
 
+use super::foreign_text::{MAX_MESSAGE_BYTES, PASSWORD_PROMPT, ProgramMessage, excerpt};
 use super::meaning::can_contain_statements;
 use super::tokens::{allows_backslash_escapes, begins_line_comment, decode_text, is_blank};
 use super::{DumpChunks, DumpError, DumpLocation, MAX_STATEMENT_BYTES};
@@ -22,6 +23,8 @@ pub(super) enum DumpEntry {
     /// The client command `source FILE`, which includes another file.
     SourceCommand(String),
     SandboxModeLine,
+    /// A harmless message of the dump program or of kubectl.
+    Notice,
 }
 
 pub(super) struct DumpSplitter {
@@ -78,6 +81,10 @@ impl DumpSplitter {
 
     /// Reads the entry at the current offset. Returns `None` if the caller can ignore that entry.
     fn read_entry(&mut self, quoting: Quoting) -> Result<Option<DumpEntry>, DumpError> {
+        if self.skip_notice()? {
+            return Ok(Some(DumpEntry::Notice));
+        }
+
         let head = self.peek(0, 16)?;
         let is_command = |name: &str| {
             head.split_at_checked(name.len())
@@ -119,6 +126,22 @@ impl DumpSplitter {
             }
         }
         self.read_statement(quoting).map(Some)
+    }
+
+    /// Consumes a harmless message at the current offset, and returns whether there was one.
+    fn skip_notice(&mut self) -> Result<bool, DumpError> {
+        match ProgramMessage::at_start_of(self.peek(0, MAX_MESSAGE_BYTES)?) {
+            None => return Ok(false),
+            Some(ProgramMessage::PasswordPrompt) => self.consume(PASSWORD_PROMPT.len()),
+            Some(ProgramMessage::Notice) => drop(self.take_line()?),
+            Some(ProgramMessage::Error) => {
+                return Err(DumpError::ProducerFailed {
+                    at: self.location.clone(),
+                    message: excerpt(self.unconsumed()),
+                });
+            }
+        }
+        Ok(true)
     }
 
     fn read_statement(&mut self, quoting: Quoting) -> Result<DumpEntry, DumpError> {

@@ -25,3 +25,26 @@ fn the_content_decides_and_not_the_name() {
     );
     assert_eq!(folder_size(folder.path()).unwrap(), 20);
 }
+
+#[test]
+fn an_archive_of_dumps_is_no_physical_backup() {
+    for (names, expected) in [
+        (
+            ["README", "nightly/shop.sql.gz"],
+            BackupCreationMethod::Logical,
+        ),
+        (["init.sql", "ibdata1"], BackupCreationMethod::Physical),
+    ] {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut archive = tar::Builder::new(file.as_file());
+        for name in names {
+            let mut header = tar::Header::new_gnu();
+            header.set_size(5);
+            archive
+                .append_data(&mut header, name, &b"DO 1;"[..])
+                .unwrap();
+        }
+        archive.finish().unwrap();
+        assert_eq!(detect_backup_method(file.path()).unwrap(), Some(expected));
+    }
+}
