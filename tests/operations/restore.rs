@@ -11,6 +11,8 @@ use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
 use crate::support::program::{RunOutput, run_with_stdin};
 use crate::support::world::tables::{ScratchDatabases, render_dump};
 
+const TABLE_IS_FULL: &str = "ERROR 1114 (HY000) at line 1: The table 't' is full";
+
 /// A cluster with "newer rows", and the file `dump` with "older rows".
 struct Scene {
     world: SharedWorld,
@@ -83,7 +85,7 @@ async fn what_was_replaced_can_be_restored_as_well() {
 #[tokio::test]
 async fn a_dump_that_the_server_rejects_changes_nothing() {
     let scene = Scene::new();
-    scene.world.lock().cluster("db").databases.is_full = true;
+    scene.world.lock().cluster("db").databases.next_load_error = Some(TABLE_IS_FULL);
 
     let run = scene
         .restore(&scene.world.serve().await, "dump", "before")
@@ -96,10 +98,29 @@ async fn a_dump_that_the_server_rejects_changes_nothing() {
 }
 
 #[tokio::test]
+async fn a_load_in_place_that_the_server_rejects_is_reverted() {
+    let scene = Scene::new();
+    {
+        let mut world = scene.world.lock();
+        let databases = &mut world.cluster("db").databases;
+        databases.next_load_error = Some(TABLE_IS_FULL);
+        databases.filters_binary_log = true;
+    }
+
+    let run = scene
+        .restore(&scene.world.serve().await, "dump", "before")
+        .await;
+    assert_eq!(run.exit_code, 1);
+    assert!(run.stderr.contains("was reverted"), "{}", run.stderr);
+    assert_eq!(scene.rows(), "newer rows");
+}
+
+#[tokio::test]
 async fn a_load_in_place_that_stops_halfway_is_aborted_or_resumed() {
     for (command, rows) in [(ABORT, "newer rows"), (RESUME, "older rows")] {
         let scene = Scene::new();
-        scene.world.lock().cluster("db").databases.is_full = true;
+        scene.world.lock().cluster("db").databases.next_load_error =
+            Some("ERROR 2013 (HY000) at line 1: Lost connection");
         scene
             .world
             .lock()
@@ -113,7 +134,7 @@ async fn a_load_in_place_that_stops_halfway_is_aborted_or_resumed() {
         assert_eq!(run.exit_code, 1);
         for part in [
             "in place, because replication filters",
-            "is full",
+            "Lost connection",
             "clients cannot write",
             "operation abort",
         ] {

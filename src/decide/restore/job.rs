@@ -11,9 +11,9 @@ use crate::model::dump::meaning::{Account, ObjectKind};
 use crate::model::dump::{DumpLocation, DumpReadOptions};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::transfer::ByteSize;
 
 use super::scope::{RestoreScope, RestoreSelection};
+use super::space::SpaceShortage;
 use super::survey::PreRestoreState;
 
 /// The largest possible value of `max_allowed_packet`.
@@ -79,12 +79,8 @@ pub enum StagingObstacle {
     DropsDatabase(String),
     #[error("replication filters databases by name")]
     ReplicationFilters,
-    #[error("{pod} has {available} free, and a second copy requires about {required}")]
-    InsufficientSpace {
-        pod: String,
-        available: ByteSize,
-        required: ByteSize,
-    },
+    #[error("{} has {} free, and a second copy requires about {}", .0.pod, .0.available, .0.required)]
+    InsufficientSpace(SpaceShortage),
 }
 
 /// A dump that was scanned, and what is known about the cluster that it is restored into.
@@ -271,7 +267,7 @@ impl RestoreInputs {
     pub fn obstacle_to_staging(
         &self,
         snapshot: &Snapshot,
-        required_bytes: u64,
+        table_bytes: u64,
     ) -> Option<StagingObstacle> {
         let has_filters = snapshot
             .members
@@ -296,7 +292,10 @@ impl RestoreInputs {
         unconfined
             .map(StagingObstacle::StatementMayChangeAnyDatabase)
             .or_else(|| self.find_statement_preventing_staging())
-            .or_else(|| find_member_without_space(snapshot, required_bytes))
+            .or_else(|| {
+                let shortage = self.shortage_for_staging(snapshot, table_bytes);
+                shortage.map(StagingObstacle::InsufficientSpace)
+            })
     }
 
     fn find_statement_preventing_staging(&self) -> Option<StagingObstacle> {
@@ -332,25 +331,4 @@ impl RestoreInputs {
             )))
         })
     }
-}
-
-/// Finds a member whose volume lacks the space for a second copy of the tables, and for their rows
-/// in its binary log.
-fn find_member_without_space(snapshot: &Snapshot, table_bytes: u64) -> Option<StagingObstacle> {
-    snapshot.expected_members().find_map(|(ordinal, member)| {
-        let space = &member.data_dir.as_result().ok()?.disk_space;
-        let has_binlog = member
-            .server
-            .as_result()
-            .is_ok_and(|server| server.binlog.is_enabled);
-        let required = table_bytes * if has_binlog { 2 } else { 1 };
-
-        (space.total_bytes > 0 && space.available_bytes < required).then(|| {
-            StagingObstacle::InsufficientSpace {
-                pod: snapshot.pod_name(ordinal),
-                available: ByteSize(space.available_bytes),
-                required: ByteSize(required),
-            }
-        })
-    })
 }

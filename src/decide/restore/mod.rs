@@ -14,6 +14,7 @@ mod rewrite;
 pub mod saved;
 pub mod scope;
 pub mod script;
+pub mod space;
 pub mod survey;
 pub mod swap;
 

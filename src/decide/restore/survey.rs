@@ -12,6 +12,8 @@ pub struct PreRestoreState {
     /// The user databases that already exist on the server into which the dump is loaded. Objects
     /// are listed only for the databases that the restore may change.
     pub databases: BTreeMap<String, LiveDatabaseObjects>,
+    /// The size of each listed table with its indexes, by database.
+    pub table_bytes: BTreeMap<String, BTreeMap<ObjectKey, u64>>,
     /// Whether any user database has a table.
     pub has_tables: bool,
     /// Plain folders in the data directory that the server reports as databases.
@@ -44,6 +46,8 @@ pub struct RestoreServerSettings {
     pub max_allowed_packet: usize,
     /// Whether the server has a binary log, and `log_bin_trust_function_creators` is off.
     pub rejects_unsafe_functions: bool,
+    /// Whether the binary log has each statement twice: as its rows, and as an annotation.
+    pub annotates_logged_rows: bool,
     /// The value of `wsrep_mode`, or `None` if the server is not a Galera member or lacks the
     /// variable.
     pub wsrep_mode: Option<String>,

@@ -40,6 +40,7 @@ fn shop_survey() -> PreRestoreState {
     let settings = RestoreServerSettings {
         max_allowed_packet: 16 << 20,
         rejects_unsafe_functions: true,
+        annotates_logged_rows: false,
         wsrep_mode: None,
     };
     let app = Account {

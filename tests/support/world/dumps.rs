@@ -9,8 +9,8 @@ pub struct SimDatabases {
     pub content: String,
     /// How the next dump ends.
     pub next_dump_outcome: DumpOutcome,
-    /// The next load stops halfway.
-    pub is_full: bool,
+    /// The error with which the next load stops halfway.
+    pub next_load_error: Option<&'static str>,
     /// The binary log leaves out a database, so that a restore cannot be staged.
     pub filters_binary_log: bool,
     pub scratch: ScratchDatabases,
@@ -31,7 +31,7 @@ impl Default for SimDatabases {
         Self {
             content: "all rows".to_owned(),
             next_dump_outcome: DumpOutcome::Complete,
-            is_full: false,
+            next_load_error: None,
             filters_binary_log: false,
             scratch: ScratchDatabases::default(),
         }

@@ -138,7 +138,7 @@ impl SimDatabases {
             } else if starts_with("SELECT CONCAT('CHARACTER SET") {
                 row(&["CHARACTER SET utf8mb4"])
             } else if starts_with("SELECT @@GLOBAL.max_allowed_packet,") {
-                row(&["16777216", "1"])
+                row(&["16777216", "1", "0"])
             } else if starts_with("SELECT TO_BASE64(text)") {
                 row(&[&base64::engine::general_purpose::STANDARD.encode(&self.scratch.records)])
             } else if starts_with("SELECT COUNT(*) FROM `kubectl_mariadb_") {
@@ -147,6 +147,7 @@ impl SimDatabases {
                 let without_rows = [
                     "SELECT IF(TABLE_TYPE",
                     "SELECT CONVERT(User",
+                    "SELECT CAST(",
                     "SELECT DISTINCT CONVERT(",
                     "SELECT TABLE_NAME, COLUMN_NAME, COLUMN_DEFAULT",
                     "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_VARIABLES WHERE VARIABLE_NAME = 'wsrep_mode'",
@@ -189,8 +190,8 @@ impl SharedWorld {
         if inserted_text(statement).is_some() {
             let is_safe = current != "shop" || cluster.as_replication().has_no_writable_server();
             assert!(is_safe, "clients could write");
-            if std::mem::take(&mut cluster.databases.is_full) {
-                return Err("ERROR 1114 (HY000) at line 1: The table 't' is full");
+            if let Some(error) = cluster.databases.next_load_error.take() {
+                return Err(error);
             }
         }
         cluster.databases.execute(statement, current);

@@ -7,6 +7,7 @@ use futures::future::try_join_all;
 
 use crate::api::PodRef;
 use crate::api::writes::ChangeFailure;
+use crate::carry_out::backup::loader::LoadError;
 use crate::carry_out::backup::schemas::ServerSchemas;
 use crate::carry_out::backup::{BackupTask, read_enabled_events, read_server_contents};
 use crate::carry_out::drain::kill_client_connections;
@@ -135,10 +136,15 @@ impl StepExecutor<'_> {
             None => build_full_restore_job(snapshot, ordinal, (file, dump), survey).await?,
         };
 
-        let remarks = self
-            .restorer(snapshot, ordinal, &job)
-            .load_in_place(&mut session)
-            .await?;
+        let restorer = self.restorer(snapshot, ordinal, &job);
+        let remarks = match restorer.load_in_place(&mut session).await {
+            Err(RestoreStepError::LoadFailed(error @ LoadError::Rejected { .. }))
+                if planned_job.is_some() =>
+            {
+                return Ok(RestoreStepResult::StatementRejected(error.to_string()));
+            }
+            loaded => loaded?,
+        };
 
         let schemas = ServerSchemas::read(self.api, &pod, &mut session.connection).await?;
         let is_expected = |name: &&String| planned_job.is_none() && is_database_name(name);

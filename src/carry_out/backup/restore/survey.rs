@@ -1,5 +1,7 @@
 //! Reads what the cluster has before a restore changes it.
 
+use std::collections::BTreeMap;
+
 use futures::future::join_all;
 
 use crate::api::writes::ChangeFailure;
@@ -20,7 +22,8 @@ use super::session::{RestoreSession, unreadable_result_error};
 
 const ACCOUNTS_QUERY: &str =
     "SELECT CONVERT(User USING utf8mb4), LOWER(CONVERT(Host USING utf8mb4)) FROM mysql.global_priv";
-const SETTINGS_QUERY: &str = "SELECT @@GLOBAL.max_allowed_packet, @@log_bin AND NOT @@GLOBAL.log_bin_trust_function_creators";
+const SETTINGS_QUERY: &str = "SELECT @@GLOBAL.max_allowed_packet, @@log_bin AND NOT @@GLOBAL.log_bin_trust_function_creators, \
+    @@GLOBAL.binlog_format = 'ROW' AND @@GLOBAL.binlog_annotate_row_events";
 
 /// Reads what the server `target` contains, and the settings of all servers that respond. Objects
 /// are listed only for `detailed_databases`.
@@ -77,6 +80,8 @@ async fn read_server_contents(
     {
         survey.has_tables |= database.table_count > 0;
         let objects = if detailed_databases.contains(&database.name.as_str()) {
+            let sizes = read_table_bytes(session, &database.name).await?;
+            survey.table_bytes.insert(database.name.clone(), sizes);
             read_database_objects(session, &database.name).await?
         } else {
             LiveDatabaseObjects::new()
@@ -134,13 +139,44 @@ pub(super) async fn read_database_objects(
         .ok_or_else(|| unreadable_result_error(&query))
 }
 
+/// The size of each table of a database. InnoDB's statistics lag behind its files, which only an
+/// account with the `PROCESS` privilege may list.
+async fn read_table_bytes(
+    session: &mut RestoreSession,
+    database: &str,
+) -> Result<BTreeMap<ObjectKey, u64>, ChangeFailure> {
+    let name = quote_string(database);
+    let statistics_query = format!(
+        "SELECT CAST(TABLE_NAME AS CHAR), COALESCE(DATA_LENGTH + INDEX_LENGTH, 0) \
+         FROM information_schema.TABLES WHERE TABLE_SCHEMA = {name}"
+    );
+    // The file of a partition is named `database/table#P#partition`.
+    let files_query = format!(
+        "SELECT CAST(CONVERT(file USING filename) AS CHAR), SUM(FILE_SIZE) FROM (\
+         SELECT BINARY SUBSTRING_INDEX(SUBSTRING_INDEX(NAME, '/', -1), '#', 1) AS file, FILE_SIZE \
+         FROM information_schema.INNODB_SYS_TABLESPACES \
+         WHERE BINARY SUBSTRING_INDEX(NAME, '/', 1) = BINARY CONVERT({name} USING filename)\
+         ) AS files GROUP BY file"
+    );
+
+    let statistics = session.query_rows(&statistics_query).await?;
+    let files = match session.query_rows(&files_query).await {
+        Err(ChangeFailure::SqlError { .. }) => Vec::new(),
+        files => files?,
+    };
+    let sizes = statistics.into_iter().chain(files);
+    Ok(sizes
+        .filter_map(|[table, bytes]| Some((ObjectKey::table(&table), bytes.parse().ok()?)))
+        .collect())
+}
+
 async fn read_settings(
     api: &Api,
     pod: &PodRef,
     is_galera: bool,
 ) -> Result<RestoreServerSettings, ChangeFailure> {
     let mut session = RestoreSession::open(api, pod).await?;
-    let [packet_size, distrusts] = session
+    let [packet_size, distrusts, annotates] = session
         .query_rows(SETTINGS_QUERY)
         .await?
         .pop()
@@ -159,6 +195,7 @@ async fn read_settings(
             .parse()
             .map_err(|_| unreadable_result_error(SETTINGS_QUERY))?,
         rejects_unsafe_functions: distrusts == "1",
+        annotates_logged_rows: annotates == "1",
         wsrep_mode,
     })
 }

@@ -87,6 +87,9 @@ pub struct InPlaceRestore {
     #[serde(default)]
     #[serde(rename = "later")]
     pub files_with_writes_during_load: Vec<String>,
+    /// The error with which the server rejected the dump. The restore then reverts itself.
+    #[serde(default, rename = "rejection", skip_serializing_if = "Option::is_none")]
+    rejection_error: Option<String>,
 }
 
 impl InPlaceRestore {
@@ -99,7 +102,7 @@ impl InPlaceRestore {
     ) -> Self {
         let mut plan_notes = situation.plan_notes(&job);
         plan_notes.extend([
-            format!("It is loaded in place, because {reason}."),
+            format!("It is loaded in place, because {reason}. If the server rejects a statement, the saved databases are loaded again."),
             "Stop your applications first, if you can: their connections are closed, and until the end they cannot write to any database. \
              Accounts that may write on a read-only server (root, or ALL PRIVILEGES) must not do so: that would be lost."
                 .to_owned(),
@@ -128,6 +131,7 @@ impl InPlaceRestore {
             is_reverted_by_abort: false,
             may_have_unsaved_client_writes: false,
             files_with_writes_during_load: Vec::new(),
+            rejection_error: None,
         }
     }
 
@@ -227,7 +231,30 @@ fn currently_writable_servers(snapshot: &Snapshot) -> impl Iterator<Item = Ordin
 
 impl Procedure for InPlaceRestore {
     fn decide(&self, snapshot: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
-        decide_in_place_restore(snapshot, self)
+        if self.rejection_error.is_none() {
+            return decide_in_place_restore(snapshot, self);
+        }
+
+        let mut decision = decide_loading_saved_databases(snapshot, self);
+        if let Decision::Proceed(plan) = &mut decision {
+            for step in &mut plan.steps {
+                step.skips_confirmation = true;
+            }
+        }
+        Ok(decision)
+    }
+
+    fn failure_message(&self) -> Option<String> {
+        let rejection = self.rejection_error.as_ref()?;
+        let later_writes = self.files_with_writes_during_load.iter();
+        let later_writes: String = later_writes
+            .map(|file| format!(". What clients wrote during the load is in {file}"))
+            .collect();
+        Some(format!(
+            "the server rejects the backup: {rejection}; the restore of {} was reverted, and clients can write again. \
+             If earlier statements have changed accounts or other databases, that stays{later_writes}",
+            self.format_database_names()
+        ))
     }
 
     fn completion_summary(
@@ -249,7 +276,11 @@ impl Procedure for InPlaceRestore {
         memo: &Memo,
         begun_steps: &[StartedStep],
     ) -> Decision {
-        plan_in_place_abort(snapshot, memo, begun_steps, self)
+        // mariadb-operator is resumed last.
+        match decide_loading_saved_databases(snapshot, self) {
+            Decision::Done => plan_revert(snapshot, memo, begun_steps),
+            decision => decision,
+        }
     }
 
     /// The steps that make the servers writable again. Empty while the databases may be only partly
@@ -317,6 +348,12 @@ impl Procedure for InPlaceRestore {
     }
 
     fn record_result(&mut self, action: &Action, results: &ActionResults, aborting: bool) {
+        if let Some(RestoreStepResult::StatementRejected(error)) = &results.restore_step_result {
+            self.rejection_error = Some(error.clone());
+            return;
+        }
+
+        let aborting = aborting || self.rejection_error.is_some();
         match action {
             Action::DumpDatabases { file, .. } if *file == self.pre_restore_dump_path => {
                 self.pre_restore_dump.clone_from(&results.pre_restore_dump);
@@ -423,23 +460,15 @@ fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Res
     }))
 }
 
-/// Decides the next step in aborting an in-place restore. If the databases were changed, their
-/// saved contents are reloaded. mariadb-operator is resumed last.
-fn plan_in_place_abort(
-    snapshot: &Snapshot,
-    memo: &Memo,
-    begun_steps: &[StartedStep],
-    restore: &InPlaceRestore,
-) -> Decision {
+/// Decides the next step in reverting an in-place restore. If the databases were changed, their
+/// saved contents are reloaded.
+fn decide_loading_saved_databases(snapshot: &Snapshot, restore: &InPlaceRestore) -> Decision {
     let Some(saved) = restore
         .pre_restore_dump
         .as_ref()
         .filter(|_| restore.has_load_begun && !restore.is_reverted_by_abort)
     else {
-        return match decide_making_servers_writable(snapshot, restore) {
-            Decision::Done => plan_revert(snapshot, memo, begun_steps),
-            decision => decision,
-        };
+        return decide_making_servers_writable(snapshot, restore);
     };
 
     if let Some(wait) = wait_for_unresponsive_server(snapshot, restore) {

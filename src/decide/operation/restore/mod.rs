@@ -10,6 +10,7 @@ mod tests;
 
 use crate::decide::refusal::Refusal;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
+use crate::decide::restore::space::SpaceShortage;
 use crate::decide::rules::restore as rules;
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::failure::Failure;
@@ -17,7 +18,6 @@ use crate::model::backup::BackupDescription;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::transfer::ByteSize;
 use crate::model::version::Version;
 
 use super::checks::standby::refuse_restore_into_standby;
@@ -80,9 +80,12 @@ fn choose_procedure(
         .as_ref()
         .map_err(Clone::clone)?;
     let job = RestoreJob::new(situation, snapshot, target);
-    let bytes =
-        restored_database_bytes(request, &job).max(job.bytes_to_stage(&situation.inventory));
-    ensure_dump_fits_cluster(request, snapshot, target, bytes)?;
+    ensure_dump_suits_server(request, snapshot, target)?;
+    let bytes = if situation.inventory.has_only_database_names {
+        restored_database_bytes(request, &job)
+    } else {
+        situation.estimate_table_bytes()
+    };
 
     let Some(reason) = situation.obstacle_to_staging(snapshot, bytes) else {
         // A member that applies `CREATE FUNCTION` without this setting would stop, or leave.
@@ -97,6 +100,9 @@ fn choose_procedure(
         ))));
     };
 
+    if let Some(shortage) = situation.shortage_in_place(snapshot, bytes) {
+        return Err(no_space_refusal(snapshot, &shortage));
+    }
     // A server that returns during the restore would accept writes.
     ensure_all_servers_respond(snapshot, "cannot be made read-only").map_err(|refusal| {
         refusal.with_evidence([format!("it must be loaded in place: {reason}")])
@@ -164,11 +170,10 @@ fn restored_database_bytes(request: &RestoreRequest, job: &RestoreJob) -> u64 {
         .sum()
 }
 
-fn ensure_dump_fits_cluster(
+fn ensure_dump_suits_server(
     request: &RestoreRequest,
     snapshot: &Snapshot,
     target: Ordinal,
-    bytes: u64,
 ) -> Result<(), Refusal> {
     let name = &snapshot.target.name;
     let (Some(backup), Some(server)) = (
@@ -200,20 +205,30 @@ fn ensure_dump_fits_cluster(
         return Err(cannot_load_refusal(snapshot, reason));
     }
 
-    let too_small = snapshot.expected_members().find_map(|(ordinal, member)| {
-        let space = &member.data_dir.as_result().ok()?.disk_space;
-        let capacity = space.used_bytes + space.available_bytes;
-        (capacity > 0 && bytes > capacity).then(|| (snapshot.pod_name(ordinal), capacity))
-    });
-    match too_small {
-        Some((pod, capacity)) => {
-            let reason = format!(
-                "the volume of {pod} has {}, and the databases need more than {}",
-                ByteSize(capacity),
-                ByteSize(bytes)
-            );
-            Err(cannot_load_refusal(snapshot, reason))
-        }
-        None => Ok(()),
-    }
+    Ok(())
+}
+
+fn no_space_refusal(snapshot: &Snapshot, shortage: &SpaceShortage) -> Refusal {
+    let name = &snapshot.target.name;
+    let SpaceShortage {
+        pod,
+        available,
+        required,
+        replaced,
+        ..
+    } = shortage;
+    Refusal::new(
+        &rules::NO_TARGET,
+        format!("the backup would fill the volume of {pod}"),
+    )
+    .with_evidence([
+        format!("loading it writes about {required}, with indexes and logs"),
+        format!("{available} are free, and the tables that it replaces have {replaced}"),
+        "free some space, expand the volume, or restore a part with -D or --table".to_owned(),
+    ])
+    .suggest_plugin_command(&format!("pvc usage {name}"))
+    .suggest_plugin_command(&format!(
+        "pvc expand {name} --size {}Gi",
+        shortage.sufficient_gibibytes()
+    ))
 }

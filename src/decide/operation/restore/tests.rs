@@ -8,6 +8,7 @@ use crate::decide::restore::scope::RestoreSelection;
 use crate::decide::restore::tests::{ONE_TABLE_DUMP, build_situation};
 use crate::model::backup::{BackupCreationMethod, BackupDescription, Database};
 use crate::model::disk::DiskSpace;
+use crate::model::dump::inventory::ObjectKey;
 use crate::model::fact::Fact;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -238,19 +239,76 @@ fn what_cannot_be_loaded_is_refused() {
     let mut case_insensitive = healthy_replication();
     server_report_mut(&mut case_insensitive, 0).has_case_insensitive_names = true;
     assert!(refusal(&case_insensitive, "10.11.6").contains("lower_case_table_names"));
+}
 
-    let mut small = healthy_replication();
-    let Fact::Known(disk) = &mut small.members.get_mut(&Ordinal::new(2)).unwrap().data_dir else {
-        panic!("files")
+#[test]
+fn a_dump_whose_indexes_do_not_fit_is_loaded_in_place_or_refused() {
+    // 1 MiB of SQL, and about 30 MiB on a server.
+    let file = format!(
+        "USE shop; CREATE TABLE orders (a BIGINT, b BIGINT, c BIGINT, PRIMARY KEY (a, b), KEY (b), KEY (c));
+         INSERT INTO orders VALUES {};",
+        vec!["(1,2,3)"; 150_000].join(",")
+    );
+    let first_step = |free_mib: u64, replaced_mib: u64| {
+        let mut snapshot = healthy_replication();
+        let Fact::Known(disk) = &mut snapshot.members.get_mut(&Ordinal::new(2)).unwrap().data_dir
+        else {
+            panic!("files")
+        };
+        disk.disk_space = DiskSpace {
+            total_bytes: 1 << 30,
+            used_bytes: (1024 - free_mib) << 20,
+            available_bytes: free_mib << 20,
+        };
+        let Intent::LogicalRestore(mut request) = restore_intent(&file, "10.11.6") else {
+            panic!("a restore")
+        };
+        let live = &mut request
+            .dump_and_cluster_contents
+            .as_mut()
+            .unwrap()
+            .pre_restore_state;
+        let sizes = [(ObjectKey::table("orders"), replaced_mib << 20)];
+        live.table_bytes.insert("shop".to_owned(), sizes.into());
+
+        match testing::try_begin_operation(&Intent::LogicalRestore(request), &snapshot) {
+            Ok(restore) => next_step_ids(&restore, &snapshot).remove(0),
+            Err(refusal) => refusal.unwrap().summary,
+        }
     };
-    disk.disk_space = DiskSpace {
-        total_bytes: 1 << 19,
-        used_bytes: 1 << 18,
-        available_bytes: 1 << 18,
-    };
+
+    assert_eq!(first_step(50, 0), STAGED_STEP_IDS[0]);
+    assert_eq!(first_step(15, 22), IN_PLACE_STEP_IDS[0]);
+    assert_eq!(
+        first_step(15, 1),
+        "the backup would fill the volume of db-2"
+    );
+}
+
+#[test]
+fn a_script_that_is_rejected_in_place_is_reverted_and_writes_return() {
+    let mut snapshot = healthy_replication();
+    let mut restore = begin_test_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6");
+    server_report_mut(&mut snapshot, 0).read_only = true;
+    restore.restoring().pre_restore_dump = Some(PreRestoreDump {
+        file_info: None,
+        databases: Vec::new(),
+    });
+
+    let rejection = RestoreStepResult::StatementRejected("error 1064".to_owned());
+    complete_next_step(&mut restore, &snapshot, rejection);
+    assert_eq!(
+        next_step_ids(&restore, &snapshot),
+        ["load what was saved", "open for writes"]
+    );
+    complete_next_step(&mut restore, &snapshot, RestoreStepResult::Done(Vec::new()));
+    assert_eq!(next_step_ids(&restore, &snapshot), ["open for writes"]);
     assert!(
-        refusal(&small, "10.11.6")
-            .contains("the volume of db-2 has 512 KiB, and the databases need more than 1.0 MiB")
+        restore
+            .task
+            .failure_message()
+            .unwrap()
+            .contains("error 1064")
     );
 }
 
