@@ -35,7 +35,7 @@ mod scale;
 mod screens;
 mod seeding;
 mod stored;
-mod stored_e6c7f58;
+mod stored_format_2;
 mod switchover;
 mod unread;
 mod upgrade;

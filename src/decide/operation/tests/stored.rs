@@ -3,7 +3,7 @@ use serde_json::Value;
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::stored_form::{from_stored_form, to_stored_form};
 
-const RELEASED_JOURNALS: [&str; 14] = [
+const RELEASED_JOURNALS: [&str; 17] = [
     include_str!("../../../../tests/fixtures/journals/rebuild.json"),
     include_str!("../../../../tests/fixtures/journals/restart.json"),
     include_str!("../../../../tests/fixtures/journals/scale-in.json"),
@@ -18,6 +18,9 @@ const RELEASED_JOURNALS: [&str; 14] = [
     include_str!("../../../../tests/fixtures/journals/e6c7f58/restore-logical.json"),
     include_str!("../../../../tests/fixtures/journals/e6c7f58/restore-physical.json"),
     include_str!("../../../../tests/fixtures/journals/e6c7f58/switchover.json"),
+    include_str!("../../../../tests/fixtures/journals/dfa7c86/failover-two-sets.json"),
+    include_str!("../../../../tests/fixtures/journals/dfa7c86/operator-scale.json"),
+    include_str!("../../../../tests/fixtures/journals/dfa7c86/restore-staged.json"),
 ];
 
 /// The first value of `old` that `new` does not have.

@@ -1,5 +1,5 @@
-//! The journals of release e6c7f58: every later release shows its unfinished operations, resumes
-//! them, and aborts them.
+//! The journals of the releases e6c7f58 and dfa7c86: every later release shows their unfinished
+//! operations, resumes them, and aborts them.
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -27,9 +27,9 @@ struct Interrupted {
     is_aborted: Option<fn(&SharedWorld) -> bool>,
 }
 
-const OPERATIONS: [Interrupted; 7] = [
+const OPERATIONS: [Interrupted; 9] = [
     Interrupted {
-        name: "recover",
+        name: "e6c7f58/recover",
         cluster: || {
             let mut cluster = cluster(true);
             cluster.as_galera().fall_behind(0, 2);
@@ -45,7 +45,7 @@ const OPERATIONS: [Interrupted; 7] = [
         is_aborted: None,
     },
     Interrupted {
-        name: "switchover",
+        name: "e6c7f58/switchover",
         cluster: || replicating(0),
         command: "switchover db -y --to db-1",
         backup_command: None,
@@ -54,7 +54,7 @@ const OPERATIONS: [Interrupted; 7] = [
         is_aborted: Some(|world| is_only_writer(world, 0)),
     },
     Interrupted {
-        name: "failover",
+        name: "e6c7f58/failover",
         cluster: || {
             let mut cluster = replicating(1);
             cluster.member(1).sql = SqlBehavior::Unresponsive;
@@ -67,7 +67,7 @@ const OPERATIONS: [Interrupted; 7] = [
         is_aborted: None,
     },
     Interrupted {
-        name: "restore-logical",
+        name: "e6c7f58/restore-logical",
         cluster: || replicating(0),
         command: "restore db -y --from FOLDER/monday --save-to FOLDER/before",
         backup_command: Some("backup create db --to FOLDER/monday"),
@@ -82,7 +82,7 @@ const OPERATIONS: [Interrupted; 7] = [
         is_aborted: Some(|world| serves_rows(world, "newer rows")),
     },
     Interrupted {
-        name: "restore-physical",
+        name: "e6c7f58/restore-physical",
         cluster: || replicating(0),
         command: "restore db -y --method physical --from pvc/backups/physical",
         backup_command: Some("backup create db --method physical --to pvc/backups/physical"),
@@ -91,7 +91,7 @@ const OPERATIONS: [Interrupted; 7] = [
         is_aborted: Some(|world| serves_rows(world, "newer rows")),
     },
     Interrupted {
-        name: "pvc-prune",
+        name: "e6c7f58/pvc-prune",
         cluster: || {
             let mut cluster = SimCluster::galera("shop", "db", 5).with_controller(false);
             cluster.scale(3);
@@ -112,7 +112,7 @@ const OPERATIONS: [Interrupted; 7] = [
         is_aborted: Some(|world| world.lock().cluster("db").member(4).has_claim),
     },
     Interrupted {
-        name: "pvc-expand",
+        name: "e6c7f58/pvc-expand",
         cluster: || cluster(false),
         command: "pvc expand db --size 2Gi -y",
         backup_command: None,
@@ -127,7 +127,44 @@ const OPERATIONS: [Interrupted; 7] = [
         },
         is_aborted: Some(|world| world.lock().cluster("db").volumes.size_gi(2) == (1, 1)),
     },
+    Interrupted {
+        name: "dfa7c86/restore-staged",
+        cluster: || SimCluster::replication("shop", "db", 2).with_controller(true),
+        command: "restore db -y --from FOLDER/monday --save-to FOLDER/before",
+        backup_command: Some("backup create db --to FOLDER/monday"),
+        identities: &[
+            "/staging/job/file",
+            "/staging/job/dump",
+            "/staging/job/scope/control",
+            "/staging/saveTo",
+        ],
+        is_finished: |world| serves_rows(world, "all rows"),
+        is_aborted: Some(|world| serves_rows(world, "newer rows")),
+    },
+    Interrupted {
+        name: "dfa7c86/operator-scale",
+        cluster: || {
+            let mut cluster = SimCluster::replication("shop", "db", 2)
+                .with_controller(true)
+                .with_seeding_operator();
+            cluster.operator().spec["replication"]["replica"] = json!({});
+            cluster.controller.allows_claim_deletion = true;
+            cluster
+        },
+        command: "scale db --replicas 3 -y",
+        backup_command: None,
+        identities: &["/scale/seeding/mark", "/scale/seeding/made"],
+        is_finished: |world| operator_runs(world, 3),
+        is_aborted: Some(|world| operator_runs(world, 2)),
+    },
 ];
+
+fn operator_runs(world: &SharedWorld, replicas: u32) -> bool {
+    let mut world = world.lock();
+    let cluster = world.cluster("db");
+    let spec = cluster.operator().spec.clone();
+    cluster.replicas == replicas && spec["replicas"] == replicas && spec["suspend"] != true
+}
 
 fn replicating(primary: u32) -> SimCluster {
     SimCluster::replication("shop", "db", 3)
@@ -157,7 +194,7 @@ fn has_begun(operation: &Value, step: &Value) -> bool {
 impl Interrupted {
     fn stored_operation(&self) -> Value {
         let path = format!(
-            "{}/tests/fixtures/journals/e6c7f58/{}.json",
+            "{}/tests/fixtures/journals/{}.json",
             env!("CARGO_MANIFEST_DIR"),
             self.name
         );
@@ -178,8 +215,9 @@ impl Interrupted {
             )
             .await;
             world.lock().cluster("db").databases.content = "newer rows".to_owned();
-            // The release loaded every dump in place.
-            world.lock().cluster("db").databases.filters_binary_log = true;
+            // That release loaded every dump in place.
+            world.lock().cluster("db").databases.filters_binary_log =
+                self.name.starts_with("e6c7f58");
         }
 
         let stored = self.stored_operation();
@@ -229,7 +267,7 @@ impl Interrupted {
 }
 
 #[tokio::test]
-async fn its_operations_are_shown_and_resumed() {
+async fn their_operations_are_shown_and_resumed() {
     for operation in OPERATIONS {
         let folder = tempfile::tempdir().unwrap();
         let world = operation.world(&folder).await;
@@ -255,7 +293,7 @@ async fn its_operations_are_shown_and_resumed() {
 }
 
 #[tokio::test]
-async fn its_operations_are_aborted() {
+async fn their_operations_are_aborted() {
     for operation in OPERATIONS {
         let folder = tempfile::tempdir().unwrap();
         let world = operation.world(&folder).await;
