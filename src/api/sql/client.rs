@@ -28,7 +28,7 @@ use super::xml::{SqlValue, XmlItem, XmlReader};
 const STATUS_QUERY_MARKER_COLUMN: &str = "@@kubectl-mariadb@@";
 
 const STATEMENT_STATUS_QUERY: &str = "SELECT ROW_COUNT() AS `@@kubectl-mariadb@@`, @@warning_count, @@error_count, @@sql_mode, DATABASE(), \
-                        CONNECTION_ID(), VERSION(), @@read_only";
+                        CONNECTION_ID(), VERSION(), @@read_only, @@autocommit";
 
 /// A statement that clears the warnings of the previous statement. It has to use a table, because
 /// the server keeps the warnings otherwise.
@@ -109,6 +109,8 @@ pub struct SessionStatus {
     pub connection_id: u64,
     pub version: String,
     pub is_server_read_only: bool,
+    /// Whether `autocommit` is off.
+    pub requires_commit: bool,
 }
 
 /// An open session of the `mariadb` client in a pod. When it is dropped, the connection to the
@@ -539,6 +541,7 @@ fn parse_status_row(row: &[SqlValue]) -> Result<StatementOutcome, SqlSessionErro
             connection_id: number(5)?,
             version: text(6)?.to_owned(),
             is_server_read_only: !matches!(text(7)?, "0" | "OFF"),
+            requires_commit: matches!(text(8), Ok("0")),
         },
     })
 }

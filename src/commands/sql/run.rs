@@ -61,6 +61,7 @@ pub fn run_on_one_server(
             request.pod_timeout,
         )
         .await?;
+        runner.warn_if_commit_is_required(task_printer);
         let statements = input.statements(runner.session_status.quoting)?;
         let mut output = ResultSink::printing_to(task_printer, &runner.server.pod.name);
         let result = runner
@@ -237,6 +238,15 @@ impl<'a> StatementRunner<'a> {
             session_status,
             statements_finished_during_kill: 0,
         })
+    }
+
+    pub fn warn_if_commit_is_required(&self, printer: &mut Printer) {
+        if self.session_status.requires_commit {
+            printer.print_remark(&format!(
+                "autocommit is off on {}: changes without COMMIT are rolled back",
+                self.server.pod.name
+            ));
+        }
     }
 
     /// Runs statements up to the first that fails, or until stdout is closed.

@@ -110,6 +110,7 @@ impl<'a> SqlShell<'a> {
         let statement_effect = server.statement_effect;
         let pod = server.pod.name.clone();
         let runner = StatementRunner::open(context, server, args, request.pod_timeout).await?;
+        runner.warn_if_commit_is_required(printer);
 
         let mode = match statement_effect {
             SqlEffect::ReadsOnly => "read-only: --write allows changes",

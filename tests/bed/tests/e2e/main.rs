@@ -14,6 +14,7 @@ mod charts;
 mod contents;
 mod contract;
 mod copies;
+mod defaults;
 mod disk;
 mod disturbed;
 mod doctor;

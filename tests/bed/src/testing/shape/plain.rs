@@ -8,6 +8,11 @@ use super::{
     restricted_security_context, spread_constraints, with_probe_timing,
 };
 
+/// Settings that applications ask for, and on which no statement of the plugin may depend.
+const UNUSUAL_DEFAULTS: &str = "character_set_server=utf8mb4\ncollation_server=utf8mb4_unicode_ci\n\
+    sql_mode=STRICT_ALL_TABLES,ONLY_FULL_GROUP_BY,PIPES_AS_CONCAT,NO_AUTO_CREATE_USER,NO_ENGINE_SUBSTITUTION\n\
+    default_time_zone=+05:30\ntransaction_isolation=READ-COMMITTED\n";
+
 /// What a Galera pod does before its server starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GaleraStart {
@@ -190,7 +195,7 @@ fn pod_security_context(shape: &ClusterShape) -> Value {
 fn server_config(shape: &ClusterShape) -> String {
     let common = format!(
         "[mariadb]\nbind_address=0.0.0.0\nskip_name_resolve=ON\nbinlog_format=ROW\ndefault_storage_engine=InnoDB\n\
-         innodb_flush_log_at_trx_commit=1\n{SMALL_SERVER_CONFIG}"
+         innodb_flush_log_at_trx_commit=1\n{SMALL_SERVER_CONFIG}{UNUSUAL_DEFAULTS}"
     );
     let kind_specific = match shape.kind {
         ClusterKind::Galera => format!(

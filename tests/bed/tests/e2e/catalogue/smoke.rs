@@ -4,6 +4,7 @@
 use bed::testing::shape::{ClusterKind, ClusterShape, Habit, MariadbSeries};
 
 use super::{KEEPS, SPOILS, group, habit_groups, mix_group};
+use crate::defaults;
 use crate::failover;
 use crate::grastate;
 use crate::groups::TestGroup;
@@ -146,6 +147,7 @@ pub(super) fn smoke_groups() -> Vec<TestGroup> {
                     KEEPS,
                     krew::installs_from_an_index,
                 ),
+                ("defaults::restrictive", KEEPS, defaults::restrictive),
                 ("released::dumps", SPOILS, released::dumps),
             ],
         ),
