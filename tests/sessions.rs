@@ -128,8 +128,8 @@ async fn top_follows_the_sessions_until_q() {
     let server = world.serve().await;
     let run = start_plugin(&server, &["top", "db", "--watch"], true);
     run.wait_for_output("db-0:41 (app from deploy/web").await;
-    world.lock().cluster("db").member(0).sessions[0].statement = Some("SELECT 'woken'");
-    run.wait_for_output("SELECT 'woken'").await;
+    world.lock().cluster("db").member(0).sessions[0].statement = Some("SELECT woken, 'value'");
+    run.wait_for_output("SELECT woken, ?").await;
 
     run.press_key(b'q');
     assert_eq!(run.wait_for_exit().await.exit_code, 0);

@@ -11,6 +11,7 @@ pub mod helper;
 mod in_pod;
 pub mod journal;
 pub mod kill;
+pub mod lock_holders;
 pub mod operation;
 mod operator_switchover;
 mod outside;

@@ -14,7 +14,8 @@ use crate::model::target_name::TargetName;
 ///
 /// Shows queries and commits per second, the sessions that run or have an open transaction, and
 /// each blocker with the sessions that wait behind it. Clients are named by their workload and pod.
-/// "probably" marks the holder of a lock that the server does not name. Nothing is changed.
+/// If the server does not name the holder of a lock, candidates are listed. Statements are shown
+/// without their values. Nothing is changed.
 #[derive(Args, Clone, Debug)]
 pub struct TopArgs {
     /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
@@ -39,6 +40,9 @@ pub enum SessionGrouping {
 /// Shows the sessions and asks before it ends them. Their open transactions are rolled back; no
 /// committed row is lost. Replication, Galera appliers, an SST, a backup, a DDL statement in Galera
 /// and a session that has changed since the plan are never killed.
+///
+/// --blockers ends only proven holders. For a table lock, it loads the plugin metadata_lock_info
+/// for one query. Without proof, it lists the candidates and exits with 5.
 ///
 /// Exit code 3: the blockers were killed, and sessions still wait.
 #[derive(Args, Clone, Debug)]

@@ -9,14 +9,16 @@ use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
 use crate::api::{Api, PodRef};
 use crate::carry_out::kill::kill_sessions;
+use crate::carry_out::lock_holders::read_sessions_with_locks;
 use crate::cli::CommandLine;
 use crate::cli::sessions::KillArgs;
 use crate::cli::write::DryRun;
 use crate::decide::sessions::kill::{
-    KillObstacle, KillPlan, KillProgress, KillRequest, SelectedSession, kill_statement, plan_kill,
+    KillObstacle, KillPlan, KillProgress, KillRequest, SelectedSession, kill_statement,
+    members_lacking_proof, plan_kill,
 };
 use crate::failure::{Exit, Failure, FailureKind};
-use crate::model::fact::Why;
+use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::sessions::MemberSessions;
 use crate::model::sessions::clients::ClientDirectory;
@@ -26,7 +28,7 @@ use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
 use crate::output::operation::RefusalOutput;
-use crate::output::prompt::Prompter;
+use crate::output::prompt::{Confirmation, Prompter};
 use crate::output::sessions::kill::{KillReport, rollback_progress_line};
 use crate::process::{Process, run_async, run_until_interrupted, with_time_limit};
 
@@ -83,7 +85,13 @@ async fn plan_and_kill(
         }
     };
     let observed = run_until_interrupted(process.signals, observe_sessions(request, args, process));
-    let (api, snapshot, clients) = observed.await.map_err(note_state("nothing was changed"))?;
+    let (api, mut snapshot, clients) = observed.await.map_err(note_state("nothing was changed"))?;
+
+    if args.blockers {
+        let proving = Box::pin(add_lock_proof(&api, &mut snapshot, args, prompter, printer));
+        let proven = run_until_interrupted(process.signals, proving).await;
+        proven.map_err(note_state("no session was killed"))?;
+    }
 
     let kill_request = KillRequest::from(args);
     let plan = match plan_kill(&kill_request, &snapshot, &clients) {
@@ -150,6 +158,49 @@ async fn observe_sessions(
         observe::ensure_kind_matches(name, &snapshot)?;
     }
     Ok((api, snapshot, clients))
+}
+
+/// Reads the sessions again, with their locks, where the holder of a table lock is unknown.
+async fn add_lock_proof(
+    api: &Api,
+    snapshot: &mut Snapshot,
+    args: &KillArgs,
+    prompter: &mut Prompter,
+    printer: &mut Printer,
+) -> Result<(), Failure> {
+    for ordinal in members_lacking_proof(snapshot) {
+        let pod = PodRef::for_member(snapshot, ordinal);
+        let step = format!(
+            "the plugin metadata_lock_info on {} for one query, to find the holder of the lock",
+            pod.name
+        );
+        if args.write.dry_run != DryRun::None {
+            printer.print_progress(&format!("without --dry-run, this first loads {step}"));
+            continue;
+        }
+        if args.write.yes {
+            printer.print_progress(&format!("loading {step}"));
+        } else {
+            match prompter.confirm(&format!("Load {step}?"), printer).await {
+                Confirmation::No => continue,
+                answer => ensure_confirmed(answer)?,
+            }
+        }
+
+        let server = snapshot.members.get_mut(&ordinal).map(|it| &mut it.server);
+        if let Some(Fact::Known(server)) = server
+            && let Fact::Known(list) = &mut server.sessions
+        {
+            match read_sessions_with_locks(api, &pod, server.galera.is_some()).await {
+                Ok(mut with_locks) => {
+                    with_locks.backup_program = list.backup_program.take();
+                    **list = with_locks;
+                }
+                Err(error) => printer.print_progress(&format!("{}: {error}", pod.name)),
+            }
+        }
+    }
+    Ok(())
 }
 
 fn obstacle_failure(obstacle: &KillObstacle, cluster: &str) -> Failure {

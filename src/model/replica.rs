@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::gtid::{GtidList, InvalidGtid};
+use super::sql::values::error_without_values;
 
 /// The state of the replication IO thread (`Slave_IO_Running`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +32,7 @@ pub struct ReplicationChannel {
     #[serde(rename = "sqlRunning")]
     pub is_sql_thread_running: bool,
     pub io_error: Option<ServerError>,
+    /// The text has no values of statements or rows.
     pub sql_error: Option<ServerError>,
     /// The replication lag (`Seconds_Behind_Master`). `None` if replication is broken. A lag of 0
     /// does not prove that everything is applied.
@@ -79,6 +81,15 @@ pub struct ServerError {
 }
 
 impl ServerError {
+    fn without_values(self) -> Self {
+        const ER_SIGNAL_EXCEPTION: u32 = 1644;
+        let text = match self.code {
+            ER_SIGNAL_EXCEPTION => "a trigger or routine has raised an error".to_owned(),
+            _ => error_without_values(&self.text),
+        };
+        Self { text, ..self }
+    }
+
     /// Whether this is an error of the client library: no connection, unknown host, or connection
     /// lost.
     #[must_use]
@@ -176,7 +187,9 @@ impl ReplicationChannel {
                 }
             },
             io_error: columns.error("Last_IO_Errno", "Last_IO_Error")?,
-            sql_error: columns.error("Last_SQL_Errno", "Last_SQL_Error")?,
+            sql_error: columns
+                .error("Last_SQL_Errno", "Last_SQL_Error")?
+                .map(ServerError::without_values),
             lag_seconds: match columns.value("Seconds_Behind_Master")? {
                 Some(_) => Some(columns.number("Seconds_Behind_Master")?),
                 None => None,

@@ -32,7 +32,7 @@ mod outside;
 mod peer_sets;
 mod reading_script;
 mod server;
-mod sessions;
+pub mod sessions;
 mod without_stateful_set;
 
 use futures::future::{join, join3, join5, try_join};

@@ -6,11 +6,11 @@ use std::time::Duration;
 use crate::api::sql::NamedRow;
 use crate::model::server::Server;
 use crate::model::sessions::rates::Counters;
-use crate::model::sessions::statement::without_passwords;
 use crate::model::sessions::{
-    BACKUP_LOCK_NAME, MAX_SESSIONS, MetadataLock, RowLockWait, SLOW_STATEMENT_TIME, ServerSessions,
-    Session, SessionScope, Transaction,
+    BACKUP_LOCK_NAME, LockedObject, MAX_SESSIONS, MetadataLock, RowLockWait, SLOW_STATEMENT_TIME,
+    ServerSessions, Session, SessionScope, Transaction,
 };
+use crate::model::sql::quote_string;
 
 /// How many bytes of each statement are read.
 const STATEMENT_BYTES: usize = 200;
@@ -29,11 +29,83 @@ const COUNTERS_QUERY: &str = "SELECT LOWER(variable_name) name, variable_value v
 /// The name of the result set that proves that all statements have succeeded.
 const LAST_RESULT_SET: &str = "sessions-end";
 
+pub const LOCKS_RESULT_SET: &str = "metadata-locks";
+
+pub const HAS_LOCK_PLUGIN_SQL: &str = "EXISTS(SELECT 1 FROM information_schema.plugins WHERE \
+    plugin_name='METADATA_LOCK_INFO' AND plugin_status='ACTIVE')";
+
+pub const PLUGIN_LOCKS_QUERY: &str = "SELECT thread_id session, lock_mode mode, lock_type object, \
+    table_schema db, table_name name, 1 complete FROM information_schema.metadata_lock_info";
+
+/// `performance_schema` misses the locks from before its instrument was enabled, and shows an
+/// upgraded lock with its first mode.
+const INSTRUMENTED_LOCKS_QUERY: &str = "SELECT processlist_id session, CONCAT('MDL_',lock_type) \
+    mode, object_type object, object_schema db, object_name name FROM \
+    performance_schema.metadata_locks JOIN performance_schema.threads ON thread_id=owner_thread_id \
+    WHERE lock_status='GRANTED' AND processlist_id<>CONNECTION_ID()";
+
+/// The statements that read the metadata locks if `condition` is true, and if the server lists them
+/// as it is. The second one returns the rows.
+#[must_use]
+pub fn available_locks_statements(condition: &str) -> [String; 2] {
+    let limited = |query: &str| quote_string(&format!("{query} LIMIT {MAX_SESSIONS}"));
+    let choose_query = format!(
+        "SET @query=CASE WHEN NOT {condition} THEN 'DO 0' WHEN {HAS_LOCK_PLUGIN_SQL} THEN {} WHEN \
+         (SELECT COUNT(*) FROM information_schema.tables WHERE table_schema='performance_schema' \
+         AND table_name IN ('metadata_locks','threads') AND engine IS NOT NULL)=2 THEN {} \
+         ELSE 'DO 0' END",
+        limited(PLUGIN_LOCKS_QUERY),
+        limited(INSTRUMENTED_LOCKS_QUERY)
+    );
+    [choose_query, "EXECUTE IMMEDIATE @query".to_owned()]
+}
+
+/// The queries for sessions, transactions and row locks, each with the name of its result set.
+///
+/// While `condition` is false, the server does not fill the tables, so an ordinary check does not
+/// take the mutex of InnoDB's locks. InnoDB reports times in the system's time zone. A request that
+/// queues for a row is listed as blocking all later ones; such rows are left out.
+#[must_use]
+pub fn session_list_queries(
+    condition: &str,
+    statement_bytes: usize,
+) -> [(&'static str, String); 3] {
+    let sessions = format!(
+        "SELECT id, user, host, db, command, state, ROUND(time_ms) ms, query_id, memory_used, \
+         id=IS_USED_LOCK('{BACKUP_LOCK_NAME}') backup, LENGTH(info_binary)>{statement_bytes} cut, \
+         CONVERT(LEFT(info_binary,{statement_bytes}) USING utf8mb4) info \
+         FROM information_schema.processlist WHERE {condition} AND id<>CONNECTION_ID() \
+         LIMIT {MAX_SESSIONS}"
+    );
+    let transactions = format!(
+        "SET STATEMENT time_zone=SYSTEM FOR \
+         SELECT trx_id id, trx_mysql_thread_id session, TIMESTAMPDIFF(SECOND,trx_started,NOW()) \
+         age, TIMESTAMPDIFF(SECOND,trx_wait_started,NOW()) wait, trx_rows_modified modified, \
+         trx_rows_locked locked, trx_tables_in_use tables FROM information_schema.innodb_trx \
+         WHERE {condition} LIMIT {MAX_SESSIONS}"
+    );
+    let row_locks = format!(
+        "SELECT requesting_trx_id waiting, blocking_trx_id blocking FROM \
+         information_schema.innodb_lock_waits WHERE {condition} AND blocking_lock_id NOT IN (SELECT \
+         requested_lock_id FROM information_schema.innodb_lock_waits) LIMIT {MAX_SESSIONS}"
+    );
+    [
+        ("sessions", sessions),
+        ("transactions", transactions),
+        ("row-locks", row_locks),
+    ]
+}
+
+/// Joins queries to a script whose output `parse_result_sets` reads.
+#[must_use]
+pub fn named_queries(mark: &str, queries: &[(&str, String)]) -> String {
+    let named = |(name, query): &(&str, String)| format!("SELECT '{name}' `{mark}`;\n{query};\n");
+    queries.iter().map(named).collect()
+}
+
 /// Builds the statements that read the sessions. They work without `performance_schema`.
 ///
-/// While `@read` is false, the server does not fill the tables, so an ordinary check does not take
-/// the mutex of InnoDB's locks. InnoDB reports times in the system's time zone. A request that
-/// queues for a row is listed as blocking all later ones; such rows are left out.
+/// The locks come first, so that they include the holder of each wait that the sessions show.
 #[must_use]
 pub fn session_statements(mark: &str, scope: SessionScope) -> String {
     let is_wanted = match scope {
@@ -46,28 +118,10 @@ pub fn session_statements(mark: &str, scope: SessionScope) -> String {
         ),
     };
     let lists = format!(
-        "SET @read={is_wanted}, @start=@@timestamp, time_zone=SYSTEM;\n\
-         SELECT 'sessions' `{mark}`;\n\
-         SELECT id, user, host, command, state, ROUND(time_ms) ms, query_id, memory_used, \
-         id=IS_USED_LOCK('{BACKUP_LOCK_NAME}') backup, LEFT(info_binary,{STATEMENT_BYTES}) info \
-         FROM information_schema.processlist WHERE @read AND id<>CONNECTION_ID() \
-         LIMIT {MAX_SESSIONS};\n\
-         SELECT 'transactions' `{mark}`;\n\
-         SELECT trx_id id, trx_mysql_thread_id session, TIMESTAMPDIFF(SECOND,trx_started,NOW()) \
-         age, TIMESTAMPDIFF(SECOND,trx_wait_started,NOW()) wait, trx_rows_modified modified, \
-         trx_rows_locked locked, trx_tables_in_use tables FROM information_schema.innodb_trx \
-         WHERE @read LIMIT {MAX_SESSIONS};\n\
-         SELECT 'row-locks' `{mark}`;\n\
-         SELECT requesting_trx_id waiting, blocking_trx_id blocking FROM \
-         information_schema.innodb_lock_waits WHERE @read AND blocking_lock_id NOT IN (SELECT \
-         requested_lock_id FROM information_schema.innodb_lock_waits) LIMIT {MAX_SESSIONS};\n\
-         SELECT 'metadata-locks' `{mark}`;\n\
-         SET @query=IF(@read AND EXISTS(SELECT 1 FROM information_schema.plugins WHERE \
-         plugin_name='METADATA_LOCK_INFO' AND plugin_status='ACTIVE'),'SELECT thread_id session, \
-         lock_mode mode, table_name name FROM information_schema.metadata_lock_info \
-         LIMIT {MAX_SESSIONS}','DO 0');\n\
-         EXECUTE IMMEDIATE @query;\n\
-         SELECT '{LAST_RESULT_SET}' `{mark}`;"
+        "SET @read={is_wanted}, @start=@@timestamp;\nSELECT '{LOCKS_RESULT_SET}' `{mark}`;\n{};\n\
+         {}SELECT '{LAST_RESULT_SET}' `{mark}`;",
+        available_locks_statements("@read").join(";\n"),
+        named_queries(mark, &session_list_queries("@read", STATEMENT_BYTES))
     );
 
     match scope {
@@ -89,6 +143,19 @@ pub fn parse_sessions(
     backup_program: Option<String>,
 ) -> Option<ServerSessions> {
     sets.get(LAST_RESULT_SET)?;
+    let counters = |name: &str| parse_counters(sets.get(name)?, server);
+    Some(ServerSessions {
+        backup_program,
+        counters: counters("counters-before")
+            .zip(counters("counters-after"))
+            .map(Into::into),
+        ..parse_session_lists(sets)?
+    })
+}
+
+/// Parses the results of [`session_list_queries`], and the metadata locks.
+#[must_use]
+pub fn parse_session_lists(sets: &BTreeMap<String, Vec<NamedRow>>) -> Option<ServerSessions> {
     let rows = |name: &str| sets.get(name).into_iter().flatten().map(Row);
 
     let sessions: Option<Vec<Session>> = rows("sessions").map(parse_session).collect();
@@ -109,41 +176,55 @@ pub fn parse_sessions(
             blocking: row.number("blocking")?,
         })
     };
-    let metadata_lock = |row: Row| {
-        Some(MetadataLock {
-            session_id: row.number("session")?,
-            mode: row.text("mode"),
-            table: row.text("name"),
-        })
-    };
-    let counters = |name: &str| parse_counters(sets.get(name)?, server);
     Some(ServerSessions {
         sessions,
         detached_transactions,
         row_lock_waits: rows("row-locks")
             .map(row_lock_wait)
             .collect::<Option<_>>()?,
-        metadata_locks: rows("metadata-locks")
-            .map(metadata_lock)
+        metadata_locks: rows(LOCKS_RESULT_SET)
+            .map(parse_metadata_lock)
             .collect::<Option<_>>()?,
-        backup_program,
-        counters: counters("counters-before")
-            .zip(counters("counters-after"))
-            .map(Into::into),
+        has_all_metadata_locks: rows(LOCKS_RESULT_SET).count() != MAX_SESSIONS
+            && rows(LOCKS_RESULT_SET).any(|row| row.value("complete").is_some()),
+        ..ServerSessions::default()
+    })
+}
+
+fn parse_metadata_lock(row: Row) -> Option<MetadataLock> {
+    let object = match row.text("object").to_ascii_lowercase().split(' ').next() {
+        Some("table") => LockedObject::Table,
+        Some("schema") => LockedObject::Database,
+        Some("backup" | "global") => LockedObject::Server,
+        Some("user") => LockedObject::Name,
+        _ => LockedObject::StoredProgram,
+    };
+    Some(MetadataLock {
+        session_id: row.number("session")?,
+        mode: row.text("mode"),
+        object,
+        database: row.text("db"),
+        table: row.text("name"),
     })
 }
 
 fn parse_session(row: Row) -> Option<Session> {
+    let cut_mark = if row.value("cut") == Some("1") {
+        "…"
+    } else {
+        ""
+    };
     Some(Session {
         id: row.number("id")?,
         user: row.text("user"),
         host: row.text("host"),
+        database: row.text("db"),
         command: row.text("command"),
         state: row.text("state"),
         // A replica's time is negative if its clock is behind that of its source.
         time: Duration::from_millis(row.number("ms").unwrap_or(0)),
         query_id: row.number("query_id")?,
-        statement: row.value("info").map(without_passwords),
+        statement: row.value("info").map(|text| format!("{text}{cut_mark}")),
         memory_bytes: row.number("memory_used").unwrap_or(0),
         has_backup_lock: row.value("backup") == Some("1"),
         transaction: None,

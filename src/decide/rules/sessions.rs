@@ -15,14 +15,15 @@ DDL statement waits for an open transaction, and all later statements on the tab
 writes of all members.
 
 `kubectl mariadb kill --blockers` ends the holder's session. To keep the holder, cancel the waiting DDL statement with `kubectl mariadb kill \
---id POD:N --query`. The server names the holder only with the plugin `metadata_lock_info`; otherwise it is inferred, and marked \"probably\".";
+--id POD:N --query`. With its default settings, the server does not name the holder: `status` and `top` then list candidates, and `kill` \
+loads the plugin `metadata_lock_info` for one query to get proof.";
 
     GLOBAL_LOCK_WAIT = "MDB192", Error, "Clients wait for a global read lock or a backup stage",
     "A session has run `FLUSH TABLES WITH READ LOCK` or `BACKUP STAGE`, and writes on this server have been waiting for 5 s. A backup holds \
 such a lock briefly; a forgotten session or a backup that hangs holds it until it disconnects.
 
 `kubectl mariadb kill --blockers` ends the holder's session unless it belongs to a backup or an SST. The server names the holder only with \
-the plugin `metadata_lock_info`; otherwise it is inferred, and marked \"probably\".";
+the plugin `metadata_lock_info` or `performance_schema`. Otherwise, if several sessions may hold the lock, `kill` lists them for you to choose.";
 
     COMMIT_WAIT = "MDB193", Error, "Commits do not complete",
     "Clients have been waiting for a commit for 10 s, and no lock explains it. The storage may hang or be full, a very large transaction may \
@@ -58,4 +59,12 @@ prepared XA transaction, which outlives its session.
 
 `kubectl mariadb status` names the cause and the next command. `XA RECOVER FORMAT='SQL'` lists the prepared transactions; their coordinator \
 decides between `XA COMMIT` and `XA ROLLBACK`.";
+
+    UNPROVEN_HOLDER = "MDB828", Error, "The holder of the lock is unknown",
+    "`kill --blockers` ends only sessions that are proven to hold the lock, also with `-y`. The plugin `metadata_lock_info` gives that proof, \
+but it is not loaded in a dry run, and cannot be during a global read lock or a backup stage. InnoDB does not tell apart transactions that \
+have only read rows with a shared lock.
+
+Choose among the listed candidates, and end one with `kubectl mariadb kill --id POD:N`. With `plugin_load_add=metadata_lock_info` in its \
+configuration, a server always names the holders of table locks and global locks.";
 }

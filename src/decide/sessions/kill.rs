@@ -10,15 +10,18 @@ use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::sessions::clients::ClientDirectory;
 use crate::model::sessions::statement::DDL_KEYWORDS;
-use crate::model::sessions::waits::{Blocker, BlockerTree};
+use crate::model::sessions::waits::{Blocker, BlockerTree, WaitCause};
 use crate::model::sessions::{MemberSessions, Session};
 use crate::model::snapshot::Snapshot;
 
-use super::{Protection, describe_blocker, describe_session, describe_waits};
+use super::{Protection, describe_blocker, describe_session, describe_sessions, describe_waits};
 
 /// How long a session must have made another one wait to count as a blocker. Shorter waits are
 /// normal on a busy server.
 const MIN_BLOCKING_TIME: Duration = Duration::from_secs(1);
+
+/// How many candidates a refusal lists.
+const MAX_LISTED_CANDIDATES: usize = 10;
 
 /// The sessions that the user has asked to end.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,8 +50,6 @@ pub struct SelectedSession {
     pub pod: String,
     pub session: Session,
     pub description: String,
-    /// Whether the session is only the most probable holder of a lock.
-    pub is_inferred: bool,
     /// The `query_id` of each statement that waits behind the session.
     pub waiting_statements: Vec<u64>,
 }
@@ -74,6 +75,8 @@ impl SkipReason {
 pub struct KillPlan {
     pub targets: Vec<SelectedSession>,
     pub skipped: Vec<(SelectedSession, SkipReason)>,
+    /// With `--blockers`, the statements that wait for an unknown holder, by member and `query_id`.
+    pub unexplained_waits: Vec<(Ordinal, u64)>,
 }
 
 /// Why there is no plan.
@@ -106,6 +109,12 @@ pub fn plan_kill(
 
     let mut plan = KillPlan::default();
     for member in MemberSessions::all(snapshot) {
+        if request.selector == SessionSelector::Blockers {
+            let waits = unproven_trees(&member).flat_map(|tree| tree.waits);
+            (plan.unexplained_waits)
+                .extend(waits.map(|(_, it)| (member.ordinal, it.session.query_id)));
+        }
+
         let waits = member.waits();
         for selected in select_sessions(&request.selector, &member, clients) {
             let session = &selected.session;
@@ -148,6 +157,84 @@ fn lasting_trees<'a>(member: &MemberSessions<'a>) -> Vec<BlockerTree<'a>> {
     trees
 }
 
+fn unproven_trees<'a>(
+    member: &MemberSessions<'a>,
+) -> impl Iterator<Item = BlockerTree<'a>> + use<'a> {
+    lasting_trees(member)
+        .into_iter()
+        .filter(|tree| tree.root.is_unproven())
+}
+
+/// The members on which the plugin `metadata_lock_info` could name a holder that is unknown now.
+/// It cannot be loaded during a global lock.
+#[must_use]
+pub fn members_lacking_proof(snapshot: &Snapshot) -> Vec<Ordinal> {
+    let lacks_proof = |member: &MemberSessions| {
+        unproven_trees(member).any(|tree| tree.cause == WaitCause::TableLock)
+    };
+    MemberSessions::all(snapshot)
+        .filter(lacks_proof)
+        .map(|member| member.ordinal)
+        .collect()
+}
+
+/// Lists the candidates for an unknown holder, each with the command by which the user chooses it.
+fn refuse_unproven_holder(snapshot: &Snapshot, clients: &ClientDirectory) -> Option<Refusal> {
+    let (member, tree) = MemberSessions::all(snapshot).find_map(|member| {
+        let tree = unproven_trees(&member).next()?;
+        Some((member, tree))
+    })?;
+    let name = &snapshot.target.name;
+    let waits = member.waits();
+    let protection_of = |it: &Session| Protection::of(snapshot, &member, it, &waits, clients);
+    let kill_command = |session: &Session, flags: &str| {
+        let arguments = format!("kill {name} --id {}{flags}", member.name_of(session));
+        protection_of(session)
+            .is_none()
+            .then(|| NextCommand::plugin(&arguments))
+    };
+
+    let candidates = tree.root.candidates();
+    let described = describe_sessions(&member, candidates, MAX_LISTED_CANDIDATES, clients);
+    let mut evidence: Vec<_> = described
+        .iter()
+        .map(|it| format!("candidate: {it}"))
+        .collect();
+    let mut commands = Vec::new();
+    if let [(_, first), (1, _), ..] = &tree.waits[..]
+        && first.cause != WaitCause::RowLock
+        && let Some(cancel) = kill_command(first.session, " --query")
+    {
+        let first = describe_session(&member, first.session, clients);
+        evidence.push(format!(
+            "the others queue behind {first}; cancel it to let them continue"
+        ));
+        commands.push(cancel);
+    }
+
+    let most_probable = candidates.first()?;
+    if let Some(protection) = protection_of(most_probable) {
+        let session = member.name_of(most_probable);
+        evidence.push(format!(
+            "{session} is not to be killed: {}",
+            protection.reason()
+        ));
+        commands.push(NextCommand::plugin(&format!("top {name} --watch")));
+    } else {
+        evidence
+            .push("choose one: the most probable is first, and any may be a bystander".to_owned());
+        let listed = candidates.iter().take(MAX_LISTED_CANDIDATES);
+        commands.extend(listed.filter_map(|it| kill_command(it, "")));
+    }
+
+    let summary = format!(
+        "{}, and the holder is unknown",
+        describe_waits(&member, &tree)
+    );
+    let refusal = Refusal::new(&rule::UNPROVEN_HOLDER, summary);
+    Some(refusal.with_evidence(evidence).with_commands(commands))
+}
+
 fn select_sessions(
     selector: &SessionSelector,
     member: &MemberSessions,
@@ -156,10 +243,10 @@ fn select_sessions(
     let trees = lasting_trees(member);
     let select = |session: &Session| {
         let is_root =
-            |tree: &&BlockerTree| tree.root.session().is_some_and(|it| it.id == session.id);
-        let tree = trees.iter().find(is_root);
+            |tree: &&BlockerTree| tree.root.sessions().iter().any(|it| it.id == session.id);
+        let blocked: Vec<&BlockerTree> = trees.iter().filter(is_root).collect();
         let is_selected = match selector {
-            SessionSelector::Blockers => tree.is_some(),
+            SessionSelector::Blockers => !blocked.is_empty(),
             SessionSelector::Ids(ids) => ids.contains(&(member.pod.clone(), session.id)),
             SessionSelector::Client(client) => clients.is_session_of(session, client),
             SessionSelector::IdleInTransaction(time) => {
@@ -167,13 +254,12 @@ fn select_sessions(
             }
         };
 
-        let waits = tree.into_iter().flat_map(|tree| &tree.waits);
+        let waits = blocked.into_iter().flat_map(|tree| &tree.waits);
         is_selected.then(|| SelectedSession {
             ordinal: member.ordinal,
             pod: member.pod.clone(),
             session: session.clone(),
             description: describe_session(member, session, clients),
-            is_inferred: tree.is_some_and(|tree| tree.root.is_inferred()),
             waiting_statements: waits.map(|(_, wait)| wait.session.query_id).collect(),
         })
     };
@@ -188,6 +274,11 @@ fn obstacle_without_targets(
 ) -> Option<KillObstacle> {
     if !plan.targets.is_empty() {
         return None;
+    }
+    if !plan.unexplained_waits.is_empty()
+        && let Some(refusal) = refuse_unproven_holder(snapshot, clients)
+    {
+        return Some(KillObstacle::Refused(Box::new(refusal)));
     }
     if let Some(refusal) = refuse_skipped_sessions(request, snapshot, plan) {
         return Some(KillObstacle::Refused(Box::new(refusal)));
@@ -241,14 +332,7 @@ fn refuse_skipped_sessions(
 
     let SelectedSession { pod, session, .. } = first;
     let summary = format!("{pod}:{} is not killed: {}", session.id, reason.text());
-    let evidence = plan.skipped.iter().map(|(skipped, _)| {
-        let probably = if skipped.is_inferred {
-            "probably the blocker: "
-        } else {
-            ""
-        };
-        format!("{probably}{}", skipped.description)
-    });
+    let evidence = plan.skipped.iter().map(|it| it.0.description.clone());
     let watch = NextCommand::plugin(&format!("top {name} --watch"));
     let commands = match reason {
         SkipReason::NoStatement => vec![NextCommand::plugin(&format!("kill {name} --blockers"))],
@@ -310,9 +394,25 @@ pub fn command_without_blocking_session(
 /// prints their ids. All targets must be sessions of one server.
 #[must_use]
 pub fn kill_statement(request: &KillRequest, targets: &[&SelectedSession]) -> String {
-    let conditions = targets
-        .iter()
-        .map(|it| unchanged_condition(request, &it.session));
+    kill_unchanged_statement(request, targets.iter().map(|it| &it.session))
+}
+
+/// The same for one proven holder of a lock, which is killed without a question.
+#[must_use]
+pub fn kill_holder_statement(holder: &Session) -> String {
+    let request = KillRequest {
+        selector: SessionSelector::Blockers,
+        is_query_only: false,
+        is_confirmed_in_advance: true,
+    };
+    kill_unchanged_statement(&request, [holder].into_iter())
+}
+
+fn kill_unchanged_statement<'a>(
+    request: &KillRequest,
+    sessions: impl Iterator<Item = &'a Session>,
+) -> String {
+    let conditions = sessions.map(|it| unchanged_condition(request, it));
     let conditions: Vec<String> = conditions.collect();
     let scope = if request.is_query_only {
         "QUERY"
@@ -393,7 +493,7 @@ impl SelectedSession {
 
 impl KillPlan {
     /// Describes the trees of a later snapshot in which statements still wait that waited behind a
-    /// session of the plan.
+    /// session of the plan, or for an unknown holder.
     #[must_use]
     pub fn remaining_waits(&self, snapshot: &Snapshot, clients: &ClientDirectory) -> Vec<String> {
         let selected = self
@@ -402,6 +502,7 @@ impl KillPlan {
             .chain(self.skipped.iter().map(|it| &it.0));
         let statements: BTreeSet<(Ordinal, u64)> = selected
             .flat_map(|it| it.waiting_statements.iter().map(|id| (it.ordinal, *id)))
+            .chain(self.unexplained_waits.iter().copied())
             .collect();
 
         let mut remaining = Vec::new();

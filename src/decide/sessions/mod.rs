@@ -7,7 +7,6 @@ mod tests;
 use std::time::Duration;
 
 use crate::model::sessions::clients::ClientDirectory;
-use crate::model::sessions::statement::without_values;
 use crate::model::sessions::waits::{Blocker, BlockerTree, Wait};
 use crate::model::sessions::{MemberSessions, Session, SessionKind};
 use crate::model::snapshot::Snapshot;
@@ -16,6 +15,9 @@ use super::age::format_seconds;
 
 /// How many characters of a statement a sentence quotes.
 const QUOTED_STATEMENT_CHARS: usize = 60;
+
+/// How many holders or candidates a finding describes.
+pub const MAX_DESCRIBED_SESSIONS: usize = 3;
 
 /// Why a session is never killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,10 +99,10 @@ pub fn describe_session(
     };
 
     let time = format_time(session.time);
-    let mut facts = vec![match &session.statement {
+    let mut facts = vec![match session.statement_without_values() {
         _ if session.is_killed() => "killed, and has not ended yet".to_owned(),
         Some(statement) => {
-            let text = shorten(&without_values(statement), QUOTED_STATEMENT_CHARS);
+            let text = shorten(&statement, QUOTED_STATEMENT_CHARS);
             // Backquotes would mark a command for the user to run.
             format!("has been running \"{}\" for {time}", text.replace('`', ""))
         }
@@ -124,6 +126,20 @@ pub fn describe_session(
     format!("{name} ({}{origin}): {}", session.user, facts.join(", "))
 }
 
+/// Describes the first `limit` sessions, and counts the others.
+#[must_use]
+pub fn describe_sessions(
+    member: &MemberSessions,
+    sessions: &[&Session],
+    limit: usize,
+    clients: &ClientDirectory,
+) -> Vec<String> {
+    let (first, others) = sessions.split_at(limit.min(sessions.len()));
+    let others = (!others.is_empty()).then(|| count_of(others.len() as u64, "more session"));
+    let described = first.iter().map(|it| describe_session(member, it, clients));
+    described.chain(others).collect()
+}
+
 /// Describes what the sessions of a tree wait for, as the object of "behind".
 #[must_use]
 pub fn describe_blocker(
@@ -131,16 +147,13 @@ pub fn describe_blocker(
     tree: &BlockerTree,
     clients: &ClientDirectory,
 ) -> Option<String> {
-    match tree.root {
-        Blocker::Session {
-            session,
-            is_inferred,
-        } => {
-            let probably = if is_inferred { "probably " } else { "" };
-            Some(format!(
-                "{probably}{}",
-                describe_session(member, session, clients)
-            ))
+    match &tree.root {
+        Blocker::Sessions(sessions) => {
+            let described = describe_sessions(member, sessions, MAX_DESCRIBED_SESSIONS, clients);
+            Some(described.join("; "))
+        }
+        Blocker::Unproven(_) => {
+            Some("unknown: the server does not name the holder of this lock".to_owned())
         }
         Blocker::DetachedTransaction(transaction) => Some(format!(
             "a transaction without a session, probably a prepared XA transaction, begun {} ago",

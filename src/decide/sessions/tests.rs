@@ -75,7 +75,7 @@ fn no_other_session_is_killed_in_place_of_a_backup() {
     set_sessions(&mut snapshot, 0, sessions).backup_program = Some("mariadb-backup".to_owned());
     assert_eq!(
         refusal_code(plan(SessionSelector::Blockers, &snapshot)),
-        "MDB825"
+        "MDB828"
     );
 }
 
@@ -148,14 +148,18 @@ fn the_statement_checks_the_session_and_contains_no_text_of_the_server() {
 }
 
 #[test]
-fn a_kill_is_followed_until_the_rollback_ends_and_the_next_blocker_is_named() {
+fn a_kill_is_followed_until_the_rollback_ends_and_remaining_waits_are_named() {
     let waiter = running(3, 30, METADATA_LOCK, "ALTER TABLE t FORCE");
     let (first, second) = (
         idle(1, 40).in_transaction(900),
         idle(2, 90).in_transaction(0),
     );
     let mut snapshot = single_server_snapshot();
-    set_sessions(&mut snapshot, 0, [first, second.clone(), waiter.clone()]);
+    set_sessions(&mut snapshot, 0, [first, second.clone(), waiter.clone()]).add_table_lock(
+        1,
+        "SHARED_WRITE",
+        "s.t",
+    );
     let plan = plan(SessionSelector::Blockers, &snapshot).unwrap();
     let progress =
         |now: &Snapshot| plan.targets[0].progress(&request(SessionSelector::Blockers), now);
@@ -166,8 +170,31 @@ fn a_kill_is_followed_until_the_rollback_ends_and_the_next_blocker_is_named() {
     set_sessions(&mut snapshot, 0, [second, waiter]);
     assert_eq!(progress(&snapshot), KillProgress::Ended);
     let remaining = plan.remaining_waits(&snapshot, &ClientDirectory::default());
-    assert!(
-        remaining[0].contains("blocker: probably db-0:2 "),
-        "{remaining:?}"
+    assert!(remaining[0].contains("blocker: unknown"), "{remaining:?}");
+}
+
+#[test]
+fn no_session_is_killed_without_proof_and_every_holder_with_it() {
+    let sessions = [
+        idle(1, 90).in_transaction(0),
+        idle(2, 31).in_transaction(1),
+        idle(3, 60).in_transaction(0),
+        running(4, 30, METADATA_LOCK, "ALTER TABLE t FORCE"),
+    ];
+    let mut snapshot = single_server_snapshot();
+    set_sessions(&mut snapshot, 0, sessions.clone());
+    assert_eq!(
+        refusal_code(plan(SessionSelector::Blockers, &snapshot)),
+        "MDB828"
+    );
+    assert_eq!(members_lacking_proof(&snapshot).len(), 1);
+
+    set_sessions(&mut snapshot, 0, sessions)
+        .add_table_lock(1, "SHARED_READ", "s.t")
+        .add_table_lock(2, "SHARED_WRITE", "crm.t")
+        .add_table_lock(3, "SHARED_READ", "s.t");
+    assert_eq!(
+        target_ids(&plan(SessionSelector::Blockers, &snapshot).unwrap()),
+        [1, 3]
     );
 }

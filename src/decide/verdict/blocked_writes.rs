@@ -5,11 +5,13 @@ use std::time::Duration;
 use crate::decide::finding::{Finding, NextCommand, Rule, Severity};
 use crate::decide::rules::sessions as rule;
 use crate::decide::sessions::kill::command_without_blocking_session;
-use crate::decide::sessions::{Protection, describe_blocker, describe_waits};
+use crate::decide::sessions::{
+    MAX_DESCRIBED_SESSIONS, Protection, describe_blocker, describe_sessions, describe_waits,
+};
 use crate::model::replica::IoThreadState;
 use crate::model::sessions::clients::ClientDirectory;
 use crate::model::sessions::waits::{BlockerTree, WaitCause};
-use crate::model::sessions::{MemberSessions, SLOW_STATEMENT_TIME, SessionKind};
+use crate::model::sessions::{MemberSessions, SLOW_STATEMENT_TIME, Session, SessionKind};
 
 use super::context::VerdictContext;
 
@@ -62,7 +64,9 @@ pub(super) fn blocked_write_findings(
         blocked.retain(|(_, tree)| tree.cause != WaitCause::Commit);
     }
     // Findings of one rule are merged, and keep the commands of the first.
-    blocked.sort_by_key(|(_, tree)| !tree.root.session().is_some_and(|it| it.is_client()));
+    blocked.sort_by_key(|(_, tree)| {
+        !(tree.root.is_unproven() || tree.root.session().is_some_and(|it| it.is_client()))
+    });
     blocked
         .iter()
         .map(|(member, tree)| match tree.cause {
@@ -81,8 +85,7 @@ fn blocks_clients(member: &MemberSessions, tree: &BlockerTree) -> bool {
         .galera
         .as_ref()
         .is_some_and(|it| it.status.is_synced());
-    let certain_blocker = tree.root.session().filter(|_| !tree.root.is_inferred());
-    let limit = match certain_blocker {
+    let limit = match tree.root.session() {
         Some(blocker) if blocker.is_idle() && blocker.time >= LONG_IDLE_TIME => SLOW_STATEMENT_TIME,
         _ if tree.cause.is_in_commit() => LONG_COMMIT_WAIT,
         _ => LONG_LOCK_WAIT,
@@ -123,9 +126,24 @@ fn lock_finding(context: &VerdictContext, member: &MemberSessions, tree: &Blocke
             .with_evidence(format!("blocker on {}", member.pod), "none of its sessions"),
     };
 
-    let protection_of = |session| Protection::of(snapshot, member, session, &[], &clients);
-    match tree.root.session().map(protection_of) {
-        Some(None) => finding = finding.suggest_plugin_command(&format!("kill {name} --blockers")),
+    let candidates = tree.root.candidates();
+    for candidate in describe_sessions(member, candidates, MAX_DESCRIBED_SESSIONS, &clients) {
+        finding = finding.with_evidence("candidate", candidate);
+    }
+
+    // `kill --blockers` gets the proof that is missing here, and ends no session without it.
+    let kill_blockers = format!("kill {name} --blockers");
+    let protection_of =
+        |session: &&Session| Protection::of(snapshot, member, session, &[], &clients);
+    match tree
+        .root
+        .sessions()
+        .iter()
+        .map(protection_of)
+        .min_by_key(Option::is_some)
+    {
+        None if tree.root.is_unproven() => finding = finding.suggest_plugin_command(&kill_blockers),
+        Some(None) => finding = finding.suggest_plugin_command(&kill_blockers),
         Some(Some(protection)) => {
             finding = finding.with_evidence("not to be killed", protection.reason());
         }

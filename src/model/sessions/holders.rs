@@ -1,16 +1,17 @@
 //! Finds the session that another one waits for.
 //!
-//! InnoDB names the holder of a row lock. The holder of any other lock is named only by the plugin
-//! `metadata_lock_info`. Without it, the holder is inferred from what the sessions run, and from
-//! when they became idle.
+//! InnoDB names the holder of a row lock. For any other lock, the proof requires the server's list
+//! of metadata locks. Without proof there are only candidates, which are ranked by what they run,
+//! and by when they became idle.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::statement::{StatementKind, table_names};
+use super::proof::conflicting_holder_ids;
+use super::statement::{StatementKind, TableAccess, TableUse, used_tables};
 use super::waits::{Blocker, Wait, WaitCause, waits_for_semi_sync};
-use super::{MemberSessions, Session, SessionKind};
+use super::{LockedObject, MAX_SESSIONS, MemberSessions, MetadataLock, Session, SessionKind};
 use crate::model::wsrep::LocalState;
 
 /// How much more memory a session uses while it holds `LOCK TABLES` (10.11 and 11.8).
@@ -19,16 +20,6 @@ const LOCK_TABLES_MEMORY_BYTES: u64 = 8184;
 /// How much later than the first wait a holder may have run its last statement. It also covers that
 /// the age of a transaction is known only in whole seconds.
 const START_TOLERANCE: Duration = Duration::from_secs(2);
-
-/// The modes of a table's metadata lock that stop ordinary writes.
-const STRONG_TABLE_LOCK_MODES: [&str; 4] = [
-    "MDL_EXCLUSIVE",
-    "MDL_SHARED_NO_READ_WRITE",
-    "MDL_SHARED_NO_WRITE",
-    "MDL_SHARED_READ_ONLY",
-];
-const GLOBAL_LOCK_MODE_PREFIXES: [&str; 3] =
-    ["MDL_BACKUP_FLUSH", "MDL_BACKUP_FTWRL", "MDL_BACKUP_WAIT_"];
 
 /// Why a session may be the holder of a lock, the weakest reason first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,15 +30,13 @@ enum Suspicion {
     SeemsToLockTables,
     HasOlderTransaction,
     RunsConflictingStatement,
-    /// The plugin `metadata_lock_info` lists its lock.
-    Confirmed,
 }
 
 /// A session with what its statement tells.
 struct Candidate<'a> {
     session: &'a Session,
     kind: Option<StatementKind>,
-    tables: Vec<String>,
+    tables: Vec<TableUse>,
 }
 
 impl<'a> Candidate<'a> {
@@ -56,7 +45,9 @@ impl<'a> Candidate<'a> {
         Self {
             session,
             kind: session.statement_kind(),
-            tables: statement.map(table_names).unwrap_or_default(),
+            tables: statement
+                .map(|it| used_tables(it, &session.database))
+                .unwrap_or_default(),
         }
     }
 
@@ -65,7 +56,11 @@ impl<'a> Candidate<'a> {
     }
 
     fn shares_table_with(&self, other: &Self) -> bool {
-        self.tables.iter().any(|table| other.tables.contains(table))
+        let is_shared = |own: &TableUse| {
+            let mut tables = other.tables.iter();
+            tables.any(|it| it.database == own.database && it.name == own.name)
+        };
+        self.tables.iter().any(is_shared)
     }
 }
 
@@ -76,11 +71,14 @@ pub(super) struct HolderSearch<'a, 'm> {
     candidates: Vec<Candidate<'a>>,
     /// The waiting statements behind which others queue, the longest wait first.
     exclusive_waiters: Vec<(WaitCause, Candidate<'a>)>,
+    causes_by_waiter: BTreeMap<u64, WaitCause>,
+    /// Whether all that wait for a table are plain reads and writes, which only a strong lock stops.
+    has_only_plain_waiters: bool,
     memory_sizes: BTreeSet<u64>,
     row_lock_holders: BTreeMap<u64, Blocker<'a>>,
-    /// The holders that were found, by cause and first table. The first wait tells most about a
+    /// The holders that were found, by state and tables. The first wait tells most about a
     /// holder, so the later ones share its result.
-    found_holders: BTreeMap<(WaitCause, Option<String>), Blocker<'a>>,
+    found_holders: BTreeMap<(&'a str, Vec<TableUse>), Blocker<'a>>,
     /// Why the commits of this server do not complete, if it is known.
     commit_obstacle: Option<(WaitCause, Blocker<'a>)>,
 }
@@ -99,10 +97,17 @@ impl<'a, 'm> HolderSearch<'a, 'm> {
                     || session.transaction.is_some())
         };
 
+        let is_plain = |wait: &Wait| {
+            let waiter = Candidate::new(wait.session);
+            !waiter.is_exclusive() && !waiter.tables.is_empty()
+        };
+
         let candidates = sessions.iter().filter(may_hold_lock);
         Self {
             member,
             candidates: candidates.map(Candidate::new).collect(),
+            causes_by_waiter: waits.iter().map(|it| (it.session.id, it.cause)).collect(),
+            has_only_plain_waiters: lock_waits.clone().all(is_plain),
             exclusive_waiters: lock_waits
                 .map(|wait| (wait.cause, Candidate::new(wait.session)))
                 .filter(|(_, waiter)| waiter.is_exclusive())
@@ -120,11 +125,11 @@ impl<'a, 'm> HolderSearch<'a, 'm> {
         let is_desynced =
             galera.is_some_and(|it| it.status.local_state == LocalState::DonorDesynced);
 
-        let (cause, blocker) = match (wait.cause, self.commit_obstacle) {
+        let (cause, blocker) = match (wait.cause, self.commit_obstacle.clone()) {
             (WaitCause::RowLock, _) => {
                 let transaction = wait.session.transaction.as_ref();
                 let holder = transaction.and_then(|it| self.row_lock_holders.get(&it.id));
-                (wait.cause, holder.copied().unwrap_or(Blocker::NoSession))
+                (wait.cause, holder.cloned().unwrap_or(Blocker::NoSession))
             }
             (WaitCause::TableLock | WaitCause::GlobalLock, _) => {
                 (wait.cause, self.lock_holder(wait.cause, wait.session))
@@ -160,27 +165,108 @@ impl<'a, 'm> HolderSearch<'a, 'm> {
             *other_cause == cause && other.session.query_id < session.query_id && needs_same_lock
         };
         if let Some((_, ahead)) = self.exclusive_waiters.iter().find(is_ahead) {
-            return Blocker::Session {
-                session: ahead.session,
-                is_inferred: true,
-            };
+            return Blocker::of_session(ahead.session);
         }
 
-        let key = (cause, waiter.tables.first().filter(|_| !is_global).cloned());
+        let tables = if is_global {
+            Vec::new()
+        } else {
+            waiter.tables.clone()
+        };
+        let key = (session.state.as_str(), tables);
         if let Some(holder) = self.found_holders.get(&key) {
-            return *holder;
+            return holder.clone();
         }
-        let holder = self.most_probable_holder(is_global, &waiter);
-        self.found_holders.insert(key, holder);
+        let holder = self.find_holder(cause, &waiter);
+        self.found_holders.insert(key, holder.clone());
         holder
     }
 
-    fn most_probable_holder(&self, is_global: bool, waiter: &Candidate) -> Blocker<'a> {
-        let confirmed_ids = self.confirmed_holder_ids(is_global, waiter);
+    fn find_holder(&self, cause: WaitCause, waiter: &Candidate) -> Blocker<'a> {
+        let mut proven_ids =
+            conflicting_holder_ids(self.member, cause, waiter.session, &waiter.tables);
+        let possible_ids = self.possible_holder_ids(cause, waiter);
+        if proven_ids.is_empty() {
+            proven_ids.extend(possible_ids.iter().filter(|ids| ids.len() == 1).flatten());
+        }
+        let mut holders: Vec<_> = proven_ids
+            .iter()
+            .filter_map(|id| self.member.session(*id))
+            .collect();
+        let is_waiting = |session: &&Session| self.causes_by_waiter.contains_key(&session.id);
+        if !holders.iter().all(is_waiting) {
+            holders.retain(|it| !is_waiting(it));
+        }
+        if !holders.is_empty() {
+            return Blocker::Sessions(holders.into());
+        }
+
+        // No write completes before a DDL statement in Galera does, whoever holds the lock.
+        if let Some((WaitCause::GaleraDdl, ddl)) = &self.commit_obstacle
+            && !ddl.sessions().iter().any(is_waiting)
+        {
+            return ddl.clone();
+        }
+
+        let mut candidates = self.ranked_candidates(cause, waiter);
+        candidates.retain(|it| possible_ids.as_ref().is_none_or(|ids| ids.contains(&it.id)));
+        if candidates.is_empty() {
+            Blocker::NoSession
+        } else {
+            Blocker::Unproven(candidates.into())
+        }
+    }
+
+    /// The ids of sessions among which the holder certainly is, if the others can be ruled out.
+    fn possible_holder_ids(&self, cause: WaitCause, waiter: &Candidate) -> Option<BTreeSet<u64>> {
+        let list = self.member.list;
+        // Otherwise, it is only a conclusion that the session waits for a lock at all.
+        if self.causes_by_waiter.get(&waiter.session.id) != Some(&cause) {
+            return None;
+        }
+        let is_not_queued = |id: &u64| self.causes_by_waiter.get(id) != Some(&cause);
+
+        if list.has_all_metadata_locks {
+            let locks = list.metadata_locks.iter();
+            let relevant = locks.filter(|lock| self.may_be_in_the_way(lock, cause, waiter));
+            return Some(
+                relevant
+                    .map(|it| it.session_id)
+                    .filter(is_not_queued)
+                    .collect(),
+            );
+        }
+
+        // Only a client can take a global lock, and then it cannot write.
+        let is_decidable = cause == WaitCause::GlobalLock
+            && self.exclusive_waiters.is_empty()
+            && list.sessions.len() < MAX_SESSIONS;
+        let clients = list.sessions.iter().filter(|it| it.is_client());
+        is_decidable.then(|| clients.map(|it| it.id).filter(is_not_queued).collect())
+    }
+
+    fn may_be_in_the_way(&self, lock: &MetadataLock, cause: WaitCause, waiter: &Candidate) -> bool {
+        let is_table = lock.object == LockedObject::Table;
+        match waiter.session.state.as_str() {
+            _ if cause == WaitCause::GlobalLock => lock.object == LockedObject::Server,
+            "Waiting for table metadata lock" if self.has_only_plain_waiters => {
+                is_table && lock.prevents(TableAccess::Write)
+            }
+            // The engine's lock is requested after the metadata locks of all tables.
+            "Waiting for table level lock" => {
+                let is_waiters = |own: &MetadataLock| {
+                    own.session_id == waiter.session.id
+                        && (&own.database, &own.table) == (&lock.database, &lock.table)
+                };
+                is_table && self.member.list.metadata_locks.iter().any(is_waiters)
+            }
+            _ => !matches!(lock.object, LockedObject::Server | LockedObject::Name),
+        }
+    }
+
+    fn ranked_candidates(&self, cause: WaitCause, waiter: &Candidate) -> Vec<&'a Session> {
         let suspects = self.candidates.iter().filter_map(|candidate| {
-            let suspicion = if confirmed_ids.contains(&candidate.session.id) {
-                Suspicion::Confirmed
-            } else if is_global {
+            let suspicion = if cause == WaitCause::GlobalLock {
                 self.suspicion_of_global_lock(candidate, waiter)?
             } else {
                 self.suspicion_of_table_lock(candidate, waiter)?
@@ -188,28 +274,11 @@ impl<'a, 'm> HolderSearch<'a, 'm> {
             Some((suspicion, candidate.session))
         });
 
-        suspects
-            .max_by_key(|(suspicion, session)| (*suspicion, circumstances(session, waiter.session)))
-            .map_or(Blocker::NoSession, |(suspicion, session)| {
-                Blocker::Session {
-                    session,
-                    is_inferred: suspicion != Suspicion::Confirmed,
-                }
-            })
-    }
-
-    fn confirmed_holder_ids(&self, is_global: bool, waiter: &Candidate) -> BTreeSet<u64> {
-        let locks = self.member.list.metadata_locks.iter();
-        let conflicting = locks.filter(|lock| {
-            if is_global {
-                let mut prefixes = GLOBAL_LOCK_MODE_PREFIXES.iter();
-                prefixes.any(|prefix| lock.mode.starts_with(prefix))
-            } else {
-                waiter.tables.contains(&lock.table.to_lowercase())
-                    && (waiter.is_exclusive() || STRONG_TABLE_LOCK_MODES.contains(&&*lock.mode))
-            }
+        let mut suspects: Vec<_> = suspects.filter(|it| it.1.id != waiter.session.id).collect();
+        suspects.sort_by_key(|(suspicion, session)| {
+            Reverse((*suspicion, circumstances(session, waiter.session)))
         });
-        conflicting.map(|lock| lock.session_id).collect()
+        suspects.into_iter().map(|(_, session)| session).collect()
     }
 
     /// An ordinary statement waits only for `LOCK TABLES` or a DDL statement. An exclusive one
@@ -295,21 +364,14 @@ fn circumstances(session: &Session, waiter: &Session) -> (bool, bool, Reverse<Du
 fn row_lock_holders<'a>(member: &MemberSessions<'a>) -> BTreeMap<u64, Blocker<'a>> {
     let list = member.list;
     let mut holders_by_id: BTreeMap<u64, Vec<(Duration, Blocker)>> = BTreeMap::new();
-    let attached = list.sessions.iter().filter_map(|session| {
-        let is_inferred = false;
-        Some((
-            session.transaction.as_ref()?,
-            Blocker::Session {
-                session,
-                is_inferred,
-            },
-        ))
-    });
+    let attached = (list.sessions.iter())
+        .filter_map(|it| Some((it.transaction.as_ref()?, Blocker::of_session(it))));
     let detached = list.detached_transactions.iter();
     for (transaction, holder) in
         attached.chain(detached.map(|it| (it, Blocker::DetachedTransaction(it))))
     {
-        if transaction.id != 0 || (transaction.rows_locked > 0 && transaction.lock_wait.is_none()) {
+        let requested_rows = u64::from(transaction.lock_wait.is_some());
+        if transaction.id != 0 || transaction.rows_locked > requested_rows {
             let holders = holders_by_id.entry(transaction.id).or_default();
             holders.push((transaction.age, holder));
         }
@@ -321,12 +383,13 @@ fn row_lock_holders<'a>(member: &MemberSessions<'a>) -> BTreeMap<u64, Blocker<'a
         let holders = holders_by_id
             .get(&wait.blocking)
             .map_or(&[][..], Vec::as_slice);
-        if let Some(&(age, mut holder)) = holders.iter().max_by_key(|(age, _)| *age) {
-            if let Blocker::Session { is_inferred, .. } = &mut holder {
-                *is_inferred = holders.len() > 1;
-            }
-            edges.push((age, wait.waiting, holder));
-        }
+        let sessions = || holders.iter().filter_map(|it| it.1.session()).collect();
+        let (age, holder) = match holders {
+            [] => continue,
+            [only] => only.clone(),
+            _ => (Duration::ZERO, Blocker::Unproven(sessions())),
+        };
+        edges.push((age, wait.waiting, holder));
     }
 
     edges.sort_by_key(|(age, ..)| *age);
@@ -364,12 +427,5 @@ fn commit_obstacle<'a>(
         (Some(ddl), _) => (WaitCause::GaleraDdl, ddl),
         (None, applier) => (WaitCause::Commit, applier?),
     };
-    let is_inferred = false;
-    Some((
-        cause,
-        Blocker::Session {
-            session,
-            is_inferred,
-        },
-    ))
+    Some((cause, Blocker::of_session(session)))
 }

@@ -3,6 +3,7 @@
 
 pub mod clients;
 mod holders;
+mod proof;
 pub mod rates;
 pub mod statement;
 #[cfg(test)]
@@ -18,6 +19,7 @@ use super::fact::{Fact, Why};
 use super::names::Ordinal;
 use super::server::Server;
 use super::snapshot::Snapshot;
+use super::sql::values::without_values;
 
 use self::rates::Counters;
 use self::statement::StatementKind;
@@ -49,8 +51,10 @@ pub struct ServerSessions {
     /// The transactions without a listed session, such as prepared XA transactions.
     pub detached_transactions: Vec<Transaction>,
     pub row_lock_waits: Vec<RowLockWait>,
-    /// The granted metadata locks. Empty without the plugin `metadata_lock_info`.
+    /// The granted metadata locks. With its default settings, a server lists none.
     pub metadata_locks: Vec<MetadataLock>,
+    /// Whether a session without a listed lock certainly has none.
+    pub has_all_metadata_locks: bool,
     /// The name of a backup program that runs in the server's container.
     pub backup_program: Option<String>,
     /// The counters before and after the sessions were read.
@@ -64,13 +68,16 @@ pub struct Session {
     pub user: String,
     /// `localhost`, or the client's host and port.
     pub host: String,
+    /// The default database; empty if there is none.
+    pub database: String,
     pub command: String,
     pub state: String,
     /// For how long the statement has been running, or the session has been idle.
     pub time: Duration,
     /// The server's number of the running statement, or else of the last one.
     pub query_id: u64,
-    /// The beginning of the running statement, without passwords.
+    /// The beginning of the running statement, with `…` if it is cut. It contains values and
+    /// passwords, so only [`Self::statement_without_values`] is shown.
     pub statement: Option<String>,
     pub memory_bytes: u64,
     /// Whether the session holds the lock [`BACKUP_LOCK_NAME`].
@@ -99,14 +106,26 @@ pub struct RowLockWait {
     pub blocking: u64,
 }
 
-/// A row of `information_schema.METADATA_LOCK_INFO`.
+/// A granted metadata lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetadataLock {
     pub session_id: u64,
     /// The mode, such as `MDL_SHARED_READ`.
     pub mode: String,
-    /// The table's name; empty for other locks.
+    pub object: LockedObject,
+    pub database: String,
+    /// The name of the table or other object in the database.
     pub table: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LockedObject {
+    Server,
+    Database,
+    Table,
+    StoredProgram,
+    /// The argument of `GET_LOCK`.
+    Name,
 }
 
 /// On whose behalf a session runs.
@@ -156,6 +175,11 @@ impl Session {
     #[must_use]
     pub fn statement_kind(&self) -> Option<StatementKind> {
         self.statement.as_deref().map(StatementKind::of)
+    }
+
+    #[must_use]
+    pub fn statement_without_values(&self) -> Option<String> {
+        self.statement.as_deref().map(without_values)
     }
 
     /// The client's host without the port.

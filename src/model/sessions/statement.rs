@@ -1,5 +1,7 @@
 //! What the text of a running statement tells. The text may be cut off anywhere.
 
+use crate::model::sql::piece::{Quoting, SqlToken, SqlTokenKind, tokenize_sql};
+
 /// How `mariadb-dump` begins the statement with which it reads a table.
 const DUMP_STATEMENT_PREFIX: &str = "SELECT /*!40001 SQL_NO_CACHE */";
 
@@ -11,9 +13,8 @@ pub const DDL_KEYWORDS: [&str; 10] = [
 ];
 
 const WRITE_KEYWORDS: [&str; 6] = ["CALL", "DELETE", "INSERT", "LOAD", "REPLACE", "UPDATE"];
-const KEYWORDS_BEFORE_TABLE: [&str; 9] = [
-    "EXISTS", "FROM", "INTO", "JOIN", "ON", "TABLE", "TABLES", "TRUNCATE", "UPDATE",
-];
+/// The keywords that may stand between the one that introduces a table and its name.
+const MODIFIERS: &str = "DELAYED EXISTS HIGH_PRIORITY IF IGNORE INTO LOW_PRIORITY NOT TABLE";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StatementKind {
@@ -35,14 +36,10 @@ impl StatementKind {
             return Self::Dump;
         }
 
-        let mut words = words(statement).map(str::to_ascii_uppercase);
-        let mut first = words.next().unwrap_or_default();
-        let mut second = words.next().unwrap_or_default();
-        if first == "SET" && second == "STATEMENT" {
-            let mut wrapped = words.skip_while(|word| word != "FOR").skip(1);
-            first = wrapped.next().unwrap_or_default();
-            second = wrapped.next().unwrap_or_default();
-        }
+        let tokens = significant_tokens(statement);
+        let mut words = tokens.iter().map(|it| it.text.to_ascii_uppercase());
+        let first = words.next().unwrap_or_default();
+        let second = words.next().unwrap_or_default();
 
         match (first.as_str(), second.as_str()) {
             ("CREATE" | "DROP", "TEMPORARY")
@@ -63,97 +60,131 @@ impl StatementKind {
     }
 }
 
-/// The keywords and names of a statement, after its leading comments.
-fn words(statement: &str) -> impl Iterator<Item = &str> {
-    let mut text = statement.trim_start();
-    loop {
-        let comment_end = if text.starts_with("/*") && !text.starts_with("/*!") {
-            "*/"
-        } else if text.starts_with("--") || text.starts_with('#') {
-            "\n"
-        } else {
-            break;
-        };
-        text = text
-            .split_once(comment_end)
-            .map_or("", |it| it.1)
-            .trim_start();
-    }
-
-    text.split(|c: char| !(c.is_alphanumeric() || matches!(c, '_' | '$' | '.' | '`')))
-        .filter(|word| !word.is_empty())
-        .skip_while(|word| word.starts_with(|c: char| c.is_ascii_digit()))
+/// The least that a statement requires of a table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TableAccess {
+    Read,
+    Write,
+    Exclusive,
 }
 
-/// The names of the tables that a statement seems to use, in lower case and without their database.
-#[must_use]
-pub fn table_names(statement: &str) -> Vec<String> {
-    let introduces_table = |word: &str| {
-        let mut keywords = KEYWORDS_BEFORE_TABLE.iter();
-        keywords.any(|keyword| keyword.eq_ignore_ascii_case(word))
-    };
-    let is_modifier =
-        |word: &str| ["IF", "IGNORE", "LOW_PRIORITY"].contains(&word.to_ascii_uppercase().as_str());
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TableUse {
+    pub database: String,
+    pub name: String,
+    pub access: TableAccess,
+}
 
-    let words: Vec<&str> = words(statement).filter(|word| !is_modifier(word)).collect();
-    words
-        .windows(2)
-        .filter(|pair| introduces_table(pair[0]) && !introduces_table(pair[1]))
-        .filter_map(|pair| pair[1].rsplit('.').next())
-        .map(|name| name.trim_matches('`').to_lowercase())
+/// The tokens of a statement without its comments, and without a leading `SET STATEMENT … FOR`.
+fn significant_tokens(statement: &str) -> Vec<SqlToken<'_>> {
+    let is_read = |token: &SqlToken| {
+        token.is_significant()
+            && !token.is_unterminated
+            && !matches!(
+                token.kind,
+                SqlTokenKind::ExecutableCommentStart | SqlTokenKind::ExecutableCommentEnd
+            )
+    };
+    let mut tokens: Vec<_> = tokenize_sql(statement, Quoting::default())
+        .filter(is_read)
+        .collect();
+    if matches!(&tokens[..], [set, word, ..] if set.is_keyword("SET") && word.is_keyword("STATEMENT"))
+        && let Some(end) = tokens.iter().position(|it| it.is_keyword("FOR"))
+    {
+        tokens.drain(..=end);
+    }
+    tokens
+}
+
+fn is_one_of(token: &SqlToken, keywords: &str) -> bool {
+    keywords.split(' ').any(|keyword| token.is_keyword(keyword))
+}
+
+/// The tables that a statement names. Sessions are killed on this evidence, so in doubt a table is
+/// left out, or gets the weaker access.
+#[must_use]
+pub fn used_tables(statement: &str, default_database: &str) -> Vec<TableUse> {
+    let tokens = significant_tokens(statement);
+    let table_after = |index: usize, access| {
+        let (database, name) = qualified_name(&tokens[index + 1..])?;
+        let database = database.unwrap_or_else(|| default_database.to_owned());
+        Some(TableUse {
+            database,
+            name,
+            access,
+        })
+    };
+
+    let mut accesses = target_accesses(&tokens);
+    for (index, token) in tokens.iter().enumerate() {
+        if is_one_of(token, "FROM JOIN") && accesses.iter().all(|it| it.0 != index) {
+            accesses.push((index, TableAccess::Read));
+        }
+    }
+    accesses
+        .into_iter()
+        .filter_map(|(index, access)| table_after(index, access))
         .collect()
 }
 
-/// The statement with `?` for its strings and numbers, one `?` for a list of them, and single
-/// spaces. Statements that differ only in values have the same result.
-#[must_use]
-pub fn without_values(statement: &str) -> String {
-    let mut text = String::new();
-    let mut chars = statement.trim().chars().peekable();
-    while let Some(c) = chars.next() {
-        let is_in_name = text.ends_with(|c: char| c.is_alphanumeric() || matches!(c, '_' | '`'));
-        match c {
-            '\'' | '"' => {
-                while let Some(inner) = chars.next() {
-                    if inner == '\\' {
-                        chars.next();
-                    } else if inner == c && chars.next_if_eq(&c).is_none() {
-                        break;
-                    }
-                }
-                push_placeholder(&mut text);
-            }
-            '0'..='9' if !is_in_name => {
-                while chars
-                    .next_if(|c| c.is_alphanumeric() || *c == '.')
-                    .is_some()
-                {}
-                push_placeholder(&mut text);
-            }
-            _ if c.is_whitespace() && text.ends_with(' ') => {}
-            _ if c.is_whitespace() => text.push(' '),
-            _ => text.push(c),
+/// The tables that a statement changes or locks, each by the index of the token before its name.
+fn target_accesses(tokens: &[SqlToken]) -> Vec<(usize, TableAccess)> {
+    const OBJECTS: &str = "DATABASE EVENT FUNCTION INDEX PACKAGE PROCEDURE ROLE SCHEMA SEQUENCE \
+                           SERVER TABLE TABLES TEMPORARY TRIGGER USER VIEW";
+    let find = |keywords| tokens.iter().position(|it| is_one_of(it, keywords));
+    let one = |index: Option<usize>, access| Vec::from_iter(index.map(|it| (it, access)));
+    let object = find(OBJECTS);
+    let is_about = |keywords| object.is_some_and(|it| is_one_of(&tokens[it], keywords));
+    let commas = (0..tokens.len()).filter(|it| tokens[*it].is_symbol(","));
+    let listed = object.into_iter().chain(commas);
+    let lock_access = |index: usize| {
+        let mut words = tokens[index + 1..]
+            .iter()
+            .take_while(|it| !it.is_symbol(","));
+        if words.any(|it| it.is_keyword("WRITE")) && !words.any(|it| it.is_keyword("CONCURRENT")) {
+            (index, TableAccess::Exclusive)
+        } else {
+            (index, TableAccess::Read)
         }
+    };
+
+    let verb = tokens.first().map(|it| it.text.to_ascii_uppercase());
+    match verb.as_deref().unwrap_or_default() {
+        "UPDATE" if find("JOIN").is_some() => one(Some(0), TableAccess::Read),
+        "INSERT" | "REPLACE" | "UPDATE" => one(Some(0), TableAccess::Write),
+        "DELETE" if find("JOIN").is_none() => one(find("FROM"), TableAccess::Write),
+        "LOAD" => one(find("INTO"), TableAccess::Write),
+        "TRUNCATE" => one(Some(0), TableAccess::Exclusive),
+        "CREATE" | "DROP" if is_about("INDEX TRIGGER") => one(find("ON"), TableAccess::Exclusive),
+        "ALTER" | "CREATE" if is_about("TABLE VIEW SEQUENCE") => {
+            one(object, TableAccess::Exclusive)
+        }
+        "DROP" | "OPTIMIZE" | "RENAME" | "REPAIR" if is_about("TABLE TABLES VIEW SEQUENCE") => {
+            listed.map(|it| (it, TableAccess::Exclusive)).collect()
+        }
+        "LOCK" => listed.map(lock_access).collect(),
+        _ => Vec::new(),
     }
-    text
 }
 
-fn push_placeholder(text: &mut String) {
-    match text.trim_end().strip_suffix("?,") {
-        Some(before_list) => text.truncate(before_list.len() + 1),
-        None => text.push('?'),
-    }
-}
+/// Reads `NAME` or `DATABASE.NAME`. In this place, `"` can only enclose a name.
+fn qualified_name(tokens: &[SqlToken]) -> Option<(Option<String>, String)> {
+    let unquote = |token: &SqlToken| {
+        if token.kind == SqlTokenKind::Word {
+            return Some(token.text.to_owned());
+        }
+        ["`", "\""].into_iter().find_map(|quote| {
+            let name = token.text.strip_prefix(quote)?.strip_suffix(quote)?;
+            Some(name.replace(&quote.repeat(2), quote))
+        })
+    };
 
-/// Cuts off a statement where a password may follow (safety G5).
-#[must_use]
-pub fn without_passwords(statement: &str) -> String {
-    let upper_case = statement.to_ascii_uppercase();
-    let keyword_ends = ["IDENTIFIED", "PASSWORD"]
-        .into_iter()
-        .filter_map(|keyword| Some(upper_case.find(keyword)? + keyword.len()));
-    match keyword_ends.min() {
-        Some(end) => format!("{} …", &statement[..end]),
-        None => statement.to_owned(),
+    let start = tokens.iter().position(|it| !is_one_of(it, MODIFIERS))?;
+    match &tokens[start..] {
+        [database, dot, rest @ ..] if dot.is_symbol(".") => {
+            Some((Some(unquote(database)?), unquote(rest.first()?)?))
+        }
+        [_, cut] if cut.text == "…" => None,
+        rest => Some((None, unquote(rest.first()?)?)),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{RowLockWait, ServerSessions, Session, Transaction};
+use super::{LockedObject, MetadataLock, RowLockWait, ServerSessions, Session, Transaction};
 use crate::model::fact::Fact;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::server_report_mut;
@@ -19,6 +19,7 @@ pub(crate) fn idle(id: u64, seconds: u64) -> Session {
         id,
         user: "app".to_owned(),
         host: format!("10.88.1.15:{}", 40_000 + id),
+        database: "s".to_owned(),
         command: "Sleep".to_owned(),
         time: Duration::from_secs(seconds),
         query_id: 1_000_000 - seconds * 100 + id,
@@ -90,6 +91,20 @@ pub(crate) fn set_sessions(
 }
 
 impl ServerSessions {
+    /// Adds a lock on `DATABASE.TABLE`, as the plugin `metadata_lock_info` lists it.
+    pub(crate) fn add_table_lock(&mut self, session_id: u64, mode: &str, table: &str) -> &mut Self {
+        let (database, table) = table.split_once('.').unwrap();
+        self.has_all_metadata_locks = true;
+        self.metadata_locks.push(MetadataLock {
+            session_id,
+            mode: format!("MDL_{mode}"),
+            object: LockedObject::Table,
+            database: database.to_owned(),
+            table: table.to_owned(),
+        });
+        self
+    }
+
     /// Adds a session that waits for a row of the transaction `blocking`.
     pub(crate) fn add_row_lock_wait(&mut self, id: u64, seconds: u64, blocking: u64) -> &mut Self {
         let mut session =

@@ -1,23 +1,21 @@
 use super::clients::{ClientDirectory, ClientPod};
 use super::rates::RateMeter;
-use super::statement::{table_names, without_passwords, without_values};
+use super::statement::used_tables;
 use super::testing::*;
 use super::waits::Blocker;
 use super::*;
 use crate::model::testing::{galera_state_mut, healthy_galera, single_server_snapshot};
 use crate::model::wsrep::LocalState;
 
-/// The trees of db-0, each as `CAUSE ROOT: WAITER >NESTED …`. `?` marks an inferred root.
+/// The trees of db-0, each as `CAUSE ROOT: WAITER >NESTED …`. `?` marks the first candidate.
 fn trees(snapshot: &Snapshot) -> Vec<String> {
     let member = MemberSessions::of(snapshot, Ordinal::new(0)).unwrap();
     let describe = |tree: waits::BlockerTree| {
-        let root = match tree.root {
-            Blocker::Session {
-                session,
-                is_inferred,
-            } => {
-                format!("{}{}", session.id, if is_inferred { "?" } else { "" })
+        let root = match &tree.root {
+            Blocker::Sessions(holders) => {
+                Vec::from_iter(holders.iter().map(|it| it.id.to_string())).join("+")
             }
+            Blocker::Unproven(candidates) => format!("{}?", candidates[0].id),
             Blocker::DetachedTransaction(_) => "xa".to_owned(),
             Blocker::Sst | Blocker::NoSession => "-".to_owned(),
         };
@@ -103,20 +101,59 @@ fn writers_queue_behind_a_ddl_statement_that_waits_for_a_transaction() {
 }
 
 #[test]
-fn the_plugin_names_the_holder() {
-    let mut snapshot = single_server_snapshot();
-    let sessions = [
-        idle(1, 21).holding_lock_tables(),
-        idle(2, 0),
-        running(3, 20, METADATA_LOCK, INSERT),
+fn only_a_conflicting_lock_on_the_same_table_is_proof() {
+    let cases = [
+        ("ALTER TABLE t FORCE", "1+2"),
+        ("CREATE INDEX i ON \"crm\".\"t\" (u)", "3"),
+        ("DROP TABLE IF EXISTS x, crm.t", "3"),
+        ("RENAME TABLE T TO x", "4"),
+        ("LOCK TABLES t READ, crm.t WRITE", "3"),
+        ("CREATE TABLE x SELECT * FROM t JOIN locked", "5"),
+        ("INSERT INTO u SELECT * FROM t /* FROM locked */", "6"),
+        ("INSERT INTO locked SELECT * FROM u", "5"),
+        ("INSERT INTO a_view VALUES ('FROM locked')", "5?"),
+        ("DROP TABLE t…", "1?"),
     ];
-    let lock = |session_id, table: &str| MetadataLock {
-        session_id,
-        mode: "MDL_SHARED_READ_ONLY".to_owned(),
-        table: table.to_owned(),
-    };
-    set_sessions(&mut snapshot, 0, sessions).metadata_locks = vec![lock(1, "other"), lock(2, "t")];
-    assert_eq!(trees(&snapshot), ["TableLock 2: 3"]);
+    for (statement, root) in cases {
+        let mut snapshot = single_server_snapshot();
+        let mut sessions: Vec<Session> = (1..=6).map(|id| idle(id, 30 + id)).collect();
+        sessions.push(running(9, 20, METADATA_LOCK, statement));
+        set_sessions(&mut snapshot, 0, sessions)
+            .add_table_lock(1, "SHARED_READ", "s.t")
+            .add_table_lock(2, "SHARED_WRITE", "s.t")
+            .add_table_lock(3, "SHARED_WRITE", "crm.t")
+            .add_table_lock(4, "SHARED_READ", "s.T")
+            .add_table_lock(5, "SHARED_NO_READ_WRITE", "s.locked")
+            .add_table_lock(6, "SHARED_READ_ONLY", "s.u");
+        assert_eq!(
+            trees(&snapshot),
+            [format!("TableLock {root}: 9")],
+            "{statement}"
+        );
+    }
+}
+
+#[test]
+fn the_only_possible_holder_is_proven_if_the_list_is_complete() {
+    for (is_complete, expected) in [(true, "TableLock 2: 3"), (false, "TableLock 1?: 3")] {
+        let mut snapshot = single_server_snapshot();
+        let sessions = [
+            idle(1, 21),
+            idle(2, 90),
+            running(3, 20, METADATA_LOCK, INSERT),
+        ];
+        set_sessions(&mut snapshot, 0, sessions)
+            .add_table_lock(1, "SHARED_WRITE", "s.t")
+            .add_table_lock(2, "SHARED_READ_ONLY", "s.written_by_trigger")
+            .has_all_metadata_locks = is_complete;
+        assert_eq!(trees(&snapshot), [expected]);
+    }
+
+    let sessions = [idle(1, 21), running(2, 20, BACKUP_LOCK, INSERT)];
+    assert_eq!(
+        trees_of(single_server_snapshot(), sessions),
+        ["GlobalLock 1: 2"]
+    );
 }
 
 #[test]
@@ -209,7 +246,7 @@ fn slow_statements_short_commits_and_named_locks_are_no_waits() {
 fn statements_are_recognised_behind_comments_and_prefixes() {
     let cases = [
         (
-            "/* a */ -- b\n alter table if exists s.`T` add x int",
+            "/* a */ -- b\n alter table if exists s.`t` add x int",
             StatementKind::Ddl,
             vec!["t"],
         ),
@@ -226,7 +263,7 @@ fn statements_are_recognised_behind_comments_and_prefixes() {
         (
             "create temporary table x (i int)",
             StatementKind::Other,
-            vec!["x"],
+            vec![],
         ),
         (
             "UPDATE IGNORE a JOIN b SET v=1",
@@ -242,22 +279,9 @@ fn statements_are_recognised_behind_comments_and_prefixes() {
     ];
     for (statement, kind, tables) in cases {
         assert_eq!(StatementKind::of(statement), kind, "{statement}");
-        assert_eq!(table_names(statement), tables, "{statement}");
+        let names = used_tables(statement, "s").into_iter().map(|it| it.name);
+        assert_eq!(Vec::from_iter(names), tables, "{statement}");
     }
-}
-
-#[test]
-fn values_and_passwords_are_removed() {
-    assert_eq!(
-        without_values(
-            "UPDATE t2\n SET a = 'it''s \\' x', b=1.5e3 WHERE id IN (1, 2,3) AND c = \"cut"
-        ),
-        "UPDATE t2 SET a = ?, b=? WHERE id IN (?) AND c = ?"
-    );
-    assert_eq!(
-        without_passwords("CREATE USER é identified by 'x'"),
-        "CREATE USER é identified …"
-    );
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -59,14 +60,14 @@ impl WaitCause {
 }
 
 /// What a waiting session is behind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Blocker<'a> {
-    Session {
-        session: &'a Session,
-        /// Whether the server does not name the holder of the lock, so that this is the most
-        /// probable one.
-        is_inferred: bool,
-    },
+    /// The sessions that are proven to be in the way: at least one. Those that wait themselves are
+    /// left out if there are others.
+    Sessions(Rc<[&'a Session]>),
+    /// The server does not name the holder. It may be any of these sessions, the most probable
+    /// first.
+    Unproven(Rc<[&'a Session]>),
     /// A transaction without a session: a prepared XA transaction, or a rollback after a crash.
     DetachedTransaction(&'a Transaction),
     /// The SST that this member sends.
@@ -76,21 +77,38 @@ pub enum Blocker<'a> {
 }
 
 impl<'a> Blocker<'a> {
+    pub(super) fn of_session(session: &'a Session) -> Self {
+        Self::Sessions(Rc::new([session]))
+    }
+
     #[must_use]
-    pub const fn session(&self) -> Option<&'a Session> {
-        match *self {
-            Self::Session { session, .. } => Some(session),
-            _ => None,
+    pub fn session(&self) -> Option<&'a Session> {
+        self.sessions().first().copied()
+    }
+
+    #[must_use]
+    pub fn sessions(&self) -> &[&'a Session] {
+        match self {
+            Self::Sessions(sessions) => sessions,
+            _ => &[],
         }
     }
 
     #[must_use]
-    pub const fn is_inferred(&self) -> bool {
-        matches!(self, Self::Session { is_inferred, .. } if *is_inferred)
+    pub fn candidates(&self) -> &[&'a Session] {
+        match self {
+            Self::Unproven(candidates) => candidates,
+            _ => &[],
+        }
+    }
+
+    #[must_use]
+    pub const fn is_unproven(&self) -> bool {
+        matches!(self, Self::Unproven(_))
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wait<'a> {
     pub session: &'a Session,
     pub cause: WaitCause,
@@ -140,12 +158,16 @@ impl<'a> MemberSessions<'a> {
                 .session()
                 .filter(|it| waiting_ids.contains(&it.id))
             {
-                Some(blocker) => waits_by_blocker.entry(blocker.id).or_default().push(*wait),
-                None => behind_roots.push(*wait),
+                Some(blocker) => waits_by_blocker
+                    .entry(blocker.id)
+                    .or_default()
+                    .push(wait.clone()),
+                None => behind_roots.push(wait.clone()),
             }
         }
 
-        // Waits that no root leads to form a cycle, so one of their inferred blockers is wrong.
+        // Waits that no root leads to form a cycle, so they deadlock or were read at
+        // different moments.
         let without_root = waits.iter().map(|wait| Wait {
             blocker: Blocker::NoSession,
             ..*wait
@@ -172,18 +194,17 @@ impl<'a> MemberSessions<'a> {
     }
 
     fn add_branch(&self, trees: &mut Vec<BlockerTree<'a>>, branch: Vec<(usize, Wait<'a>)>) {
-        let Some(&(_, first)) = branch.first() else {
+        let Some((_, first)) = branch.first() else {
             return;
         };
-        let root = first.blocker;
+        let root = first.blocker.clone();
         let cause = match root.session() {
             Some(session) if self.runs_galera_ddl(session) => WaitCause::GaleraDdl,
             _ => first.cause,
         };
 
-        let has_same_root = |tree: &&mut BlockerTree| match (tree.root.session(), root.session()) {
-            (Some(one), Some(other)) => one.id == other.id,
-            _ => tree.root == root && tree.cause == cause,
+        let has_same_root = |tree: &&mut BlockerTree| {
+            tree.root == root && (root.session().is_some() || tree.cause == cause)
         };
         match trees.iter_mut().find(has_same_root) {
             Some(tree) => tree.waits.extend(branch),

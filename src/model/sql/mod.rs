@@ -7,6 +7,7 @@ pub mod piece;
 pub mod session;
 pub mod shell;
 pub mod split;
+pub mod values;
 
 pub use guard::ensure_read_only;
 pub use local::is_server_local;

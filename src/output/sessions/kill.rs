@@ -46,7 +46,7 @@ pub struct KilledSession {
     pub description: String,
     /// The number of sessions that waited behind it.
     pub blocked_sessions: usize,
-    /// Whether the session is only the most probable holder of their lock.
+    /// Always false: only a proven holder counts as blocking them.
     #[serde(rename = "inferred")]
     pub is_inferred: bool,
     pub result: SessionResult,
@@ -84,7 +84,7 @@ impl KillReport {
             session: SessionDetails::new(&selected.pod, &selected.session, clients),
             description: selected.description.clone(),
             blocked_sessions: selected.waiting_statements.len(),
-            is_inferred: selected.is_inferred,
+            is_inferred: false,
             result: skip_reason.map_or(SessionResult::Planned, |_| SessionResult::Skipped),
             reason: skip_reason.map(str::to_owned),
         };
@@ -151,11 +151,10 @@ impl KillReport {
 
     pub fn render_plan(&self, out: &mut StyledText) {
         for entry in &self.sessions {
-            let probably = if entry.is_inferred { "probably " } else { "" };
             let mut text = entry.description.clone();
             if entry.blocked_sessions > 0 {
                 let blocked = count_of(entry.blocked_sessions as u64, "session");
-                text = format!("{text}; {probably}blocks {blocked}");
+                text = format!("{text}; blocks {blocked}");
             }
             let (prefix, text) = match &entry.reason {
                 Some(reason) => (
@@ -184,11 +183,6 @@ impl KillReport {
             let text =
                 format!("The changes of the {what} are rolled back. No committed row is lost.");
             out.push_wrapped(Vec::new(), TextStyle::Plain, &text);
-        }
-        if planned().any(|it| it.is_inferred) {
-            let text =
-                "The server does not name the holder of this lock, so another session may hold it.";
-            out.push_wrapped(Vec::new(), TextStyle::Plain, text);
         }
     }
 

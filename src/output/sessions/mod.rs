@@ -30,7 +30,7 @@ pub struct SessionDetails {
     pub state: String,
     /// For how long the statement has been running, or the session has been idle.
     pub time_seconds: u64,
-    /// The first 200 bytes of the running statement, cut off before a password.
+    /// The beginning of the running statement, with `?` for its values.
     pub statement: Option<String>,
     /// The age of the open InnoDB transaction. `null` if there is none.
     pub transaction_seconds: Option<u64>,
@@ -52,7 +52,7 @@ impl SessionDetails {
             command: session.command.clone(),
             state: session.state.clone(),
             time_seconds: session.time.as_secs(),
-            statement: session.statement.clone(),
+            statement: session.statement_without_values(),
             transaction_seconds: session.transaction.as_ref().map(|it| it.age.as_secs()),
             rows_to_roll_back: session.rows_to_roll_back(),
         }

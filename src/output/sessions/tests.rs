@@ -15,7 +15,7 @@ use crate::output::structured::serialize_document;
 use crate::output::styled::StyledText;
 
 fn crowded_cluster() -> Snapshot {
-    let hostile = format!("SELECT '\x1b[2J\x07' FROM {}", "t".repeat(150));
+    let hostile = format!("SELECT `\x1b[2J\x07` FROM {}", "t".repeat(150));
     let mut snapshot = healthy_galera();
     let holder = idle(1, 400).in_transaction(1200);
     let sessions = set_sessions(

@@ -11,14 +11,13 @@ use super::SessionDetails;
 use super::top_screen::render_top;
 use crate::cli::global::OutputFormat;
 use crate::cli::sessions::SessionGrouping;
-use crate::decide::sessions::{Protection, describe_blocker, describe_waits};
+use crate::decide::sessions::{Protection, describe_blocker, describe_session, describe_waits};
 use crate::decide::verdict::compute_verdict_ignoring_sessions;
 use crate::failure::Exit;
 use crate::model::fact::WatchInterruption;
 use crate::model::names::Ordinal;
 use crate::model::sessions::clients::ClientDirectory;
 use crate::model::sessions::rates::Rates;
-use crate::model::sessions::statement::without_values;
 use crate::model::sessions::waits::{BlockerTree, WaitCause};
 use crate::model::sessions::{MAX_SESSIONS, MemberSessions, Session};
 use crate::model::snapshot::Snapshot;
@@ -115,16 +114,26 @@ pub struct BlockerReport {
     pub summary: String,
     /// What they are behind. `null` if nothing on this server is known to cause the waits.
     pub description: Option<String>,
-    /// `null` if the blocker is not a session.
+    /// `null` if the blocker is not a session, or is unknown.
     pub session: Option<SessionDetails>,
-    /// Whether the session is only the most probable holder of the lock.
+    /// Whether the server does not name the holder of the lock, so that there are only candidates.
     #[serde(rename = "inferred")]
     pub is_inferred: bool,
+    /// The sessions that may hold the lock if its holder is unknown, the most probable first.
+    pub candidates: Vec<LockCandidate>,
     /// Why `kill` does not end the session. `null` if it does, or if there is no session.
     pub protected: Option<&'static str>,
     pub longest_wait_seconds: u64,
     /// Each session is followed by those that wait behind it.
     pub waiting: Vec<WaitingSession>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct LockCandidate {
+    pub session: SessionDetails,
+    pub description: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -303,7 +312,7 @@ fn group_name(
     match grouping {
         SessionGrouping::Client => Some(clients.client_of(session)),
         SessionGrouping::User => Some(session.user.clone()),
-        SessionGrouping::Statement => session.statement.as_deref().map(without_values),
+        SessionGrouping::Statement => session.statement_without_values(),
     }
 }
 
@@ -354,6 +363,10 @@ impl BlockerReport {
         let details = |session: &Session| SessionDetails::new(&member.pod, session, clients);
         let root = tree.root.session();
         let protection = root.and_then(|it| Protection::of(snapshot, member, it, &[], clients));
+        let candidates = tree.root.candidates().iter().map(|it| LockCandidate {
+            session: details(it),
+            description: describe_session(member, it, clients),
+        });
         let waiting = tree.waits.iter().map(|(depth, wait)| WaitingSession {
             session: details(wait.session),
             cause: wait.cause,
@@ -367,7 +380,8 @@ impl BlockerReport {
             summary: describe_waits(member, tree),
             description: describe_blocker(member, tree, clients),
             session: root.map(details),
-            is_inferred: tree.root.is_inferred(),
+            is_inferred: tree.root.is_unproven(),
+            candidates: candidates.collect(),
             protected: protection.map(Protection::reason),
             longest_wait_seconds: tree.longest_wait().as_secs(),
             waiting: waiting.collect(),

@@ -59,10 +59,16 @@ pub(super) fn render_top(report: &TopReport, wide: bool, out: &mut StyledText) {
     if report
         .blockers
         .iter()
-        .any(|it| it.session.is_some() && it.protected.is_none())
+        .any(|it| it.is_inferred || (it.session.is_some() && it.protected.is_none()))
     {
+        let has_unknown_holder = report.blockers.iter().any(|it| it.is_inferred);
+        let verb = if has_unknown_holder {
+            "find and end"
+        } else {
+            "end"
+        };
         let hint = format!(
-            "To end the blockers: `kubectl mariadb kill {} --blockers`",
+            "To {verb} the blockers: `kubectl mariadb kill {} --blockers`",
             report.name
         );
         out.push_wrapped(Vec::new(), TextStyle::Plain, &hint);
@@ -179,6 +185,12 @@ fn render_blocker(blocker: &BlockerReport, max_waiters: usize, wide: bool, out: 
             &text,
         );
     }
+
+    for candidate in blocker.candidates.iter().take(max_waiters) {
+        let prefix = vec![Span::new(TextStyle::Faint, "candidate: ")];
+        out.push_wrapped(prefix, TextStyle::Plain, &candidate.description);
+    }
+    render_omitted(blocker.candidates.len(), max_waiters, "more candidate", out);
 
     // A session is shown if it is among the first behind its blocker, and that one is shown.
     let mut seen_by_depth: Vec<usize> = Vec::new();

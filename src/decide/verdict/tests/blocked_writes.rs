@@ -103,7 +103,8 @@ fn a_blocked_applier_explains_the_commits_of_other_members() {
     assert_eq!(warning_codes(&snapshot), ["MDB191"]);
     let finding = &compute_verdict(&snapshot).findings[0];
     assert!(
-        finding.evidence[0].value.starts_with("probably db-1:1 "),
+        finding.evidence[0].value.starts_with("unknown")
+            && finding.evidence[1].value.starts_with("db-1:1 "),
         "{finding:?}"
     );
     assert_eq!(

@@ -21,7 +21,7 @@ use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
 const WRITER_DELAY: Duration = Duration::from_millis(100);
 const POD_TIMEOUT: &str = "--pod-timeout=15s";
 
-/// Each kind of lock is held in turn, beside idle sessions that hold none.
+/// Each kind of lock is held in turn, beside idle sessions and a transaction that hold none.
 pub fn locks(stage: &TestStage) -> Result<()> {
     let cases = [
         ("MDB190", "BEGIN; SELECT COUNT(*) FROM w0 FOR UPDATE", None),
@@ -50,6 +50,10 @@ pub fn locks(stage: &TestStage) -> Result<()> {
         thread::sleep(Duration::from_secs(2));
         let mut holder = connect(stage)?;
         holder.query_drop(lock)?;
+        // This transaction is the more probable holder: it began just before the wait.
+        if queued_ddl.is_some() {
+            earlier_bystander.query_drop("BEGIN; SELECT * FROM w1 LIMIT 1")?;
+        }
         let mut ddl_session = connect(stage)?;
         let ddl = thread::spawn(move || queued_ddl.map(|ddl| ddl_session.query_drop(ddl)));
         thread::sleep(Duration::from_secs(1));
@@ -57,7 +61,11 @@ pub fn locks(stage: &TestStage) -> Result<()> {
 
         let holder_name = format!("db-0:{}", holder.connection_id());
         let finding = wait_for_finding(stage, code, &format!("{holder_name} "))?;
-        let killed = run_first_command(stage, &finding, &["--yes", "--output=json"])?;
+        let killed = if code == "MDB192" {
+            choose_candidate(stage, &holder_name)?
+        } else {
+            run_first_command(stage, &finding, &["--yes", "--output=json"])?
+        };
         let killed: Value = serde_json::from_str(&killed)?;
         let session = &killed["sessions"][0];
         ensure!(
@@ -69,18 +77,44 @@ pub fn locks(stage: &TestStage) -> Result<()> {
             holder.query_drop("DO 0").is_err(),
             "{lock}: the holder is still connected"
         );
-        earlier_bystander.query_drop("DO 0")?;
+        earlier_bystander.query_drop("COMMIT")?;
         later_bystander.query_drop("DO 0")?;
         // The statement may have outlasted the timeout of its connection.
         drop(ddl.join());
         wait_until_healthy(stage)?;
     }
 
+    let plugins = stage.cluster.sql(0, "SELECT name FROM mysql.plugin")?;
+    ensure!(!plugins.contains("METADATA"), "still installed: {plugins}");
     finish(
         stage,
         writers,
         "row, table and metadata locks, a global read lock and a backup stage",
     )
+}
+
+/// The holder of a global lock cannot be proven, so `kill` refuses, and the user chooses it.
+fn choose_candidate(stage: &TestStage, holder: &str) -> Result<String> {
+    let refused = run_expecting_exit(
+        stage,
+        &["kill", "db", "--blockers", "--yes", POD_TIMEOUT],
+        5,
+    )?;
+    ensure!(
+        refused.stdout.contains(&format!("kill db --id {holder} ")),
+        "{}",
+        describe_output(&refused)
+    );
+    let chosen = [
+        "kill",
+        "db",
+        "--id",
+        holder,
+        "--yes",
+        "--output=json",
+        POD_TIMEOUT,
+    ];
+    Ok(run_expecting_exit(stage, &chosen, 0)?.stdout)
 }
 
 /// A long `ALTER TABLE` on one member stops the writers of another table on all members.
