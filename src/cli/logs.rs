@@ -71,8 +71,9 @@ pub struct LogsArgs {
 /// Write an archive for a bug report or a vendor
 ///
 /// The archive has the status, the timeline, the Kubernetes objects and events, the state of each
-/// server and of its data directory, and the logs. Passwords, the values of Secrets and the values in
-/// statements are removed. Names of hosts, users and tables are not: read it before you pass it on.
+/// server and of its data directory, and the logs. Objects keep only the values that are known to be
+/// harmless. Logs lose secrets and the values in statements as far as they are recognised. Names of
+/// hosts, users and tables stay: read the archive before you pass it on.
 ///
 /// What cannot be read is listed, and does not change the exit code.
 #[derive(Args, Clone, Debug)]

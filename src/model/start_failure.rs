@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fact::Fact;
 use super::redaction::find_secret_start;
+use super::sql::values::error_without_values;
 
 /// A container that should be running but is not, or whose last start failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -372,6 +373,12 @@ pub fn redact_log_line(line: &str) -> String {
         .split(" To force cluster bootstrap")
         .next()
         .unwrap_or(message);
+
+    let quotes_data = ["Slave SQL: ", "Duplicate entry '", ". Query: '"]
+        .iter()
+        .any(|it| message.contains(it));
+    let without_values = quotes_data.then(|| error_without_values(message));
+    let message = without_values.as_deref().unwrap_or(message);
 
     let (shown, suffix) = match find_secret_start(message) {
         Some(end) if end < message.len() => (&message[..end], " (the rest is not shown)"),

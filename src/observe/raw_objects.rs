@@ -78,7 +78,10 @@ impl RawObjects {
             found.add(resource, listed);
         }
 
-        let config_maps = found.mounted_config_maps();
+        let mut config_maps = BTreeSet::new();
+        for (_, set) in &found.objects {
+            referenced_config_maps(&set["spec"]["template"], &mut config_maps);
+        }
         (found.get(
             api,
             namespace,
@@ -126,23 +129,10 @@ impl RawObjects {
         self.unread.push(MissingFact { subject, pod, why });
     }
 
-    fn mounted_config_maps(&self) -> BTreeSet<String> {
-        let volumes = (self.objects.iter())
-            .filter_map(|(_, set)| set["spec"]["template"]["spec"]["volumes"].as_array())
-            .flatten();
-        let with_projected = volumes.flat_map(|volume| {
-            let sources = volume["projected"]["sources"].as_array();
-            sources.into_iter().flatten().chain([volume])
-        });
-        with_projected
-            .filter_map(|source| Some(source["configMap"]["name"].as_str()?.to_owned()))
-            .collect()
-    }
-
     async fn learn_secrets(&mut self, api: &Api, namespace: &str) {
+        self.secrets = KnownSecrets::from_objects(self.objects.iter().map(|it| &it.1));
         let mut names = BTreeSet::new();
         for (_, object) in &self.objects {
-            self.secrets.add_from_object(object);
             referenced_secrets(object, &mut names);
         }
         if let Some(password) = api.password() {
@@ -160,5 +150,16 @@ impl RawObjects {
                 Err(why) => self.add_unread("secrets", why),
             }
         }
+    }
+}
+
+/// Adds the names of the ConfigMaps from which a pod template takes files or variables.
+fn referenced_config_maps(value: &Value, names: &mut BTreeSet<String>) {
+    for reference in ["configMap", "configMapRef", "configMapKeyRef"] {
+        names.extend(value[reference]["name"].as_str().map(str::to_owned));
+    }
+    let fields = value.as_object().into_iter().flat_map(|it| it.values());
+    for child in fields.chain(value.as_array().into_iter().flatten()) {
+        referenced_config_maps(child, names);
     }
 }

@@ -23,9 +23,14 @@ use crate::cli::global::OutputFormat;
 use crate::decide::MissingFacts;
 use crate::failure::Exit;
 use crate::model::names::Target;
-use crate::model::redaction::{KnownSecrets, TextRedactor, redact_document};
+use crate::model::redaction::{KnownSecrets, TextRedactor, redact_document, redact_object};
 use crate::model::snapshot::Snapshot;
 use crate::model::text_log::{LogKind, LogLine, LogSource};
+
+const REDACTION_NOTICE: &str = "Variables, commands, options, annotations and ConfigMaps keep only \
+    values that are known to be harmless. Logs and messages are free text: echoes of the other \
+    values, and the values in statements, were removed as far as they were recognised. Names of \
+    hosts, users and tables stay. Read the files before you pass them on.";
 
 pub struct ReportArchive<'a> {
     tar: tar::Builder<GzEncoder<&'a File>>,
@@ -58,7 +63,9 @@ impl<'a> ReportArchive<'a> {
     ) -> io::Result<()> {
         for (resource, object) in objects {
             let name = object["metadata"]["name"].as_str().unwrap_or_default();
-            self.add_document(&format!("objects/{resource}/{name}.json"), object)?;
+            let mut redacted = object.clone();
+            redact_object(&mut redacted, self.secrets);
+            self.add_json(&format!("objects/{resource}/{name}.json"), &redacted)?;
         }
         self.add_document("objects/events.json", &snapshot.objects.events)?;
         self.add_document("objects/nodes.json", &snapshot.objects.nodes)?;
@@ -74,6 +81,10 @@ impl<'a> ReportArchive<'a> {
     pub fn add_document(&mut self, path: &str, document: &impl Serialize) -> io::Result<()> {
         let mut value = serde_json::to_value(document)?;
         redact_document(&mut value, self.secrets);
+        self.add_json(path, &value)
+    }
+
+    fn add_json(&mut self, path: &str, value: &Value) -> io::Result<()> {
         let text = format!("{value:#}\n");
         self.add_file(path, text.len() as u64, text.as_bytes())
     }
@@ -128,6 +139,7 @@ impl<'a> ReportArchive<'a> {
             file: None,
             contents: self.paths.clone(),
             unseen: unread_facts(unread),
+            redaction: REDACTION_NOTICE,
         };
         summary.contents.sort();
         self.add_document("report.json", &summary)?;
@@ -179,6 +191,8 @@ pub struct ReportSummary {
     pub contents: Vec<String>,
     /// What could not be read, and is missing in the archive.
     pub unseen: Vec<UnreadFact>,
+    /// What was removed, and what cannot be guaranteed.
+    pub redaction: &'static str,
 }
 
 impl CommandOutput for ReportSummary {
@@ -188,7 +202,7 @@ impl CommandOutput for ReportSummary {
         for unread in &self.unseen {
             let mut text = describe_unread_fact(unread);
             if unread.information_kind == "secrets" {
-                text.push_str("; their values were removed only where passwords usually stand");
+                text.push_str("; in logs and messages, their values were removed only where passwords usually stand");
             }
             let prefix = Span::new(TextStyle::Warning, "warning: ");
             out.push_wrapped(vec![prefix], TextStyle::Plain, &text);
@@ -196,8 +210,7 @@ impl CommandOutput for ReportSummary {
 
         let text = format!(
             "wrote {} with {} files about {}/{}\n\
-             Passwords and the values in statements were removed. Names of hosts, users and tables \
-             were not: read the files before you pass them on.",
+             {REDACTION_NOTICE}",
             self.file.as_deref().unwrap_or_default(),
             self.contents.len() + 1,
             self.namespace,

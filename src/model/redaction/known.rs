@@ -9,6 +9,9 @@ use base64::engine::general_purpose::STANDARD;
 use regex::Regex;
 use serde_json::Value;
 
+use super::echoes::EchoedWords;
+use super::objects::filter_object;
+use super::settings::ValueFilter;
 use super::{REMOVED, compile};
 
 /// Shorter values are part of too many words. They are removed only where secrets usually stand.
@@ -20,7 +23,7 @@ const MIN_OTHER_VALUE_LENGTH: usize = 8;
 static SECRET_NAME: LazyLock<Regex> = LazyLock::new(|| {
     compile(concat!(
         r"(?i)(password|passwd|passphrase|secret|token|credentials?|auth|authorization",
-        r"|(^|[._-])(pass|pwd?)|[._-]key|(api|access|private|secret)key)([._-]?hash)?$",
+        r"|(^|[._-])(pass|pwd?)|[._-]key|(api|access|file|private|secret)key)([._-]?hash)?$",
     ))
 });
 /// Matches an option or a variable with its value, which ends with the word or at its quote.
@@ -31,21 +34,50 @@ pub(super) fn is_secret_name(name: &str) -> bool {
     SECRET_NAME.is_match(name)
 }
 
-/// Secret values, the longest first, so that none is left in part.
+/// Texts, the longest first, so that none is left in part.
+type LongestFirst = BTreeSet<(Reverse<usize>, String)>;
+
 #[derive(Default)]
-pub struct KnownSecrets(BTreeSet<(Reverse<usize>, String)>);
+pub struct KnownSecrets {
+    values: LongestFirst,
+    /// What was removed from the objects, and may be secret.
+    removed_texts: LongestFirst,
+    removed_words: EchoedWords,
+}
+
+fn insert_with_encodings(texts: &mut LongestFirst, value: &str) {
+    let json = Value::from(value).to_string();
+    let in_json = json[1..json.len() - 1].to_owned();
+    for form in [value.to_owned(), STANDARD.encode(value), in_json] {
+        texts.insert((Reverse(form.len()), form));
+    }
+}
 
 impl KnownSecrets {
-    pub fn add(&mut self, value: &str) {
-        let value = value.trim();
-        if value.len() < MIN_SECRET_LENGTH {
-            return;
+    /// Collects what the objects contain in clear, apart from what is known to be harmless.
+    pub fn from_objects<'a>(objects: impl IntoIterator<Item = &'a Value>) -> Self {
+        let mut secrets = Self::default();
+        let mut filter = ValueFilter::default();
+        for object in objects {
+            secrets.add_from_object(object);
+            filter_object(&mut object.clone(), &mut filter);
         }
 
-        let json = Value::from(value).to_string();
-        let in_json = json[1..json.len() - 1].to_owned();
-        for form in [value.to_owned(), STANDARD.encode(value), in_json] {
-            self.0.insert((Reverse(form.len()), form));
+        let words = &mut secrets.removed_words;
+        filter.kept.iter().for_each(|it| words.add_public(it));
+        filter.removed.iter().for_each(|it| words.add_removed(it));
+        for text in filter.removed.iter().chain(&filter.changed_commands) {
+            if !text.contains('\n') && words.is_distinctive(text) {
+                insert_with_encodings(&mut secrets.removed_texts, text);
+            }
+        }
+        secrets
+    }
+
+    pub fn add(&mut self, value: &str) {
+        let value = value.trim();
+        if value.len() >= MIN_SECRET_LENGTH {
+            insert_with_encodings(&mut self.values, value);
         }
     }
 
@@ -60,6 +92,7 @@ impl KnownSecrets {
             }
 
             self.add_from_assignments(&text);
+            self.removed_words.add_removed(&text);
             let is_configuration = text.contains("]\n");
             let is_secret = |line: &&str| {
                 is_secret_name(key) || !is_configuration && line.len() >= MIN_OTHER_VALUE_LENGTH
@@ -70,7 +103,7 @@ impl KnownSecrets {
 
     /// Adds the secrets that an object contains in clear: in variables, options and configuration
     /// files.
-    pub fn add_from_object(&mut self, value: &Value) {
+    fn add_from_object(&mut self, value: &Value) {
         match value {
             Value::String(text) => self.add_from_assignments(text),
             Value::Array(items) => items.iter().for_each(|item| self.add_from_object(item)),
@@ -109,9 +142,23 @@ impl KnownSecrets {
         }
     }
 
+    /// Removes the whole values and commands that were removed from the objects.
+    pub(super) fn remove_echoed_texts(&self, mut text: String) -> String {
+        for (_, removed) in &self.removed_texts {
+            if text.contains(removed) {
+                text = text.replace(removed, REMOVED);
+            }
+        }
+        text
+    }
+
+    pub(super) fn remove_echoed_words(&self, text: String) -> String {
+        self.removed_words.remove_from(text)
+    }
+
     /// Removes the secrets for which `is_wanted` is true.
     pub(super) fn remove_from(&self, mut text: String, is_wanted: impl Fn(&str) -> bool) -> String {
-        for (_, secret) in &self.0 {
+        for (_, secret) in &self.values {
             if is_wanted(secret) && text.contains(secret) {
                 text = text.replace(secret, REMOVED);
             }

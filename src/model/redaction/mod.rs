@@ -1,10 +1,14 @@
 //! Removes secrets and the values in statements from texts and objects that are passed on.
 //!
-//! Two means complement each other. Whatever stands where secrets usually stand is removed, and a
-//! value that is known to be secret is removed wherever it stands. In doubt, more is removed.
+//! An object keeps only the values that are known to be harmless. A log or message is free text, so
+//! it loses the echoes of the other values, the values of Secrets, and whatever stands where secrets
+//! usually stand.
 
+mod echoes;
+mod harmless;
 mod known;
 mod objects;
+mod settings;
 mod text;
 
 use std::sync::LazyLock;
@@ -12,7 +16,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 pub use self::known::KnownSecrets;
-pub use self::objects::{redact_document, referenced_secrets};
+pub use self::objects::{redact_document, redact_object, referenced_secrets};
 pub use self::text::TextRedactor;
 
 /// Stands where something was removed.
@@ -23,11 +27,12 @@ static SECRET_MARKER: LazyLock<Regex> = LazyLock::new(|| {
     compile(concat!(
         r"(?i)password|passwd|passphrase|pwd|secret|token|identified|credential|bearer |near '",
         r"|(auth|authorization|pass|pw|[a-z][_-]key|apikey)['\x22]?\s*[=:]|(^|\s)-p|--pass\s",
+        r"|https?://[^\s?@]*\?",
     ))
 });
 /// Matches an address or a DSN up to the `@` after its password. The password is the group.
 static ADDRESS_WITH_PASSWORD: LazyLock<Regex> =
-    LazyLock::new(|| compile(r"://(\S*)@|\w:([^\s/]\S*)@(?:tcp\(|unix\(|\w)"));
+    LazyLock::new(|| compile(r"://(\S*)@|\w:([^\s/]\S*)@(?:tcp\(|unix\(|[\w(/])"));
 /// Phrases that begin with a secret marker but contain no secret.
 const HARMLESS_PHRASES: &[&str] = &[
     "password: yes)",

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
+use super::harmless::{is_harmless_anywhere, is_harmless_field, is_harmless_metadata};
 use super::known::is_secret_name;
-use super::{KnownSecrets, REMOVED, TextRedactor, find_secret_start};
+use super::settings::ValueFilter;
+use super::{KnownSecrets, REMOVED, TextRedactor};
+use crate::model::sql::values::error_without_values;
 
 /// Fields that repeat the whole object.
 const COPIES: [&str; 3] = [
@@ -13,85 +16,116 @@ const COPIES: [&str; 3] = [
     "kubectl.kubernetes.io/last-applied-configuration",
     "kapp.k14s.io/original",
 ];
-/// The ends of the names of variables whose values are shown. Any other may be a secret.
-const HARMLESS_VARIABLE_ENDS: [&str; 14] = [
-    "_ADDRESS",
-    "_BOOTSTRAP",
-    "_DATABASE",
-    "_DEBUG",
-    "_DIR",
-    "_ENABLED",
-    "_FILE",
-    "_FLAGS",
-    "_HOST",
-    "_MODE",
-    "_NAME",
-    "_PORT",
-    "_USER",
-    "TZ",
-];
+/// The fields of an object's status in which controllers write free text.
+const MESSAGE_FIELDS: [&str; 3] = ["message", "lastIOError", "lastSQLError"];
 
-/// Redacts every string of an object or a document.
-pub fn redact_document(value: &mut Value, secrets: &KnownSecrets) {
+/// Removes every string of a Kubernetes object that is not known to be harmless.
+pub fn redact_object(object: &mut Value, secrets: &KnownSecrets) {
+    filter_object(object, &mut ValueFilter::default());
+    for_each_string(object, "", "", &mut |_, name, text| {
+        if name == "lastSQLError" {
+            *text = error_without_values(text);
+        }
+        *text = if MESSAGE_FIELDS.contains(&name) {
+            TextRedactor::new(secrets).redact_text(text)
+        } else {
+            secrets.remove_from(std::mem::take(text), |_| true)
+        };
+    });
+}
+
+/// Redacts a document of this program. Its fields are a fixed selection of facts, but its
+/// sentences may quote anything.
+pub fn redact_document(document: &mut Value, secrets: &KnownSecrets) {
+    for_each_string(document, "", "", &mut |parent, name, text| {
+        let redactor = TextRedactor::new(secrets);
+        *text = match (parent, name) {
+            ("providerOptions", _) => {
+                redactor.redact_text(&ValueFilter::default().filter_setting(name, text))
+            }
+            (_, "statement" | "query") => redactor.redact_whole_statement(text),
+            _ if is_secret_name(name) => REMOVED.to_owned(),
+            _ => redactor.redact_text(text),
+        };
+    });
+}
+
+/// Visits each string with the names of its field's parent and of its field.
+fn for_each_string(
+    value: &mut Value,
+    parent: &str,
+    name: &str,
+    visit: &mut dyn FnMut(&str, &str, &mut String),
+) {
     match value {
-        Value::String(text) => *text = TextRedactor::new(secrets).redact_text(text),
-        Value::Array(items) => redact_list(items, secrets),
-        Value::Object(fields) => redact_fields(fields, secrets),
+        Value::String(text) => visit(parent, name, text),
+        Value::Array(items) => {
+            for item in items {
+                for_each_string(item, parent, name, visit);
+            }
+        }
+        Value::Object(fields) => {
+            for (child, field) in fields {
+                for_each_string(field, name, child, visit);
+            }
+        }
         _ => {}
     }
 }
 
-/// In the arguments of a command, a password may follow its option.
-fn redact_list(items: &mut [Value], secrets: &KnownSecrets) {
-    let mut follows_secret_option = false;
-    for item in items {
-        let is_secret_option = item.as_str().is_some_and(|word| {
-            let has_marker = find_secret_start(&format!("{word} ")).is_some();
-            word.starts_with('-') && !word.contains('=') && (has_marker || is_secret_name(word))
-        });
+pub(super) fn filter_object(object: &mut Value, filter: &mut ValueFilter) {
+    filter_field(object, "", "", filter);
+}
 
-        if std::mem::replace(&mut follows_secret_option, is_secret_option) {
-            *item = REMOVED.into();
-        } else {
-            redact_document(item, secrets);
+fn filter_field(value: &mut Value, parent: &str, name: &str, filter: &mut ValueFilter) {
+    match value {
+        Value::String(text) => *text = filter_string(text, parent, name, filter),
+        Value::Array(items) => {
+            let mut previous = String::new();
+            for item in items {
+                match item {
+                    Value::String(argument) if matches!(name, "command" | "args") => {
+                        let filtered = filter.filter_argument(&previous, argument);
+                        previous = std::mem::replace(argument, filtered);
+                    }
+                    _ => filter_field(item, parent, name, filter),
+                }
+            }
         }
+        Value::Object(fields) => {
+            fields.retain(|child, _| !COPIES.contains(&child.as_str()));
+            let own_name = fields.get("name").or_else(|| fields.get("key"));
+            let own_name = own_name
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+                .to_owned();
+            for (child, field) in fields {
+                match (name, child.as_str()) {
+                    ("env", "value") => filter_field(field, "data", &own_name, filter),
+                    ("matchExpressions", "values") => {
+                        filter_field(field, "labels", &own_name, filter)
+                    }
+                    _ => filter_field(field, name, child, filter),
+                }
+            }
+        }
+        _ => {}
     }
 }
 
-fn redact_fields(fields: &mut Map<String, Value>, secrets: &KnownSecrets) {
-    fields.retain(|name, _| !COPIES.contains(&name.as_str()));
-    let text_of = |name: &str| fields.get(name).and_then(Value::as_str);
-    let is_config_map = text_of("kind") == Some("ConfigMap");
-    let hides_value = text_of("name").is_some_and(|variable| {
-        !(HARMLESS_VARIABLE_ENDS.iter()).any(|end| variable.ends_with(end))
-    });
-
-    for (name, field) in fields {
-        match (name.as_str(), &mut *field) {
-            ("data" | "binaryData", Value::Object(files)) if is_config_map => {
-                redact_files(files, secrets);
-            }
-            ("value", Value::String(_)) if hides_value => *field = REMOVED.into(),
-            ("statement" | "query", Value::String(text)) => {
-                *text = TextRedactor::new(secrets).redact_whole_statement(text);
-            }
-            (name, Value::String(_)) if is_secret_name(name) => *field = REMOVED.into(),
-            _ => redact_document(field, secrets),
+fn filter_string(text: &str, parent: &str, name: &str, filter: &mut ValueFilter) -> String {
+    let is_harmless = match (parent, name) {
+        ("data" | "providerOptions", _) | (_, "myCnf") => return filter.filter_setting(name, text),
+        ("annotations" | "labels" | "matchLabels" | "nodeSelector" | "selector", _) => {
+            is_harmless_metadata(name, text)
         }
-    }
-}
-
-/// Only the server's configuration is kept. Scripts and SQL files may have secrets anywhere.
-fn redact_files(files: &mut Map<String, Value>, secrets: &KnownSecrets) {
-    for (name, contents) in files {
-        let is_configuration = name.rsplit('.').next() == Some("cnf");
-        // The base64 of `binaryData` has no section.
-        if is_configuration && contents.as_str().is_some_and(|text| text.contains('[')) {
-            redact_document(contents, secrets);
-        } else {
-            *contents = REMOVED.into();
-        }
-    }
+        // The user chooses the keys of these maps, so they say nothing about the values.
+        ("binaryData" | "options" | "parameters" | "params" | "volumeAttributes", _) => false,
+        ("httpGet", "path") => is_harmless_anywhere(text),
+        _ if MESSAGE_FIELDS.contains(&name) => return text.to_owned(),
+        _ => is_harmless_field(name, text) || (!is_secret_name(name) && is_harmless_anywhere(text)),
+    };
+    filter.keep_if(is_harmless, text)
 }
 
 /// Adds the names of the Secrets to which an object refers.

@@ -4,9 +4,9 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
+use super::harmless::is_harmless_setting;
 use super::{KnownSecrets, REMOVED, compile, find_secret_start};
-use crate::model::sql::Quoting;
-use crate::model::sql::piece::{SqlTokenKind, tokenize_sql};
+use crate::model::sql::values::{find_quoted_value, mask_values};
 use crate::model::text_log::LogKind;
 use crate::model::text_log::times::written_time;
 
@@ -15,15 +15,21 @@ use crate::model::text_log::times::written_time;
 static STATEMENT_START: LazyLock<Regex> = LazyLock::new(|| {
     compile(concat!(
         r"\b(?:[Qq]uery|Statement|[Qq]uery was): '?|\bQuery \(\w+\): |\bSQL: |\bquery id \d+ .*$",
+        r"|\d (?:Query|Execute|Prepare)\t|,QUERY\w*,[^,]*,'",
         r"|(?i:\b(select\s|(?:insert|replace)\s+(?:\w+\s+)?into\s|update\s.*\sset\s|delete\s.*from\s",
-        r"|(?:create|alter)\s+(?:or\s+replace\s+)?(?:user|table|server)\s|grant\s.*\sto\s",
+        r"|(?:create|alter)\s+(?:or\s+replace\s+)?(?:user|table|server|trigger|view|event|definer)[\s=]|grant\s.*\sto\s",
         r"|call\s+\S+\(|values\s*\())",
     ))
 });
 /// Matches the text after which a message quotes a value or a row.
 static VALUE_START: LazyLock<Regex> = LazyLock::new(|| {
-    compile(r"Duplicate entry |(?i:value):? '|for record '|len \d+; hex |^\s*\++ |PRIVATE KEY-----")
+    compile(
+        r"Duplicate entry '|DATA TUPLE: |(?i:value):? '|for record '|len \d+; hex |^\s*\++ |PRIVATE KEY-----",
+    )
 });
+/// Matches an option that a program repeats in its log. The groups are its name and its value.
+static LOGGED_OPTION: LazyLock<Regex> =
+    LazyLock::new(|| compile(r#"(?:\s--|variable ')([\w.-]+)=['"]?([^\s'"]*)"#));
 /// The lines that end a statement, apart from those with a time.
 const MESSAGE_STARTS: [&str; 4] = ["*** ", "Connection ID ", "WSREP_SST: ", "-----END "];
 const LEVELS: [&str; 4] = [" [Note] ", " [Warning] ", " [Warn] ", " [ERROR] "];
@@ -86,7 +92,8 @@ impl<'a> TextRedactor<'a> {
         let is_word = |secret: &str| {
             secret.len() <= LONGEST_MARKER && secret.bytes().all(|it| it.is_ascii_alphabetic())
         };
-        let line = (self.secrets).remove_from(line.to_owned(), |secret| !is_word(secret));
+        let line = self.secrets.remove_echoed_texts(line.to_owned());
+        let line = (self.secrets).remove_from(line, |secret| !is_word(secret));
         let line = match self.place {
             _ if line.is_empty() => line,
             Place::Message => self.redact_message(&line),
@@ -94,11 +101,16 @@ impl<'a> TextRedactor<'a> {
             Place::Value => REMOVED.to_owned(),
         };
 
-        let line = match find_secret_start(&line) {
+        let starts = [
+            find_secret_start(&line),
+            find_unknown_option_value(&line).filter(|_| self.log_kind.is_some()),
+        ];
+        let line = match starts.into_iter().flatten().min() {
             Some(start) if start < line.len() => format!("{} {REMOVED}", line[..start].trim_end()),
             _ => line,
         };
-        self.secrets.remove_from(line, is_word)
+        let line = self.secrets.remove_from(line, is_word);
+        self.secrets.remove_echoed_words(line)
     }
 
     /// A time alone is no proof, because the lines of a value may begin with one.
@@ -128,9 +140,16 @@ impl<'a> TextRedactor<'a> {
         let (message, statement) = line.split_at(statement_start.unwrap_or(line.len()));
 
         // Apostrophes in the message make it impossible to tell where the value ends.
-        if let Some(found) = VALUE_START.find(message) {
+        let is_applier_error = ["Slave SQL: ", "Slave: "]
+            .iter()
+            .any(|it| message.contains(it));
+        let quoted_value = is_applier_error
+            .then(|| find_quoted_value(message.trim_end_matches('\'')))
+            .flatten();
+        let known_value = VALUE_START.find(message).map(|found| found.end());
+        if let Some(start) = known_value.into_iter().chain(quoted_value).min() {
             self.place = Place::Value;
-            return format!("{} {REMOVED}", message[..found.end()].trim_end());
+            return format!("{} {REMOVED}", message[..start].trim_end());
         }
         if statement_start.is_none() {
             if message.contains(" near '") {
@@ -145,20 +164,12 @@ impl<'a> TextRedactor<'a> {
 
     /// Replaces strings, numbers and comments by `?`.
     fn redact_statement(&mut self, text: &str) -> String {
-        let mut redacted = String::new();
-        for token in tokenize_sql(text, Quoting::default()) {
-            let is_string = token.kind == SqlTokenKind::StringLiteral;
-            // The SQL mode decides whether a backslash escapes a quote.
-            if token.is_unterminated || is_string && token.text.contains('\\') {
-                self.place = Place::Value;
-                return redacted + REMOVED;
-            }
-
-            let is_number = token.text.starts_with(|first: char| first.is_ascii_digit());
-            let is_value = is_string || is_number || token.kind == SqlTokenKind::Comment;
-            redacted.push_str(if is_value { "?" } else { token.text });
+        let (masked, is_complete) = mask_values(text);
+        if is_complete {
+            return masked;
         }
-        redacted
+        self.place = Place::Value;
+        masked + REMOVED
     }
 
     /// Redacts a text that is known to be a statement.
@@ -167,4 +178,12 @@ impl<'a> TextRedactor<'a> {
         self.place = Place::Statement;
         self.redact_text(text)
     }
+}
+
+/// The offset of the first value of an option that is not known to be harmless. Its file may be a
+/// Secret that could not be read.
+fn find_unknown_option_value(line: &str) -> Option<usize> {
+    let mut options = LOGGED_OPTION.captures_iter(line);
+    let unknown = options.find(|it| &it[2] != REMOVED && !is_harmless_setting(&it[1], &it[2]))?;
+    Some(unknown.get(2)?.start())
 }
