@@ -13,17 +13,24 @@ use super::server::SqlConnection;
 /// own threads, replicas, and programs in the server's pod.
 const CLIENT_CONNECTIONS_SQL: &str = "information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND HOST NOT IN ('', 'localhost') AND USER NOT IN \
                        ('system user', 'event_scheduler', 'unauthenticated user') AND COMMAND NOT LIKE 'Binlog Dump%'";
-/// The additional SQL condition (it begins with `AND`) that selects idle connections: those that
-/// are between two statements and have no open transaction.
-const IDLE_CONDITION_SQL: &str = " AND COMMAND = 'Sleep' AND ID NOT IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)";
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Builds the statement that kills the client connections that match `condition`. It ignores
-/// connections that end meanwhile (error 1094).
-fn kill_clients_statement(condition: &str) -> String {
+/// Builds the statement that runs `action` for each `client` connection that matches `condition`.
+/// It ignores connections that end meanwhile (error 1094).
+fn for_each_client(condition: &str, action: &str) -> String {
     format!(
-        "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; FOR client IN (SELECT ID FROM {CLIENT_CONNECTIONS_SQL}{condition}) DO KILL \
-         client.ID; END FOR; END"
+        "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; FOR client IN (SELECT ID, \
+         QUERY_ID FROM {CLIENT_CONNECTIONS_SQL}{condition}) DO {action}; END FOR; END"
+    )
+}
+
+/// Builds the statement that kills the connections between two transactions. Each is checked again
+/// just before its turn, because it may have begun a transaction while the others were killed.
+fn kill_idle_clients_statement() -> String {
+    for_each_client(
+        " AND COMMAND = 'Sleep' AND ID NOT IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)",
+        "IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = client.ID AND \
+         QUERY_ID = client.QUERY_ID) THEN KILL client.ID; END IF",
     )
 }
 
@@ -32,7 +39,7 @@ pub(super) async fn kill_client_connections(
     connection: &mut SqlConnection,
 ) -> Result<(), ChangeFailure> {
     connection
-        .execute(&kill_clients_statement(""))
+        .execute(&for_each_client("", "KILL client.ID"))
         .await
         .map(drop)
 }
@@ -46,7 +53,7 @@ pub(super) async fn drain_connections(
 ) -> Result<(), ChangeFailure> {
     let mut connection = SqlConnection::open(api, pod).await?;
     let deadline = Instant::now() + grace_period;
-    let kill_idle_clients = kill_clients_statement(IDLE_CONDITION_SQL);
+    let kill_idle_clients = kill_idle_clients_statement();
     let list_clients = format!("SELECT ID FROM {CLIENT_CONNECTIONS_SQL}");
 
     loop {

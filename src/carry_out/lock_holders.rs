@@ -106,11 +106,15 @@ pub async fn find_lock_holders(
     Ok(holders.collect())
 }
 
-/// Kills a holder, unless it may have released its lock meanwhile. Returns whether it was killed.
+/// Kills a holder, unless it may have released its lock meanwhile, is no client, or is committing.
+/// Returns whether it was killed.
 pub async fn kill_lock_holder(
     connection: &mut SqlConnection,
     holder: &LockHolder,
 ) -> Result<bool, ChangeFailure> {
+    if !holder.session.is_client() || holder.session.is_committing() {
+        return Ok(false);
+    }
     let statement = kill_holder_statement(&holder.session);
     Ok(!connection.execute(&statement).await?.is_empty())
 }

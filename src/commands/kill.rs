@@ -13,6 +13,7 @@ use crate::carry_out::lock_holders::read_sessions_with_locks;
 use crate::cli::CommandLine;
 use crate::cli::sessions::KillArgs;
 use crate::cli::write::DryRun;
+use crate::decide::finding::NextCommand;
 use crate::decide::sessions::kill::{
     KillObstacle, KillPlan, KillProgress, KillRequest, SelectedSession, kill_statement,
     members_lacking_proof, plan_kill,
@@ -93,10 +94,16 @@ async fn plan_and_kill(
         proven.map_err(note_state("no session was killed"))?;
     }
 
+    let is_dry_run = args.write.dry_run != DryRun::None;
     let kill_request = KillRequest::from(args);
     let plan = match plan_kill(&kill_request, &snapshot, &clients) {
         Ok(plan) => plan,
-        Err(KillObstacle::Refused(refusal)) => {
+        Err(KillObstacle::Refused(mut refusal)) => {
+            // The real run gets proof, so there is no need to choose a candidate.
+            if is_dry_run && args.blockers && !members_lacking_proof(&snapshot).is_empty() {
+                let real_run = format!("kill {} --blockers", snapshot.target.name);
+                refusal.suggested_commands = vec![NextCommand::plugin(&real_run)];
+            }
             let flags =
                 InheritedFlags::new(&request.connection, request.password_from.as_ref(), false);
             let refusal = RefusalOutput::new(&snapshot.target, &refusal, false, &flags);
@@ -104,7 +111,6 @@ async fn plan_and_kill(
         }
         Err(obstacle) => return Err(obstacle_failure(&obstacle, &snapshot.target.name)),
     };
-    let is_dry_run = args.write.dry_run != DryRun::None;
     let mut report = KillReport::new(&snapshot, &clients, &kill_request, &plan, is_dry_run);
     if is_dry_run || plan.targets.is_empty() {
         return Ok(KillResult::Done(report));

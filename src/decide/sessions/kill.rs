@@ -221,8 +221,9 @@ fn refuse_unproven_holder(snapshot: &Snapshot, clients: &ClientDirectory) -> Opt
         ));
         commands.push(NextCommand::plugin(&format!("top {name} --watch")));
     } else {
-        evidence
-            .push("choose one: the most probable is first, and any may be a bystander".to_owned());
+        evidence.push(
+            "the most probable candidate is first, but any of them may be a bystander".to_owned(),
+        );
         let listed = candidates.iter().take(MAX_LISTED_CANDIDATES);
         commands.extend(listed.filter_map(|it| kill_command(it, "")));
     }

@@ -8,27 +8,28 @@ use super::compile;
 use super::known::is_secret_name;
 
 /// Words of programs, shells, the server and Kubernetes, in lower case.
-const VOCABULARY: &str = "0 1 3306 4444 4567 4568 9104 admin agent aria auto awk backup base64 bash \
-    bin binlog bitnami bootstrap case cat cd chmod chown client cluster cnf conf config connect \
-    connecting cp curl cut dat data database datadir debug default disabled do docker done donor \
-    echo elif else enabled entrypoint env error esac etc exec exit export exporter failed false fi \
-    for galera gcomm gosu grastate grep gtid health healthcheck healthy healthz hostname http https \
-    ibdata1 if in info init innodb joiner lib liveness livez local localhost log mariabackup mariadb \
-    mariadbd master metrics mkdir mv my myisam mysql mysqladmin mysqld no none off on operator opt \
-    ping primary printf readiness ready readyz recovery replica replication rm root row rsync run \
-    running sbin scripts secondary sed select server set sh show shutdown slave sleep sock socket \
-    source sql standalone started starting status stopped svc synced tcp test then timeout tmp touch \
-    true unknown until upgrade usr utf8 utf8mb4 var version warning while wsrep yes";
+const VOCABULARY: &str = "0 1 127 3306 4444 4567 4568 9104 admin agent aria auto awk backup base64 \
+    bash bin binlog bitnami bootstrap case cat cd chmod chown client cluster cnf conf config \
+    connect connecting cp curl cut dat data database datadir debug default disabled do docker done \
+    donor echo elif else enabled entrypoint env error esac etc exec exit export exporter failed \
+    false fi for galera gcomm gosu grastate grep gtid health healthcheck healthy healthz hostname \
+    http https ibdata1 if in info init innodb joiner lib liveness livez local localhost log \
+    mariabackup mariadb mariadbd master metrics mkdir mv my myisam mysql mysqladmin mysqld no none \
+    off on operator opt ping primary printf readiness ready readyz recovery replica replication rm \
+    root row rsync run running sbin scripts secondary sed select server set sh show shutdown slave \
+    sleep sock socket source sql standalone started starting status stopped svc synced tcp test \
+    then timeout tmp touch true unknown until upgrade usr utf8 utf8mb4 var version warning while \
+    wsrep yes";
 
 /// The fields whose strings are names, addresses, times, quantities or enumerations.
-const FIELDS: &str = "accessModes add apiGroup apiVersion appProtocol bucket clusterIPs compression \
-    containerID cpu cron currentPrimary database drop driver effect ephemeral-storage externalIPs \
-    finalizers fsType gtid host hostname image imageID ip ipFamilies issuer key kind logLevel medium \
-    memory mountPropagation name namespace namespaces notAfter notBefore operator path phase pod \
-    port protocol qosClass reason recursiveReadOnly region resource scheme seqno serviceAccount \
-    sessionAffinity size sizeLimit sst status storage subPathExpr subdomain subject targetPort time \
-    topologyKey type uid username uuid version waitPoint whenDeleted whenScaled whenUnsatisfiable \
-    maxUnavailable minAvailable divisor podsRestarted";
+const FIELDS: &str = "accessModes add apiGroup apiVersion appProtocol bucket clusterIPs \
+    compression containerID cpu cron currentPrimary database divisor driver drop effect \
+    ephemeral-storage externalIPs finalizers fsType gtid host hostname image imageID ip ipFamilies \
+    issuer key kind logLevel maxUnavailable medium memory minAvailable mountPropagation name \
+    namespace namespaces notAfter notBefore operator path phase pod podsRestarted port protocol \
+    qosClass reason recursiveReadOnly region resource scheme seqno serviceAccount sessionAffinity \
+    size sizeLimit sst status storage subPathExpr subdomain subject targetPort time topologyKey \
+    type uid username uuid version waitPoint whenDeleted whenScaled whenUnsatisfiable";
 const FIELD_ENDS: &str =
     "At IP Interval Mode Name Path Pod Policy Pos Revision Size Time Timeout Timestamp Version";
 
@@ -45,7 +46,7 @@ const METADATA_NAMES: &str = "app chart component heritage instance name release
 /// The first words of the options of the server and of Galera.
 const OPTION_FAMILIES: &str = "aria auto binlog evs expire gcache gcs gmcast gtid innodb log long \
     lower max myisam net open pc performance query read relay repl rpl server skip slave slow sync \
-    table thread wsrep";
+    table temp thread wsrep";
 /// The last words of other settings that are numbers, and of settings that are paths.
 const NUMBER_WORDS: &str = "days interval limit number port replicas retries seconds size timeout";
 const PATH_WORDS: &str = "basedir ca cert datadir dir directory file filename home path provider \
@@ -55,13 +56,13 @@ const NAMED_SETTINGS: &str = "base_host bind_address binlog_checksum binlog_do_d
     binlog_ignore_db binlog_row_image character_set character_set_server cluster_name collate \
     collation_server database default_character_set default_storage_engine default_time_zone \
     galera_cluster_address galera_cluster_name galera_mariabackup_user gcache_name \
-    gmcast_listen_addr host innodb_change_buffering innodb_data_file_path innodb_flush_method \
-    ist_recv_addr lang log_basename log_bin log_error log_output master_host master_root_user name \
-    plugin_load plugin_load_add protocol relay_log replicate_do_db replicate_do_table \
-    replicate_ignore_db replicate_ignore_table replicate_wild_do_table replicate_wild_ignore_table \
-    replication_mode replication_user report_host root_host root_user \
-    rpl_semi_sync_master_wait_point slave_exec_mode slave_parallel_mode slave_skip_errors \
-    slow_query_log_file socket_ssl_key sql_mode ssl_key thread_handling tls_version \
+    gmcast_listen_addr host ignore_db_dir ignore_db_dirs innodb_change_buffering \
+    innodb_data_file_path innodb_flush_method ist_recv_addr lang log_basename log_bin log_error \
+    log_output master_host master_root_user name plugin_load plugin_load_add protocol relay_log \
+    replicate_do_db replicate_do_table replicate_ignore_db replicate_ignore_table \
+    replicate_wild_do_table replicate_wild_ignore_table replication_mode replication_user \
+    report_host root_host root_user rpl_semi_sync_master_wait_point slave_exec_mode \
+    slave_parallel_mode slave_skip_errors slow_query_log_file sql_mode thread_handling tls_version \
     transaction_isolation tz user wsrep_cluster_address wsrep_cluster_name wsrep_mode \
     wsrep_node_address wsrep_node_name wsrep_osu_method wsrep_sst_donor wsrep_sst_method \
     wsrep_sst_receive_address wsrep_start_position";
@@ -100,6 +101,7 @@ pub(super) fn is_harmless_field(name: &str, value: &str) -> bool {
     let is_listed = has_word(FIELDS, name) || FIELD_ENDS.split(' ').any(|end| name.ends_with(end));
     is_listed
         && !value
+            .trim_start_matches("CN=")
             .replace("@sha256:", "")
             .contains(['@', '?', '=', '\n'])
 }

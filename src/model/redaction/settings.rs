@@ -57,7 +57,11 @@ impl ValueFilter {
 
     /// Filters the value of an option, a variable, or a key of a ConfigMap.
     pub(super) fn filter_setting(&mut self, name: &str, value: &str) -> String {
-        let unquoted = value.trim().trim_matches(QUOTES);
+        let trimmed = value.trim();
+        let within_quotes = trimmed
+            .strip_prefix(QUOTES)
+            .and_then(|it| it.strip_suffix(QUOTES));
+        let unquoted = within_quotes.unwrap_or(trimmed);
         match normalize_setting(name).as_str() {
             "extra_flags" => self.filter_script(value),
             "wsrep_provider_options" | "optimizer_switch" => {
@@ -142,6 +146,15 @@ impl ValueFilter {
             .map(str::trim)
             .filter(|it| !it.starts_with('#'))
         {
+            // Start scripts often write an option file.
+            if line
+                .split_once(" = ")
+                .is_some_and(|(name, _)| is_server_option(name))
+            {
+                lines.push(self.filter_option_line(line));
+                continue;
+            }
+
             let words = line.split_whitespace();
             let with_previous = [""].into_iter().chain(words.clone()).zip(words);
             let mut filtered: Vec<String> = with_previous

@@ -227,12 +227,6 @@ fn own_wait(session: &Session) -> Option<Wait<'_>> {
     let state = session.state.to_ascii_lowercase();
     let row_lock_wait = session.transaction.as_ref().and_then(|it| it.lock_wait);
     let is_slow_client = session.is_client() && session.time >= SLOW_STATEMENT_TIME;
-    let is_committing = || {
-        ["commit", "writing to binlog"].contains(&state.as_str())
-            || GALERA_ORDER_STATES.contains(&state.as_str())
-            || state.contains("free space")
-            || session.statement_kind() == Some(StatementKind::Commit)
-    };
 
     let cause = match state.as_str() {
         _ if row_lock_wait.is_some() => WaitCause::RowLock,
@@ -240,7 +234,7 @@ fn own_wait(session: &Session) -> Option<Wait<'_>> {
         "waiting for table level lock" | "waiting for table flush" => WaitCause::TableLock,
         _ if state.ends_with("metadata lock") => WaitCause::TableLock,
         _ if is_slow_client && waits_for_semi_sync(session) => WaitCause::SemiSync,
-        _ if is_slow_client && is_committing() => WaitCause::Commit,
+        _ if is_slow_client && session.is_committing() => WaitCause::Commit,
         _ => return None,
     };
     let rounded_up = row_lock_wait.map(|seconds| seconds + Duration::from_secs(1));
@@ -250,6 +244,19 @@ fn own_wait(session: &Session) -> Option<Wait<'_>> {
         duration: rounded_up.map_or(session.time, |wait| wait.min(session.time)),
         blocker: Blocker::NoSession,
     })
+}
+
+impl Session {
+    /// Whether a kill would leave the client without knowing if its transaction was committed.
+    #[must_use]
+    pub fn is_committing(&self) -> bool {
+        let state = self.state.to_ascii_lowercase();
+        ["commit", "writing to binlog"].contains(&state.as_str())
+            || GALERA_ORDER_STATES.contains(&state.as_str())
+            || state.contains("free space")
+            || waits_for_semi_sync(self)
+            || self.statement_kind() == Some(StatementKind::Commit)
+    }
 }
 
 pub(super) fn waits_for_semi_sync(session: &Session) -> bool {

@@ -23,6 +23,11 @@ const TEXTS_AFTER_VALUE: [&str; 4] = [
 static QUOTATION_START: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r#"(\w*):?[ =(]['"]|for value |DATA TUPLE: "#).expect("the pattern is constant")
 });
+/// Matches the quote after a statement in an error, and what the error log adds to it.
+static STATEMENT_END: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"'(, Gtid [\d-]+)?(, Internal MariaDB error code: \d+)?$")
+        .expect("the pattern is constant")
+});
 
 /// The tokens of a statement as far as they are the same in every `sql_mode`, and whether that is
 /// the whole statement.
@@ -106,11 +111,15 @@ pub fn error_without_values(error: &str) -> String {
         None => message_without_values(error),
         // One of the two is part of a value.
         Some((message, rest)) if rest.contains(BEFORE_STATEMENT) => message_without_values(message),
-        Some((message, statement)) => format!(
-            "{}{BEFORE_STATEMENT}{}'",
-            message_without_values(message),
-            without_values(statement.strip_suffix('\'').unwrap_or(statement))
-        ),
+        Some((message, rest)) => {
+            let end = STATEMENT_END.find(rest).map_or(rest.len(), |it| it.start());
+            format!(
+                "{}{BEFORE_STATEMENT}{}{}",
+                message_without_values(message),
+                without_values(&rest[..end]),
+                &rest[end..]
+            )
+        }
     }
 }
 

@@ -53,7 +53,7 @@ fn replication_errors_keep_names_and_positions() {
             "Error 'Truncated incorrect DOUBLE value: 'Z'' on query. Default database: 's'. \
              Query: 'DO 'cut Z",
             "Error 'Truncated incorrect DOUBLE value: ?' on query. Default database: 's'. \
-             Query: 'DO …'",
+             Query: 'DO …",
         ),
         (
             "Table has no partition for value 77, Error_code: 1526",
