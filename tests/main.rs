@@ -31,6 +31,7 @@ mod reasons;
 mod report;
 mod requests;
 mod screens;
+mod seed_script;
 mod session;
 mod sessions;
 mod sql;

@@ -8,9 +8,9 @@ use kube::core::params::ListParams;
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureKind};
 use crate::model::cluster_address::ClusterAddress;
-use crate::model::fact::Fact;
+use crate::model::fact::{Fact, Why};
 use crate::model::names::Target;
 use crate::model::outside::{
     NamespaceObjects, NamespacePod, Workload, WorkloadRole, mentions_arbitrator,
@@ -19,7 +19,7 @@ use crate::model::outside::{
 use super::objects::{
     NamespaceScope, get_stateful_set_json, list_claims, list_objects, list_request, list_services,
 };
-use super::writes::{ResourceKind, read_all_objects, read_object};
+use super::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
 use super::{Api, raw};
 
 /// The maximum number of ConfigMaps that are requested at the same time.
@@ -29,10 +29,10 @@ const CONCURRENT_READS: usize = 16;
 type ConfigMapDataByName = BTreeMap<String, BTreeMap<String, String>>;
 
 /// Lists the workloads, pods and Services in the namespace of the StatefulSet `target`. Objects
-/// that the user has no permission to read are omitted.
+/// that the user has no permission to read are omitted, and the permission is recorded.
 ///
 /// # Errors
-/// The StatefulSet itself cannot be read.
+/// The StatefulSet itself cannot be read, or a request fails for another reason than a permission.
 pub async fn list_namespace_objects(
     api: &Api,
     target: &Target,
@@ -48,14 +48,22 @@ pub async fn list_namespace_objects(
         list_claims(api, scope),
     );
 
-    let has_all_stateful_sets = sets.is_ok();
+    let mut missing_permissions = BTreeSet::new();
+    let sets = read_if_permitted(sets, &mut missing_permissions)?;
+    let has_all_stateful_sets = sets.is_some();
     let sets = match sets {
-        Ok(sets) => sets,
-        Err(_) => vec![get_stateful_set_json(api, namespace, &target.name).await?],
+        Some(sets) => sets,
+        None => vec![get_stateful_set_json(api, namespace, &target.name).await?],
     };
+    // A Deployment counts only as an arbitrator, and one that is not found counts as an unread
+    // member.
     let deployments = deployments.unwrap_or_default();
-    let pods = pods.unwrap_or_default();
-    let config_maps = read_config_maps(api, namespace, &sets).await;
+    let pods = read_if_permitted(pods, &mut missing_permissions)?.unwrap_or_default();
+    let mut config_maps = ConfigMapDataByName::new();
+    for (name, read) in read_config_maps(api, namespace, &sets).await {
+        let map = read_if_permitted(read, &mut missing_permissions)?;
+        config_maps.extend(map.map(|map| (name, string_map(&map["data"]))));
+    }
 
     let bare_pods = pods
         .iter()
@@ -69,11 +77,16 @@ pub async fn list_namespace_objects(
 
     let services = match services {
         Fact::Known(mut services) => services.remove(namespace).unwrap_or_default(),
-        Fact::Unknown(_) => Vec::new(),
+        Fact::Unknown(Why::Forbidden(permission)) => {
+            missing_permissions.insert(permission);
+            Vec::new()
+        }
+        Fact::Unknown(why) => return Err(incomplete_search_failure(&why)),
     };
     Ok(NamespaceObjects {
         workloads,
         has_all_stateful_sets,
+        missing_permissions,
         pods: pods.iter().map(parse_namespace_pod).collect(),
         services,
         claim_names: claims.map(|claims| {
@@ -83,12 +96,38 @@ pub async fn list_namespace_objects(
     })
 }
 
+/// The result of a read, or `None` if the object does not exist or the user may not read it.
+fn read_if_permitted<T>(
+    read: Result<T, ChangeFailure>,
+    missing_permissions: &mut BTreeSet<String>,
+) -> Result<Option<T>, Failure> {
+    match read {
+        Ok(value) => Ok(Some(value)),
+        Err(ChangeFailure::NotFound) => Ok(None),
+        Err(ChangeFailure::Forbidden(permission)) => {
+            missing_permissions.insert(permission);
+            Ok(None)
+        }
+        Err(failure) => Err(incomplete_search_failure(&failure.into())),
+    }
+}
+
+fn incomplete_search_failure(why: &Why) -> Failure {
+    let message =
+        format!("it is unknown whether the cluster has members outside of its StatefulSet: {why}");
+    Failure::new(FailureKind::Unreachable, message)
+}
+
 fn runs_mariadb(set: &Value) -> bool {
     raw::RawStatefulSet::deserialize(set).is_ok_and(|set| set.into_model().is_some())
 }
 
 /// Reads the ConfigMaps that the pod templates of these StatefulSets refer to.
-async fn read_config_maps(api: &Api, namespace: &str, sets: &[Value]) -> ConfigMapDataByName {
+async fn read_config_maps(
+    api: &Api,
+    namespace: &str,
+    sets: &[Value],
+) -> Vec<(String, Result<Value, ChangeFailure>)> {
     let mut names = BTreeSet::new();
     for pod_spec in sets.iter().map(|set| &set["spec"]["template"]["spec"]) {
         let mounted = array_items(&pod_spec["volumes"]).flat_map(config_map_sources);
@@ -102,16 +141,13 @@ async fn read_config_maps(api: &Api, namespace: &str, sets: &[Value]) -> ConfigM
     }
 
     let reads = names.into_iter().map(|name| async move {
-        let map = read_object(api, ResourceKind::ConfigMaps, namespace, name)
-            .await
-            .ok()?;
-        Some((name.to_owned(), string_map(&map["data"])))
+        let read = read_object(api, ResourceKind::ConfigMaps, namespace, name).await;
+        (name.to_owned(), read)
     });
-    let maps: Vec<_> = stream::iter(reads)
+    stream::iter(reads)
         .buffer_unordered(CONCURRENT_READS)
         .collect()
-        .await;
-    maps.into_iter().flatten().collect()
+        .await
 }
 
 /// Parses a StatefulSet, Deployment or pod. Returns `None` unless it runs a MariaDB server or a

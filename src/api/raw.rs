@@ -492,6 +492,7 @@ struct EndpointConditions {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct ObjectReference {
+    uid: Option<String>,
     kind: String,
     name: String,
 }
@@ -558,6 +559,7 @@ impl RawEvent {
                 "{}/{}",
                 self.involved_object.kind, self.involved_object.name
             ),
+            involved_uid: self.involved_object.uid.filter(|uid| !uid.is_empty()),
             reason: self.reason,
             message: self.message,
             count: series

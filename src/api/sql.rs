@@ -137,7 +137,8 @@ pub fn client_failure_reason(exit_code: Option<i32>, stderr: &str) -> Why {
 
 /// Parses a line such as `ERROR 1045 (28000): Access denied …` into its error number and the whole
 /// line.
-fn parse_error_line(line: &str) -> Option<(u32, &str)> {
+#[must_use]
+pub fn parse_error_line(line: &str) -> Option<(u32, &str)> {
     let digits: String = line
         .strip_prefix("ERROR ")?
         .chars()

@@ -15,15 +15,17 @@ give() {
   packer=$tool
   begin_copy
   beat
-  ended=$({ { print_copy; echo "copied:$?" >&3; print_healthcheck; } | send_to_peer; echo "sent:$?"; } 3>&1)
+  ended=$({ { print_copy; echo "copied:$?" >&3; print_image_files; } | send_to_peer; echo "sent:$?"; } 3>&1)
   rest
   case $ended in *copied:0*) ;; *) fail "$(print_cause "$work/log")" ;; esac
   case $ended in *sent:0*) ;; *) fail "the connection to the receiver failed" ;; esac
   echo "$done"
 }
 
-# The official image has an account for its probes, with a password that only this file contains. mbstream accepts no name that begins with a dot.
-print_healthcheck() {
-  [ ! -f "$home/.my-healthcheck.cnf" ] ||
-    (cp "$home/.my-healthcheck.cnf" "$work/my-healthcheck.cnf" && cd "$work" && "$packer" -c my-healthcheck.cnf)
+# The official image has an account for its probes, with a password that only the first file contains. Without the second, Bitnami's image runs
+# the init scripts again. mbstream accepts no name that begins with a dot.
+print_image_files() {
+  for name in my-healthcheck.cnf user_scripts_initialized; do
+    [ ! -f "$home/.$name" ] || (cp "$home/.$name" "$work/$name" && cd "$work" && "$packer" -c "$name")
+  done
 }

@@ -82,8 +82,14 @@ pub fn run_can_stop(
             return Ok((first, None, decisions));
         }
 
+        let is_allowed = decisions.iter().all(|it| it.answer() == CanStopAnswer::Yes);
+        let result = if is_allowed {
+            "allows it"
+        } else {
+            "is incomplete"
+        };
         printer.print_progress(&format!(
-            "the first check allows it; the second one follows in {} s",
+            "the first check {result}; the second one follows in {} s",
             MIN_SNAPSHOT_INTERVAL.as_secs()
         ));
         tokio::time::sleep(MIN_SNAPSHOT_INTERVAL + Duration::from_millis(100)).await;

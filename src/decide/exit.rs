@@ -1,7 +1,6 @@
 //! What could not be read, and the exit code of a verdict.
 
 use crate::failure::Exit;
-use crate::model::disk::ServerProcess;
 use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::kubernetes::{Container, ContainerState};
 use crate::model::names::Ordinal;
@@ -9,6 +8,7 @@ use crate::model::server::Server;
 use crate::model::snapshot::{Member, Snapshot};
 
 use super::finding::{Finding, Severity};
+use super::witnesses::{is_hang_confirmed, proof_of_life};
 
 /// The information about a cluster that could not be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -103,6 +103,7 @@ pub fn missing_facts(snapshot: &Snapshot) -> MissingFacts {
         }
     };
     add_optional("persistentvolumeclaims", objects.claims.as_result().err());
+    add_optional("statefulsets", snapshot.why_peers_unknown.as_ref());
     add_optional("services", objects.services.as_result().err());
     add_optional("endpointslices", objects.endpoint_slices.as_result().err());
     add_optional("nodes", objects.nodes.as_result().err());
@@ -190,6 +191,7 @@ pub(super) fn server_availability(snapshot: &Snapshot, ordinal: Ordinal) -> Serv
     let files = member.data_dir.as_result();
     match why {
         _ if !is_container_running(snapshot, member) => ServerAvailability::Down,
+        _ if proof_of_life(snapshot, ordinal).is_some() => ServerAvailability::Unknown(why),
         Why::NotRunning(_) => {
             if files.is_ok() {
                 ServerAvailability::NotAcceptingSql
@@ -198,24 +200,14 @@ pub(super) fn server_availability(snapshot: &Snapshot, ordinal: Ordinal) -> Serv
             }
         }
         Why::SqlUnavailable {
-            obstacle: SqlObstacle::Unresponsive,
+            obstacle: SqlObstacle::Unresponsive | SqlObstacle::StatementHangs,
             ..
         } => ServerAvailability::Hung,
         Why::SqlUnavailable {
             obstacle: SqlObstacle::NoSocket | SqlObstacle::Starting,
             ..
         } if files.is_ok() => ServerAvailability::NotAcceptingSql,
-        Why::TimedOut(_)
-            if files.is_ok_and(|disk| {
-                matches!(
-                    disk.process,
-                    ServerProcess::Running {
-                        proc_stat_state: 'T',
-                        ..
-                    }
-                )
-            }) =>
-        {
+        Why::TimedOut(_) if files.is_ok() && is_hang_confirmed(snapshot, ordinal) => {
             ServerAvailability::Hung
         }
         _ => ServerAvailability::Unknown(why),

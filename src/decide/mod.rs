@@ -39,6 +39,7 @@ pub mod versions;
 pub mod volumes;
 pub mod wait_condition;
 pub mod wait_reason;
+pub mod witnesses;
 
 pub use exit::{MissingFact, MissingFacts, exit_code_of_unread, missing_facts, verdict_exit_code};
 pub use verdict::{ClusterState, Verdict, compute_verdict};

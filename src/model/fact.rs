@@ -65,6 +65,8 @@ pub enum SqlObstacle {
     /// was stopped by a signal.
     #[serde(rename = "silent")]
     Unresponsive,
+    /// The server accepts the login, but does not complete a query of its state in time.
+    StatementHangs,
     /// Error 2026: the client and the server do not agree on TLS.
     #[serde(rename = "tls")]
     TlsMismatch,
@@ -134,7 +136,7 @@ impl SqlObstacle {
             Self::Starting => "Starting",
             Self::TooManyConnections => "TooManyConnections",
             Self::AccountConnectionLimit => "AccountLimit",
-            Self::Unresponsive => "Silent",
+            Self::Unresponsive | Self::StatementHangs => "Silent",
             Self::TlsMismatch => "Tls",
         }
     }

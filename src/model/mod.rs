@@ -57,6 +57,7 @@ pub mod start_hook;
 pub mod state_file_error;
 pub mod table;
 pub mod target_name;
+pub mod testimony;
 #[cfg(test)]
 pub(crate) mod testing;
 pub mod text_log;

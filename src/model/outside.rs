@@ -21,6 +21,8 @@ pub struct MembersOutsideStatefulSet {
     pub unknown_hosts: BTreeSet<String>,
     /// The number of arbitrators (garbd): members with a vote and without data.
     pub arbitrator_count: usize,
+    /// The permissions that the search for members lacked. It may have missed some.
+    pub missing_permissions: BTreeSet<String>,
 }
 
 /// Another StatefulSet with members of the same cluster.
@@ -109,6 +111,8 @@ pub struct NamespaceObjects {
     /// Whether `workloads` includes every StatefulSet of the namespace. `false` if they could not
     /// be listed.
     pub has_all_stateful_sets: bool,
+    /// The permissions that the search for members lacked. It may have missed some.
+    pub missing_permissions: BTreeSet<String>,
     pub pods: Vec<NamespacePod>,
     pub services: Vec<Service>,
     pub claim_names: Fact<Vec<String>>,

@@ -21,6 +21,7 @@ use super::recovered::LastStartOutcome;
 use super::replication_source::ip_in_dns_name;
 use super::server::Server;
 use super::start_failure::FailingContainer;
+use super::testimony::Testimony;
 use super::volumes::StorageDetails;
 
 /// The observed state of one cluster at one time: its Kubernetes objects, servers and data
@@ -45,6 +46,13 @@ pub struct Snapshot {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "failedStarts")]
     pub failing_containers: Vec<FailingContainer>,
+    /// What other members see of servers that could not be queried, by the uid of the pod.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub testimonies: BTreeMap<String, Fact<Testimony>>,
+    /// Why the StatefulSets of the namespace could not be listed. The cluster may then have peers
+    /// that this snapshot lacks.
+    #[serde(skip)]
+    pub why_peers_unknown: Option<Why>,
     /// Details of the PVCs. Only operations on PVCs read them.
     #[serde(skip)]
     pub storage: Box<StorageDetails>,
@@ -150,6 +158,32 @@ impl Snapshot {
             .chain(scheduled)
             .chain(recorded)
             .max_by_key(|backup| backup.as_of)
+    }
+
+    /// What other members see of this server. `None` if they were not asked.
+    #[must_use]
+    pub fn testimony_about(&self, ordinal: Ordinal) -> Option<Result<&Testimony, &Why>> {
+        let pod = self.members.get(&ordinal)?.pod.as_ref()?;
+        self.testimonies.get(&pod.uid).map(Fact::as_result)
+    }
+
+    /// Whether an event is about an earlier pod, PVC or StatefulSet than the one that has this name
+    /// now.
+    #[must_use]
+    pub fn is_about_replaced_object(&self, event: &Event) -> bool {
+        let mut pods = self.members.values().filter_map(|it| it.pod.as_ref());
+        let mut claims = self.objects.claims.as_result().into_iter().flatten();
+        let mut sets = self.stateful_sets();
+        let current_uid = match event.involved_object.split_once('/') {
+            Some(("Pod", name)) => pods.find(|it| it.name == name).map(|it| &it.uid),
+            Some(("PersistentVolumeClaim", name)) => {
+                claims.find(|it| it.name == name).map(|it| &it.uid)
+            }
+            Some(("StatefulSet", name)) => sets.find(|it| it.name == name).map(|it| &it.uid),
+            _ => None,
+        };
+        let uids = current_uid.zip(event.involved_uid.as_ref());
+        uids.is_some_and(|(current, involved)| current != involved)
     }
 
     /// The pod name of an ordinal.

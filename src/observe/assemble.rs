@@ -64,6 +64,8 @@ pub fn initial_snapshot(set: StatefulSet, pods: Vec<Pod>, taken_at: Timestamp) -
         members,
         last_start_outcomes: BTreeMap::new(),
         failing_containers: Vec::new(),
+        testimonies: BTreeMap::new(),
+        why_peers_unknown: None,
         storage: Box::default(),
         members_outside_stateful_set: Box::default(),
     }

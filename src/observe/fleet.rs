@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures::future::{FutureExt, join3, join4, try_join};
+use futures::future::{FutureExt, join_all, join3, join4, try_join};
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::Semaphore;
 
@@ -11,7 +11,7 @@ use super::extras::{self, OptionalObjectRequests};
 use super::journals::ListedJournals;
 use super::members::{apply_samples, is_owned_by, member_node_names, observe_members, owned_pods};
 use super::options::ObserveOptions;
-use super::{ObservedTarget, assemble, jobs, logs, manager};
+use super::{ObservedTarget, assemble, jobs, logs, manager, witnesses};
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, PodFilter, list_pods, list_stateful_sets};
 use crate::decide::volumes::removed_replicas::may_have_removed_replicas;
@@ -243,6 +243,15 @@ async fn observe_matching_clusters(
                 let journals = journals_on_demand.clone().await;
                 journals.add_records_to_snapshot(&mut snapshot);
             }
+            if !may_be_incomplete(&snapshot, &sets) {
+                Box::pin(witnesses::add_testimonies(
+                    api,
+                    &mut snapshot,
+                    observe_options,
+                    permits,
+                ))
+                .await;
+            }
             // Failing Jobs are only read for a single cluster: a table has no room for them, and
             // the number of lists must not depend on the number of clusters.
             if !has_several {
@@ -262,12 +271,14 @@ async fn observe_matching_clusters(
             clusters.push(snapshot);
         }
     }
-    for snapshot in group_into_clusters(possible_peers) {
-        if is_selected(&snapshot) {
-            on_cluster(&snapshot);
-            clusters.push(snapshot);
-        }
-    }
+    let mut joined = group_into_clusters(possible_peers);
+    joined.retain(&is_selected);
+    let inquiries = joined
+        .iter_mut()
+        .map(|it| witnesses::add_testimonies(api, it, observe_options, Some(&permits)));
+    join_all(inquiries).await;
+    joined.iter().for_each(&mut on_cluster);
+    clusters.extend(joined);
     clusters.sort_by(|a, b| a.target.cmp(&b.target));
 
     if !include_without_stateful_set {

@@ -45,7 +45,7 @@ pub struct FailedContainer<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedRun {
     pub pod: String,
-    uid: String,
+    pub uid: String,
     container: String,
     ended_at: Option<Timestamp>,
 }

@@ -1,5 +1,7 @@
 //! Selects the pods of a StatefulSet, and checks each with one exec.
 
+use std::time::Duration;
+
 use futures::future::join_all;
 use tokio::sync::Semaphore;
 
@@ -142,11 +144,16 @@ pub(super) async fn sample_pod(
     observe_options: ObserveOptions,
 ) -> PodSample {
     let requested_at = observe_options.clock.now();
+    // The client ends before the exec does, so that the files are known even if it hangs.
+    let client_timeout =
+        Duration::from_secs(observe_options.pod_timeout.as_secs().saturating_mul(5) / 6)
+            .max(probe::MIN_CLIENT_TIMEOUT);
+    let setting = format!("client_seconds={}\n", client_timeout.as_secs_f64());
     match exec_until_line(
         api,
         pod,
         &SCRIPT_LOADER_ARGV,
-        script,
+        &[setting.as_bytes(), script].concat(),
         SAMPLE_END_LINE,
         observe_options.pod_timeout,
         MAX_OUTPUT_BYTES,
@@ -156,7 +163,13 @@ pub(super) async fn sample_pod(
         ExecOutcome::OutputComplete { stdout }
         | ExecOutcome::Exited {
             code: 0, stdout, ..
-        } => probe::parse_sample(&stdout, requested_at),
+        } => {
+            let mut sample = probe::parse_sample(&stdout, requested_at);
+            if let Fact::Unknown(Why::TimedOut(limit)) = &mut sample.server {
+                *limit = client_timeout;
+            }
+            sample
+        }
         ExecOutcome::Exited { code, stderr, .. } => {
             let stderr_text = String::from_utf8_lossy(&stderr);
             PodSample::unknown(&Why::Failed(format!(

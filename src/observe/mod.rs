@@ -34,8 +34,9 @@ mod reading_script;
 mod server;
 pub mod sessions;
 mod without_stateful_set;
+mod witnesses;
 
-use futures::future::{join, join3, join5, try_join};
+use futures::future::{join, join3, join5};
 
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, PodFilter, get_stateful_set, list_pods};
@@ -261,14 +262,16 @@ async fn observe_target(
         ordinals: PREFETCHED_POD_ORDINALS,
     };
 
-    let required = try_join(
+    let required = join(
         get_stateful_set(api, &target.namespace, &target.name),
         list_pods(api, scope, &likely_pods),
     )
     .await;
     let (set, listed) = match required {
-        Ok(required) => required,
-        Err(failure) if failure.kind == FailureKind::NotFound => {
+        (Ok(set), listed) => (set, listed?),
+        (Err(failure), listed) if failure.kind == FailureKind::NotFound => {
+            let pods = listed.into_iter().flatten().flat_map(|(_, pods)| pods);
+            let failure = without_stateful_set::with_held_pod_hint(failure, target, pods);
             let current_view = manager_lookup.wait(observe_options.pod_timeout).await;
             return Box::pin(without_stateful_set::find_mariadb_object(
                 api,
@@ -280,7 +283,7 @@ async fn observe_target(
             .await
             .map(|unmade| ObservedTarget::WithoutStatefulSet(Box::new(unmade)));
         }
-        Err(failure) => return Err(failure),
+        (Err(failure), _) => return Err(failure),
     };
 
     let mut pods = owned_pods(&set, listed.into_values().flatten());
@@ -345,6 +348,13 @@ async fn observe_target(
     Box::pin(jobs::add_failing_jobs(api, &mut snapshot, limit)).await;
     let mut snapshot =
         Box::pin(neighbours?.complete_cluster(api, snapshot, observe_options)).await?;
+    Box::pin(witnesses::add_testimonies(
+        api,
+        &mut snapshot,
+        observe_options,
+        None,
+    ))
+    .await;
     Box::pin(binary_logs::add_binlog_starts_if_needed(
         api,
         &mut snapshot,

@@ -7,6 +7,7 @@ use super::{ObserveOptions, ObservedTarget, observe_target};
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, list_stateful_sets};
 use crate::failure::{Failure, FailureKind};
+use crate::model::fact::Why;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Target;
 use crate::model::peer_sets::{
@@ -32,6 +33,7 @@ pub(super) struct Neighbours {
     unobserved: Vec<StatefulSet>,
     /// `None` if there are no neighbours.
     journals: Option<ListedJournals>,
+    why_unlisted: Option<Why>,
 }
 
 impl Neighbours {
@@ -44,7 +46,16 @@ impl Neighbours {
     ) -> Result<Self, Failure> {
         let sets = match extent {
             Extent::TargetOnly => Vec::new(),
-            Extent::WholeCluster => list_neighbours(api, own).await?,
+            Extent::WholeCluster => match list_neighbours(api, own).await {
+                Err(failure) if failure.kind == FailureKind::Forbidden => {
+                    let why_unlisted = Some(Why::Forbidden("list statefulsets".to_owned()));
+                    return Ok(Self {
+                        why_unlisted,
+                        ..Self::default()
+                    });
+                }
+                listed => listed?,
+            },
         };
         if sets.is_empty() {
             return Ok(Self::default());
@@ -64,6 +75,7 @@ impl Neighbours {
             observed: observed?,
             unobserved,
             journals: Some(journals),
+            why_unlisted: None,
         })
     }
 
@@ -76,6 +88,7 @@ impl Neighbours {
         observe_options: ObserveOptions,
     ) -> Result<Snapshot, Failure> {
         let Some(journals) = &self.journals else {
+            target.why_peers_unknown = self.why_unlisted;
             return Ok(target);
         };
         // The summaries are left to the caller: an operation must not see itself as unfinished.
@@ -135,7 +148,7 @@ async fn list_neighbours(api: &Api, own: &StatefulSet) -> Result<Vec<StatefulSet
         return Ok(Vec::new());
     }
 
-    let mut sets = list_visible_sets(api, &own.namespace).await?;
+    let mut sets = list_stateful_sets(api, NamespaceScope::Namespace(&own.namespace), None).await?;
     sets.retain(|set| could_be_peers(own, set));
     Ok(sets)
 }

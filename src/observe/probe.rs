@@ -4,6 +4,7 @@
 mod tests;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use jiff::Timestamp;
 
@@ -28,6 +29,9 @@ pub const SECTION_MARK: &str = "@@kubectl-mariadb@@";
 
 /// The line that ends each sample in the probe script's output.
 pub const SAMPLE_END_LINE: &str = "@@kubectl-mariadb@@ end";
+
+/// The time limit of the client in the script, unless the variable `client_seconds` sets another.
+pub const MIN_CLIENT_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// The line that the script prints in place of the server process if that has died.
 const SERVER_DIED_LINE: &str = "died";
@@ -618,6 +622,20 @@ fn sql_result_sets(
             Why::SqlUnavailable {
                 obstacle: SqlObstacle::WrongPassword,
                 message,
+            }
+        }
+        Why::SqlUnavailable {
+            obstacle: SqlObstacle::Unresponsive,
+            ..
+        } if !errors.lines().any(|line| line.starts_with("ERROR ")) => {
+            if sets.is_empty() {
+                // Nothing shows that the client has got as far as the server.
+                Why::TimedOut(MIN_CLIENT_TIMEOUT)
+            } else {
+                Why::SqlUnavailable {
+                    obstacle: SqlObstacle::StatementHangs,
+                    message: "the server accepts the login, but a query of its state hangs".into(),
+                }
             }
         }
         why => why,

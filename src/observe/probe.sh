@@ -310,7 +310,7 @@ ask_server() {
   find_socket
   credentials
   limit=''
-  command -v timeout >/dev/null 2>&1 && limit='timeout 2.5'
+  command -v timeout >/dev/null 2>&1 && limit="timeout ${client_seconds:-2.5}"
   section sql
   # The table exists only if a Galera provider was ever loaded. With wsrep_sync_wait, every query would wait for a blocked applier.
   view='' no_sync_wait=''

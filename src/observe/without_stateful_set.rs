@@ -4,7 +4,7 @@ use futures::future::join_all;
 
 use super::jobs;
 use super::options::{ObserveOptions, unknown_on_timeout};
-use crate::api::objects::{NamespaceScope, get_mariadb_object};
+use crate::api::objects::{NamespaceScope, OwnedPod, get_mariadb_object};
 use crate::api::{Api, deployments};
 use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Fact;
@@ -106,4 +106,22 @@ pub fn missing_stateful_set_failure(unmade: &ClusterWithoutStatefulSet) -> Failu
         view.name
     );
     Failure::new(FailureKind::NotFound, message).with_hint(describe)
+}
+
+/// Adds the command that releases a pod which a killed `rebuild` still holds. Without its
+/// StatefulSet the operation can be neither resumed nor aborted.
+pub fn with_held_pod_hint(
+    not_found: Failure,
+    target: &Target,
+    mut pods: impl Iterator<Item = OwnedPod>,
+) -> Failure {
+    let Some(held) = pods.find(|it| it.pod.has_replacement_blocking_finalizer) else {
+        return not_found;
+    };
+    let (pod, namespace) = (held.pod.name, &target.namespace);
+    let patch = r#"{"metadata":{"finalizers":null}}"#;
+    not_found.with_hint(format!(
+        "an unfinished rebuild still holds the pod {pod}, whose data may be incomplete. To release \
+         it, run `kubectl patch pod {pod} -n {namespace} --type=merge -p '{patch}'`"
+    ))
 }

@@ -433,3 +433,36 @@ async fn an_unfinished_upgrade_does_not_delay_a_failover() {
     assert_eq!(stands(&world).open, [1]);
     assert!(!unfinished(&world));
 }
+
+#[tokio::test]
+async fn a_primary_that_only_the_plugin_cannot_query_is_not_taken_for_dead() {
+    let world = second_leads(true);
+    let set_writers = |has_writers| {
+        world.lock().cluster("db").member(1).sql = SqlBehavior::SlowClient { has_writers };
+    };
+    let server = serve(&world, &Fates::default()).await;
+
+    set_writers(false);
+    for arguments in [&["status", "db"][..], &["status"]] {
+        let status = one_line(&played(&server, arguments, 4).await.stdout);
+        assert!(
+            status.contains("but is alive") && !status.contains("failover"),
+            "{status}"
+        );
+    }
+    let restart = played(&server, &["restart", "db", "--pod", "db-1", "--dry-run"], 4).await;
+    assert!(!restart.stdout.contains("delete db-1"));
+    let idle = played(&server, FAILOVER, 5).await.stdout;
+    let mut words = idle.split_whitespace();
+    let flag = words.find(|word| word.starts_with("--accept-data-loss=db-1:after:"));
+    let accepting = [FAILOVER, &[flag.expect(&idle)]].concat();
+
+    set_writers(true);
+    let busy = one_line(&played(&server, &accepting, 5).await.stdout);
+    assert!(busy.contains("receives transactions from it"), "{busy}");
+    assert!(!unfinished(&world) && world.lock().admin_statement_count == 0);
+
+    set_writers(false);
+    played(&server, &accepting, 0).await;
+    assert_eq!(stands(&world).open, [0]);
+}

@@ -262,3 +262,26 @@ async fn wherever_it_is_cut_it_can_be_resumed_and_aborted() {
         .collect::<Vec<()>>()
         .await;
 }
+
+#[tokio::test]
+async fn a_resume_accepts_no_loss_that_the_rebuild_has_not_accepted() {
+    for number in 1.. {
+        let world = broken();
+        let server = serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await;
+        assert_ne!(run_quickly(&server, REBUILD).await.exit_code, 0);
+        drop(server);
+        if unfinished(&world) {
+            world.lock().cluster("db").member(2).sql =
+                crate::support::world::SqlBehavior::Unresponsive;
+            let server = serve(&world, &Fates::default()).await;
+            assert!(
+                played(&server, RESUME, 5)
+                    .await
+                    .stdout
+                    .contains("db-2:unread")
+            );
+            played(&server, ABORT, 0).await;
+            return;
+        }
+    }
+}

@@ -66,3 +66,13 @@ fn an_arbitrator_is_recognized_by_its_program() {
         assert_eq!(role(json!({"name": name})), None);
     }
 }
+
+#[test]
+fn a_failed_read_is_not_an_absent_object() {
+    let mut missing = BTreeSet::new();
+    let mut read = |failure| read_if_permitted::<()>(Err(failure), &mut missing);
+    assert!(read(ChangeFailure::NotFound).is_ok());
+    assert!(read(ChangeFailure::OutcomeUnknown("time-out".to_owned())).is_err());
+    assert!(read(ChangeFailure::Forbidden("get configmaps".to_owned())).is_ok());
+    assert_eq!(Vec::from_iter(missing), ["get configmaps"]);
+}

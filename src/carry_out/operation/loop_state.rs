@@ -1,5 +1,6 @@
 //! What the operation loop remembers between checks.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::decide::finding::Rule;
@@ -17,6 +18,8 @@ pub(super) struct OperationLoopState {
     pub first_snapshot_of_conclusion: Option<Box<Snapshot>>,
     /// The id of the step that was tried last, and the number of attempts.
     pub step_id_and_attempt_count: (String, u32),
+    /// By step id, the number of attempts that may have changed something.
+    possible_runs: BTreeMap<String, u32>,
     /// Since when the cluster, or a value that the operation requires, has been unreadable. `None`
     /// while reading succeeds.
     pub unreadable_since: Option<Instant>,
@@ -55,6 +58,7 @@ impl OperationLoopState {
             conclusion_and_first_seen: None,
             first_snapshot_of_conclusion: None,
             step_id_and_attempt_count,
+            possible_runs: BTreeMap::new(),
             unreadable_since: None,
             has_waited_for_joiner: false,
             has_new_result: false,
@@ -81,6 +85,21 @@ impl OperationLoopState {
                 false
             }
         }
+    }
+
+    /// Records that an attempt of a step begins. A step that `is_in_journal` before its first
+    /// attempt was begun by an earlier command, with an unknown outcome.
+    pub fn record_possible_run(&mut self, step_id: &str, is_in_journal: bool) {
+        let runs = self.possible_runs.entry(step_id.to_owned());
+        *runs.or_insert(u32::from(is_in_journal)) += 1;
+    }
+
+    /// Records that the last attempt of a step did not run. Returns whether no attempt has run.
+    pub fn record_not_run(&mut self, step_id: &str) -> bool {
+        self.possible_runs.get_mut(step_id).is_some_and(|runs| {
+            *runs = runs.saturating_sub(1);
+            *runs == 0
+        })
     }
 
     /// Records that the loop waits for `why`. A reason in which only numbers have changed continues
@@ -122,3 +141,6 @@ impl OperationLoopState {
         is_new_step
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -23,6 +23,7 @@ use crate::carry_out::replication_source::{
 use crate::carry_out::server::{
     MAX_READ_ONLY_DELAY, SHORT_LOCK_WAIT_SQL, SqlConnection, with_statements_timeout,
 };
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::task::Task;
@@ -30,7 +31,7 @@ use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWaitSe
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::{Plan, Step};
 use crate::decide::operation::switchover::failover::{
-    replicas_to_disconnect, transactions_received_after_position, writable_replicas,
+    AcceptedLosses, replicas_to_disconnect, transactions_received_after_position, writable_replicas,
 };
 use crate::model::gtid::GtidList;
 use crate::model::member_lookup::responding_server;
@@ -162,11 +163,16 @@ impl OperationRunner<'_> {
             with_statements_timeout(servers.execute_statements(replica, &statements)).await?;
         }
 
+        let accepted = AcceptedLosses {
+            snapshot,
+            primary_move,
+            tokens: accepted_loss_tokens(handle),
+        };
         // Only now is it certain that the old primary sends nothing more. If the new primary is
         // behind, the next check waits for the relay log or elects another replica.
         if timeout(
             2 * CATCH_UP_TIMEOUT,
-            servers.has_new_primary_applied_all(snapshot, primary_move),
+            servers.has_new_primary_applied_all(snapshot, accepted),
         )
         .await
             != Ok(Some(true))
@@ -247,6 +253,17 @@ impl OperationRunner<'_> {
 
         self.report_step_starts(handle, &steps, plan.steps.len() - 1, report_progress);
         Ok(true)
+    }
+}
+
+fn accepted_loss_tokens<'a>(handle: &'a JournalHandle<'_>) -> &'a [DataLossToken] {
+    if let Some(operation) = &handle.journal.current_operation
+        && let Task::Switchover(switchover) = &operation.task
+        && let Some(failed_primary) = &switchover.failed_primary
+    {
+        &failed_primary.accepted_losses
+    } else {
+        &[]
     }
 }
 
@@ -458,12 +475,12 @@ impl PrimaryMoveConnections {
             .ok()?
     }
 
-    /// Whether the new primary has received at least as much as every replica. Replicas whose data
-    /// loss the user has accepted are ignored. Returns `None` if a server did not respond.
+    /// Whether the new primary has received at least as much as every replica, apart from the
+    /// losses that the user has accepted. Returns `None` if a server did not respond.
     async fn is_new_primary_most_advanced(
         &mut self,
         snapshot: &Snapshot,
-        primary_move: &PrimaryMove,
+        accepted: AcceptedLosses<'_>,
     ) -> Option<bool> {
         let position = self
             .read_received_position(self.new_primary)
@@ -474,8 +491,8 @@ impl PrimaryMoveConnections {
                     .slave_pos,
             );
         let is_compared = |ordinal: &Ordinal| {
-            *ordinal != primary_move.to
-                && !primary_move.replicas_with_accepted_loss.contains(ordinal)
+            *ordinal != self.new_primary
+                && !accepted.is_given_up(*ordinal)
                 && upstream_channel(snapshot, *ordinal).is_some()
         };
 
@@ -488,7 +505,8 @@ impl PrimaryMoveConnections {
         for ordinal in replicas {
             let replica = responding_server(snapshot, ordinal)?;
             let received = self.read_received_position(ordinal).await?;
-            if !transactions_received_after_position(replica, &received, &position).is_empty() {
+            let lost = transactions_received_after_position(replica, &received, &position);
+            if !lost.iter().all(|gtids| accepted.covers(ordinal, gtids)) {
                 return Some(false);
             }
         }
@@ -501,10 +519,10 @@ impl PrimaryMoveConnections {
     async fn has_new_primary_applied_all(
         &mut self,
         snapshot: &Snapshot,
-        primary_move: &PrimaryMove,
+        accepted: AcceptedLosses<'_>,
     ) -> Option<bool> {
         Some(
-            self.is_new_primary_most_advanced(snapshot, primary_move)
+            self.is_new_primary_most_advanced(snapshot, accepted)
                 .await?
                 && relay_log::apply_relay_log(self.connections.get_mut(&self.new_primary)?)
                     .await

@@ -176,6 +176,12 @@ impl OperationRunner<'_> {
             self.report_step_starts(handle, steps, plan.steps.len(), report_progress);
         }
 
+        for step in steps {
+            let operation = handle.journal.current_operation.iter();
+            let mut started_steps = operation.flat_map(|operation| &operation.started_steps);
+            state.record_possible_run(&step.id, started_steps.any(|it| it.id == step.id));
+        }
+
         let at = snapshot.taken_at;
         handle
             .write(|journal| {
@@ -320,6 +326,8 @@ impl OperationRunner<'_> {
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         let why = error.to_string();
+        let has_never_run =
+            matches!(error, ChangeFailure::NotRun(_)) && state.record_not_run(&step.id);
         // After any error, a read can safely be repeated, and so can a write of the same value.
         let should_retry = match &error {
             ChangeFailure::Forbidden(_) => false,
@@ -352,7 +360,6 @@ impl OperationRunner<'_> {
             .restore_writes(handle)
             .await?
             .map_or_else(String::new, |warning| format!("; {warning}"));
-        let was_undone = matches!(error, ChangeFailure::NotRun(_));
         let kind = if matches!(error, ChangeFailure::Forbidden(_)) {
             FailureKind::Forbidden
         } else {
@@ -372,7 +379,7 @@ impl OperationRunner<'_> {
             .flat_map(|operation| &operation.started_steps);
         if !started_steps.clone().all(|started| {
             !started.action.properties().counts_as_cluster_change
-                || (was_undone && started.id == step.id)
+                || (has_never_run && started.id == step.id)
         }) {
             return Err(release_lock(handle, OperationEnd::Failed(failure)).await);
         }

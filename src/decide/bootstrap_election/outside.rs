@@ -91,6 +91,8 @@ pub struct ExternalMemberAssessment {
     /// Members that had left before the last primary component. Their unknown positions do not
     /// prevent a bootstrap.
     pub former_members: Vec<String>,
+    /// The permissions that the search for members lacked. It may have missed some.
+    pub missing_permissions: Vec<String>,
 }
 
 impl BootstrapNodeState {
@@ -215,7 +217,11 @@ pub fn assess_external_members(
     record: &ExternalMembersRecord,
     bootstrap_data: &BootstrapNodeState,
 ) -> ExternalMemberAssessment {
-    let mut assessment = ExternalMemberAssessment::default();
+    let missing_permissions = &snapshot.members_outside_stateful_set.missing_permissions;
+    let mut assessment = ExternalMemberAssessment {
+        missing_permissions: missing_permissions.iter().cloned().collect(),
+        ..ExternalMemberAssessment::default()
+    };
     let mut known_members = Vec::new();
 
     for (index, set) in snapshot
@@ -320,16 +326,26 @@ impl ExternalMemberAssessment {
     }
 
     /// A warning to show with the election result if former members outside of the StatefulSet
-    /// could not be read.
+    /// could not be read, or could not be searched for.
     #[must_use]
     pub fn unread_members_warning(&self) -> Option<String> {
-        (!self.former_members.is_empty()).then(|| {
+        let unsearched = (!self.missing_permissions.is_empty()).then(|| {
+            format!(
+                "Members outside of this StatefulSet may have been missed: you may not {}",
+                self.missing_permissions.join(", or ")
+            )
+        });
+        let unread = (!self.former_members.is_empty()).then(|| {
             format!(
                 "Not read: {}. The state files show that the last primary component continued \
                  without them, so they have later data only if they were bootstrapped separately",
                 self.former_members.join(", ")
             )
-        })
+        });
+        unread
+            .into_iter()
+            .chain(unsearched)
+            .reduce(|first, second| format!("{first}. {second}"))
     }
 }
 

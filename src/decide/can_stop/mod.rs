@@ -248,13 +248,20 @@ pub fn decide_stop_from_two_snapshots(
 ) -> StopDecision {
     let mut decision = decide_stop(second, scope, pod_context);
     let first_decision = decide_stop(first, scope, pod_context);
-    let is_against = |reason: &StopReason| reason.severity == StopReasonSeverity::Blocker;
+    let is_second_yes = decision.answer() == CanStopAnswer::Yes;
+    let keep_objection = |reason: StopReason| match reason.severity {
+        StopReasonSeverity::Blocker => Some(reason),
+        StopReasonSeverity::MissingInformation if is_second_yes => Some(
+            StopReason::missing_information(format!("in the first check, {}", reason.text)),
+        ),
+        StopReasonSeverity::MissingInformation | StopReasonSeverity::Note => None,
+    };
     decision.cluster_reasons.extend(
         first_decision
             .cluster_reasons
             .into_iter()
             .chain(first_decision.pod_reasons.into_values().flatten())
-            .filter(is_against),
+            .filter_map(keep_objection),
     );
 
     let comparison = compare_snapshots(first, second);

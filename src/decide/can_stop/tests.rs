@@ -549,3 +549,18 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn what_the_first_check_could_not_read_stays_unknown() {
+    let mut first = healthy_replication();
+    let mut second = first.clone();
+    second.taken_at += std::time::Duration::from_secs(9);
+    make_unresponsive(&mut first, 1);
+
+    let decision =
+        decide_stop_from_two_snapshots(&first, &second, &scope_of(&[1]), &context_with_budget(1));
+    assert!(decision.cluster_reasons.iter().any(|reason| {
+        reason.severity == StopReasonSeverity::MissingInformation
+            && reason.text.contains("db-1 could not be queried")
+    }));
+}

@@ -1,5 +1,5 @@
 # Receives a copy of another server's data. `new`: to an empty volume. `copy`: beside the old data, on which a server may still run.
-# `place` replaces the old data by the copy, when no server runs on it. `discard` deletes the copy. After folders.sh.
+# `place` replaces the old data by the copy, when no server runs on it. `discard` deletes the copy. After folders.sh and files.sh.
 datadir=$1 task=$2 mark=$3 donor=$4
 seed=$datadir/.kubectl-mariadb-seed moving=$datadir/.kubectl-mariadb-moving seeded=$datadir/.kubectl-mariadb-seeded
 # This file names the operation whose copy is complete.
@@ -55,7 +55,11 @@ take() {
   await_copy
   # mariadb-backup writes this file last: without it, the copy is incomplete.
   [ -e "$seed/mariadb_backup_info" ] || [ -e "$seed/xtrabackup_info" ] || refuse "the copy ended before it was complete"
-  [ ! -f "$seed/my-healthcheck.cnf" ] || mv "$seed/my-healthcheck.cnf" "$seed/.my-healthcheck.cnf" || refuse "$seed cannot be written"
+  for name in my-healthcheck.cnf user_scripts_initialized; do
+    [ ! -f "$seed/$name" ] || mv "$seed/$name" "$seed/.$name" || refuse "$seed cannot be written"
+  done
+  # The copy has the result of the init scripts. Bitnami's chart mounts them only in the primary, so another donor lacks the mark.
+  [ ! -d /opt/bitnami/mariadb ] || touch "$seed/.user_scripts_initialized" || refuse "$seed cannot be written"
   # A primary replicates from no server, so the replica keeps its own replication account. A former primary has none, and uses that of the donor
   # from the time when it was a replica.
   [ "$donor" != primary ] || [ ! -s "$datadir/master.info" ] || cp "$datadir/master.info" "$seed/" || refuse "$seed cannot be written"
@@ -90,23 +94,28 @@ place() {
   printf '%s\n' "$mark" >"$seeded" && rm -rf "$seed" "$moving" "$copied" && sync || refuse "$datadir cannot be written"
   say finished
 }
-# The files, databases and folders with logs in the data directory. Not the files of this script, and no foreign folders.
-others() {
-  for file in "$datadir"/* "$datadir"/.[!.]*; do
-    case $file in "$seed"|"$moving"|"$copied") continue ;; esac
-    ! is_foreign_folder "$file" || ls "$file"/*.index >/dev/null 2>&1 || continue
-    [ ! -e "$file" ] || "$@" "$file" || return
+# Prints what belongs to the data of a server in the current directory: databases, logs and the state of replication. All else stays, such as
+# keys, certificates and the marks of start scripts.
+server_files() {
+  engine_files
+  log_files
+  for folder in ./*; do
+    ! is_foreign_folder "$folder" || log_files "$folder"
+  done
+  for name in ./*master*.info ./*relay-log*.info ./*.ibb ./tc.log ./ddl_recovery*.log ./ibtmp1 ./grastate.dat ./gvwstate.dat ./galera.cache \
+    ./xtrabackup_* ./mariadb_backup_* ./.my-healthcheck.cnf "$seeded"; do
+    [ ! -e "$name" ] || echo "$name"
   done
 }
-is_empty() { refuse "$datadir is not empty: it holds ${1##*/}"; }
 
-mkdir -p "$datadir" || refuse "$datadir cannot be created"
+mkdir -p "$datadir" && cd "$datadir" || refuse "$datadir cannot be created"
 case $task in
 new)
   # Completed by an earlier run whose response was lost.
   [ ! -e "$seeded" ] || { say finished; exit 0; }
   if [ ! -e "$moving" ]; then
-    others is_empty
+    found=$(server_files | head -n 1)
+    [ -z "$found" ] || refuse "$datadir is not empty: it holds ${found#./}"
     take
     [ "$(id -u)" != 0 ] || chown mysql:mysql "$datadir" || refuse "the owner of $datadir cannot be changed"
     : >"$moving" || refuse "$datadir cannot be written"
@@ -130,7 +139,7 @@ place)
     # Completed by an earlier run whose response was lost.
     [ "$(cat "$seeded" 2>/dev/null)" != "$mark" ] || { say finished; exit 0; }
     [ "$(cat "$copied" 2>/dev/null)" = "$mark" ] || refuse "there is no complete copy in $seed"
-    others rm -rf || refuse "the old data cannot be deleted"
+    server_files | while IFS= read -r name; do rm -rf "$name" || exit; done || refuse "the old data cannot be deleted"
     : >"$moving" || refuse "$datadir cannot be written"
   fi
   place

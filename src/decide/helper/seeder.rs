@@ -9,7 +9,11 @@ use super::{Helper, HelperBuilder, HelperKind, PodTemplateError};
 
 /// The script that receives a physical copy of another server's data, prepares it, and moves it
 /// into place when it is complete.
-const DATA_COPY_SCRIPT: &str = concat!(include_str!("folders.sh"), include_str!("seed.sh"));
+const DATA_COPY_SCRIPT: &str = concat!(
+    include_str!("folders.sh"),
+    include_str!("files.sh"),
+    include_str!("seed.sh")
+);
 
 /// One task of a helper pod in replacing a replica's data by a copy from another server.
 /// `operation_id` identifies the operation that the copy belongs to.

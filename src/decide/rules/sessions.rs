@@ -30,7 +30,7 @@ the plugin `metadata_lock_info` or `performance_schema`. Otherwise, if several s
 be written to the binary log, or a Galera member may hold back the others by flow control.
 
 `kubectl mariadb top` shows the sessions and the member that causes flow control. Check the node and the volume of that pod. Do not kill the \
-sessions: their clients would not learn whether the commit succeeded.";
+sessions: their clients would not learn whether the commit succeeded. `kubectl mariadb failover` can replace a primary whose storage hangs.";
 
     GALERA_DDL_WAIT = "MDB260", Error, "A DDL statement stops the writes of the Galera cluster",
     "Galera runs `ALTER TABLE` and other DDL statements on all members at the same position, and no member commits until the statement ends, \

@@ -172,6 +172,7 @@ fn describe_probe_kill(kill: &Event, all: &[Event]) -> Option<String> {
 
     let is_failure = |event: &&Event| {
         event.involved_object == kill.involved_object
+            && event.involved_uid == kill.involved_uid
             && event.message.to_ascii_lowercase().starts_with(&prefix)
     };
     let distance = |event: &&Event| Some(seconds_between(event.last_seen_at?, kill.last_seen_at?));

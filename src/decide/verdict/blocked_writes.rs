@@ -10,7 +10,7 @@ use crate::decide::sessions::{
 };
 use crate::model::replica::IoThreadState;
 use crate::model::sessions::clients::ClientDirectory;
-use crate::model::sessions::waits::{BlockerTree, WaitCause};
+use crate::model::sessions::waits::{BlockerTree, LONG_COMMIT_WAIT, WaitCause};
 use crate::model::sessions::{MemberSessions, SLOW_STATEMENT_TIME, Session, SessionKind};
 
 use super::context::VerdictContext;
@@ -18,10 +18,6 @@ use super::context::VerdictContext;
 /// The wait for a lock from which clients count as blocked. A wait ends when its client gives up,
 /// so this is below the usual timeouts of applications.
 const LONG_LOCK_WAIT: Duration = Duration::from_secs(5);
-
-/// The same for a commit, which waits on without its client. It outlasts a change of Galera's
-/// members, and the default of `rpl_semi_sync_master_timeout`.
-const LONG_COMMIT_WAIT: Duration = Duration::from_secs(10);
 
 /// The time from which an idle blocker counts as abandoned.
 const LONG_IDLE_TIME: Duration = Duration::from_secs(10);

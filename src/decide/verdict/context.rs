@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::decide::exit::{ServerAvailability, database_container, server_availability};
+use crate::decide::finding::Finding;
 use crate::model::disk::{DataDirState, ServerProcess};
 use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
@@ -97,6 +98,16 @@ impl<'a> VerdictContext<'a> {
     /// Why the server of this member could not be queried.
     pub(super) fn server_error(&self, ordinal: Ordinal) -> Option<&'a Why> {
         self.member(ordinal)?.server.as_result().err()
+    }
+
+    /// Adds as evidence what other members see of this server, if they were asked.
+    pub(super) fn with_testimony(&self, finding: Finding, ordinal: Ordinal) -> Finding {
+        let source = format!("witness of {}", self.pod_name(ordinal));
+        match self.snapshot.testimony_about(ordinal) {
+            Some(Ok(testimony)) => finding.with_evidence(source, testimony),
+            Some(Err(why)) => finding.with_evidence(source, format!("none could be asked: {why}")),
+            None => finding,
+        }
     }
 
     pub(super) fn data_dir_state(&self, ordinal: Ordinal) -> Option<&'a DataDirState> {

@@ -4,6 +4,7 @@
 use crate::decide::exit::missing_facts;
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::unreadable as rule;
+use crate::decide::witnesses::proof_of_life;
 use crate::model::fact::{SqlObstacle, Why};
 use crate::model::names::Ordinal;
 
@@ -64,7 +65,7 @@ fn rule_for_error(why: &Why) -> &'static Rule {
             SqlObstacle::TooManyConnections | SqlObstacle::AccountConnectionLimit => {
                 &rule::TOO_MANY_CONNECTIONS
             }
-            SqlObstacle::Unresponsive => &rule::POD_UNRESPONSIVE,
+            SqlObstacle::Unresponsive | SqlObstacle::StatementHangs => &rule::POD_UNRESPONSIVE,
             SqlObstacle::TlsMismatch => &rule::TLS_DISAGREES,
         },
         Why::NotRunning(_) | Why::Failed(_) => &rule::SQL_FAILED,
@@ -133,8 +134,19 @@ fn read_failure_finding(
         .replace("WHY", &why);
 
     let mut finding = Finding::new(rule, summary);
+    if let [(ordinal, _)] = pods
+        && let Some(proof) = proof_of_life(context.snapshot, *ordinal)
+    {
+        let pod = context.pod_name(*ordinal);
+        finding.summary = format!("{pod} could not be queried, but is alive: {proof}");
+        if rule == &rule::POD_UNRESPONSIVE {
+            let status = context.status_command_arguments();
+            finding = finding.suggest_plugin_command(&format!("{status} --pod-timeout 30s"));
+        }
+    }
     for (ordinal, why) in pods {
         finding = finding.with_evidence(format!("exec in {}", context.pod_name(*ordinal)), why);
+        finding = context.with_testimony(finding, *ordinal);
     }
 
     if rule.code == rule::EXEC_FORBIDDEN.code {

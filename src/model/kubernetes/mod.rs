@@ -563,6 +563,9 @@ pub struct EndpointSlice {
 pub struct Event {
     #[serde(rename = "object")]
     pub involved_object: String,
+    /// Events outlive their object, whose successor may have the same name. Not all have a uid.
+    #[serde(rename = "uid", default, skip_serializing_if = "Option::is_none")]
+    pub involved_uid: Option<String>,
     pub reason: String,
     pub message: String,
     pub count: u32,

@@ -32,6 +32,7 @@ fn describe_links(workloads: Vec<Workload>) -> String {
         ..Service::default()
     });
     let neighbours = NamespaceObjects {
+        missing_permissions: BTreeSet::new(),
         services: services.collect(),
         workloads,
         has_all_stateful_sets: true,

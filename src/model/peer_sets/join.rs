@@ -23,6 +23,7 @@ impl Snapshot {
         self.members.extend(retarget_keys(peer.members, retarget));
         self.last_start_outcomes
             .extend(retarget_keys(peer.last_start_outcomes, retarget));
+        self.testimonies.extend(peer.testimonies);
         self.failing_containers.extend(peer.failing_containers);
 
         let (own, mut theirs) = (&mut self.objects, peer.objects);

@@ -11,6 +11,10 @@ use super::holders::HolderSearch;
 use super::statement::StatementKind;
 use super::{MemberSessions, SLOW_STATEMENT_TIME, Session, Transaction};
 
+/// The wait from which a commit counts as hanging. It outlasts a change of Galera's members, and
+/// the default of `rpl_semi_sync_master_timeout`.
+pub const LONG_COMMIT_WAIT: Duration = Duration::from_secs(10);
+
 /// The states of a client's session while Galera orders its write among those of all members.
 const GALERA_ORDER_STATES: [&str; 5] = [
     "acquiring total order isolation",

@@ -350,6 +350,8 @@ pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -
         members,
         last_start_outcomes: BTreeMap::new(),
         failing_containers: Vec::new(),
+        testimonies: BTreeMap::new(),
+        why_peers_unknown: None,
         storage: Box::default(),
         members_outside_stateful_set: Box::default(),
     }

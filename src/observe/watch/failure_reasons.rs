@@ -44,7 +44,12 @@ impl FailureReasonCache {
         }
 
         let previous = self.0.get(&snapshot.target);
+        let is_of_replaced_pod = |old: &logs::FailedRun| {
+            runs.iter()
+                .any(|run| run.pod == old.pod && run.uid != old.uid)
+        };
         let failed_starts = previous
+            .filter(|reading| !reading.failed_runs.iter().any(is_of_replaced_pod))
             .map(|reading| Arc::clone(&reading.failed_starts))
             .unwrap_or_default();
         if previous.is_none_or(|reading| reading.failed_runs != runs) {

@@ -122,7 +122,7 @@ pub async fn run_client(
             exec.write_stderr(format!("{message}\n")).await;
             return exec.exit(1).await;
         }
-        SqlBehavior::Unresponsive => return exec.hang().await,
+        SqlBehavior::Unresponsive | SqlBehavior::SlowClient { .. } => return exec.hang().await,
         SqlBehavior::NoClient => {
             exec.write_stderr("noclient\n").await;
             return exec.exit(127).await;

@@ -194,6 +194,10 @@ pub enum SqlBehavior {
     /// The connection fails with this error line of the client.
     Refuses(&'static str),
     Unresponsive,
+    /// The server works, but the client in its container does not start in time.
+    SlowClient {
+        has_writers: bool,
+    },
     NoClient,
 }
 

@@ -317,7 +317,10 @@ impl SimCluster {
                 self.assign_revision(ordinal);
                 let member = self.member(ordinal);
                 // The process that hung was in the previous pod.
-                if member.sql == SqlBehavior::Unresponsive {
+                if matches!(
+                    member.sql,
+                    SqlBehavior::Unresponsive | SqlBehavior::SlowClient { .. }
+                ) {
                     member.sql = SqlBehavior::Responds;
                 }
                 member.pod = if is_schedulable {

@@ -113,6 +113,11 @@ impl SharedWorld {
             exec.write_stdout(output).await;
             return exec.exit(0).await;
         }
+        if script.last().is_some_and(|line| line == "testify") {
+            let text = sample::testify(self.lock_quietly().cluster(&cluster), &script);
+            exec.write_stdout(text).await;
+            return exec.exit(0).await;
+        }
         if script.last().is_some_and(|line| line == "find_zstd") {
             let found = "kubectl-mariadb: zstd /usr/bin/zstd\nkubectl-mariadb: done\n";
             exec.write_stdout(found).await;

@@ -8,7 +8,33 @@ use kubectl_mariadb::internal::observe::SECTION_MARK;
 use serde_json::json;
 
 use super::replication::default_server_id;
-use super::{ClusterEngine, SimCluster, SqlBehavior};
+use super::{ClusterEngine, ExecBehavior, SimCluster, SqlBehavior};
+
+const NO_HANDSHAKE: &str = "ERROR 2013 (HY000): Lost connection to server at 'handshake'";
+
+/// Renders what a witness sees of the server whose address `script` names.
+pub fn testify(cluster: &SimCluster, script: &[String]) -> String {
+    let suspect = cluster.members.iter().find(|(ordinal, member)| {
+        script.contains(&format!("suspect_ip='{}'", cluster.pod_ip(**ordinal)))
+            && cluster.engine.is_running(**ordinal)
+            && member.exec != ExecBehavior::Hangs
+    });
+    let (position, response) = match suspect.map(|(_, member)| member.sql) {
+        None | Some(SqlBehavior::Unresponsive) => ("4", NO_HANDSHAKE),
+        Some(SqlBehavior::SlowClient { has_writers: true }) => ("900", "accepted"),
+        Some(_) => ("4", "accepted"),
+    };
+    let channels = |name, position: &str| {
+        let row = vec![
+            ("Connection_name", String::new()),
+            ("Slave_IO_Running", "Yes".to_owned()),
+            ("Read_Master_Log_Pos", position.to_owned()),
+        ];
+        render_result_set(name, vec![row])
+    };
+    let login = render_result_set("login", vec![vec![("line", response.to_owned())]]);
+    channels("before", "4") + &channels("after", position) + &login + "kubectl-mariadb: end\n"
+}
 
 /// Renders one sample of the pod with this ordinal; `password` is the one that the script was
 /// given, if any.
@@ -182,7 +208,8 @@ fn sql_sections(
             ("sql-end client".to_owned(), "exit 0".to_owned()),
         ),
         SqlBehavior::Refuses(message) => refused(message),
-        SqlBehavior::Unresponsive => (
+        SqlBehavior::Unresponsive => refused(NO_HANDSHAKE),
+        SqlBehavior::SlowClient { .. } => (
             Some(String::new()),
             ("sql-end client".to_owned(), "exit 124".to_owned()),
         ),

@@ -7,11 +7,13 @@ use crate::model::ordinal_range::OrdinalRange;
 use crate::model::snapshot::Snapshot;
 
 use super::journal::{LockHolder, Operation};
+use super::task::Task;
 use crate::decide::goal::Goal;
 use crate::decide::manager;
 use crate::decide::operation::galera::progress::BootstrapProgress;
 use crate::decide::operation::plan::memo::VolumeReadResults;
 use crate::decide::operation::plan::{Decision, Plan};
+use crate::decide::operation::rebuild::replica_checks::grown_loss_refusal;
 use crate::decide::operation::rolling::termination::acknowledge_killed_pods;
 
 impl Operation {
@@ -61,7 +63,13 @@ impl Operation {
                     None => refusal,
                 },
             )),
-            Decision::Proceed(plan) => Ok(plan),
+            Decision::Proceed(plan) => match &self.task {
+                Task::RebuildReplica(rebuild) => {
+                    grown_loss_refusal(snapshot, rebuild.ordinal, &self.confirmed_plan, &plan)
+                        .map_or(Ok(plan), |refusal| Err(refusal.into()))
+                }
+                _ => Ok(plan),
+            },
             Decision::Done => Ok(Plan::default()),
             Decision::Wait { .. } => {
                 let mut plan = self.confirmed_plan.clone();

@@ -28,11 +28,12 @@ use crate::decide::rules::operations::CHANGED_OUTSIDE;
 use crate::decide::rules::primary::{
     NO_PROMOTABLE_REPLICA, OPERATOR_CANNOT_SWITCH, PRIMARY_RESPONDS,
 };
-use crate::model::fact::Why;
+use crate::decide::witnesses::proof_of_life;
+use crate::model::fact::{Fact, Why};
 use crate::model::galera::GaleraComponents;
 use crate::model::member_lookup::{member_pod, responding_server};
 use crate::model::names::Ordinal;
-use crate::model::operator::{ClusterMode, MariaDbObject};
+use crate::model::operator::{ClusterMode, MariaDbObject, OperatorVersion};
 use crate::model::replication_source::{
     ReplicationSource, resolve_channel_source, upstream_channel,
 };
@@ -45,6 +46,9 @@ const OPERATOR_FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 const SUSPENSION_TIMEOUT: Duration = Duration::from_secs(45);
 /// How long after the promotion the operator stays suspended while other servers are waited for.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// The first mariadb-operator that keeps the binary logs of a server that becomes a replica.
+const FIRST_VERSION_KEEPING_LOGS: OperatorVersion = OperatorVersion::new(26, 10, 0);
 
 /// Decides how a failover begins, with or without mariadb-operator.
 ///
@@ -143,6 +147,9 @@ fn begin_galera_failover(
 
     let from = view.status.current_primary_index;
     let from = from.filter(|from| !serves_clients(from) && view.spec.max_scale_ref.is_none())?;
+    if proof_of_life(snapshot, from).is_some() && member_pod(snapshot, from)?.is_ready {
+        return None;
+    }
     let is_requested = |member: &Ordinal| {
         request
             .to
@@ -233,6 +240,7 @@ fn decide_until_promoted(
     }
     plan.steps
         .extend(hand_back_steps(snapshot, memo, failover.to));
+    plan.notes.extend(binary_log_note(snapshot, failover));
     plan.notes.push(late_return_note(snapshot, failover));
     plan.notes.push(format!(
         "If MariaDB {} comes from Git, change primary.podIndex there as well: the next sync would move the primary back.",
@@ -313,9 +321,36 @@ fn decide_before_resuming(
     Ok(Decision::Done.with_steps_appended(steps.map(without_confirmation)))
 }
 
-/// The step that empties the binary log of the old primary once it is a replica, as the operator
-/// does unless it archives binary logs. Its next switchover to this server would otherwise fail
-/// with error 1948, and leave no server writable.
+/// Whether the operator deletes the binary logs of a server that it makes a replica. `None` if
+/// neither its Deployment nor its agents show a version.
+fn operator_resets_binary_logs(snapshot: &Snapshot) -> Option<bool> {
+    let version = match snapshot.objects.manager.operator()?.operator_version() {
+        Fact::Known(version) => version,
+        Fact::Unknown(_) => mariadb_object(snapshot)?.data_plane_version()?,
+    };
+    Some(version < FIRST_VERSION_KEEPING_LOGS)
+}
+
+fn binary_log_note(snapshot: &Snapshot, failover: &Switchover) -> Option<String> {
+    let old = snapshot.pod_name(failover.from);
+    match operator_resets_binary_logs(snapshot) {
+        _ if manager::point_in_time_recovery_name(snapshot).is_some() => None,
+        Some(false) => None,
+        Some(true) => Some(format!(
+            "When {old} has become a replica, its binary logs are deleted: mariadb-operator before \
+             26.10 requires that."
+        )),
+        None => Some(format!(
+            "The version of mariadb-operator is unknown, so {old} keeps its binary logs. If it is \
+             older than 26.10, run RESET MASTER on {old} once it is a replica: a switchover to it \
+             would fail with error 1948."
+        )),
+    }
+}
+
+/// The step that empties the binary log of the old primary once it is a replica, as an operator
+/// before 26.10 does unless it archives them. Its next switchover to this server would otherwise
+/// fail with error 1948, and leave no server writable.
 fn reset_binary_log_step(snapshot: &Snapshot, failover: &Switchover) -> Option<Step> {
     let ordinal = failover.from;
     let logged = &responding_server(snapshot, ordinal)?
@@ -324,7 +359,8 @@ fn reset_binary_log_step(snapshot: &Snapshot, failover: &Switchover) -> Option<S
     let received = &responding_server(snapshot, failover.to)?
         .gtid_variables
         .slave_pos;
-    let is_needed = !logged.is_empty()
+    let is_needed = operator_resets_binary_logs(snapshot) == Some(true)
+        && !logged.is_empty()
         && received.covers(logged)
         && replication_progress(snapshot, ordinal, failover.to) == ReplicationProgress::Replicating
         && manager::point_in_time_recovery_name(snapshot).is_none();
@@ -366,8 +402,18 @@ fn late_return_note(snapshot: &Snapshot, failover: &Switchover) -> String {
     let name = &snapshot.target.name;
     let old = snapshot.pod_name(failover.from);
     let new = snapshot.pod_name(failover.to);
+    let deletion = match operator_resets_binary_logs(snapshot) {
+        Some(false) => {
+            return format!(
+                "If {old} returns after this command, mariadb-operator makes it a replica and keeps \
+                 its binary logs. `kubectl mariadb status {name}` then shows transactions that {new} lacks."
+            );
+        }
+        Some(true) => "deletes",
+        None => "may delete",
+    };
     format!(
-        "If {old} returns after this command, mariadb-operator deletes its binary logs and makes it \
+        "If {old} returns after this command, mariadb-operator {deletion} its binary logs and makes it \
          a replica, even if it has rows that {new} lacks: `kubectl mariadb verify-data {name}` finds \
          them. To save such transactions instead, run `kubectl mariadb suspend {name}` before {old} \
          returns."

@@ -72,8 +72,18 @@ impl DonorComponent {
             _ => "",
         };
 
+        let deleted_files = match method {
+            "mariabackup" => {
+                " The SST deletes all other files in its data directory, even keys, unless `cpat` in the option group [sst] matches them (by default *.pem, *.err and *.log)."
+            }
+            "rsync" => {
+                " The SST replaces all folders in its data directory by those of the donor, even if they are no databases."
+            }
+            _ => "",
+        };
+
         format!(
-            "{name} receives an SST ({method}{size}), not IST, from {}.{donor_impact}",
+            "{name} receives an SST ({method}{size}), not IST, from {}.{donor_impact}{deleted_files}",
             donor_pods.join(" or ")
         )
     }

@@ -10,7 +10,7 @@
 mod donor;
 mod loss;
 pub mod replica;
-mod replica_checks;
+pub mod replica_checks;
 #[cfg(test)]
 mod tests;
 

@@ -311,6 +311,11 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Resu
             }
             copy_and_stop.push(copy_data_step(snapshot, rebuild, donor));
             notes.splice(0..0, replica_rebuild_notes(snapshot, rebuild, donor));
+            notes.push(format!(
+                "If this command is killed while {} is stopped, a finalizer keeps the pod, and with \
+                 it the namespace, until you resume or abort (`kubectl mariadb explain MDB125`).",
+                snapshot.pod_name(ordinal)
+            ));
         }
 
         if !is_pod_stopped_and_held(snapshot, ordinal) {

@@ -6,6 +6,7 @@ use crate::decide::errant::find_replication_primary;
 use crate::decide::finding::NextCommand;
 use crate::decide::helper::exclusive_mount_conflict;
 use crate::decide::loss_token::DataLossToken;
+use crate::decide::operation::plan::Plan;
 use crate::decide::operation::primary_move::{ReplicationProgress, replication_progress};
 use crate::decide::operation::rebuild::{
     RebuildRequest, describe_access_modes, member_datadir_state,
@@ -213,6 +214,34 @@ pub fn copy_obstacle_refusal(
         "rebuild {pod_name} --accept-data-loss={}",
         lost_transactions.0
     )))
+}
+
+/// Refuses to resume a rebuild that would now delete more than the user has accepted: `--yes`
+/// accepts no loss.
+#[must_use]
+pub fn grown_loss_refusal(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    confirmed: &Plan,
+    remaining: &Plan,
+) -> Option<Refusal> {
+    // The server does not respond because the rebuild is stopping it.
+    if member_pod(snapshot, ordinal).is_some_and(|pod| {
+        pod.has_replacement_blocking_finalizer && pod.deletion_timestamp.is_some()
+    }) {
+        return None;
+    }
+    let mut losses = remaining.possible_data_losses.iter();
+    let loss = losses.find(|loss| !confirmed.possible_data_losses.contains(loss))?;
+
+    let pod = snapshot.pod_name(ordinal);
+    let summary = format!("{pod} may now have transactions whose loss was not accepted");
+    Some(
+        Refusal::new(&SERVER_DIVERGED, summary)
+            .with_evidence([format!("deleted by a rebuild: {}", loss.0)])
+            .suggest_plugin_command(&format!("operation abort {}", snapshot.target.name))
+            .suggest_plugin_command(&format!("rebuild {pod}")),
+    )
 }
 
 /// Refuses if the replica keeps binary logs or a redo log outside its data directory. A rebuild

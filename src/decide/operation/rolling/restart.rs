@@ -575,8 +575,13 @@ fn restart_pod_step(
     };
 
     let id = format!("restart {pod}");
+    let may_serve_clients = matches!(
+        server_availability(snapshot, ordinal),
+        ServerAvailability::Unknown(_)
+    ) && (snapshot.members[&ordinal].pod.as_ref())
+        .is_some_and(|pod| pod.is_ready);
     let reason_to_delete = match restart.overridden_budgets.get(&ordinal) {
-        _ if is_broken => Some("whose server does not work".to_owned()),
+        _ if is_broken && !may_serve_clients => Some("whose server does not work".to_owned()),
         Some(budget) => Some(format!(
             "whose eviction the PodDisruptionBudget {budget} never allows"
         )),

@@ -81,7 +81,7 @@ pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -
     let set = &snapshot.objects.stateful_set;
     let pod = snapshot.members.get(&joiner)?.pod.as_ref()?;
 
-    // Events outlive their pod, so without a restart they may be of an earlier attempt.
+    // An event without a uid may be of an earlier pod, so the restart has to confirm it.
     let database_container = pod
         .containers
         .iter()

@@ -29,6 +29,7 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::primary as rules;
 use crate::model::fact::Why;
+use crate::model::gtid::GtidList;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::replication_source::upstream_channel;
@@ -175,6 +176,13 @@ pub struct FailedPrimary {
     #[serde(default)]
     #[serde(rename = "isolated")]
     pub is_unreachable_from_replicas: bool,
+    /// Whether the old primary is replaced even if it responds to connections: its queries hung, or
+    /// the user has decided so.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_respond_to_replicas: bool,
+    /// The end of the old primary's binary log, if it responded but its commits hung.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commits_hang_at: Option<GtidList>,
     /// The replicas that cannot replicate from the new primary and were left unchanged, each with
     /// the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -9,6 +9,7 @@ use crate::decide::roles::restore_roles_arguments;
 use crate::decide::rules::replication as rule;
 use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::replication::gtids::transactions_lost_by_primary;
+use crate::decide::witnesses::proof_of_life;
 use crate::model::kubernetes::Service;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
@@ -80,7 +81,8 @@ pub(super) fn intact_running_primary(context: &VerdictContext) -> Option<Ordinal
 /// The `failover` command, if the finding is about a primary that does not respond.
 pub(super) fn failover_command(context: &VerdictContext, finding: &Finding) -> Option<NextCommand> {
     let primary = primary_ordinal(context)
-        .filter(|primary| context.availability(*primary) != ServerAvailability::Responding)?;
+        .filter(|primary| context.availability(*primary) != ServerAvailability::Responding)
+        .filter(|primary| proof_of_life(context.snapshot, *primary).is_none())?;
     let is_affected = affected_ordinals(context, finding).any(|ordinal| ordinal == primary);
     is_affected.then(|| NextCommand::plugin(&format!("failover {}", context.snapshot.target.name)))
 }

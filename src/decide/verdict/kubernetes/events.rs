@@ -17,12 +17,13 @@ pub(super) fn stateful_set_ref(set: &StatefulSet) -> String {
     format!("StatefulSet/{}", set.name)
 }
 
-/// The recent events of an object (`KIND/NAME`).
+/// The recent events of an object (`KIND/NAME`), without those of earlier objects of that name.
 fn recent_events<'a>(
     context: &VerdictContext<'a>,
     object: &str,
 ) -> impl Iterator<Item = &'a Event> {
-    let taken = context.snapshot.taken_at;
+    let snapshot = context.snapshot;
+    let taken = snapshot.taken_at;
     let events = context
         .snapshot
         .objects
@@ -33,6 +34,7 @@ fn recent_events<'a>(
         .flatten();
     events.filter(move |event| {
         event.involved_object == object
+            && !snapshot.is_about_replaced_object(event)
             && event
                 .last_seen_at
                 .is_some_and(|last| seconds_since(taken, last) < MAX_EVENT_AGE_SECS)

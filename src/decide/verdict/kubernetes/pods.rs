@@ -67,6 +67,7 @@ fn hung_server_finding(context: &VerdictContext, ordinal: Ordinal, name: &str) -
     if let Some(why) = context.server_error(ordinal) {
         finding = finding.with_evidence(format!("SQL on {name}"), why);
     }
+    finding = context.with_testimony(finding, ordinal);
     match context.data_dir_state(ordinal) {
         Some(disk) => {
             finding.with_evidence(format!("server process of {name}"), describe_process(disk))

@@ -18,6 +18,7 @@ fn add_event(snapshot: &mut Snapshot, object: &str, reason: &str, message: &str,
         panic!("no events")
     };
     let event = Event {
+        involved_uid: None,
         involved_object: object.into(),
         reason: reason.into(),
         message: message.into(),
@@ -712,4 +713,20 @@ fn ordinals_are_counted_from_the_first_one() {
         ["MDB137"],
         "the StatefulSet has no ordinal 0"
     );
+}
+
+#[test]
+fn an_event_of_an_earlier_pod_is_no_evidence() {
+    let mut snapshot = healthy_galera();
+    let message = "Container mariadb failed liveness probe, will be restarted";
+    add_event(&mut snapshot, "Pod/db-2", "Killing", message, 35);
+    let current = member_of(&mut snapshot, 2).pod.clone().unwrap().uid;
+
+    for (uid, expected) in [(current, true), ("earlier".to_owned(), false)] {
+        if let Fact::Known(events) = &mut snapshot.objects.events {
+            events[0].involved_uid = Some(uid);
+        }
+        let mut findings = compute_verdict(&snapshot).findings.into_iter();
+        assert_eq!(findings.any(|it| it.rule == &rule::PROBE_KILLS), expected);
+    }
 }

@@ -70,6 +70,7 @@ fn at(time: &str) -> Timestamp {
 
 fn event(time: &str, object: &str, reason: &str, message: &str) -> Event {
     Event {
+        involved_uid: None,
         involved_object: object.to_owned(),
         reason: reason.to_owned(),
         message: message.to_owned(),

@@ -242,6 +242,31 @@ pub fn hung(stage: &TestStage) -> Result<()> {
         .map(drop)
 }
 
+/// Only the plugin's login fails. The primary is not replaced, with or without writers.
+pub fn only_unreadable(stage: &TestStage) -> Result<()> {
+    let outage = Outage::begin(stage)?;
+    let mut primary = stage.cluster.connect(&stage.cluster.pod(outage.old)?)?;
+    primary.query_drop("SET sql_log_bin = 0")?;
+    primary.query_drop("ALTER USER root@localhost ACCOUNT LOCK")?;
+
+    let failover = [FAILOVER, &[LONG_POD_TIMEOUT_FLAG]].concat();
+    let busy = run_expecting_exit(stage, &failover, 5);
+    let written = outage.writers.stop()?;
+    let idle = run_expecting_exit(stage, &failover, 5);
+    primary.query_drop("ALTER USER root@localhost ACCOUNT UNLOCK")?;
+
+    for (refused, offers_override) in [(busy?, false), (idle?, true)] {
+        ensure!(
+            stdout_contains(&refused, "MDB817")
+                && stdout_contains(&refused, "--accept-data-loss") == offers_override,
+            "{}",
+            describe_output(&refused)
+        );
+    }
+    ensure_primary_is(stage, outage.old)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)
+}
+
 /// The server is killed with transactions that no replica has, and crash-loops until its redo log
 /// is put back.
 pub fn killed(stage: &TestStage) -> Result<()> {

@@ -4,10 +4,13 @@ use crate::decide::operation::operator_settings::RESUME_OPERATOR_STEP_ID;
 use crate::decide::operation::testing::{
     NewOperation, begin_test_operation, default_intent, try_begin_operation,
 };
+use crate::model::manager::ClusterManager;
 use crate::model::operator::OperatorControls;
+use crate::model::operator_version::OperatorDeployment;
 use crate::model::testing::{
     make_unresponsive, noon, operator_managed_galera, operator_managed_replication,
-    operator_view_mut, point_writer_service_at, server_report_mut, set_operator_suspension,
+    operator_view_mut, point_writer_service_at, running_channel_from, server_report_mut,
+    set_operator_suspension,
 };
 
 fn failed_primary() -> Snapshot {
@@ -125,4 +128,26 @@ fn writers_of_a_galera_cluster_are_moved_only_from_a_member_that_does_not_serve(
         (Ordinal::new(0), Ordinal::new(1))
     );
     assert_eq!(failover.method, SwitchoverMethod::DelegateToOperator {});
+}
+
+#[test]
+fn binary_logs_are_deleted_only_for_an_operator_that_is_known_to_require_it() {
+    let mut failover = begin(&failed_primary());
+    let failover = failover.switchover();
+    let mut snapshot = operator_managed_replication();
+    operator_view_mut(&mut snapshot).spec.data_plane_image = None;
+    server_report_mut(&mut snapshot, 1).channels.clear();
+    server_report_mut(&mut snapshot, 0).channels = vec![running_channel_from(1, "0-10-3514")];
+
+    for (tag, expected) in [("26.6.0", true), ("26.10.0", false), ("latest", false)] {
+        if let ClusterManager::Operator(operator) = &mut snapshot.objects.manager {
+            operator.deployments = Fact::Known(vec![OperatorDeployment {
+                namespace: "operators".to_owned(),
+                name: "mariadb-operator".to_owned(),
+                image: format!("mariadb-operator:{tag}"),
+            }]);
+        }
+        let step = reset_binary_log_step(&snapshot, failover);
+        assert_eq!(step.is_some(), expected, "{tag}");
+    }
 }

@@ -199,7 +199,10 @@ fn ensure_reachable_or_down(snapshot: &Snapshot) -> Result<(), PhysicalRestoreOb
         Why::SqlUnavailable { obstacle, .. } => {
             !matches!(obstacle, SqlObstacle::NoSocket | SqlObstacle::Starting)
         }
-        why => matches!(why, Why::TimedOut(_)),
+        why => matches!(
+            why,
+            Why::TimedOut(_) | Why::KubeletUnreachable(_) | Why::Failed(_)
+        ),
     };
     let unreachable = snapshot.members.iter().find_map(|(ordinal, member)| {
         Some((

@@ -97,6 +97,7 @@ fn a_kill_by_the_probe_ends_the_wait() {
         .server_container
         .clone();
     snapshot.objects.events = Fact::Known(vec![Event {
+        involved_uid: None,
         involved_object: "Pod/db-3".to_owned(),
         reason: "Killing".to_owned(),
         message: format!("Container {container} failed liveness probe, will be restarted"),

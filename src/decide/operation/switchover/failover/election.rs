@@ -20,7 +20,9 @@ use crate::model::replication_source::{
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
+use super::accepted_losses::range_token;
 use super::fencing::must_be_fenced;
+use super::liveness::{position_if_commits_hang, why_primary_may_work};
 
 /// The replica chosen as the new primary in a failover, and the data that this choice may lose.
 #[derive(Debug, PartialEq, Eq)]
@@ -434,13 +436,7 @@ fn failover_losses(
         } else {
             format!("{pod} has received {gtids}, which {new} would lack")
         };
-        losses.push((
-            DataLossToken(format!(
-                "{pod}:{}-{}-{}..{}",
-                gtids.domain, gtids.server, gtids.first_sequence, gtids.last_sequence
-            )),
-            why,
-        ));
+        losses.push((range_token(&pod, &gtids), why));
     }
 
     if let Some((primary, replica)) =
@@ -448,10 +444,22 @@ fn failover_losses(
     {
         // Clients may still write there, so only the beginning of the loss is fixed.
         let position = position_after_relay_log(snapshot, to, replica);
+        let problem = match position_if_commits_hang(snapshot, from) {
+            Some(_) => "its commits do not complete",
+            None => "no replica can connect to it",
+        };
         let logged = &primary.gtid_variables.binlog_pos;
         let why = format!(
-            "{old} still runs and is at {logged}, but no replica can connect to it; {new} has received {position}"
+            "{old} still runs and is at {logged}, but {problem}; {new} has received {position}"
         );
+        losses.push((DataLossToken(format!("{old}:after:{position}")), why));
+    }
+
+    if why_primary_may_work(snapshot, from).is_some()
+        && let Some(replica) = responding_server(snapshot, to)
+    {
+        let position = position_after_relay_log(snapshot, to, replica);
+        let why = format!("{old} may only be idle: accept the loss only if clients cannot write");
         losses.push((DataLossToken(format!("{old}:after:{position}")), why));
     }
 

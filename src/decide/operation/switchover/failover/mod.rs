@@ -5,8 +5,10 @@
 //! committed cannot be read now. When it comes back, it replicates from the new one, unless it has
 //! such transactions.
 
+mod accepted_losses;
 mod election;
 mod fencing;
+mod liveness;
 mod notes;
 mod old_primary;
 #[cfg(test)]
@@ -29,6 +31,7 @@ use crate::decide::operation::primary_move::{
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::UNSUPPORTED_TOPOLOGY;
 use crate::decide::rules::primary::{NO_PROMOTABLE_REPLICA, PRIMARY_RESPONDS, PROMOTION_MAY_LOSE};
+use crate::decide::witnesses::proof_of_life;
 use crate::model::fact::{SqlObstacle, Why};
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
@@ -37,12 +40,14 @@ use crate::model::replication_source::{
     position_after_relay_log, service_for_host, upstream_channel,
 };
 use crate::model::snapshot::Snapshot;
+use crate::model::testimony::SignOfLife;
 use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::{
     FailedPrimary, Switchover, SwitchoverMethod, SwitchoverRequest, attach, no_primary_refusal,
     promotion_refusal, resolve_requested_pod,
 };
+pub use accepted_losses::AcceptedLosses;
 use election::{
     FailoverElection, elect_new_primary, incomparable_replicas, rank_candidates,
     replicas_with_unknown_backlog, transactions_lost_by_promoting, unattachable_replicas,
@@ -55,6 +60,9 @@ use fencing::{fence_old_primary_step, is_primary_isolated, refuse_if_primary_nod
 pub use fencing::{
     has_run_in_current_pod, must_be_fenced, refuse_if_any_node_unresponsive,
     refuse_if_primary_maybe_running,
+};
+use liveness::{
+    position_if_commits_hang, refuse_if_primary_may_work, sign_of_life, why_primary_may_work,
 };
 use notes::failover_notes;
 pub use notes::failover_remarks;
@@ -136,7 +144,10 @@ pub fn begin_failover(
     };
 
     let is_cut_off = is_primary_isolated(snapshot, from);
-    if let Some(refusal) = refuse_if_primary_responds(snapshot, from).filter(|_| !is_cut_off) {
+    let commits_hang_at = position_if_commits_hang(snapshot, from);
+    if let Some(refusal) = refuse_if_primary_responds(snapshot, from)
+        .filter(|_| !is_cut_off && commits_hang_at.is_none())
+    {
         return Ok(BeginDecision::Refuse(refusal));
     }
     if let Some(refusal) = refuse_if_primary_maybe_running(snapshot, from, "failover")? {
@@ -157,7 +168,17 @@ pub fn begin_failover(
         data_loss_tokens,
     } = match elected {
         Ok(elected) => elected,
-        Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
+        Err(refusal) => {
+            return Ok(BeginDecision::Refuse(
+                match refuse_if_primary_may_work(snapshot, from) {
+                    Some(mut doubt) if refusal.rule == &PROMOTION_MAY_LOSE => {
+                        doubt.suggested_commands.extend(refusal.suggested_commands);
+                        doubt.with_evidence(refusal.evidence)
+                    }
+                    _ => refusal,
+                },
+            ));
+        }
     };
 
     let primary_move = match PrimaryMove::for_failover(
@@ -189,6 +210,10 @@ pub fn begin_failover(
             .get(&from)
             .and_then(|member| member.pod.as_ref()?.node.clone()),
         is_unreachable_from_replicas: is_cut_off,
+        commits_hang_at: commits_hang_at.cloned(),
+        may_respond_to_replicas: commits_hang_at.is_some()
+            || why_primary_may_work(snapshot, from).is_some()
+            || sign_of_life(snapshot, from) == Some(SignOfLife::Responds),
         accepted_losses: data_loss_tokens,
         unattachable_replicas_with_reasons: primary_move.unattachable_replicas_with_reasons.clone(),
         interrupted_operation_note: interrupted.map(notes::interrupted_operation_note),
@@ -220,6 +245,10 @@ fn refuse_if_primary_responds(snapshot: &Snapshot, from: Ordinal) -> Option<Refu
                 .suggest_plugin_command(&format!("switchover {name}"))
                 .suggest_plugin_command(&format!("status {name}")),
         );
+    }
+
+    if sign_of_life(snapshot, from) == Some(SignOfLife::SendsTransactions) {
+        return refuse_if_primary_may_work(snapshot, from);
     }
 
     // A server that rejects this login still serves the clients that are connected.
@@ -275,8 +304,12 @@ pub fn decide_failover(
     let mut steps = primary_move.forecast_failover_steps(snapshot);
     let is_same_pod = pod_uid(snapshot, from) == failed_primary.pod_uid;
     if is_same_pod {
+        let still_hangs = position_if_commits_hang(snapshot, from)
+            .is_some_and(|position| Some(position) == failed_primary.commits_hang_at.as_ref());
         if let Some(refusal) = refuse_if_primary_responds(snapshot, from).filter(|_| {
-            !(failed_primary.is_unreachable_from_replicas && is_primary_isolated(snapshot, from))
+            !(still_hangs
+                || (failed_primary.is_unreachable_from_replicas
+                    && is_primary_isolated(snapshot, from)))
         }) {
             return Ok(Decision::Refuse(refusal));
         }
@@ -284,8 +317,20 @@ pub fn decide_failover(
         {
             return Ok(Decision::Refuse(refusal));
         }
+        if !failed_primary.may_respond_to_replicas
+            && let Some(refusal) = refuse_if_primary_may_work(snapshot, from)
+        {
+            return Ok(Decision::Refuse(refusal));
+        }
     } else if responding_server(snapshot, from).is_some() {
         return Ok(decide_with_returned_primary(snapshot, primary_move));
+    } else if let Some(proof) = proof_of_life(snapshot, from) {
+        // Its new pod may accept writes, and cannot be made read-only yet.
+        let why = format!(
+            "{} is back and cannot be queried, but {proof}",
+            snapshot.pod_name(from)
+        );
+        return Ok(wait_decision(why, WRITE_OUTAGE_TIMEOUT));
     } else if let Some(refusal) = refuse_if_primary_node_unresponsive(
         snapshot,
         from,
@@ -296,8 +341,12 @@ pub fn decide_failover(
         return Ok(Decision::Refuse(refusal));
     }
 
-    let is_compared =
-        |ordinal: &Ordinal| !primary_move.replicas_with_accepted_loss.contains(ordinal);
+    let accepted = AcceptedLosses {
+        snapshot,
+        primary_move,
+        tokens: &failed_primary.accepted_losses,
+    };
+    let is_compared = |ordinal: &Ordinal| !accepted.is_given_up(*ordinal);
     if let Some((replica, why)) =
         incomparable_replicas(snapshot, from).find(|(ordinal, _)| is_compared(ordinal))
     {
@@ -313,7 +362,7 @@ pub fn decide_failover(
         steps.insert(0, fence_old_primary_step(snapshot, from));
     } else if let Some(replica) = replicas_with_unknown_backlog(snapshot, from).find(is_compared) {
         steps.insert(0, apply_relay_log_step(snapshot, replica));
-    } else if let Some(decision) = reelect_if_behind(snapshot, primary_move) {
+    } else if let Some(decision) = reelect_if_behind(snapshot, primary_move, accepted) {
         return Ok(decision);
     } else if !new_primary.gtid_variables.slave_pos.covers(&position) {
         steps.insert(0, apply_relay_log_step(snapshot, to));
@@ -338,6 +387,12 @@ pub fn decide_failover(
     }
 
     let mut notes = failover_notes(snapshot, primary_move, &position);
+    notes.extend(
+        snapshot
+            .why_peers_unknown
+            .as_ref()
+            .map(|why| format!("Replicas in other StatefulSets were not compared, because {why}.")),
+    );
     notes.extend(failed_primary.interrupted_operation_note.clone());
     Ok(if failed_primary.was_new_primary_reelected {
         decide_to_run_without_confirmation(Ok(steps))
@@ -423,12 +478,16 @@ fn decide_with_returned_primary(snapshot: &Snapshot, primary_move: &PrimaryMove)
 
 /// Elects a different replica if the elected one has fallen behind, because the old primary sent
 /// more transactions after the election. Returns `None` if the elected replica has them all.
-fn reelect_if_behind(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Option<Decision> {
+fn reelect_if_behind(
+    snapshot: &Snapshot,
+    primary_move: &PrimaryMove,
+    accepted: AcceptedLosses<'_>,
+) -> Option<Decision> {
     let from = primary_move.from;
     let missing_transactions = |to: Ordinal| {
         transactions_lost_by_promoting(snapshot, from, to)
             .into_iter()
-            .find(|(ordinal, _)| !primary_move.replicas_with_accepted_loss.contains(ordinal))
+            .find(|(ordinal, gtids)| !accepted.covers(*ordinal, gtids))
     };
     let (ahead, gtids) = missing_transactions(primary_move.to)?;
 

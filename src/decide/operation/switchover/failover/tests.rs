@@ -4,6 +4,9 @@ use crate::model::binary_log::BinlogStart;
 use crate::model::fact::Fact;
 use crate::model::kubernetes::{ContainerState, NodeReady};
 use crate::model::replica::ServerError;
+use crate::model::sessions::ServerSessions;
+use crate::model::sessions::testing::{INSERT, running};
+use crate::model::testimony::Testimony;
 use crate::model::testing::{
     healthy_replication, make_unresponsive, member_files_mut, server_report_mut,
 };
@@ -378,4 +381,83 @@ fn a_server_without_a_source_is_attached_only_without_transactions_of_its_own() 
             .starts_with("has transactions that db-1 lacks"),
         "{unattachable:?}"
     );
+}
+
+#[test]
+fn an_accepted_loss_covers_only_the_transactions_that_it_names() {
+    let mut snapshot = unresponsive_primary();
+    set_received_position(&mut snapshot, 2, "0-10-3520");
+    server_report_mut(&mut snapshot, 2).channels[0].delay_seconds = 60;
+    let (failover, mut later) = failover_after_fencing(snapshot, "db-2:0-10-3515..3520");
+    assert_eq!(describe_next(&failover, &later), "promote db-1");
+
+    set_received_position(&mut later, 2, "0-10-3521");
+    assert_eq!(describe_next(&failover, &later), "MDB799");
+    make_unresponsive(&mut later, 2);
+    assert!(describe_next(&failover, &later).contains("may have received more"));
+}
+
+#[test]
+fn a_replica_that_was_given_up_is_compared_when_it_responds_again() {
+    let mut snapshot = unresponsive_primary();
+    make_unresponsive(&mut snapshot, 2);
+    let (failover, _) = failover_after_fencing(snapshot, "db-2:unread");
+    let (_, mut later) = failover_after_fencing(unresponsive_primary(), "");
+    set_received_position(&mut later, 2, "0-10-3520");
+    assert_eq!(describe_next(&failover, &later), "elect db-2");
+}
+
+/// `None`: no replica could be asked.
+fn primary_with_sign(sign: Option<SignOfLife>) -> Snapshot {
+    let mut snapshot = unresponsive_primary();
+    let witness = "db-1".to_owned();
+    let testimony = sign.map(|sign| Testimony { witness, sign });
+    let testimony = testimony.ok_or(Why::TimedOut(Duration::from_secs(8)));
+    let uid = pod_uid(&snapshot, Ordinal::new(0)).unwrap();
+    snapshot.testimonies.insert(uid, testimony.into());
+    snapshot
+}
+
+#[test]
+fn the_replicas_are_asked_again_before_the_primary_is_fenced() {
+    use SignOfLife::{Absent, Responds, SendsTransactions};
+    let (silent, _) = failover_after_fencing(primary_with_sign(Some(Absent)), "");
+    let mut responding = primary_with_sign(Some(Responds));
+    let (accepted, _) = failover_after_fencing(responding.clone(), "db-0:after:0-10-3514");
+    responding.members.get_mut(&Ordinal::new(0)).unwrap().server =
+        Fact::Unknown(Why::SqlUnavailable {
+            obstacle: SqlObstacle::StatementHangs,
+            message: String::new(),
+        });
+    let (hanging, _) = failover_after_fencing(responding, "");
+
+    for (failover, sign, expected) in [
+        (&silent, Some(Absent), "fence db-0"),
+        (&silent, Some(Responds), "MDB817"),
+        (&silent, None, "MDB817"),
+        (&accepted, Some(Responds), "fence db-0"),
+        (&accepted, Some(SendsTransactions), "MDB817"),
+        (&hanging, Some(Responds), "fence db-0"),
+        (&hanging, Some(SendsTransactions), "MDB817"),
+    ] {
+        assert_eq!(describe_next(failover, &primary_with_sign(sign)), expected);
+    }
+}
+
+#[test]
+fn a_primary_whose_commits_hang_is_replaced_unless_it_commits_again() {
+    let mut snapshot = healthy_replication();
+    server_report_mut(&mut snapshot, 0).sessions = Fact::Known(Box::new(ServerSessions {
+        sessions: vec![running(7, 20, "Commit", INSERT)],
+        ..ServerSessions::default()
+    }));
+    assert!(refusal_text(&snapshot, None, "").contains("its commits do not complete"));
+    let (failover, _) = failover_after_fencing(snapshot.clone(), "db-0:after:0-10-3514");
+    assert_eq!(describe_next(&failover, &snapshot), "fence db-0");
+    assert_eq!(describe_next(&failover, &healthy_replication()), "MDB797");
+
+    server_report_mut(&mut snapshot, 0)
+        .gtid_variables
+        .binlog_pos = "0-10-3515".parse().unwrap();
+    assert_eq!(describe_next(&failover, &snapshot), "MDB797");
 }

@@ -295,6 +295,7 @@ fn without_a_startup_probe_a_failing_liveness_probe_counts() {
 
     for (ago, expected) in [(5, true), (25, false)] {
         snapshot.objects.events = Fact::Known(vec![Event {
+            involved_uid: None,
             involved_object: "Pod/db-2".to_owned(),
             reason: "Unhealthy".to_owned(),
             message: "Liveness probe failed: ERROR 2002".to_owned(),

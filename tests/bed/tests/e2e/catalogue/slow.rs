@@ -689,6 +689,11 @@ fn switchovers(version: MariadbSeries) -> Vec<TestGroup> {
     let off = group(
         replication.clone(),
         &[
+            (
+                "failover::only_unreadable",
+                KEEPS,
+                failover::only_unreadable,
+            ),
             ("failover::hung", KEEPS, failover::hung),
             ("failover::backlog", KEEPS, failover::backlog),
             ("failover::killed", KEEPS, failover::killed),

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # The files in a data directory. POSIX sh, after folders.sh.
 
 # Prints the databases and the files of the storage engines in the current directory. Not logs, the replication source, the state of Galera,
@@ -12,9 +13,12 @@ engine_files() {
   done
 }
 
-# Prints the binary logs and relay logs in the current directory.
+# Prints the binary logs and relay logs in a folder, by default the current one.
 log_files() {
-  for index in ./*.index; do
+  for index in "${1:-.}"/*.index; do
+    # The index of another program has no numbered files, neither beside it nor in it.
+    set -- "${index%.index}".[0-9][0-9][0-9][0-9][0-9][0-9]*
+    [ -e "$1" ] || grep -qs '\.[0-9]\{6,\}$' "$index" || continue
     for name in "${index%.index}".[0-9]* "${index%.index}.state" "$index"; do [ ! -e "$name" ] || echo "$name"; done
   done
 }
