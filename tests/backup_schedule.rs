@@ -122,3 +122,107 @@ async fn what_cannot_be_scheduled_changes_nothing() {
     }
     assert_eq!(world.lock().schedules.names(), [""; 0]);
 }
+
+fn with_released_schedule() -> SharedWorld {
+    let world = replicating();
+    let manifests = include_str!("fixtures/backups-dfa7c86/schedule.yaml").replace("d-80", "shop");
+    for manifest in manifests.split("\n---\n").skip(1) {
+        world
+            .lock()
+            .schedules
+            .insert(serde_saphyr::from_str(manifest).unwrap());
+    }
+    world
+}
+
+#[tokio::test]
+async fn an_outdated_schedule_is_refreshed_as_printed_and_keeps_its_settings() {
+    let world = with_released_schedule();
+    world.lock().schedules.suspend_cron_job("db-backup-logs");
+    let server = world.serve().await;
+    let objects = |resource| world.lock().schedules.objects_of(resource);
+    let problem = async || {
+        let shown = run(&server, "backup show db -o json", 3).await.stdout;
+        let shown: Value = serde_json::from_str(&shown).unwrap();
+        shown["schedules"][0]["problem"].as_str().map(str::to_owned)
+    };
+
+    let before = objects("cronjobs");
+    let advice = problem().await.unwrap();
+    assert!(
+        advice.contains("script, image, list of servers"),
+        "{advice}"
+    );
+    let command = advice
+        .split('`')
+        .nth(1)
+        .unwrap()
+        .replace("kubectl mariadb ", "");
+    run(&server, &format!("{command} -y"), 0).await;
+
+    assert_eq!(problem().await, None);
+    assert!(
+        objects("configmaps")[0]
+            .to_string()
+            .contains("STATEFUL_SETS")
+    );
+    for (before, after) in before.iter().zip(objects("cronjobs")) {
+        for field in ["schedule", "suspend"] {
+            assert_eq!(before["spec"][field], after["spec"][field]);
+        }
+        for text in ["1209600", "secretKeyRef", "db:db:0:3"] {
+            assert!(after.to_string().contains(text), "{text}: {after}");
+        }
+    }
+    run(&server, "backup schedule db --name other --refresh -y", 1).await;
+}
+
+#[tokio::test]
+async fn the_schedule_of_an_earlier_release_is_changed_and_removed() {
+    for (flags, remaining) in [
+        ("--cron @weekly --to pvc/backups --keep 3", 2),
+        ("--remove", 0),
+    ] {
+        let world = with_released_schedule();
+        run(
+            &world.serve().await,
+            &format!("backup schedule db {flags} -y"),
+            0,
+        )
+        .await;
+        let cron_jobs = world.lock().schedules.objects_of("cronjobs");
+        assert_eq!(cron_jobs.len(), remaining);
+        assert!(
+            cron_jobs
+                .iter()
+                .all(|it| it.to_string().contains("KEEP_COUNT"))
+        );
+    }
+}
+
+/// The trial `released::scheduled` restores them on a real server.
+#[tokio::test]
+async fn the_scheduled_backup_of_an_earlier_release_is_read_with_its_logs() {
+    let server = replicating().serve().await;
+    let folder = "tests/fixtures/backups-dfa7c86";
+    let scheduled = format!("{folder}/scheduled/db-backup-20261227T150240Z.sql.gz");
+    run(&server, &format!("backup verify {folder}/shop.sql.zst"), 0).await;
+    run(&server, &format!("backup verify {scheduled}"), 0).await;
+    let shown = run(&server, &format!("backup show gone --from {scheduled}"), 0)
+        .await
+        .stdout;
+    assert!(shown.contains("2026-12-27T15:02:51Z"), "{shown}");
+
+    let verified = run(
+        &server,
+        &format!("backup verify {folder}/lost-accounts.sql"),
+        3,
+    )
+    .await
+    .stdout;
+    assert!(verified.contains("is an incomplete"), "{verified}");
+    let listed = run(&server, &format!("backup list {folder}"), 0)
+        .await
+        .stdout;
+    assert_eq!(listed.matches("incomplete").count(), 1, "{listed}");
+}

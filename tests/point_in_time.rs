@@ -312,6 +312,37 @@ async fn a_dump_gets_the_changes_of_its_own_databases() {
 }
 
 #[tokio::test]
+async fn a_staged_restore_is_replayed_for_the_databases_of_the_dump() {
+    let scene = Scene::new("logical").await;
+    scene.describe("hasAllDatabases", json!(false));
+    let new = "kubectl_mariadb_1_new0_";
+    let log = BinaryLogFile::new("01:00:00", "0-100-7")
+        .begin_transaction("0-100-8", "03:10:00")
+        .add_statement("kubectl_mariadb_0_new0_", "INSERT INTO earlier VALUES (1)")
+        .add_statement(new, &format!("CREATE DATABASE {new}"))
+        .add_statement(new, "CREATE TABLE t (i INT)")
+        .add_row_events(&[new, "crm"])
+        .add_statement("", &format!("/*! RENAME TABLE {new}.n TO crm.n */"))
+        .add_statement(
+            "crm",
+            &format!("/*! RENAME TABLE {new}.m TO crm.m, {new}.t TO `shop`.`t` */"),
+        )
+        .add_statement(
+            "shop",
+            "/*! ALTER TABLE crm.c ADD FOREIGN KEY (i) REFERENCES shop.t (i) */",
+        )
+        .commit();
+    scene.serve(vec![log]);
+
+    assert_eq!(
+        scene.extract("03:30:00").await.unwrap(),
+        format!(
+            "CREATE DATABASE {new} CREATE TABLE t (i INT) table of {new} last rows RENAME TABLE {new}.t TO `shop`.`t`"
+        )
+    );
+}
+
+#[tokio::test]
 async fn a_dump_whose_position_contradicts_its_time_is_refused() {
     let scene = Scene::new("logical").await;
     scene.serve(vec![

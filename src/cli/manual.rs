@@ -24,6 +24,10 @@ pub const COMMON_EXITS: [Exit; 4] = [Exit::Ok, Exit::Failed, Exit::Usage, Exit::
 
 /// The additional exit codes of a command that changes a cluster or creates pods.
 const WRITE_COMMAND_EXITS: &[Exit] = &[Unobserved, Refused, TimedOut, Declined, Forbidden];
+/// The same for a command that may report an incomplete backup.
+const BACKUP_COMMAND_EXITS: &[Exit] = &[
+    Unhealthy, Unobserved, Refused, TimedOut, Declined, Forbidden,
+];
 
 pub const MANUAL_PAGES: &[ManualPage] = &[
     ManualPage {
@@ -285,7 +289,7 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
                 "backup create db --to pvc/backups/monday --method physical",
             ),
         ],
-        exit_codes: WRITE_COMMAND_EXITS,
+        exit_codes: BACKUP_COMMAND_EXITS,
     },
     ManualPage {
         command: "backup schedule",
@@ -364,7 +368,7 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
                 "backup verify db.sql --level start",
             ),
         ],
-        exit_codes: WRITE_COMMAND_EXITS,
+        exit_codes: BACKUP_COMMAND_EXITS,
     },
     ManualPage {
         command: "backup extract",
@@ -378,7 +382,7 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
                 "backup extract db.sql --to shop.sql -D shop -o json",
             ),
         ],
-        exit_codes: WRITE_COMMAND_EXITS,
+        exit_codes: BACKUP_COMMAND_EXITS,
     },
     ManualPage {
         command: "backup errant",

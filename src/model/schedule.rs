@@ -1,5 +1,7 @@
 //! Schedules of backups.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 
 /// The label with the schedule's name, on the objects that `backup schedule` creates.
@@ -11,6 +13,8 @@ pub const CLUSTER_LABEL: &str = "kubectl-mariadb/backup-of";
 pub const STORAGE_ANNOTATION: &str = "kubectl-mariadb/storage";
 /// The annotation that marks the CronJob that copies binary logs.
 pub const BINLOG_COPY_JOB_ANNOTATION: &str = "kubectl-mariadb/copies-logs";
+/// The annotation on a backup CronJob that identifies the version of its script.
+pub const SCRIPT_DIGEST_ANNOTATION: &str = "kubectl-mariadb/script-digest";
 
 /// A CronJob that runs a backup program and refers to the cluster by name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +30,20 @@ pub struct BackupCronJob {
     pub storage_location: Option<String>,
     /// Whether the CronJob copies binary logs instead of making backups.
     pub copies_binlogs: bool,
+    /// `None` if another tool created the CronJob.
+    pub installed: Option<InstalledSchedule>,
+}
+
+/// What `backup schedule` has written into a CronJob.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct InstalledSchedule {
+    pub name: String,
+    pub cluster: String,
+    pub image: String,
+    /// `None` for the script of a release that recorded no digest.
+    pub script_digest: Option<String>,
+    /// The environment variables that have literal values.
+    pub variables: BTreeMap<String, String>,
 }
 
 /// Whether more than two intervals of the `cron` schedule lie between `since` and `now`.

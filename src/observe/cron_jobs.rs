@@ -11,7 +11,8 @@ use crate::api::writes::{ResourceKind, read_all_objects, read_labelled_objects};
 use crate::model::backup::{BackupCreationMethod, LastBackup};
 use crate::model::fact::{Fact, Why};
 use crate::model::schedule::{
-    BINLOG_COPY_JOB_ANNOTATION, BackupCronJob, CLUSTER_LABEL, STORAGE_ANNOTATION,
+    BINLOG_COPY_JOB_ANNOTATION, BackupCronJob, CLUSTER_LABEL, InstalledSchedule, SCHEDULE_LABEL,
+    SCRIPT_DIGEST_ANNOTATION, STORAGE_ANNOTATION,
 };
 use crate::model::snapshot::Snapshot;
 
@@ -147,6 +148,23 @@ fn parse_cron_job(object: &Value) -> Option<BackupCronJob> {
         last_success_at: time("/status/lastSuccessfulTime"),
         storage_location: storage.or_else(|| claim.map(|claim| format!("pvc/{claim}"))),
         copies_binlogs: annotations[BINLOG_COPY_JOB_ANNOTATION] == "true",
+        installed: parse_installed_schedule(object),
+    })
+}
+
+fn parse_installed_schedule(object: &Value) -> Option<InstalledSchedule> {
+    let text = |value: &Value| value.as_str().map(str::to_owned);
+    let metadata = &object["metadata"];
+    let container = &pod_spec(object)["containers"][0];
+    let variables = container["env"].as_array()?.iter();
+    Some(InstalledSchedule {
+        name: text(&metadata["labels"][SCHEDULE_LABEL])?,
+        cluster: text(&metadata["labels"][CLUSTER_LABEL])?,
+        image: text(&container["image"])?,
+        script_digest: text(&metadata["annotations"][SCRIPT_DIGEST_ANNOTATION]),
+        variables: variables
+            .filter_map(|it| text(&it["name"]).zip(text(&it["value"])))
+            .collect(),
     })
 }
 

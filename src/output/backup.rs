@@ -18,7 +18,7 @@ use crate::model::names::Target;
 use crate::model::operator::BackupKind;
 use crate::model::transfer::ByteSize;
 
-/// A complete backup that has not been modified.
+/// A backup that has not been modified.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -71,6 +71,13 @@ pub struct StoredBackup {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "leftOut")]
     pub omissions: Vec<String>,
+    /// Whether a part could not be read when the backup was made. `leftOut` names it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "incomplete")]
+    pub is_incomplete: bool,
+    /// The views that `backup verify --level start` could not test.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub untested_views: Vec<String>,
     /// The result of `backup verify --level start`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "restored")]
@@ -97,6 +104,28 @@ pub struct TestRestoreResult {
 }
 
 impl StoredBackup {
+    fn headline(&self) -> (TextStyle, String) {
+        let of_cluster = self
+            .qualified_cluster_name()
+            .map_or_else(String::new, |cluster| format!(" of {cluster}"));
+        let (style, quality, reservation) = if self.is_incomplete {
+            (TextStyle::Error, "an incomplete", "")
+        } else if !self.untested_views.is_empty() {
+            (TextStyle::Warning, "a partly tested", "")
+        } else if self.omissions.is_empty() {
+            (TextStyle::Good, "a complete", "")
+        } else {
+            (TextStyle::Good, "a usable", ", with omissions")
+        };
+        let Self {
+            location, method, ..
+        } = self;
+        (
+            style,
+            format!("{location} is {quality} {method} backup{of_cluster}{reservation}"),
+        )
+    }
+
     fn format_size(&self) -> String {
         self.size_bytes
             .map_or_else(|| "unknown".to_owned(), |size| ByteSize(size).to_string())
@@ -122,6 +151,8 @@ impl StoredBackup {
             galera_position: backup.galera_position.map(|position| position.to_string()),
             accounts: backup.accounts.clone(),
             omissions: backup.omissions.clone(),
+            is_incomplete: backup.is_incomplete,
+            untested_views: Vec::new(),
             namespace: origin.map(|origin| origin.namespace.clone()),
             cluster_name: origin.map(|origin| origin.name.clone()),
             pod: origin.map(|origin| origin.pod.clone()),
@@ -148,7 +179,7 @@ impl Printer {
 
         "the output".clone_into(&mut shown.location);
         self.print_to_stderr(|out| shown.render(false, out));
-        Exit::Ok
+        shown.exit_status()
     }
 }
 
@@ -385,7 +416,7 @@ impl CommandOutput for BackupList {
                 Span::plain(format_duration(
                     u64::try_from(listed.age_seconds).unwrap_or_default(),
                 )),
-                if listed.has_expected_size {
+                if listed.has_expected_size && !backup.is_incomplete {
                     Span::plain(size)
                 } else {
                     Span::new(TextStyle::Error, "incomplete")
@@ -456,14 +487,8 @@ impl CommandOutput for StoredBackup {
     const KIND: &'static str = "Backup";
 
     fn render(&self, _wide: bool, out: &mut StyledText) {
-        let of_cluster = self
-            .qualified_cluster_name()
-            .map_or_else(String::new, |cluster| format!(" of {cluster}"));
-        let text = format!(
-            "{} is a complete {} backup{of_cluster}",
-            self.location, self.method
-        );
-        out.push_wrapped(Vec::new(), TextStyle::Good, &text);
+        let (style, text) = self.headline();
+        out.push_wrapped(Vec::new(), style, &text);
 
         let with_table_count = |database: &Database| match database.table_count {
             1 => format!("{} (1 table)", database.name),
@@ -528,6 +553,11 @@ impl CommandOutput for StoredBackup {
                 }),
             ),
             ("restored", TextStyle::Good, restored),
+            (
+                "not tested",
+                TextStyle::Warning,
+                join_if_any(&self.untested_views, ", "),
+            ),
         ];
 
         for (name, label, value) in facts
@@ -543,6 +573,10 @@ impl CommandOutput for StoredBackup {
     }
 
     fn exit_status(&self) -> Exit {
-        Exit::Ok
+        if self.is_incomplete || !self.untested_views.is_empty() {
+            Exit::Unhealthy
+        } else {
+            Exit::Ok
+        }
     }
 }

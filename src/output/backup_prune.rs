@@ -55,6 +55,9 @@ impl From<&BackupWithVerdict> for PrunedBackup {
             PruneVerdict::NewestWithDatabase(name) => {
                 Some(format!("the last backup of database {name}"))
             }
+            PruneVerdict::NewestComplete(name) => {
+                Some(format!("the last complete backup of database {name}"))
+            }
             PruneVerdict::Damaged => Some("damaged, and not counted".to_owned()),
             PruneVerdict::WithinRetention | PruneVerdict::Delete => None,
         };

@@ -21,8 +21,11 @@ pub struct ScheduleChange {
     pub name: String,
     #[serde(rename = "schedule")]
     pub schedule_name: String,
-    /// The new settings of the schedule. `null` if the schedule is removed.
+    /// The new settings of the schedule. `null` if the schedule is removed or refreshed.
     pub settings: Option<ScheduleSettingsStatus>,
+    /// Whether the schedule gets a new script, image and list of servers, and keeps its settings.
+    #[serde(rename = "refreshed", skip_serializing_if = "std::ops::Not::not")]
+    pub is_refreshed: bool,
     pub changes: Vec<ChangedObject>,
     pub notes: Vec<String>,
     /// Whether this is a dry run, in which nothing was changed.
@@ -80,6 +83,7 @@ impl ScheduleChange {
             name: target.name.clone(),
             schedule_name: schedule.to_string(),
             settings,
+            is_refreshed: !plan.refreshed_objects.is_empty(),
             changes: changes.collect(),
             notes: plan
                 .requested_schedule
@@ -94,6 +98,10 @@ impl ScheduleChange {
     pub fn render_plan(&self, out: &mut StyledText) {
         let cluster = format!("{}/{}", self.namespace, self.name);
         let summary = match &self.settings {
+            None if self.is_refreshed => format!(
+                "Renew the script, the image and the list of servers of the schedule {} of {cluster}. Its settings stay.",
+                self.schedule_name
+            ),
             None => format!(
                 "Remove the schedule {} of {cluster}. Its backups stay.",
                 self.schedule_name
@@ -141,6 +149,9 @@ impl CommandOutput for ScheduleChange {
             ..
         } = self;
         let text = match (&self.settings, &self.started_job_name) {
+            (None, _) if self.is_refreshed => {
+                format!("The schedule {schedule_name} is up to date.")
+            }
             (None, _) => format!("The schedule {schedule_name} is removed. Its backups stay."),
             (Some(settings), Some(_)) => format!(
                 "The schedule {schedule_name} is in place, and has made a backup: `kubectl mariadb backup list {}` shows it.",

@@ -11,7 +11,7 @@ use super::style::TextStyle;
 use super::styled::{Column, Span, StyledText};
 use crate::decide::backup::logs::RestorableRange;
 use crate::decide::backup::operator_restore::RestoreRun;
-use crate::decide::schedules::{BackupSchedule, ScheduleState};
+use crate::decide::schedules::{BackupSchedule, OutdatedSchedule, ScheduleState};
 use crate::failure::Exit;
 use crate::model::backup::BackupDescription;
 use crate::model::fact::{Fact, Why};
@@ -118,9 +118,10 @@ pub struct ScheduleStatus {
     /// Where the backups are stored, in the form that `backup list` accepts.
     pub storage: Option<String>,
     pub last_success: Option<Timestamp>,
-    /// The state of the schedule: `ok`, `pending`, `running`, `suspended`, `failed` or `late`.
+    /// The state of the schedule: `ok`, `pending`, `running`, `suspended`, `failed`, `late` or
+    /// `outdated`.
     pub state: &'static str,
-    /// Why the schedule has failed or is late.
+    /// Why the schedule has failed, is late or is outdated.
     pub problem: Option<String>,
     /// Whether the schedule copies binary logs instead of making backups.
     #[serde(rename = "copiesLogs")]
@@ -156,6 +157,26 @@ impl From<BackupSchedule> for ScheduleStatus {
             problem,
             is_binlog_copy_schedule: copies_binlogs,
         }
+    }
+}
+
+impl ScheduleStatus {
+    fn from_cron_job(job: &BackupCronJob, snapshot: &Snapshot) -> Self {
+        let mut status = Self::from(BackupSchedule::from_cron_job(job, snapshot.taken_at));
+        let Some(outdated) = OutdatedSchedule::find(job, snapshot) else {
+            return status;
+        };
+
+        let advice = format!(
+            "outdated {}: run `kubectl mariadb {}`",
+            outdated.parts.join(", "),
+            outdated.refresh_command
+        );
+        match &mut status.problem {
+            Some(problem) => *problem = format!("{problem}; {advice}"),
+            None => (status.state, status.problem) = ("outdated", Some(advice)),
+        }
+        status
     }
 }
 
@@ -201,12 +222,12 @@ impl BackupSummary {
         let schedules = known_operator_backups().map(|backup| {
             BackupSchedule::from_operator_backup(backup, objects.manager.mariadb_object(), now)
         });
-        let schedules = schedules.chain(
+        let schedules = schedules.map(ScheduleStatus::from).chain(
             cron_jobs
                 .as_result()
                 .into_iter()
                 .flatten()
-                .map(|job| BackupSchedule::from_cron_job(job, now)),
+                .map(|job| ScheduleStatus::from_cron_job(job, snapshot)),
         );
 
         let binlog_error = snapshot.members.values().find_map(|member| {
@@ -242,7 +263,7 @@ impl BackupSummary {
             last_backup: snapshot.last_backup().map(Into::into),
             restore_window,
             restores: Vec::new(),
-            schedules: schedules.map(Into::into).collect(),
+            schedules: schedules.collect(),
             read_errors: unread
                 .into_iter()
                 .filter_map(|(what, why)| Some(format!("{what}: {}", why?)))

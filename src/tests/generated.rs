@@ -46,7 +46,8 @@ fn exit_codes_page_is_current() {
          fact (files, a position, a server) is unknown; 5 everything was read, and no member can be bootstrapped; 7 you answered \
          no to the question about helper pods; 8 a permission is missing. A dry run whose helper pods would be accepted exits \
          with 0.\n\n\
-         `doctor`: as `status`, for its own findings. `can-stop`: 0 yes; 5 no. `verify-data`: 0 all servers have the same rows; 3 they differ.\n\n\
+         `doctor`: as `status`, for its own findings. `can-stop`: 0 yes; 5 no. `verify-data`: 0 all servers have the same rows; 3 they differ. \
+         `backup create`, `backup extract` and `backup verify`: 3 the backup exists, but a part is missing or was not tested.\n\n\
          If several of 3, 4 and 8 apply, the first of 3, 8, 4 counts. Facts that the verdict does not require (nodes, PVCs, events, \
          Services) never change the code: they are shown as `?`, and the last line names the missing permissions.\n\n\
          With `-o json` or `-o yaml` there is exactly one document on stdout for every code but 2; with `-o jsonl` it is the last \

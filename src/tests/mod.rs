@@ -1,5 +1,7 @@
 //! Tests of the repository as a whole: its generated pages, and the imports of its layers.
 
+#[cfg(target_os = "linux")]
+mod backup_script;
 pub mod files;
 pub mod generated;
 mod imports;

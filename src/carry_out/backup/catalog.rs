@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::api::sql::connection::{RESET_SQL_MODE, SqlConnection};
+use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::model::backup::catalog::{
@@ -32,13 +32,7 @@ impl CatalogReader {
         pod: &PodRef,
         databases: &[String],
     ) -> Result<Self, ChangeFailure> {
-        let mut connection = SqlConnection::open(api, pod).await?;
-        connection
-            .execute(&format!(
-                "{RESET_SQL_MODE}, sql_quote_show_create = ON, max_statement_time = 0, \
-                 sql_select_limit = 18446744073709551615"
-            ))
-            .await?;
+        let connection = SqlConnection::open(api, pod).await?;
 
         // An empty list is a syntax error.
         let names = databases.iter().map(String::as_str).chain([""]);
@@ -248,7 +242,9 @@ impl CatalogReader {
     ) -> Result<Vec<(Grantee, GranteeProperty)>, ChangeFailure> {
         let queries = [
             "'exists', User, Host, '', '' FROM mysql.user",
-            "'global', User, Host, '', '' FROM mysql.user WHERE Select_priv = 'Y' OR Insert_priv = 'Y'",
+            // These columns of the view have the collation of the session that created it.
+            "'global', User, Host, '', '' FROM mysql.user \
+             WHERE BINARY Select_priv = 'Y' OR BINARY Insert_priv = 'Y'",
             "'database', User, Host, Db, '' FROM mysql.db",
             "'table', User, Host, Db, Table_name FROM mysql.tables_priv",
             "'routine', User, Host, Db, Routine_name FROM mysql.procs_priv",

@@ -3,10 +3,7 @@
 # or empty), and the function print_passes, which gets the databases and calls the print_ functions here. It starts no filter for rows.
 
 dump() {
-  find_server
-  find_socket
-  find_client && log_in
-  find_tool mariadb-dump mysqldump
+  find_dumper
   send print_dump "$@"
 }
 
@@ -17,7 +14,8 @@ print_dump() {
 
 # The options replace those of the configuration files: with another character set, characters would be lost.
 run_dumper() {
-  $as "$tool" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls --default-character-set=utf8mb4 --max-allowed-packet=1G \
+  $as "$tool" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls ${dump_host:+"$dump_host"} \
+    --default-character-set=utf8mb4 --max-allowed-packet=1G \
     --single-transaction --quick --hex-blob --skip-add-locks --skip-lock-tables --skip-routines --skip-events --skip-triggers "$@" </dev/null
 }
 

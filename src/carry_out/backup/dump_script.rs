@@ -10,7 +10,9 @@ use crate::api::{Api, PodRef};
 use crate::decide::backup::dump_plan::{
     DumpPlan, EventDumpMode, describe_unreplicated_rows, plan_dump,
 };
-use crate::decide::backup::saved_accounts::{AccountScope, AccountSelection, managed_users};
+use crate::decide::backup::saved_accounts::{
+    AccountScope, AccountSelection, describe_unknown_definitions, managed_users,
+};
 use crate::decide::backup::trial_load::DumpedView;
 use crate::decide::sql::synced_members;
 use crate::model::backup::catalog::{DumpCatalog, TableKind};
@@ -43,6 +45,7 @@ pub struct DumpOptions {
     /// Notes on what is missing from the backup that the server was started from. A dump of the
     /// server lacks the same things. Empty if the server was not started from a backup.
     pub omissions_of_original_backup: Vec<String>,
+    pub is_original_backup_incomplete: bool,
 }
 
 impl DumpOptions {
@@ -64,7 +67,7 @@ impl DumpOptions {
 /// A dump that is about to be made.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PreparedDump {
-    plan: DumpPlan,
+    pub plan: DumpPlan,
     /// The statements that create the accounts. They contain password hashes.
     accounts_sql: String,
     pub account_names: Vec<String>,
@@ -91,7 +94,7 @@ impl PreparedDump {
             {
                 Err(error @ (ChangeFailure::Rejected(_) | ChangeFailure::SqlError { .. })) => {
                     let note = format!("the accounts, which cannot be read (error {error})");
-                    dump.plan.omission_notes.push(note);
+                    dump.plan.missing_parts.push(note);
                 }
                 added => added?,
             }
@@ -133,11 +136,10 @@ impl PreparedDump {
         self.accounts_sql = sql;
         self.account_names = grantees.iter().map(ToString::to_string).collect();
         self.plan.omission_notes.extend(omissions);
+        self.plan
+            .missing_parts
+            .extend(describe_unknown_definitions(&account_definitions));
         Ok(())
-    }
-
-    pub(super) fn omissions(&self) -> &[String] {
-        &self.plan.omission_notes
     }
 
     /// Builds the shell commands that produce and send the dump; they go at the end of a script.

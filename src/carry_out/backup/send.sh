@@ -41,18 +41,35 @@ deliver() {
   count | send_to_peer || echo lost >&3
 }
 
-# Sends the accounts and their privileges as SQL, which replaces those of the same names.
-accounts() {
+# Finds mariadb-dump, and sets dump_host to an option that sets up its session, if the server limits sessions: with sql_select_limit, it
+# drops rows, columns and tables without an error. It has no --init-command, but from 10.6 on its library accepts one in a connection string.
+find_dumper() {
   find_server
   find_socket
   find_client && log_in
   find_tool mariadb-dump mysqldump
+  dump_host=''
+  limits=$(ask "SELECT CASE WHEN @@global.sql_select_limit < ~0 THEN 'silent' WHEN @@global.max_join_size < ~0 OR @@global.init_connect <> ''
+    OR @@global.idle_transaction_timeout OR @@global.idle_readonly_transaction_timeout THEN 'other' ELSE 'none' END")
+  [ "$limits" != none ] || return 0
+  dump_host=${tcp:+127.0.0.1}
+  dump_host="--host=host=${dump_host:-localhost};init_command={$session_setup}"
+  echo 'DO 0' | query "$dump_host" 2>/dev/null && return
+  dump_host=''
+  [ -n "$limits" ] || fail "the settings of the server cannot be read"
+  [ "$limits" = other ] || fail "sql_select_limit would cut the dump short: remove that setting, or use --method physical"
+}
+
+# Sends the accounts and their privileges as SQL, which replaces those of the same names.
+accounts() {
+  find_dumper
   send print_accounts
 }
 
 print_accounts() {
   echo 'USE mysql;'
-  { $as "$tool" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls --default-character-set=utf8mb4 --compact --replace \
+  { $as "$tool" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls ${dump_host:+"$dump_host"} \
+    --default-character-set=utf8mb4 --compact --replace \
     --no-create-info --skip-lock-tables --skip-triggers mysql global_priv db tables_priv columns_priv procs_priv proxies_priv roles_mapping \
     </dev/null; echo "made:$?" >&3; } | sed '/^\/\*M!999999/d'
 }

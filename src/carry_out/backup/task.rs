@@ -143,6 +143,7 @@ pub struct BackupTask<'a> {
 pub(super) struct TransferredBackup {
     pub file_info: BackupFileInfo,
     pub omissions: Vec<String>,
+    pub is_incomplete: bool,
     pub accounts: Vec<String>,
     pub gtid: Option<String>,
     /// When a physical backup ended. The time is from the server's clock, like the timestamps in
@@ -221,6 +222,7 @@ impl<'a> BackupTask<'a> {
             contents: self.contents.clone(),
             file: transferred.file_info,
             omissions: transferred.omissions,
+            is_incomplete: transferred.is_incomplete || self.options.is_original_backup_incomplete,
             accounts: transferred.accounts,
         }
     }
@@ -249,11 +251,12 @@ impl<'a> BackupTask<'a> {
         let options = &self.options;
         let databases = self.database_names();
 
-        let mut notes = format_note_lines("left out", &self.notes_on_unreplicated_rows().await);
+        let mut notes = format_note_lines("missing", &self.notes_on_unreplicated_rows().await);
         notes += &format_note_lines("left out", &options.omissions_of_original_backup);
         let commands = if self.method == BackupCreationMethod::Logical {
             let dump = Box::pin(PreparedDump::prepare(api, pod, &databases, options)).await?;
-            notes += &format_note_lines("left out", dump.omissions());
+            notes += &format_note_lines("missing", &dump.plan.missing_parts);
+            notes += &format_note_lines("left out", &dump.plan.omission_notes);
             notes += &format_note_lines("account", &dump.account_names);
             dump.shell_commands(&databases, &self.contents.events, options)
         } else {
@@ -312,6 +315,7 @@ impl TransferredBackup {
                 .filter_map(|line| line.strip_prefix(prefix));
             texts.map(str::to_owned).collect()
         };
+        let missing_parts: Vec<String> = notes_with_prefix("kubectl-mariadb: missing ");
 
         Ok(Self {
             file_info: BackupFileInfo {
@@ -319,7 +323,12 @@ impl TransferredBackup {
                 size_bytes,
                 sha256: Some(sha256),
             },
-            omissions: notes_with_prefix("kubectl-mariadb: left out "),
+            is_incomplete: !missing_parts.is_empty(),
+            omissions: [
+                missing_parts,
+                notes_with_prefix("kubectl-mariadb: left out "),
+            ]
+            .concat(),
             accounts: notes_with_prefix("kubectl-mariadb: account "),
             gtid: parse_gtid_position(script_output),
             ended_at,

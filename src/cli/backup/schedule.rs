@@ -32,6 +32,9 @@ pub struct ScheduleArgs {
     /// Remove the schedule; its backups and their PVC stay
     #[arg(long, conflicts_with = "ScheduleSettings")]
     pub remove: bool,
+    /// Renew the script, the image and the list of servers of its CronJobs, and keep its settings
+    #[arg(long, conflicts_with_all = ["ScheduleSettings", "remove"])]
+    pub refresh: bool,
     #[command(flatten)]
     pub settings: ScheduleSettings,
     #[command(flatten)]
@@ -41,18 +44,18 @@ pub struct ScheduleArgs {
 #[derive(Args, Clone, Debug)]
 pub struct ScheduleSettings {
     /// When backups are made, such as '0 3 * * *' or @daily
-    #[arg(long, value_name = "CRON", required_unless_present = "remove")]
+    #[arg(long, value_name = "CRON", required_unless_present_any = ["remove", "refresh"])]
     pub cron: Option<Cron>,
     /// pvc/NAME[/FOLDER], or with mariadb-operator also s3://BUCKET[/PREFIX]
     #[arg(
         id = "storage",
         long = "to",
         value_name = "PLACE",
-        required_unless_present = "remove"
+        required_unless_present_any = ["remove", "refresh"]
     )]
     pub to: Option<StorageAddress>,
     /// How many backups are kept (7), or for how long (36h, 14d, 8w)
-    #[arg(long, value_name = "COUNT|AGE", required_unless_present = "remove")]
+    #[arg(long, value_name = "COUNT|AGE", required_unless_present_any = ["remove", "refresh"])]
     pub keep: Option<Retention>,
     /// When binary logs are copied, or none [default: every 5 minutes, if the servers write them]
     #[arg(long, value_name = "CRON")]

@@ -118,6 +118,7 @@ async fn create_and_record_backup(
     .await?;
     // It is not known whether the reader of stdout has kept the backup.
     if !place.is_stdin_or_stdout()
+        && !backup.is_incomplete
         && let Err(denied) = cluster.record_last_backup(&place, &backup).await
     {
         printer.print_progress(&format!("`status` will not show this backup, because it could not be recorded in the cluster: {denied}"));

@@ -148,6 +148,7 @@ impl DumpExtraction<'_> {
                         extra_views: loaded
                             .map_or_else(Vec::new, |loaded| loaded.rejected_views.clone()),
                         omissions_of_original_backup: backup.omissions.clone(),
+                        is_original_backup_incomplete: backup.is_incomplete,
                         ..DumpOptions::default()
                     },
                     origin: backup.origin.clone(),

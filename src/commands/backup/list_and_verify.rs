@@ -150,9 +150,15 @@ async fn verify_by_restoring(
         if let Some(problem) = describe_missing_database(&backup.contents, &actual) {
             return Err(unusable_backup_failure(problem));
         }
+        let rejected_views = server
+            .loaded_dump
+            .get()
+            .into_iter()
+            .flat_map(|it| &it.rejected_views);
         Ok(Some((
             table_check,
             select_databases(actual.databases, &[], "the backup")?,
+            rejected_views.map(|view| view.name.to_string()).collect(),
         )))
     };
 
@@ -174,7 +180,9 @@ async fn verify_by_restoring(
                 position,
             },
             databases,
+            untested_views,
         )) => StoredBackup {
+            untested_views,
             databases,
             test_restore: Some(TestRestoreResult {
                 duration_seconds,

@@ -19,7 +19,7 @@ use crate::decide::schedules::object_reference;
 use crate::decide::schedules::{
     NewPvcSpec, S3BucketAccess, ScheduleError, ScheduleManifests, ScheduleName,
     ScheduleObjectChange, SchedulePlan, ScheduleRequest, ScheduleStorage, cron_job_manifests,
-    operator_manifests, plan_changes, plan_pvc,
+    operator_manifests, plan_changes, plan_pvc, plan_refresh,
 };
 use crate::failure::{Exit, Failure};
 use crate::model::operator::BackupKind;
@@ -70,7 +70,11 @@ async fn change_schedule(
         operator_group: snapshot.objects.manager.operator().map(|it| it.api_group),
     };
     let wanted = storage.and_then(|storage| schedule_request(request, args, &name, storage));
-    let plan = plan_schedule(&objects, &snapshot, wanted, args.settings.by).await?;
+    let plan = if args.refresh {
+        plan_refresh(&name, &snapshot, &objects.read_existing().await?)?
+    } else {
+        plan_schedule(&objects, &snapshot, wanted, args.settings.by).await?
+    };
 
     if args.write.dry_run == DryRun::Server {
         objects.apply(&plan.changes, true).await?;
@@ -210,6 +214,7 @@ async fn plan_schedule(
         requested_schedule: Some((request, wanted)),
         pvc_manifest,
         changes,
+        refreshed_objects: Vec::new(),
     })
 }
 

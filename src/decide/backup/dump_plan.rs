@@ -20,6 +20,9 @@ pub struct DumpPlan {
     /// The tables with FLOAT columns, each with a query that reads their values without rounding.
     /// Their rows are dumped after those of the other tables, and before all triggers.
     pub exact_float_queries: Vec<(QualifiedName, String)>,
+    /// The parts that cannot be read, without which the backup is incomplete.
+    pub missing_parts: Vec<String>,
+    /// What no dump of this server can keep, or what is not data of a database.
     pub omission_notes: Vec<String>,
 }
 
@@ -52,7 +55,7 @@ pub fn plan_dump(catalog: &DumpCatalog, is_write_free: bool) -> DumpPlan {
     }
     for view in tables_of_kind(TableKind::BrokenView) {
         let note = format!("the view {}, which cannot be read", view.name);
-        plan.omission_notes.push(note);
+        plan.missing_parts.push(note);
         plan.ignored_views.push(view.name.clone());
     }
 
@@ -69,7 +72,7 @@ pub fn plan_dump(catalog: &DumpCatalog, is_write_free: bool) -> DumpPlan {
     if catalog.is_event_scheduler_disabled {
         let names = format_name_list(catalog.events.iter().map(|event| event.name.to_string()));
         if let Some(names) = names {
-            plan.omission_notes.push(format!(
+            plan.missing_parts.push(format!(
                 "the events {names}, which cannot be read with event_scheduler=DISABLED"
             ));
         }

@@ -15,6 +15,8 @@ pub enum PruneVerdict {
     Newest,
     /// The backup is kept because no newer intact backup has tables of the named database.
     NewestWithDatabase(String),
+    /// The backup is kept because the newer backups of the named database are incomplete.
+    NewestComplete(String),
     WithinRetention,
     /// The backup is damaged, and does not count towards the retention. It is kept only where an
     /// intact backup of the same age would be kept.
@@ -88,7 +90,9 @@ impl PrunePlan {
         self.backups.iter().filter(|backup| {
             matches!(
                 backup.verdict,
-                PruneVerdict::Newest | PruneVerdict::NewestWithDatabase(_)
+                PruneVerdict::Newest
+                    | PruneVerdict::NewestWithDatabase(_)
+                    | PruneVerdict::NewestComplete(_)
             ) && self
                 .deletions()
                 .any(|deleted| deleted.cluster == backup.cluster)
@@ -116,6 +120,7 @@ fn decide_prune_verdicts(
     backups.sort_by_key(|(file, backup)| Reverse((backup.as_of(), &file.name)));
     let mut newer_intact_count = 0;
     let mut covered_databases = BTreeSet::new();
+    let mut completely_covered_databases = BTreeSet::new();
 
     let mut judged = Vec::new();
     for (file, backup) in backups {
@@ -127,22 +132,26 @@ fn decide_prune_verdicts(
             }
         };
         let databases = backup.contents.databases.iter();
-        let uncovered: Vec<&String> = databases
-            .filter(|it| it.table_count > 0 && !covered_databases.contains(&it.name))
-            .map(|database| &database.name)
-            .collect();
+        let names = databases.filter(|it| it.table_count > 0).map(|it| &it.name);
+        let complete_names = names.clone().filter(|_| !backup.is_incomplete);
+        let uncovered = names.clone().find(|name| !covered_databases.contains(name));
+        let partly_covered = complete_names
+            .clone()
+            .find(|name| !completely_covered_databases.contains(name));
         let is_intact = looks_intact(file, backup) && !damaged.contains(&file.name);
 
-        let verdict = match uncovered.first() {
-            None if !is_retained => PruneVerdict::Delete,
+        let verdict = match (uncovered, partly_covered) {
+            (None, None) if !is_retained => PruneVerdict::Delete,
             _ if !is_intact => PruneVerdict::Damaged,
             _ if newer_intact_count == 0 => PruneVerdict::Newest,
-            Some(&database) => PruneVerdict::NewestWithDatabase(database.clone()),
-            None => PruneVerdict::WithinRetention,
+            (Some(database), _) => PruneVerdict::NewestWithDatabase(database.clone()),
+            (None, Some(database)) => PruneVerdict::NewestComplete(database.clone()),
+            (None, None) => PruneVerdict::WithinRetention,
         };
         if is_intact {
             newer_intact_count += 1;
-            covered_databases.extend(uncovered);
+            covered_databases.extend(names);
+            completely_covered_databases.extend(complete_names);
         }
 
         judged.push(BackupWithVerdict {

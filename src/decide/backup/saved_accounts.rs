@@ -159,9 +159,11 @@ impl AccountSelection<'_> {
             .iter()
             .map(|object| format!(" {} TO ", object.to_sql()))
             .collect();
+        // Without a DENY, the account would have more privileges than before.
         let is_loadable = |grant: &&String| {
-            (grant.starts_with("GRANT ") || grant.starts_with("SET DEFAULT ROLE "))
-                && !targets.iter().any(|target| grant.contains(target))
+            is_privilege_statement(grant)
+                && (grant.starts_with("DENY ")
+                    || !targets.iter().any(|target| grant.contains(target)))
         };
 
         let roles = grantees
@@ -219,6 +221,26 @@ impl AccountSelection<'_> {
             grantee.user == "PUBLIC" && self.concerns_dumped_databases(relation)
         })
     }
+}
+
+/// Whether a line of SHOW CREATE USER or SHOW GRANTS changes an account that exists. An expired
+/// password is printed as `ALTER USER`.
+fn is_privilege_statement(line: &str) -> bool {
+    ["GRANT ", "DENY ", "SET DEFAULT ROLE ", "ALTER USER "]
+        .iter()
+        .any(|start| line.starts_with(start))
+}
+
+/// Returns a note on the lines of `definitions` that are left out because their kind is unknown.
+/// Each is cut before its first string, which may be a password hash.
+#[must_use]
+pub fn describe_unknown_definitions(definitions: &[String]) -> Option<String> {
+    let unknown = definitions
+        .iter()
+        .filter(|line| !line.starts_with("CREATE USER ") && !is_privilege_statement(line))
+        .filter_map(|line| Some(line.split('\'').next()?.trim_end().to_owned()));
+    format_name_list(unknown)
+        .map(|lines| format!("these unknown statements about accounts: {lines}"))
 }
 
 /// Extends `chosen` transitively: for each pair in `links` whose first grantee is chosen, the

@@ -1,20 +1,25 @@
 //! Chooses the server to back up.
 
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureKind};
 use crate::model::gtid::GtidList;
 use crate::model::names::Ordinal;
 use crate::model::replica::ReplicationChannel;
+use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
+use crate::model::topology::{ReplicationPrimary, Topology, replication_ring};
+use crate::model::writer_service::{selected_pod, writer_services};
 
 use crate::decide::sql::{
     ChosenServerRole, ServerChoice, ServerSelector, SqlEffect, choose_server, synced_members,
 };
 
-/// Chooses the server to back up. A replica is preferred, to keep the load off the primary. In a
-/// Galera cluster, the last Synced member is chosen, because clients are usually routed to the
-/// first.
+/// The lag above which the primary is backed up instead of a replica.
+const MAX_REPLICA_LAG_SECONDS: u64 = 10;
+
+/// Chooses a server that has what clients write. A replica is preferred, to keep the load off the
+/// primary. In a Galera cluster, the last Synced member is chosen, because clients are usually
+/// routed to the first.
 ///
 /// # Errors
 /// If no server can be backed up.
@@ -30,27 +35,81 @@ pub fn choose_backup_source(
         );
     }
 
-    let replica = choose_server(snapshot, &ServerSelector::Replica, SqlEffect::ReadsOnly)
-        .ok()
-        .and_then(|_| least_lagging_full_replica(snapshot));
-    let choice = match replica {
-        Some(replica_choice) => replica_choice,
-        None => choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)?,
-    };
+    choose_current_server(snapshot).map_err(|failure| match failure.kind {
+        FailureKind::Forbidden => failure,
+        _ => failure.with_hint(
+            "`kubectl mariadb status` shows the servers; --from POD backs up one of them as it is",
+        ),
+    })
+}
 
-    let last_synced = synced_members(snapshot)
+fn choose_current_server(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
+    let primary = choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly);
+    match Topology::from_snapshot(snapshot) {
+        Topology::Galera => primary.map(|first| ServerChoice {
+            ordinal: synced_members(snapshot)
+                .into_iter()
+                .max()
+                .unwrap_or(first.ordinal),
+            ..first
+        }),
+        Topology::Replication { primary: source }
+            if matches!(source, ReplicationPrimary::OutsideStatefulSet { .. })
+                || !replication_ring(snapshot).is_empty() =>
+        {
+            least_lagging_full_replica(snapshot, |_, _| true).map_or(primary, Ok)
+        }
+        _ => {
+            let primary = primary
+                .or_else(|failure| server_behind_writer_services(snapshot).ok_or(failure))?;
+            let is_copy = |ordinal, replica: &Server| {
+                is_copy_of_primary(snapshot, ordinal, replica, primary.ordinal)
+            };
+            Ok(least_lagging_full_replica(snapshot, is_copy).unwrap_or(primary))
+        }
+    }
+}
+
+/// The writable server to which clients are routed, although a former primary may be writable too.
+fn server_behind_writer_services(snapshot: &Snapshot) -> Option<ServerChoice> {
+    let mut pods = writer_services(snapshot)
         .into_iter()
-        .max()
-        .filter(|_| Topology::from_snapshot(snapshot) == Topology::Galera);
-    Ok(last_synced.map_or(choice, |ordinal| ServerChoice {
+        .filter_map(|service| selected_pod(snapshot, service));
+    let ordinal = pods.next()?;
+    let server = snapshot.members.get(&ordinal)?.server.as_result().ok()?;
+    let is_primary =
+        pods.all(|other| other == ordinal) && !server.read_only && server.channels.is_empty();
+    is_primary.then_some(ServerChoice {
         ordinal,
-        role: ChosenServerRole::SyncedGaleraMember,
-    }))
+        role: ChosenServerRole::Primary,
+    })
+}
+
+/// Whether a replica follows `primary` closely, and has no transactions of its own. A replica of a
+/// former primary reports no lag either.
+fn is_copy_of_primary(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    replica: &Server,
+    primary: Ordinal,
+) -> bool {
+    let follows = |channel: &ReplicationChannel| {
+        resolve_channel_source(snapshot, ordinal, channel) == ReplicationSource::Pod(primary)
+            && channel
+                .lag_seconds
+                .is_some_and(|lag| lag <= MAX_REPLICA_LAG_SECONDS)
+    };
+    let primary_server = snapshot.members[&primary].server.as_result();
+    replica.channels.iter().all(follows)
+        && primary_server.is_ok_and(|it| replica.errant_ranges_missing_from_primary(it).is_empty())
 }
 
 /// Returns the most up-to-date replica among those that replicate every row. Replicas that filter
 /// or skip rows are excluded, because their GTID position does not show what they lack.
-fn least_lagging_full_replica(snapshot: &Snapshot) -> Option<ServerChoice> {
+fn least_lagging_full_replica(
+    snapshot: &Snapshot,
+    is_eligible: impl Fn(Ordinal, &Server) -> bool,
+) -> Option<ServerChoice> {
     let lag = |server: &Server| {
         server
             .channels
@@ -63,8 +122,10 @@ fn least_lagging_full_replica(snapshot: &Snapshot) -> Option<ServerChoice> {
         .members
         .iter()
         .filter_map(|(ordinal, member)| Some((*ordinal, member.server.as_result().ok()?)));
-    let full_replicas = servers.filter(|(_, server)| {
-        server.replicates_all_rows() && server.channels.iter().all(ReplicationChannel::is_running)
+    let full_replicas = servers.filter(|(ordinal, server)| {
+        server.replicates_all_rows()
+            && server.channels.iter().all(ReplicationChannel::is_running)
+            && is_eligible(*ordinal, server)
     });
     let (ordinal, _) = full_replicas.min_by_key(|(ordinal, server)| (lag(server), *ordinal))?;
     Some(ServerChoice {

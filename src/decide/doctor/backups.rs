@@ -1,10 +1,11 @@
-//! Checks the age of the last backup.
+//! Checks the age of the last backup, and whether its schedules are up to date.
 
 use jiff::Timestamp;
 
 use crate::decide::age::{format_age, seconds_since};
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::audit as rules;
+use crate::decide::schedules::OutdatedSchedule;
 use crate::model::fact::Why;
 use crate::model::schedule::is_overdue;
 
@@ -16,7 +17,38 @@ use super::fix::AuditFinding;
 const MAX_UNSCHEDULED_AGE_SECONDS: i64 = 7 * 86_400;
 const SUGGESTED_BACKUP_COUNT: u64 = 7;
 
-pub(super) fn check_last_backup(context: &AuditContext) -> Result<CheckOutcome, Why> {
+pub(super) fn check_backups(context: &AuditContext) -> Result<CheckOutcome, Why> {
+    let cron_jobs = context
+        .facts
+        .backup_cron_jobs
+        .as_result()
+        .into_iter()
+        .flatten();
+    let mut outdated: Vec<AuditFinding> = cron_jobs
+        .filter_map(|job| OutdatedSchedule::find(job, context.snapshot))
+        .map(|schedule| report_outdated_schedule(&schedule))
+        .collect();
+    outdated.dedup();
+
+    match check_last_backup(context) {
+        outcome if outdated.is_empty() => outcome,
+        Ok(CheckOutcome::Found(findings)) => Ok(CheckOutcome::Found([findings, outdated].concat())),
+        _ => Ok(CheckOutcome::Found(outdated)),
+    }
+}
+
+fn report_outdated_schedule(schedule: &OutdatedSchedule) -> AuditFinding {
+    let summary = format!("the backup schedule {} is outdated", schedule.name);
+    let finding = Finding::new(&rules::SCHEDULE_OUTDATED, summary)
+        .with_evidence("outdated", schedule.parts.join(", "));
+    AuditFinding::new(
+        finding,
+        "Refresh it. If Git has its manifests, add --dry-run -o yaml and commit the output.",
+    )
+    .with_commands([NextCommand::plugin(&schedule.refresh_command)])
+}
+
+fn check_last_backup(context: &AuditContext) -> Result<CheckOutcome, Why> {
     let now = context.snapshot.taken_at;
     let last = last_backup(context);
     let schedules = active_schedules(context);

@@ -133,7 +133,7 @@ pub fn audit_cluster(snapshot: &Snapshot, facts: &AuditFacts) -> Audit {
         ("settings", has_several, settings::check_differences),
         ("tables", is_galera, tables::check_tables),
         ("version", true, end_of_life::check_end_of_life),
-        ("backup", true, backups::check_last_backup),
+        ("backup", true, backups::check_backups),
         ("advice", true, status_findings::check_advice),
     ];
 

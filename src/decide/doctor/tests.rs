@@ -14,7 +14,7 @@ use crate::model::gitops::GitOpsOwner;
 use crate::model::kubernetes::{Chart, ChartKind, Pod, Probe, ProbeHandler, UpdateStrategy};
 use crate::model::names::Ordinal;
 use crate::model::other_controllers::{Autoscaler, OtherControllers};
-use crate::model::schedule::BackupCronJob;
+use crate::model::schedule::{BackupCronJob, InstalledSchedule};
 use crate::model::testing::{
     healthy_galera, healthy_replication, make_unresponsive, member_files_mut, noon,
     operator_managed_galera, point_writer_service_at, replication_in_two_sets, server_report_mut,
@@ -188,6 +188,7 @@ fn nightly_backup(hours_ago: u64) -> BackupCronJob {
         last_success_at: Some(noon() - Duration::from_secs(3600 * hours_ago)),
         storage_location: None,
         copies_binlogs: false,
+        installed: None,
     }
 }
 
@@ -334,6 +335,22 @@ fn server_cases() -> Vec<Case> {
             Cluster::galera,
             |it| it.facts.backup_cron_jobs = Fact::Known(Vec::new()),
             |it| it.facts.backup_cron_jobs = Fact::Unknown(Why::Forbidden("list cronjobs".into())),
+        ),
+        (
+            &rules::SCHEDULE_OUTDATED,
+            Cluster::galera,
+            |it| {
+                let installed = Some(InstalledSchedule {
+                    name: "nightly".to_owned(),
+                    cluster: "db".to_owned(),
+                    ..InstalledSchedule::default()
+                });
+                it.facts.backup_cron_jobs = Fact::Known(vec![BackupCronJob {
+                    installed,
+                    ..nightly_backup(1)
+                }]);
+            },
+            |it| it.facts.backup_cron_jobs = Fact::Known(vec![nightly_backup(1)]),
         ),
         (
             &rules::BACKUP_OLD,

@@ -143,4 +143,10 @@ Replicas and Galera members are no backup: they repeat a mistake within millisec
 would lose everything since then, unless the binary logs have survived.
 
 `kubectl mariadb backup show NAME` lists the schedules, and the result of their last runs.";
+
+    SCHEDULE_OUTDATED = "MDB614", Warning, "A backup schedule is outdated",
+    "The CronJobs of `backup schedule` keep the script, the image and the list of servers with which they were created. An older script \
+may back up a former primary. With another image or other servers, the Job may fail or miss the primary.
+
+`kubectl mariadb backup schedule NAME --refresh` renews these three, and keeps all other settings.";
 }

@@ -3,14 +3,18 @@
 #
 #   backup.sh backup   makes a dump with its description, then deletes old backups
 #   backup.sh logs     copies the binary logs that continue the newest backup
+#
+# STATEFUL_SETS has a word NAME:SERVICE:FIRST_ORDINAL:REPLICAS for each StatefulSet of the cluster.
+# WRITER_SERVICE, if there is one, is the Service through which clients reach the primary.
+# Exits with 3 after a backup that is stored, but incomplete.
 set -u
-: "${SCHEDULE:?}" "${NAMESPACE:?}" "${CLUSTER:?}" "${SERVICE:?}" "${FOLDER:?}"
-: "${FIRST_ORDINAL:?}" "${REPLICAS:?}" "${SQL_PORT:?}"
+: "${SCHEDULE:?}" "${NAMESPACE:?}" "${CLUSTER:?}" "${FOLDER:?}"
+: "${STATEFUL_SETS:?}" "${SQL_PORT:?}" "${SESSION_SETUP:?}"
 PATH=$PATH:/opt/bitnami/mariadb/bin
 export LC_ALL=C
 umask 077
 
-# A replica that is further behind, in seconds, is used only if no other server responds.
+# The seconds for which a replica may lag behind its primary.
 max_lag=10
 built_in_users="'', 'PUBLIC', 'root', 'mariadb.sys', 'healthcheck', 'debian-sys-maint'"
 user_schemas="NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys', 'lost+found')
@@ -44,7 +48,7 @@ connect() {
 
 query() {
   connect "$client" --connect-timeout=5 --default-character-set=utf8mb4 \
-    --init-command="SET SESSION sql_mode = '', max_statement_time = 0" --batch --raw "$@"
+    --init-command="$SESSION_SETUP" --batch --raw "$@"
 }
 
 ask() {
@@ -60,19 +64,17 @@ lock() {
 
 # Prints "POD HOST" for every pod, also for those that were added after the schedule.
 list_pods() {
-  ordinal=$FIRST_ORDINAL
-  while :; do
-    pod=$CLUSTER-$ordinal
-    if getent hosts "$pod.$SERVICE" >/dev/null; then
-      echo "$pod $pod.$SERVICE"
-    elif [ "$ordinal" -ge $((FIRST_ORDINAL + REPLICAS)) ]; then
-      return
-    elif [ "$REPLICAS" = 1 ]; then
-      echo "$pod $SERVICE"
-    else
-      echo "$pod has no address: it is not running, or not ready" >&2
-    fi
-    ordinal=$((ordinal + 1))
+  echo "$STATEFUL_SETS" | tr ' ' '\n' | while IFS=: read -r name service ordinal replicas; do
+    end=$((ordinal + replicas))
+    while :; do
+      host=$name-$ordinal.$service
+      if ! getent hosts "$host" >/dev/null; then
+        [ "$ordinal" -lt "$end" ] || break
+        [ "$STATEFUL_SETS" != "$name:$service:$ordinal:1" ] || host=$service
+      fi
+      echo "$name-$ordinal $host"
+      ordinal=$((ordinal + 1))
+    done
   done
 }
 
@@ -80,94 +82,142 @@ replica_field() {
   printf '%s\n' "$replica_status" | sed -n "s/^ *$1: //p"
 }
 
-# Sets role (member, primary, replica or standby), lag, has_log, logs_all, followers and
-# foreign_events for $host. Fails if the server does not have the data of the cluster.
+# Reads the facts of $host, and sets role:
+#   member, unsynced      of Galera: Synced in a primary component, or not
+#   writable, read-only   a server without a source
+#   replica, broken       one with a source: it applies every row, or not
 inspect_server() {
-  facts=$(ask "SELECT @@wsrep_on, @@log_bin, @@log_slave_updates, @@read_only IN ('1', 'ON'),
+  facts=$(ask "SELECT @@hostname, @@server_id, @@wsrep_on, @@log_bin, @@log_slave_updates,
+    CONCAT(@@read_only), @@slave_skip_errors = 'OFF' AND @@slave_exec_mode = 'STRICT',
     (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'),
     (SELECT COUNT(*) FROM mysql.event WHERE status = 'SLAVESIDE_DISABLED'),
-    (SELECT COUNT(*) FROM information_schema.GLOBAL_STATUS WHERE (VARIABLE_NAME, VARIABLE_VALUE)
-      IN (('wsrep_local_state', '4'), ('wsrep_cluster_status', 'Primary'))),
-    @@slave_skip_errors = 'OFF'") || return 1
-  read -r is_galera has_log logs_all is_read_only followers foreign_events synced applies_all <<FACTS
+    @@gtid_current_pos") || return 1
+  read -r hostname server_id is_galera has_log logs_all read_only applies_all followers \
+    foreign_events current_position <<FACTS
 $facts
 FACTS
   lag=0
 
   if [ "$is_galera" = 1 ]; then
-    role=member
-    [ "$synced" = 2 ] || { echo "$pod is not Synced" >&2; return 1; }
-    return 0
+    component=$(ask "SELECT GROUP_CONCAT(VARIABLE_VALUE ORDER BY VARIABLE_NAME SEPARATOR ' ')
+      FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME IN
+      ('wsrep_cluster_size', 'wsrep_cluster_state_uuid', 'wsrep_cluster_status', 'wsrep_local_state')") ||
+      return 1
+    case $component in *' Primary 4') role=member ;; *) role=unsynced ;; esac
+    return
   fi
 
   replica_status=$(query --vertical --execute='SHOW ALL SLAVES STATUS') || return 1
   if [ -z "$replica_status" ]; then
-    role=primary logs_all=1
-    return 0
+    logs_all=1
+    case $read_only in 0 | OFF) role=writable ;; *) role=read-only ;; esac
+  elif replica_field 'Slave_\(IO\|SQL\)_Running' | grep -qvx Yes || [ "$applies_all" != 1 ] ||
+    replica_field 'Replicate_[A-Za-z_]*\(DB\|Table\|Ids\)' | grep -q . ||
+    replica_field SQL_Delay | grep -qvx 0 || replica_field Seconds_Behind_Master | grep -qx NULL; then
+    role=broken
+  else
+    role=replica lag=$(replica_field Seconds_Behind_Master | sort -n | tail -n 1)
   fi
-
-  if replica_field 'Slave_\(IO\|SQL\)_Running' | grep -qx No; then
-    echo "$pod does not replicate" >&2
-    return 1
-  fi
-  if [ "$applies_all" != 1 ] || replica_field 'Replicate_[A-Za-z_]*\(DB\|Table\)' | grep -q . ||
-    replica_field SQL_Delay | grep -qvx 0; then
-    echo "$pod replicates with a filter or a delay, or skips errors" >&2
-    return 1
-  fi
-  role=standby
-  replica_field Seconds_Behind_Master | grep -qx NULL && return 0
-  lag=$(replica_field Seconds_Behind_Master | sort -n | tail -n 1)
-  [ "$lag" -gt "$max_lag" ] || role=replica
 }
 
-# The primary is spared if a replica gives the same backup: one with a GTID position, and with
-# the scheduled events enabled. Of several servers without a source, the primary has replicas.
-rank_for_backup() {
-  case $role in
-    member) echo $((100000 - foreign_events)) ;;
-    replica) [ "$has_log$logs_all$foreign_events" = 110 ] && echo 5 || echo 3 ;;
-    primary) [ "$followers" -gt 0 ] && echo 4 || echo $((2 - is_read_only)) ;;
-    standby) echo 1 ;;
-  esac
+# Writes "ROLE POD HOST IDENTITY FOREIGN_EVENTS LAG POSITION" for each pod to $work/servers.
+survey_servers() {
+  : >"$work/components"
+  list_pods | while read -r pod host; do
+    inspect_server </dev/null || { echo "unknown $pod $host"; continue; }
+    echo "$role $pod $host $hostname/$server_id $foreign_events $lag $current_position"
+    [ "$is_galera" = 0 ] || echo "$component" | grep ' Primary ' >>"$work/components"
+  done >"$work/servers"
 }
 
-# The logs of Galera members differ, so only those of the pod of the backup continue it.
-rank_for_logs() {
-  [ "$has_log$logs_all" = 11 ] || return 0
-  case $role in
-    member) [ "$pod" != "$backup_pod" ] || echo 1 ;;
-    replica) echo 2 ;;
-    # A read-only server without a source or replicas may be a former primary.
-    primary)
-      if [ "$followers" -gt 0 ]; then
-        echo 3
-      elif [ "$is_read_only" = 0 ] || [ "$REPLICAS" = 1 ]; then
-        echo 1
-      fi
-      ;;
-  esac
+servers_with_role() {
+  grep -E "^($1) " "$work/servers"
 }
 
-# Inspects the server to which the function $1 gives the highest rank; of equal ones the last.
+# Makes the server of the line $1 of the survey the current one. Fails if its role has changed.
+use_server() {
+  read -r surveyed_role pod host _ <<SERVER
+$1
+SERVER
+  [ -n "$host" ] && inspect_server </dev/null && [ "$role" = "$surveyed_role" ]
+}
+
+refuse() {
+  roles=$(while read -r role pod _; do printf '%s' "$pod is $role, "; done <"$work/servers")
+  fail "$1 (${roles%, }): see kubectl mariadb doctor $CLUSTER -n $NAMESPACE"
+}
+
+# Chooses the member $1, or else the last one among those that run the most scheduled events.
+choose_member() {
+  smallest=$(sort -n "$work/components" | head -n 1 | cut -d ' ' -f 1)
+  if [ "$(wc -l <"$work/components")" -gt "${smallest:-0}" ] ||
+    [ "$(cut -d ' ' -f 2 "$work/components" | sort -u | wc -l)" -gt 1 ]; then
+    refuse "there are several primary components"
+  fi
+  use_server "$(servers_with_role "member${1:+ $1}" | sort -k 5,5nr -k 2,2 | tail -n 1)" ||
+    refuse "no member ${1:+$1 }is Synced in a primary component"
+}
+
+# Chooses one of the lines $1 of the survey. Being writable proves nothing: a former primary may be.
+choose_primary() {
+  if [ -n "${WRITER_SERVICE:-}" ] && host=$WRITER_SERVICE && inspect_server; then
+    use_server "$(echo "$1" | grep -F " $hostname/$server_id ")" ||
+      refuse "the Service $WRITER_SERVICE does not lead to the primary"
+    return
+  fi
+
+  { [ "$(echo "$1" | wc -l)" = 1 ] && use_server "$1"; } || refuse "there is no single primary"
+  if servers_with_role unknown >/dev/null; then
+    { [ "$followers" -gt 0 ] && [ -z "${WRITER_SERVICE:-}" ]; } ||
+      refuse "a server that does not respond may be the primary"
+  fi
+  [ "$followers" -gt 0 ] || while read -r _ other_pod _ _ _ _ other_position; do
+    is_not_after "$other_position" "$current_position" || refuse "$other_pod is ahead of $pod"
+  done <"$work/servers"
+}
+
+# Chooses a server that has what clients write, or exits. $1: the pod, if it is a Galera member.
 choose_server() {
-  best=$(list_pods | while read -r pod host; do
-    inspect_server </dev/null || continue
-    rank=$("$1")
-    [ -z "$rank" ] || echo "$rank $pod $host"
-  done | sort -n | tail -n 1)
-  [ -n "$best" ] || return 1
-  read -r rank pod host <<BEST
-$best
-BEST
-  inspect_server
+  survey_servers
+  if servers_with_role 'member|unsynced' >/dev/null; then
+    choose_member "$1"
+  elif candidates=$(servers_with_role writable || servers_with_role read-only); then
+    choose_primary "$candidates"
+  else
+    # The servers form a ring, or their primary is outside of the cluster.
+    { ! servers_with_role unknown >/dev/null &&
+      use_server "$(servers_with_role replica | sort -k 6,6n | head -n 1)" &&
+      [ "$lag" -le "$max_lag" ]; } || refuse "no primary responds"
+  fi
+}
+
+# Whether the replica of the line $1 gives the same backup as the current server, its primary: with
+# the same transactions, a GTID position, and the scheduled events enabled.
+can_replace_primary() (
+  primary_id=$server_id awaited=$current_position
+  primary_state=$(ask 'SELECT @@gtid_binlog_state') && use_server "$1" &&
+    [ "$has_log$logs_all$foreign_events" = 110 ] && [ "$lag" -le "$max_lag" ] &&
+    [ "$(replica_field Master_Server_Id)" = "$primary_id" ] &&
+    [ "$(ask "SELECT MASTER_GTID_WAIT('$awaited', $max_lag)")" = 0 ] &&
+    state=$(ask 'SELECT @@gtid_binlog_state') || exit 1
+  for last in $(echo "$state" | tr , '\n' | grep -v -e "-$primary_id-"); do
+    case ,$primary_state, in *",$last,"*) ;; *) exit 1 ;; esac
+  done
+)
+
+choose_backup_source() {
+  choose_server ''
+  replica=$(servers_with_role replica | while read -r line; do
+    can_replace_primary "$line" </dev/null && echo "$line" && break
+  done)
+  [ -z "$replica" ] || use_server "$replica" || refuse "$pod has stopped replicating"
 }
 
 server_time() {
   ask "SELECT DATE_FORMAT(UTC_TIMESTAMP() - INTERVAL $1 SECOND, '%Y-%m-%dT%H:%i:%sZ')"
 }
 
-# The complete backups of this schedule and this cluster, the newest first.
+# The backups of this schedule and this cluster, the newest first.
 list_backups() {
   for description in "$SCHEDULE"-????????T??????Z.sql.*.json; do
     [ -f "${description%.json}" ] &&
@@ -177,12 +227,6 @@ list_backups() {
   done | sort -r
 }
 
-list_backups_with_tables() {
-  list_backups | while read -r candidate; do
-    grep -q '"tables": [1-9]' "$candidate.json" && echo "$candidate"
-  done
-}
-
 # The newest backup with a GTID position. That of a replica without a binary log has none.
 find_continuable_backup() {
   list_backups | while read -r candidate; do
@@ -190,9 +234,14 @@ find_continuable_backup() {
   done
 }
 
-# Prints the text field $2 of the description of the backup $1.
+# Prints the field $2 of the description of the backup $1, unless it is null.
 described() {
-  sed -n "s/^  \"$2\": \"\(.*\)\",\$/\1/p" "$1.json"
+  sed -n "s/^  \"$2\": //p" "$1.json" | sed -e '/^null/d' -e 's/,$//' -e 's/"//g'
+}
+
+# Prints the databases that have tables in the backup $1, as JSON.
+described_databases() {
+  tr -d '\n' <"$1.json" | grep -oE '"name": "([^"\\]|\\.)*", *"tables": [1-9]' | sed 's/, *"tables": .$//'
 }
 
 quoted_sql() {
@@ -215,7 +264,17 @@ print_accounts() {
     echo '-- Dump completed'
 }
 
-# Writes the options of mariadb-dump to $work/options, and what it leaves out to $work/left-out.
+# Without these privileges, the server hides databases and triggers, and reports no error.
+print_hidden_objects() {
+  grants=$(ask 'SHOW GRANTS') || return 1
+  for privilege in SELECT TRIGGER; do
+    echo "$grants" | grep -qE "^GRANT [A-Z_, ]*(ALL PRIVILEGES|$privilege)[A-Z_, ]* ON \*\.\* " ||
+      echo "\"what the account cannot see without the global privilege $privilege\""
+  done
+}
+
+# Writes the options of mariadb-dump to $work/options, the parts that cannot be read to
+# $work/missing, and what no dump can keep to $work/left-out.
 plan_dump() {
   schemas="(SELECT SCHEMA_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME $user_schemas)"
   # A dump ends at the first view that cannot be read. Such a view has no columns.
@@ -230,13 +289,22 @@ plan_dump() {
     dumps_history="NOT EXISTS (SELECT 1 FROM information_schema.COLUMNS
       WHERE GENERATION_EXPRESSION = 'ROW START' AND DATA_TYPE = 'bigint')"
 
-  ask "SELECT CONCAT('--ignore-table=', TABLE_SCHEMA, '.', TABLE_NAME) $broken_views;
+  ask "SET SESSION wsrep_sync_wait = IF(@@wsrep_on, 1, 0);
+    SELECT CONCAT('--ignore-table=', TABLE_SCHEMA, '.', TABLE_NAME) $broken_views;
     SELECT DISTINCT '--dump-history' $versioned AND $dumps_history;
     SELECT '--events' FROM DUAL WHERE @@event_scheduler <> 'DISABLED';
     SELECT '--master-data=2\n--gtid' FROM DUAL WHERE $has_log AND ($logs_all OR @@wsrep_on);
     SELECT '--databases\n--'; $schemas ORDER BY 1" >"$work/options" &&
     ask "SELECT JSON_QUOTE(CONCAT('the view ', TABLE_SCHEMA, '.', TABLE_NAME,
         ', which cannot be read')) $broken_views;
+      SELECT JSON_QUOTE('the events, which cannot be read with event_scheduler=DISABLED')
+        FROM mysql.event WHERE @@event_scheduler = 'DISABLED' LIMIT 1" >"$work/missing" &&
+    print_hidden_objects >>"$work/missing" &&
+    ask "SELECT JSON_QUOTE('all but 6 significant digits of FLOAT values') FROM information_schema.COLUMNS
+        WHERE TABLE_SCHEMA IN $schemas AND DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL LIMIT 1;
+      SELECT JSON_QUOTE(CONCAT('the consistency of MyISAM and Aria tables',
+          IF(@@wsrep_on, ', and any rows that they have only on other members', '')))
+        FROM information_schema.TABLES WHERE TABLE_SCHEMA IN $schemas AND ENGINE IN ('MyISAM', 'Aria') LIMIT 1;
       SELECT JSON_QUOTE(CONCAT('the history of ', TABLE_SCHEMA, '.', TABLE_NAME))
         $versioned AND NOT ($dumps_history);
       SELECT JSON_QUOTE('the grants to PUBLIC') FROM mysql.global_priv WHERE User = 'PUBLIC'" >"$work/left-out" &&
@@ -248,11 +316,21 @@ plan_dump() {
     ask "SELECT JSON_QUOTE(name) FROM mysql.event WHERE status = 'ENABLED'" >"$work/events"
 }
 
+# With the server's sql_select_limit, mariadb-dump drops rows, columns and tables without an error.
+# It has no --init-command, but from 10.6 on its library accepts one in a connection string.
+set_up_dump_session() {
+  dump_host="host=$host;init_command={$SESSION_SETUP}"
+  (host=$dump_host && ask 'DO 0' 2>/dev/null) && return
+  dump_host=$host
+  [ "$(ask 'SELECT @@global.sql_select_limit = ~0')" = 1 ] ||
+    fail "the sql_select_limit of $pod would cut the dump short: remove that setting"
+}
+
 print_dump() {
   set --
   while IFS= read -r option; do set -- "$@" "$option"; done <"$work/options"
-  connect "$dumper" --default-character-set=utf8mb4 --max-allowed-packet=1G --single-transaction \
-    --quick --routines --triggers --hex-blob --skip-add-locks --skip-lock-tables \
+  connect "$dumper" --host="$dump_host" --default-character-set=utf8mb4 --max-allowed-packet=1G \
+    --single-transaction --quick --routines --triggers --hex-blob --skip-add-locks --skip-lock-tables \
     --add-drop-database "$@" && print_accounts && : >"$work/dumped"
 }
 
@@ -282,7 +360,8 @@ print_description() {
   "lowerCaseTableNames": $lower_case,
   "hasAllDatabases": true,
   "events": [$(paste -s -d , "$work/events")],
-  "leftOut": [$(paste -s -d , "$work/left-out")],
+  "incomplete": $([ -s "$work/missing" ] && echo true || echo false),
+  "leftOut": [$(cat "$work/missing" "$work/left-out" | paste -s -d , -)],
   "accounts": [$(paste -s -d , "$work/users")],
   "compression": "$packer",
   "sizeBytes": $(stat -c %s "$file.part"),
@@ -292,8 +371,8 @@ DESCRIPTION
 }
 
 make_backup() {
-  choose_server rank_for_backup || fail "no server of $CLUSTER can be backed up"
-  [ "$role" != standby ] || echo "warning: $pod may lack the last changes of its primary" >&2
+  choose_backup_source
+  set_up_dump_session
   [ "$foreign_events" = 0 ] ||
     echo "warning: $foreign_events events run on another server, and are disabled in the backup" >&2
   plan_dump || fail "the databases of $pod cannot be listed"
@@ -312,23 +391,49 @@ make_backup() {
   print_description >"$file.json.part" || fail "$file.json cannot be written"
   { sync "$file.part" "$file.json.part" && mv "$file.part" "$file" &&
     mv "$file.json.part" "$file.json" && sync .; } || fail "$file cannot be completed"
-  echo "$file is complete"
+  echo "$file is stored"
+  sed 's/^/left out: /' "$work/left-out"
+}
+
+is_within_retention() {
+  if [ -n "${KEEP_COUNT:-}" ]; then
+    [ "$intact_count" -lt "$KEEP_COUNT" ]
+  else
+    [ "$intact_count" = 0 ] || [ "$(described "$1" began | tr -cd 0-9)" -ge "$oldest_kept" ]
+  fi
+}
+
+# Prints the backups that `backup prune` would delete. Beyond the retention, each database keeps its
+# newest intact backup, and its newest complete one.
+list_expired_backups() {
+  oldest_kept=$(date -u -d "@$(($(date +%s) - ${KEEP_SECONDS:-0}))" +%Y%m%d%H%M%S) &&
+    echo none >"$work/covered" || return 1
+  intact_count=0
+  list_backups | while read -r backup; do
+    contents=$(described_databases "$backup" |
+      if [ "$(described "$backup" incomplete)" = true ]; then cat; else sed 'p; s/^/complete /'; fi)
+    uncovered=$(printf '%s\n' "$contents" | grep -vxF -f "$work/covered")
+    if [ -z "$uncovered" ] && ! is_within_retention "$backup"; then
+      echo "$backup"
+    elif [ "$(stat -c %s "$backup")" = "$(described "$backup" sizeBytes)" ] &&
+      { [ -z "$uncovered" ] || [ "$(sha256sum <"$backup")" = "$(described "$backup" sha256)  -" ]; }; then
+      intact_count=$((intact_count + 1))
+      printf '%s\n' "${uncovered:-none}" >>"$work/covered"
+    else
+      echo "warning: $backup is damaged, and is not counted" >&2
+    fi
+  done
 }
 
 delete_old_backups() {
   # A cluster that was created again must not displace the backups that it needs.
-  if ! grep -q '"tables": [1-9]' "$work/databases"; then
+  if [ -z "$(described_databases "$file")" ]; then
     echo "warning: $CLUSTER has no tables, so no backup is deleted" >&2
     return
   fi
 
-  oldest_kept=0
-  if [ -n "${KEEP_SECONDS:-}" ]; then
-    oldest_kept=$(date -u -d "@$(($(date +%s) - KEEP_SECONDS))" +%Y%m%d%H%M%S) || return 1
-  fi
-  list_backups_with_tables | grep -vxF -e "$file" | tail -n "+${KEEP_COUNT:-1}" | while read -r old; do
-    made=$(echo "${old#"$SCHEDULE"-}" | tr -cd 0-9)
-    [ -n "${KEEP_COUNT:-}" ] || [ "$made" -lt "$oldest_kept" ] || continue
+  list_expired_backups >"$work/expired" || return 1
+  grep -vxF -e "$file" "$work/expired" | while read -r old; do
     echo "deleting $old"
     rm -rf "$old.binlogs" && rm -f "$old" "$old.json" || exit 1
   done
@@ -362,7 +467,7 @@ ensure_same_history() {
   if [ -f "$copy" ]; then
     [ "$created" = "$(gzip -dc <"$copy" 2>/dev/null | creation_time)" ]
   else
-    [ "$created" -le "$(date -u -d "$(described "$backup" ended | tr TZ '  ')" +%s)" ]
+    [ "$created" -le "$(date -u -d "$(described "$backup" ended | tr T ' ' | tr -d Z)" +%s)" ]
   fi || fail "the binary logs of $pod began after $backup: only a new backup can be continued"
 }
 
@@ -384,9 +489,11 @@ copy_logs() (
   [ -n "$position" ] || fail "$backup has no GTID position, so no binary log continues it"
   log_reader=$(find_program mariadb-binlog mysqlbinlog) || exit 1
   lock logs
-  choose_server rank_for_logs || fail "no server has binary logs that continue $backup"
+  # The logs of Galera members differ, so only those of the pod of the backup continue it.
+  choose_server "$backup_pod"
+  [ "$has_log$logs_all" = 11 ] || fail "$pod has no binary logs that continue $backup"
 
-  { until=$(server_time "$lag") && server_id=$(ask 'SELECT @@server_id') &&
+  { until=$(server_time "$lag") &&
     ask 'SET SESSION wsrep_sync_wait = IF(@@wsrep_on, 1, 0); SELECT 1 FROM mysql.db LIMIT 0;
       SHOW BINARY LOGS' >"$work/logs"; } || fail "the binary logs of $pod cannot be listed"
 
@@ -419,6 +526,10 @@ run_backup() {
     copy_logs "$file"
   fi
   (lock logs && delete_old_backups) || fail "old backups cannot be deleted"
+  if [ -s "$work/missing" ]; then
+    echo "error: $file is incomplete: it lacks $(paste -s -d , "$work/missing")" >&2
+    exit 3
+  fi
 }
 
 run_logs() {

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::login::{build_job_credentials, literal_env_variable};
 use super::plan::{ScheduleManifests, object_metadata, schedule_labels};
+use super::refresh::{refresh_cron_job, script_config_map};
 use super::request::{
     BinlogCopyObstacle, BinlogCopySchedule, ScheduleError, ScheduleRequest, ScheduleStorage,
 };
@@ -16,7 +17,6 @@ use crate::model::schedule::{BINLOG_COPY_JOB_ANNOTATION, STORAGE_ANNOTATION};
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
-const BACKUP_SCRIPT: &str = include_str!("backup.sh");
 const SCRIPT_FOLDER: &str = "/kubectl-mariadb/script";
 const JOB_CONTAINER_NAME: &str = "backup";
 
@@ -65,9 +65,16 @@ pub fn cron_job_manifests(
         snapshot,
         base_pod_spec: build_job_pod_spec(request, snapshot, template, binlog_copy_cron.is_some())?,
     };
-    let mut objects = vec![builder.script_config_map(), builder.backup_cron_job()];
+    let mut objects = vec![
+        script_config_map(&request.name, snapshot),
+        builder.backup_cron_job(),
+    ];
     if let Some(cron) = &binlog_copy_cron {
         objects.push(builder.binlog_copy_cron_job(cron));
+    }
+
+    for cron_job in &mut objects[1..] {
+        refresh_cron_job(cron_job, snapshot)?;
     }
 
     Ok(ScheduleManifests {
@@ -105,15 +112,6 @@ struct CronJobBuilder<'a> {
 impl CronJobBuilder<'_> {
     fn metadata(&self, name: &str) -> Value {
         object_metadata(name, &self.request.name, &self.snapshot.target)
-    }
-
-    fn script_config_map(&self) -> Value {
-        json!({
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": self.metadata(self.request.name.as_str()),
-            "data": {"backup.sh": BACKUP_SCRIPT},
-        })
     }
 
     fn backup_cron_job(&self) -> Value {
@@ -187,7 +185,7 @@ fn build_job_pod_spec(
         || BACKUPS_MOUNT_PATH.to_owned(),
         |folder| format!("{BACKUPS_MOUNT_PATH}/{folder}"),
     );
-    let mut env = backup_script_env_variables(request, snapshot, server_container, &folder)?;
+    let mut env = backup_script_env_variables(request, snapshot, server_container, &folder);
     if copies_logs {
         env.push(literal_env_variable("COPY_LOGS", "yes"));
     }
@@ -210,7 +208,6 @@ fn build_job_pod_spec(
 
     let mut container = json!({
         "name": JOB_CONTAINER_NAME,
-        "image": server_container["image"],
         "env": env,
         "volumeMounts": mounts,
         "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}},
@@ -249,13 +246,13 @@ pub(super) fn copy_fields(from: &Value, to: &mut Value, fields: &[&str]) {
     }
 }
 
-/// Returns the environment variables that `backup.sh` reads.
+/// Returns the environment variables of `backup.sh` that a refresh keeps.
 fn backup_script_env_variables(
     request: &ScheduleRequest,
     snapshot: &Snapshot,
     server_container: &Value,
     folder: &str,
-) -> Result<Vec<Value>, ScheduleError> {
+) -> Vec<Value> {
     let stateful_set = &snapshot.objects.stateful_set;
     let retention = match request.retention {
         Retention::Count(count) => ("KEEP_COUNT", count.to_string()),
@@ -264,9 +261,6 @@ fn backup_script_env_variables(
     let settings = [
         ("SCHEDULE", request.name.to_string()),
         ("CLUSTER", stateful_set.name.clone()),
-        ("SERVICE", find_service_name(snapshot)?),
-        ("FIRST_ORDINAL", stateful_set.start_ordinal.to_string()),
-        ("REPLICAS", stateful_set.replicas.to_string()),
         ("SQL_PORT", find_sql_port(server_container).to_string()),
         ("FOLDER", folder.to_owned()),
         retention,
@@ -279,34 +273,7 @@ fn backup_script_env_variables(
     let settings = settings
         .iter()
         .map(|(name, value)| literal_env_variable(name, value));
-    Ok(std::iter::once(namespace).chain(settings).collect())
-}
-
-/// Finds the Service under which the pods have DNS names. For a single server, any Service that
-/// selects it will do.
-fn find_service_name(snapshot: &Snapshot) -> Result<String, ScheduleError> {
-    let stateful_set = &snapshot.objects.stateful_set;
-    let Ok(services) = snapshot.objects.services.as_result() else {
-        return Ok(stateful_set.service_name.clone());
-    };
-
-    let governing = services
-        .iter()
-        .find(|it| it.name == stateful_set.service_name);
-    let selects_pod = |selector: &std::collections::BTreeMap<String, String>| {
-        let has_label = |(key, value)| stateful_set.pod_layout.pod_labels.get(key) == Some(value);
-        !selector.is_empty() && selector.iter().all(has_label)
-    };
-    let of_single_server = services
-        .iter()
-        .find(|service| stateful_set.replicas == 1 && selects_pod(&service.selector));
-    let service = governing.or(of_single_server);
-    service
-        .map(|service| service.name.clone())
-        .ok_or_else(|| ScheduleError::NoService {
-            cluster: stateful_set.name.clone(),
-            service: stateful_set.service_name.clone(),
-        })
+    std::iter::once(namespace).chain(settings).collect()
 }
 
 fn find_sql_port(server_container: &Value) -> u64 {

@@ -6,6 +6,7 @@ mod login;
 pub mod on_demand;
 mod operator;
 mod plan;
+pub mod refresh;
 mod request;
 
 pub use cron_job::{cron_job_manifests, job_from_cron_job};
@@ -16,6 +17,7 @@ pub use plan::{
     ScheduleManifests, ScheduleObjectChange, SchedulePlan, build_update_patch, object_reference,
     plan_changes, plan_pvc,
 };
+pub use refresh::{OutdatedSchedule, plan_refresh};
 pub use request::{
     BinlogCopySchedule, NewPvcSpec, S3BucketAccess, ScheduleError, ScheduleName, ScheduleRequest,
     ScheduleStorage, StorageAddress,

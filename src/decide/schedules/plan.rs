@@ -21,10 +21,12 @@ pub struct ScheduleManifests {
 
 #[derive(Debug, Default)]
 pub struct SchedulePlan {
-    /// The requested schedule and its objects, or `None` if the schedule is to be removed.
+    /// The requested schedule and its objects, or `None` if it is removed or refreshed.
     pub requested_schedule: Option<(ScheduleRequest, ScheduleManifests)>,
     /// The manifest of the PVC, if the user has given a size. An existing PVC is never changed.
     pub pvc_manifest: Option<Value>,
+    /// The manifests of a schedule that keeps its settings.
+    pub refreshed_objects: Vec<Value>,
     pub changes: Vec<ScheduleObjectChange>,
 }
 
@@ -36,7 +38,11 @@ impl SchedulePlan {
             .requested_schedule
             .iter()
             .flat_map(|(_, wanted)| &wanted.objects);
-        self.pvc_manifest.iter().chain(objects).collect()
+        self.pvc_manifest
+            .iter()
+            .chain(objects)
+            .chain(&self.refreshed_objects)
+            .collect()
     }
 
     /// Returns the CronJob or backup object to run immediately, if any. `run_now` is the user's
@@ -114,6 +120,15 @@ pub(super) fn schedule_labels(schedule: &ScheduleName, target: &Target) -> Value
     json!({SCHEDULE_LABEL: schedule.as_str(), CLUSTER_LABEL: target.name})
 }
 
+pub(super) fn is_object_of_schedule(
+    object: &Value,
+    schedule: &ScheduleName,
+    target: &Target,
+) -> bool {
+    let labels = &object["metadata"]["labels"];
+    labels[SCHEDULE_LABEL] == schedule.as_str() && labels[CLUSTER_LABEL] == *target.name
+}
+
 pub(super) fn object_metadata(name: &str, schedule: &ScheduleName, target: &Target) -> Value {
     let labels = schedule_labels(schedule, target);
     json!({"name": name, "namespace": target.namespace, "labels": labels})
@@ -174,10 +189,7 @@ pub fn plan_changes(
     existing: &[Value],
     wanted: &[Value],
 ) -> Result<Vec<ScheduleObjectChange>, ScheduleError> {
-    let is_own = |object: &Value| {
-        let labels = &object["metadata"]["labels"];
-        labels[SCHEDULE_LABEL] == schedule.as_str() && labels[CLUSTER_LABEL] == *target.name
-    };
+    let is_own = |object: &Value| is_object_of_schedule(object, schedule, target);
     let is_same = |one: &Value, other: &Value| object_reference(one) == object_reference(other);
 
     let obsolete = existing

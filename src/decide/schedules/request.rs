@@ -231,6 +231,8 @@ pub enum ScheduleError {
     PhysicalWithoutOperator,
     #[error("{0} is not managed by mariadb-operator")]
     NoOperator(String),
+    #[error("mariadb-operator keeps this schedule up to date")]
+    RefreshWithOperator,
     #[error("mariadb-operator deletes backups by age, not by count")]
     RetentionCountWithOperator,
     #[error("the objects of mariadb-operator do not support {0}")]
@@ -287,6 +289,7 @@ impl ScheduleError {
                 "leave out --method, or run `backup create --method physical` and `backup prune` from a pipeline"
             }
             Self::InapplicableFlags(_) => "change --to, or leave out what does not belong to it",
+            Self::RefreshWithOperator => "to change it, give its flags instead of --refresh",
             Self::NoOperator(_) => "leave out --by",
             Self::RetentionCountWithOperator => {
                 "write an age, such as --keep 14d, or add --by cronjob"

@@ -87,6 +87,10 @@ pub struct BackupDescription {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "leftOut")]
     pub omissions: Vec<String>,
+    /// Whether one of the omissions is a part that could not be read, and not a limit of the method.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "incomplete")]
+    pub is_incomplete: bool,
     /// The users (`app@%`) and roles of a logical backup.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accounts: Vec<String>,
@@ -338,6 +342,9 @@ pub fn parse_description_json(text: &str) -> Result<BackupDescription, InvalidDe
         .contents
         .databases
         .retain(|database| is_database_name(&database.name));
+    // In the descriptions of earlier releases, only this text marks the loss of the accounts.
+    backup.is_incomplete |=
+        (backup.omissions.iter()).any(|it| it.starts_with("the accounts, which cannot be read"));
     Ok(backup)
 }
 
@@ -358,6 +365,7 @@ impl BackupDescription {
             contents,
             file,
             omissions: Vec::new(),
+            is_incomplete: false,
             accounts: Vec::new(),
         }
     }

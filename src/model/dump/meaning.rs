@@ -319,7 +319,7 @@ pub(super) fn classify_statement(text: &[u8], quoting: Quoting) -> StatementMean
         "SELECT" | "SHOW" | "DESCRIBE" | "DESC" | "EXPLAIN" | "CHECK" | "CHECKSUM" => {
             Some(StatementMeaning::Query)
         }
-        "GRANT" | "REVOKE" => tokens
+        "GRANT" | "DENY" | "REVOKE" => tokens
             .skip_past(&["TO", "FROM"])
             .map(|_| parse_accounts(tokens, false)),
         "BEGIN" if tokens.clone().all(|word| word.is_keyword_or_symbol("WORK")) => {

@@ -31,6 +31,13 @@ impl ScheduleObjects {
         of_resource.map(|(_, object)| object.clone()).collect()
     }
 
+    pub fn insert(&mut self, mut object: Value) {
+        let resource = object["kind"].as_str().unwrap().to_lowercase() + "s";
+        let name = object["metadata"]["name"].as_str().unwrap().to_owned();
+        object["metadata"]["uid"] = json!(format!("uid-{resource}-{name}"));
+        self.objects.insert((resource, name), object);
+    }
+
     pub fn suspend_cron_job(&mut self, name: &str) {
         let key = ("cronjobs".to_owned(), name.to_owned());
         self.objects.get_mut(&key).unwrap()["spec"]["suspend"] = json!(true);

@@ -169,6 +169,7 @@ impl<'a> PendingVolumeSnapshot<'a> {
         ));
         self.finish_snapshot(
             BackupDescription {
+                is_incomplete: !omissions.is_empty(),
                 omissions,
                 ..backup
             },
@@ -371,6 +372,7 @@ async fn block_commits(
             sha256: None,
         },
         omissions: Vec::new(),
+        is_incomplete: false,
         accounts: Vec::new(),
         gtid,
         ended_at,

@@ -82,7 +82,7 @@ fn a_disabled_scheduler_omits_only_the_events() {
     catalog.is_event_scheduler_disabled = true;
     let plan = plan_dump(&catalog, false);
     assert_eq!(plan.event_dump_mode, EventDumpMode::Omitted);
-    assert!(plan.omission_notes[0].starts_with("the events geo.tidy,"));
+    assert!(plan.missing_parts[0].starts_with("the events geo.tidy,"));
 }
 
 #[test]

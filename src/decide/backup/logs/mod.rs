@@ -3,6 +3,7 @@
 
 pub mod history;
 pub mod scope;
+mod staged_restore;
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -244,7 +245,8 @@ impl<'a> BinlogSource<'a> {
             } => server_with_binlog(primary),
             _ => None,
         };
-        let backed_up = Ordinal::from_pod_name(&target.name, &origin.pod)
+        let backed_up = snapshot
+            .ordinal_of_pod(&origin.pod)
             .and_then(server_with_binlog)
             .filter(|(_, server)| {
                 server.binlog.logs_replica_updates || topology == Topology::SingleServer

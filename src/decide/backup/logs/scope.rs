@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use super::staged_restore::{RestoreReplay, RestoreTracker};
 use crate::model::backup::{BackupCreationMethod, BackupDescription};
 use crate::model::log_event::{DamagedEvent, EventKind, LogEvent, LoggedStatement};
 use crate::model::sql::piece::{Quoting, SqlToken, SqlTokenKind, tokenize_sql};
@@ -62,6 +63,7 @@ impl BackupScope {
 #[derive(Clone, Debug)]
 pub struct BinlogEventFilter {
     scope: BackupScope,
+    restores: RestoreTracker,
     /// How many statements were skipped because they name no database of the backup.
     pub skipped_statement_count: u64,
     /// Buffered context events, which are kept or dropped together with the statement that follows
@@ -79,6 +81,7 @@ impl BinlogEventFilter {
     pub const fn new(scope: BackupScope) -> Self {
         Self {
             scope,
+            restores: RestoreTracker::new(),
             skipped_statement_count: 0,
             pending_context_events: Vec::new(),
             skipped_table_ids: BTreeSet::new(),
@@ -100,7 +103,7 @@ impl BinlogEventFilter {
             _ if self.scope == BackupScope::WholeServer => out.extend(event.bytes),
             EventKind::StatementContext => self.pending_context_events.extend(event.bytes),
             EventKind::Statement => self.filter_statement_event(event, out)?,
-            EventKind::TableMap if self.scope.has_rows_of(event.table_database()?) => {
+            EventKind::TableMap if self.has_database(event.table_database()?) => {
                 out.extend(event.bytes);
             }
             EventKind::TableMap => drop(self.skipped_table_ids.insert(event.table_id()?)),
@@ -108,6 +111,10 @@ impl BinlogEventFilter {
             _ => out.extend(event.bytes),
         }
         Ok(())
+    }
+
+    fn has_database(&self, database: &[u8]) -> bool {
+        self.scope.has_rows_of(database) || self.restores.has_database(database)
     }
 
     fn filter_rows_event(
@@ -146,17 +153,34 @@ impl BinlogEventFilter {
         let mut statement = event.statement()?;
         let subject = classify_statement(&statement.text);
         let mut is_changed = false;
+        let mut may_fail = subject == StatementSubject::Accounts;
 
-        if let BackupScope::SelectedDatabases(names) = &self.scope
-            && !self.scope.has_rows_of(statement.database)
-        {
-            if subject == StatementSubject::Data && !mentions_database(&statement.text, names) {
-                self.skipped_statement_count += 1;
-                return Ok(());
+        if let BackupScope::SelectedDatabases(names) = &self.scope {
+            let replay = match subject {
+                StatementSubject::Data => {
+                    self.restores
+                        .plan_replay(statement.database, &statement.text, names)
+                }
+                _ => Some(RestoreReplay::Apply),
+            };
+            let has_default_database = self.has_database(statement.database);
+            match replay {
+                None if !has_default_database && !mentions_database(&statement.text, names) => {
+                    self.skipped_statement_count += 1;
+                    return Ok(());
+                }
+                None | Some(RestoreReplay::Apply) => {}
+                Some(RestoreReplay::Skip) => return Ok(()),
+                Some(RestoreReplay::Try) => may_fail = true,
+                Some(RestoreReplay::Replace(text)) => {
+                    (statement.text, is_changed) = (Cow::Owned(text), true)
+                }
             }
-            (statement.database, is_changed) = (PLACEHOLDER_DATABASE, true);
+            if !has_default_database {
+                (statement.database, is_changed) = (PLACEHOLDER_DATABASE, true);
+            }
         }
-        if subject == StatementSubject::Accounts {
+        if may_fail {
             (statement.text, is_changed) = (Cow::Owned(wrap_to_ignore_errors(&statement)), true);
         }
 
@@ -188,7 +212,7 @@ fn classify_statement(text: &[u8]) -> StatementSubject {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
 
     match words[..] {
-        ["GRANT" | "REVOKE", ..]
+        ["GRANT" | "DENY" | "REVOKE", ..]
         | ["CREATE" | "ALTER" | "DROP" | "RENAME", "USER" | "ROLE", ..]
         | ["CREATE", "OR", "REPLACE", "USER" | "ROLE"]
         | ["SET", "PASSWORD", ..]
@@ -221,7 +245,7 @@ fn mentions_database(text: &[u8], names: &[String]) -> bool {
     })
 }
 
-/// Wraps an account statement so that it ignores errors: the account or table that it names may not
+/// Wraps a statement so that it ignores errors: the account or table that it names may not
 /// be in the backup.
 fn wrap_to_ignore_errors(statement: &LoggedStatement) -> Vec<u8> {
     let begin: &[u8] = b"BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;\n";

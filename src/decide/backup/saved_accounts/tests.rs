@@ -113,3 +113,21 @@ fn patterns_of_grants_are_those_of_like() {
         );
     }
 }
+
+#[test]
+fn every_line_of_an_account_is_kept_or_reported() {
+    let definitions = [
+        "DENY SELECT ON `shop`.`gone` TO `app`@`%`",
+        "ALTER USER `app`@`%` PASSWORD EXPIRE INTERVAL 9 DAY",
+        "LIMIT `app`@`%` USING '*1'",
+    ]
+    .map(str::to_owned);
+    let grantees = [parse_grantee("app@%")].into();
+
+    let (sql, _) = with_selection(|it| it.build_sql_and_notes(&grantees, &definitions, &[].into()));
+    assert_eq!(sql, format!("{};\n{};\n", definitions[0], definitions[1]));
+    assert_eq!(
+        describe_unknown_definitions(&definitions).unwrap(),
+        "these unknown statements about accounts: LIMIT `app`@`%` USING"
+    );
+}

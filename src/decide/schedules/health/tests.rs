@@ -27,6 +27,7 @@ fn a_nightly_cron_job_is_judged_by_its_last_run_and_its_last_success() {
             last_success_at,
             storage_location: None,
             copies_binlogs: false,
+            installed: None,
         };
         let state = format!("{:?}", BackupSchedule::from_cron_job(&job, noon()).state);
         assert!(state.starts_with(expected), "{job:?}: {state}");

@@ -100,14 +100,14 @@ pub fn unusual(stage: &TestStage) -> Result<()> {
             backup,
             LONG_POD_TIMEOUT_FLAG,
         ],
-        0,
+        3,
     )?;
     ensure!(
         made.stdout.contains("odd.broken"),
         "{}",
         describe_output(&made)
     );
-    run_expecting_exit(stage, &["backup", "verify", backup, "--level", "start"], 0)?;
+    run_expecting_exit(stage, &["backup", "verify", backup, "--level", "start"], 3)?;
     cluster.sql(primary, "UPDATE odd.texts SET t = 'lost'")?;
     cluster.sql(primary, "DROP TABLE odd.large, odd.audited, odd.old")?;
 

@@ -5,7 +5,7 @@ use std::fs;
 use anyhow::{Result, ensure};
 
 use crate::copies::run_command_line;
-use crate::operations::{describe_output, stdout_contains};
+use crate::operations::{describe_output, run_expecting_exit, stdout_contains};
 use crate::stage::TestStage;
 
 const SETUP: &str = "CREATE DATABASE geo; CREATE DATABASE outside; CREATE DATABASE kubectl_mariadb_old; \
@@ -33,7 +33,7 @@ pub fn floats_and_accounts(stage: &TestStage) -> Result<()> {
         "{}",
         describe_output(&logical)
     );
-    let verified = run_command_line(stage, "backup verify geo --level start")?;
+    let verified = run_expecting_exit(stage, &["backup", "verify", "geo", "--level", "start"], 3)?;
     ensure!(
         verified.stderr.contains("geo.notes was not tested"),
         "{}",
@@ -64,7 +64,11 @@ pub fn unreplicated_rows(stage: &TestStage) -> Result<()> {
          INSERT INTO old.t VALUES (1), (2), (3)",
     )?;
 
-    let lacking = run_command_line(stage, "backup create db -D old --to lacking -o json")?;
+    let lacking = run_expecting_exit(
+        stage,
+        &["backup", "create", "db", "-Dold", "--to=lacking", "-ojson"],
+        3,
+    )?;
     let is_named = ["old.t has on db-0", "--from db-0"].map(|text| lacking.stdout.contains(text));
     ensure!(is_named == [true; 2], "{}", describe_output(&lacking));
 
@@ -75,4 +79,39 @@ pub fn unreplicated_rows(stage: &TestStage) -> Result<()> {
         describe_output(&whole)
     );
     stage.cluster.sql(0, "DROP DATABASE old").map(drop)
+}
+
+/// The server's defaults cut no dump short, and a restore does not end the window of a backup.
+pub fn limits_and_replayed_restore(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    cluster.sql(
+        0,
+        "CREATE DATABASE a; CREATE DATABASE b; \
+         CREATE TABLE a.t (id INT PRIMARY KEY) SELECT seq id FROM a.seq_1_to_500; \
+         CREATE TABLE b.child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES a.t (id)); \
+         CREATE TABLE b.plain (id INT PRIMARY KEY); CREATE VIEW b.v AS SELECT id FROM b.plain; \
+         CREATE TRIGGER a.g BEFORE INSERT ON a.t FOR EACH ROW SET @n = 1; \
+         CREATE TRIGGER b.g BEFORE INSERT ON b.child FOR EACH ROW SET @n = 1; \
+         SET GLOBAL sql_select_limit = 2",
+    )?;
+    run_command_line(stage, "backup create db -D a --to one")?;
+    run_command_line(stage, "backup create db -D a -D b --to both")?;
+    cluster.sql(
+        0,
+        "SET GLOBAL sql_select_limit = DEFAULT; INSERT INTO a.t VALUES (600)",
+    )?;
+
+    run_command_line(stage, "restore db --from both --yes")?;
+    run_command_line(stage, "restore db --from one --table a.t --yes")?;
+    cluster.sql(0, "INSERT INTO a.t VALUES (501)")?;
+    let time = cluster.sql(0, "SELECT DATE_FORMAT(UTC_TIMESTAMP(), '%Y-%m-%dT%TZ')")?;
+    cluster.sql(0, "DO SLEEP(2); DELETE FROM a.t WHERE id > 0")?;
+    run_command_line(
+        stage,
+        &format!("restore db --from one --to-time {time} --yes"),
+    )?;
+
+    let rows = cluster.sql(0, "SELECT CONCAT(COUNT(*), ' ', MAX(id)) FROM a.t")?;
+    ensure!(rows == "501 501", "{rows}");
+    cluster.sql(0, "DROP DATABASE b; DROP DATABASE a").map(drop)
 }

@@ -1,4 +1,4 @@
-//! The backups that release e6c7f58 has made: every later release verifies and restores them.
+//! The backups that earlier releases have made: every later release verifies and restores them.
 
 use std::fs;
 use std::path::Path;
@@ -27,6 +27,30 @@ pub fn dumps(stage: &TestStage) -> Result<()> {
 pub fn files(stage: &TestStage) -> Result<()> {
     for fixture in ["local/physical.xb", "pvc/physical", "pvc/data"] {
         restore_fixture(stage, fixture, "physical")?;
+    }
+    Ok(())
+}
+
+/// A dump of release dfa7c86, and a backup of its schedule with the binary logs beside it.
+pub fn scheduled(stage: &TestStage) -> Result<()> {
+    let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../fixtures/backups-dfa7c86");
+    for (file, flags, expected) in [
+        ("shop.sql.zst", &[][..], "Ana,Zoë"),
+        (
+            "scheduled/db-backup-20261227T150240Z.sql.gz",
+            &["--to-time=2026-12-27T15:02:47Z"],
+            "Ana,Zoë,Ivo",
+        ),
+    ] {
+        stage.cluster.sql(0, "DROP DATABASE IF EXISTS shop")?;
+        let from = format!("--from={fixtures}/{file}");
+        let restore = ["restore", "db", &from, "--yes", LONG_POD_TIMEOUT_FLAG];
+        run_expecting_exit(stage, &[&restore, flags].concat(), 0)?;
+        let rows = stage.cluster.sql(
+            0,
+            "SELECT GROUP_CONCAT(name ORDER BY id) FROM shop.customers",
+        )?;
+        ensure!(rows == expected, "{file}: {rows}");
     }
     Ok(())
 }

@@ -638,6 +638,17 @@ fn restores(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
             ClusterShape::new(ClusterKind::Single, MariadbSeries::V11_8),
             &[("released::files", SPOILS, released::files)],
         ),
+        group(
+            ClusterShape::new(ClusterKind::Replication, MariadbSeries::V11_8),
+            &[
+                (
+                    "exactness::limits_and_replayed_restore",
+                    KEEPS,
+                    exactness::limits_and_replayed_restore,
+                ),
+                ("released::scheduled", SPOILS, released::scheduled),
+            ],
+        ),
     ];
     let receiver = group(
         ClusterShape::new(ClusterKind::Single, other),

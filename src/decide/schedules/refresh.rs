@@ -1,0 +1,223 @@
+//! The parts of a schedule that follow the plugin and the cluster: its script, its image and its
+//! list of servers.
+
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use super::cron_job::copy_fields;
+use super::login::literal_env_variable;
+use super::plan::{SchedulePlan, is_object_of_schedule, object_metadata, plan_changes};
+use super::request::{ScheduleError, ScheduleName};
+use crate::decide::helper::variables::array_items;
+use crate::model::kubernetes::StatefulSet;
+use crate::model::schedule::{BackupCronJob, SCRIPT_DIGEST_ANNOTATION};
+use crate::model::snapshot::Snapshot;
+use crate::model::sql::session::SESSION_SETUP_SQL;
+use crate::model::writer_service::{selected_pod, writer_services};
+
+const BACKUP_SCRIPT: &str = include_str!("backup.sh");
+const INCOMPLETE_BACKUP_EXIT_CODE: u8 = 3;
+
+/// The variables that only the scripts of earlier releases read.
+const OBSOLETE_VARIABLES: [&str; 3] = ["SERVICE", "FIRST_ORDINAL", "REPLICAS"];
+
+/// A schedule that `--refresh` would change.
+#[derive(Debug)]
+pub struct OutdatedSchedule {
+    pub name: String,
+    pub parts: Vec<&'static str>,
+    /// The arguments of the plugin that refresh it.
+    pub refresh_command: String,
+}
+
+impl OutdatedSchedule {
+    /// Returns `None` if the CronJob is up to date, suspended, or that of another tool.
+    #[must_use]
+    pub fn find(job: &BackupCronJob, snapshot: &Snapshot) -> Option<Self> {
+        let installed = job.installed.as_ref().filter(|_| !job.is_suspended)?;
+        let set = snapshot
+            .stateful_sets()
+            .find(|set| set.name == installed.cluster)?;
+
+        let can_compare_servers =
+            snapshot.objects.services.as_result().is_ok() && !snapshot.is_scaled_to_zero();
+        let differs = |(name, value): &(&str, String)| {
+            installed.variables.get(*name).map_or("", String::as_str) != value
+        };
+        let has_other_servers = can_compare_servers
+            && server_variables(snapshot).is_ok_and(|wanted| wanted.iter().any(differs));
+        let parts: Vec<&str> = [
+            ("script", installed.script_digest != Some(script_digest())),
+            ("image", installed.image != set.pod_layout.image),
+            ("list of servers", has_other_servers),
+        ]
+        .into_iter()
+        .filter_map(|(part, is_outdated)| is_outdated.then_some(part))
+        .collect();
+
+        (!parts.is_empty()).then(|| Self {
+            name: installed.name.clone(),
+            parts,
+            refresh_command: format!(
+                "backup schedule {} --name {} --refresh",
+                set.name, installed.name
+            ),
+        })
+    }
+}
+
+/// Plans the refresh of the `existing` objects of a schedule. All other settings stay, also those
+/// that a user has edited.
+///
+/// # Errors
+/// If the schedule has no CronJob, or its Jobs could not reach the servers.
+pub fn plan_refresh(
+    name: &ScheduleName,
+    snapshot: &Snapshot,
+    existing: &[Value],
+) -> Result<SchedulePlan, ScheduleError> {
+    let target = &snapshot.target;
+    let own_objects = || {
+        existing
+            .iter()
+            .filter(|it| is_object_of_schedule(it, name, target))
+    };
+    if own_objects().any(|it| it["kind"] != "CronJob" && it["kind"] != "ConfigMap") {
+        return Err(ScheduleError::RefreshWithOperator);
+    }
+
+    let mut wanted = Vec::new();
+    for cron_job in own_objects().filter(|it| it["kind"] == "CronJob") {
+        let mut manifest = json!({"metadata": {}});
+        copy_fields(cron_job, &mut manifest, &["apiVersion", "kind", "spec"]);
+        copy_fields(
+            &cron_job["metadata"],
+            &mut manifest["metadata"],
+            &["name", "namespace", "labels", "annotations"],
+        );
+        if let Some(annotations) = manifest["metadata"]["annotations"].as_object_mut() {
+            annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
+        }
+        refresh_cron_job(&mut manifest, snapshot)?;
+        wanted.push(manifest);
+    }
+    if wanted.is_empty() {
+        return Err(ScheduleError::NoSchedule {
+            cluster: target.name.clone(),
+            name: name.to_string(),
+        });
+    }
+    // The script comes first: the digest on a CronJob says that it has been written.
+    wanted.insert(0, script_config_map(name, snapshot));
+
+    Ok(SchedulePlan {
+        changes: plan_changes(name, target, existing, &wanted)?,
+        refreshed_objects: wanted,
+        ..SchedulePlan::default()
+    })
+}
+
+pub(super) fn script_config_map(name: &ScheduleName, snapshot: &Snapshot) -> Value {
+    json!({
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": object_metadata(name.as_str(), name, &snapshot.target),
+        "data": {"backup.sh": BACKUP_SCRIPT},
+    })
+}
+
+/// Writes the image, the servers, and what the script requires into the manifest of a CronJob.
+pub(super) fn refresh_cron_job(
+    cron_job: &mut Value,
+    snapshot: &Snapshot,
+) -> Result<(), ScheduleError> {
+    cron_job["metadata"]["annotations"][SCRIPT_DIGEST_ANNOTATION] = json!(script_digest());
+
+    let job = &mut cron_job["spec"]["jobTemplate"]["spec"];
+    if job.get("podFailurePolicy").is_none() && job["template"]["spec"]["restartPolicy"] == "Never"
+    {
+        // Another attempt would store the same incomplete backup again.
+        let exit_codes = json!({"operator": "In", "values": [INCOMPLETE_BACKUP_EXIT_CODE]});
+        job["podFailurePolicy"] =
+            json!({"rules": [{"action": "FailJob", "onExitCodes": exit_codes}]});
+    }
+
+    let container = &mut job["template"]["spec"]["containers"][0];
+    container["image"] = json!(snapshot.objects.stateful_set.pod_layout.image);
+
+    let mut renewed = server_variables(snapshot)?;
+    renewed.push(("SESSION_SETUP", SESSION_SETUP_SQL.to_owned()));
+    let is_kept = |variable: &&Value| {
+        let mut replaced = renewed
+            .iter()
+            .map(|(name, _)| *name)
+            .chain(OBSOLETE_VARIABLES);
+        replaced.all(|name| variable["name"] != name)
+    };
+    let kept = array_items(&container["env"]).filter(is_kept).cloned();
+    let added = renewed.iter().filter(|(_, value)| !value.is_empty());
+    container["env"] = kept
+        .chain(added.map(|(name, value)| literal_env_variable(name, value)))
+        .collect();
+    Ok(())
+}
+
+fn script_digest() -> String {
+    let digest = Sha256::digest([BACKUP_SCRIPT, SESSION_SETUP_SQL].concat());
+    digest[..8]
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
+}
+
+/// The environment variables by which `backup.sh` finds the servers.
+pub fn server_variables(snapshot: &Snapshot) -> Result<Vec<(&'static str, String)>, ScheduleError> {
+    let mut sets = Vec::new();
+    for set in snapshot.stateful_sets() {
+        let service = find_service_name(snapshot, set)?;
+        sets.push(format!(
+            "{}:{service}:{}:{}",
+            set.name, set.start_ordinal, set.replicas
+        ));
+    }
+    sets.sort();
+
+    let writer_service = writer_services(snapshot)
+        .into_iter()
+        .filter(|service| selected_pod(snapshot, service).is_some())
+        .map(|service| service.name.clone())
+        .min();
+    Ok(vec![
+        ("STATEFUL_SETS", sets.join(" ")),
+        ("WRITER_SERVICE", writer_service.unwrap_or_default()),
+    ])
+}
+
+/// Finds the Service under which the pods have DNS names. For a single server, any Service that
+/// selects it will do.
+fn find_service_name(
+    snapshot: &Snapshot,
+    stateful_set: &StatefulSet,
+) -> Result<String, ScheduleError> {
+    let Ok(services) = snapshot.objects.services.as_result() else {
+        return Ok(stateful_set.service_name.clone());
+    };
+
+    let governing = services
+        .iter()
+        .find(|it| it.name == stateful_set.service_name);
+    let selects_pod = |selector: &std::collections::BTreeMap<String, String>| {
+        let has_label = |(key, value)| stateful_set.pod_layout.pod_labels.get(key) == Some(value);
+        !selector.is_empty() && selector.iter().all(has_label)
+    };
+    let of_single_server = services
+        .iter()
+        .find(|service| stateful_set.replicas == 1 && selects_pod(&service.selector));
+    let service = governing.or(of_single_server);
+    service
+        .map(|service| service.name.clone())
+        .ok_or_else(|| ScheduleError::NoService {
+            cluster: stateful_set.name.clone(),
+            service: stateful_set.service_name.clone(),
+        })
+}
