@@ -148,10 +148,14 @@ type Change<T> = fn(&mut T);
 
 #[test]
 fn each_topology_has_the_same_source() {
+    let [primary, mut replicas] = split_into_sets(healthy_replication(), 1, "db-replica");
+    replicas.objects.stateful_set.service_name = "db".to_owned();
+    let two_sets = primary.join_peers(vec![replicas]);
+
     for (case, snapshot, expected) in [
         ("single", single_server_snapshot(), Some("db-0")),
         ("replication", healthy_replication(), Some("db-1")),
-        ("two sets", replication_in_two_sets(), Some("db-replica-0")),
+        ("two sets", two_sets, Some("db-replica-0")),
         (
             "external primary",
             replicas_of_external_primary(),

@@ -143,7 +143,7 @@ SERVER
 }
 
 refuse() {
-  roles=$(while read -r role pod _; do printf '%s' "$pod is $role, "; done <"$work/servers")
+  roles=$(while read -r its_role its_pod _; do printf '%s' "$its_pod is $its_role, "; done <"$work/servers")
   fail "$1 (${roles%, }): see kubectl mariadb doctor $CLUSTER -n $NAMESPACE"
 }
 
@@ -168,7 +168,7 @@ choose_primary() {
 
   { [ "$(echo "$1" | wc -l)" = 1 ] && use_server "$1"; } || refuse "there is no single primary"
   if servers_with_role unknown >/dev/null; then
-    { [ "$followers" -gt 0 ] && [ -z "${WRITER_SERVICE:-}" ]; } ||
+    { [ "$role" = writable ] && [ "$followers" -gt 0 ] && [ -z "${WRITER_SERVICE:-}" ]; } ||
       refuse "a server that does not respond may be the primary"
   fi
   [ "$followers" -gt 0 ] || while read -r _ other_pod _ _ _ _ other_position; do
@@ -320,7 +320,7 @@ plan_dump() {
 # It has no --init-command, but from 10.6 on its library accepts one in a connection string.
 set_up_dump_session() {
   dump_host="host=$host;init_command={$SESSION_SETUP}"
-  (host=$dump_host && ask 'DO 0' 2>/dev/null) && return
+  query --host="$dump_host" --execute='DO 0' 2>/dev/null && return
   dump_host=$host
   [ "$(ask 'SELECT @@global.sql_select_limit = ~0')" = 1 ] ||
     fail "the sql_select_limit of $pod would cut the dump short: remove that setting"
@@ -409,18 +409,18 @@ list_expired_backups() {
   oldest_kept=$(date -u -d "@$(($(date +%s) - ${KEEP_SECONDS:-0}))" +%Y%m%d%H%M%S) &&
     echo none >"$work/covered" || return 1
   intact_count=0
-  list_backups | while read -r backup; do
-    contents=$(described_databases "$backup" |
-      if [ "$(described "$backup" incomplete)" = true ]; then cat; else sed 'p; s/^/complete /'; fi)
+  list_backups | while read -r stored; do
+    contents=$(described_databases "$stored" |
+      if [ "$(described "$stored" incomplete)" = true ]; then cat; else sed 'p; s/^/complete /'; fi)
     uncovered=$(printf '%s\n' "$contents" | grep -vxF -f "$work/covered")
-    if [ -z "$uncovered" ] && ! is_within_retention "$backup"; then
-      echo "$backup"
-    elif [ "$(stat -c %s "$backup")" = "$(described "$backup" sizeBytes)" ] &&
-      { [ -z "$uncovered" ] || [ "$(sha256sum <"$backup")" = "$(described "$backup" sha256)  -" ]; }; then
+    if [ -z "$uncovered" ] && ! is_within_retention "$stored"; then
+      echo "$stored"
+    elif [ "$(stat -c %s "$stored")" = "$(described "$stored" sizeBytes)" ] &&
+      { [ -z "$uncovered" ] || [ "$(sha256sum <"$stored")" = "$(described "$stored" sha256)  -" ]; }; then
       intact_count=$((intact_count + 1))
       printf '%s\n' "${uncovered:-none}" >>"$work/covered"
     else
-      echo "warning: $backup is damaged, and is not counted" >&2
+      echo "warning: $stored is damaged, and is not counted" >&2
     fi
   done
 }

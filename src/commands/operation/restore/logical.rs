@@ -267,7 +267,15 @@ impl LogicalRestorePreparation<'_> {
                 .read_backup_description(&self.backup_location)
                 .await,
         ) {
-            (_, Ok(backup)) => backup.method == BackupCreationMethod::Logical,
+            (_, Ok(backup)) => {
+                if backup.is_incomplete {
+                    let parts = backup.omissions.join("; ");
+                    printer.print_progress(&format!(
+                        "warning: the backup is incomplete: it lacks {parts}"
+                    ));
+                }
+                backup.method == BackupCreationMethod::Logical
+            }
             // Reading the file gives a more precise error, unless it is a directory.
             (BackupLocation::Local(file), Err(_)) if !file.is_dir() => true,
             (_, Err(failure)) => return Err(failure),
