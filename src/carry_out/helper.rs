@@ -4,6 +4,7 @@
 mod error;
 mod init_containers;
 mod progress;
+mod rehearsal;
 mod trial;
 
 use std::cell::{Cell, RefCell};
@@ -562,6 +563,7 @@ impl<'a> HelperRunner<'a> {
             | HelperKind::ResetPosition
             | HelperKind::CheckImage
             | HelperKind::TestBootstrapOption
+            | HelperKind::RehearseStart
             | HelperKind::InstallCopy => (false, true),
         };
         let limit = if accepts_running {

@@ -60,6 +60,18 @@ pub struct ClusterChangeArgs {
     pub write: ChangeFlags,
 }
 
+impl ChangeVerb {
+    #[must_use]
+    pub const fn skips_rehearsal(&self) -> bool {
+        match self {
+            Self::Upgrade(args) => args.skip_rehearsal,
+            Self::Restart(args) => args.skip_rehearsal,
+            Self::Rebuild(args) => args.skip_rehearsal,
+            _ => false,
+        }
+    }
+}
+
 /// Replace the data of a Galera member or a replica by a copy
 ///
 /// A Galera member takes an SST. The other members must form one primary component with a Synced
@@ -78,6 +90,9 @@ pub struct RebuildArgs {
     /// Delete the PVC of a volume that is lost with its node, and start on a new one
     #[arg(long, help_heading = "Changes")]
     pub new_volume: bool,
+    /// Do not try the next start on scratch volumes first
+    #[arg(long, help_heading = "Changes")]
+    pub skip_rehearsal: bool,
     #[command(flatten)]
     pub pod_change: PodChangeArgs,
 }
@@ -107,6 +122,9 @@ pub struct UpgradeArgs {
     /// Allow a Galera cluster to skip a long-term series, which MariaDB does not document
     #[arg(long, help_heading = "Changes")]
     pub allow_lts_skip: bool,
+    /// Do not try the next start on scratch volumes first
+    #[arg(long, help_heading = "Changes")]
+    pub skip_rehearsal: bool,
     #[command(flatten)]
     pub cluster_change: ClusterChangeArgs,
 }
@@ -122,6 +140,9 @@ pub struct RestartArgs {
     /// Restart only this pod
     #[arg(long, value_name = "POD", help_heading = "Changes")]
     pub pod: Option<PodName>,
+    /// Do not try the next start on scratch volumes first
+    #[arg(long, help_heading = "Changes")]
+    pub skip_rehearsal: bool,
     #[command(flatten)]
     pub cluster_change: ClusterChangeArgs,
 }

@@ -36,6 +36,7 @@ pub mod ordinal_range;
 pub mod other_controllers;
 pub mod outside;
 pub mod peer_sets;
+mod pod_fault;
 pub mod position;
 pub mod quantity;
 pub mod quorum;

@@ -69,6 +69,24 @@ pub enum LoggedFailureCause {
     NoPrimaryComponent,
 }
 
+impl LoggedFailureCause {
+    /// Whether every further start fails in the same way, until the user corrects something.
+    #[must_use]
+    pub const fn is_permanent(self) -> bool {
+        matches!(
+            self,
+            Self::WrongArchitecture
+                | Self::PathReadOnly
+                | Self::DataNotWritable
+                | Self::UnknownSetting
+                | Self::ConfigUnreadable
+                | Self::NoRootPassword
+                | Self::UpgradeAfterCrash
+                | Self::DataOfNewerVersion
+        )
+    }
+}
+
 /// The log line patterns for each cause of a failed start; `*` matches any text. The first cause
 /// with a match wins, so root causes are listed before their consequences. Lines of level Note
 /// never match, and warnings match only if the pattern says so.
@@ -362,11 +380,16 @@ pub fn redact_log_line(line: &str) -> String {
         .iter()
         .find_map(|level| Some(line.split_once(level)?.1))
         .unwrap_or(line);
-    let message = ["[Entrypoint]: ", "/usr/sbin/mariadbd: ", "mariadbd: "]
-        .iter()
-        .fold(message.trim(), |message, prefix| {
-            message.trim_start_matches(prefix)
-        });
+    let message = [
+        "[Entrypoint]: ",
+        "/usr/sbin/mariadbd: ",
+        "/kubectl-mariadb/mariadbd: ",
+        "mariadbd: ",
+    ]
+    .iter()
+    .fold(message.trim(), |message, prefix| {
+        message.trim_start_matches(prefix)
+    });
 
     // Cut off Galera's advice to force a bootstrap, because following it can lose data.
     let message = message

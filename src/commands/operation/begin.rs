@@ -44,6 +44,7 @@ use super::context::{
     OperationContext, add_nothing_changed_note, confirm_plan, run_confirmed_operation,
     run_with_context,
 };
+use super::rehearsal::rehearse_starts;
 use super::stages::{change_pvcs_of_cluster, recover_cluster, upgrade_cluster};
 
 pub fn run_state_change_command(
@@ -549,6 +550,10 @@ pub async fn begin_operation(
         return messages.rejected_plan_output(failure, &prepared.plan, &dry_run_results);
     }
     if let Some(output) = confirm_plan(context, &messages, &prepared.plan).await? {
+        return Ok(output);
+    }
+    let rehearsal = Box::pin(rehearse_starts(context, api, &messages, intent, &prepared));
+    if let Some(output) = rehearsal.await.map_err(add_nothing_changed_note)? {
         return Ok(output);
     }
 

@@ -12,8 +12,8 @@ use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
 use crate::carry_out::journal::JournalHandle;
 use crate::carry_out::operation::{OperationRunner, take_cluster_snapshot};
-use crate::cli::CommandLine;
 use crate::cli::write::ChangeFlags;
+use crate::cli::{CommandLine, TopLevelCommand};
 use crate::commands::backup::save_errant_to_file;
 use crate::commands::cluster::select_target_to_change;
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
@@ -41,6 +41,7 @@ pub struct OperationContext<'a> {
     pub prompter: Prompter,
     pub flags: InheritedFlags,
     pub change_flags: ChangeFlags,
+    pub skips_rehearsal: bool,
     pub observe_options: ObserveOptions,
     pub own_lock_identity: LockHolder,
     pub deadline: Option<Instant>,
@@ -63,6 +64,7 @@ pub fn run_with_context(
         prompter: Prompter::new(process),
         flags: InheritedFlags::new(&request.connection, request.password_from.as_ref(), false),
         change_flags,
+        skips_rehearsal: matches!(&request.verb, TopLevelCommand::Change(verb) if verb.skips_rehearsal()),
         observe_options: ObserveOptions::new(request.pod_timeout, process.clock),
         last_step_number: 0,
         own_lock_identity: LockHolder {

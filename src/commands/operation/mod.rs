@@ -4,6 +4,7 @@
 mod begin;
 mod context;
 mod give_up;
+mod rehearsal;
 mod restore;
 mod stages;
 

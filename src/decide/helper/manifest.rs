@@ -427,7 +427,10 @@ impl HelperBuilder<'_> {
     fn job_owned_by_stateful_set(&self, name: &str, kind: HelperKind, spec: &Value) -> Value {
         let mut spec = spec.clone();
         // A trial start must fail where the start of a member would.
-        if kind != HelperKind::TestBootstrapOption {
+        if !matches!(
+            kind,
+            HelperKind::TestBootstrapOption | HelperKind::RehearseStart
+        ) {
             add_temporary_folder(&mut spec);
         }
 

@@ -9,6 +9,7 @@ mod log;
 mod manifest;
 mod plan;
 mod refusal;
+pub mod rehearsal;
 mod seeder;
 pub mod server_option;
 mod standalone;
@@ -72,6 +73,8 @@ pub enum HelperKind {
     /// Tests whether a bootstrap option would reach the server, by starting the database container
     /// once without its data.
     TestBootstrapOption,
+    /// Tries the next start of a member on scratch volumes.
+    RehearseStart,
     /// The helper mounts a PVC with backups, so that they can be read or written.
     BackupStorage,
     /// Runs a temporary server on a backup.
@@ -92,6 +95,7 @@ impl HelperKind {
             Self::ReceiveCopy => "seed",
             Self::InstallCopy => "place",
             Self::TestBootstrapOption => "trial",
+            Self::RehearseStart => "rehearse",
             Self::BackupStorage => "store",
             Self::TemporaryServer => "drill",
             Self::PurgeBinlogs => "purge",
@@ -108,7 +112,7 @@ impl HelperKind {
             | Self::ResetPosition
             | Self::TestBootstrapOption => Duration::from_secs(120),
             // Its image may have to be pulled first.
-            Self::CheckImage => Duration::from_secs(300),
+            Self::CheckImage | Self::RehearseStart => Duration::from_secs(300),
             // Deleting a terabyte of files.
             Self::InstallCopy | Self::PurgeBinlogs => Duration::from_secs(900),
             // InnoDB crash recovery of a gigabyte of redo takes seconds, but minutes on a slow

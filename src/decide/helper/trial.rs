@@ -45,9 +45,8 @@ pub enum BootstrapTestResult {
 const FAKE_DATADIR_SCRIPT: &str = "mkdir -p \"$1/mysql\" && printf 'version: 2.1\\nuuid: 6b3cf7a1-0000-11f1-8000-000000000001\\nseqno: 1\\nsafe_to_bootstrap: 1\\n' \
                        >\"$1/grastate.dat\"";
 
-/// The fields of the database container that are left out of the pod that tests the bootstrap
-/// option.
-const OMITTED_CONTAINER_FIELDS: [&str; 6] = [
+/// The fields of the database container that are left out of a trial start.
+pub(super) const OMITTED_CONTAINER_FIELDS: [&str; 6] = [
     "livenessProbe",
     "readinessProbe",
     "startupProbe",
@@ -119,26 +118,7 @@ impl HelperBuilder<'_> {
         }
         (spec["containers"], spec["initContainers"]) = (json!([database]), json!(init_containers));
 
-        let service = &self.set.service_name;
-        (spec["hostname"], spec["subdomain"]) = (json!(member_pod_name), json!(service));
-        // Disable DNS: otherwise a server that did not get the option would join the running
-        // cluster.
-        (spec["dnsPolicy"], spec["dnsConfig"]) =
-            (json!("None"), json!({"nameservers": ["127.0.0.1"]}));
-        let names = [service.clone(), format!("{member_pod_name}.{service}")];
-        let names = names.iter().flat_map(|name| {
-            let namespace = &self.set.namespace;
-            [
-                name.clone(),
-                format!("{name}.{namespace}"),
-                format!("{name}.{namespace}.svc"),
-                format!("{name}.{namespace}.svc.cluster.local"),
-            ]
-        });
-        if !service.is_empty() {
-            spec["hostAliases"] =
-                json!([{"ip": "127.0.0.1", "hostnames": names.collect::<Vec<_>>()}]);
-        }
+        self.isolate_from_cluster(&mut spec, &member_pod_name);
 
         let mut helper =
             self.helper_from_spec(ordinal, HelperKind::TestBootstrapOption, &image, &spec);
@@ -155,6 +135,28 @@ impl HelperBuilder<'_> {
         }
 
         Ok(helper)
+    }
+
+    /// Gives a pod the host name of a member, but no DNS to find other members or Services.
+    pub(super) fn isolate_from_cluster(&self, spec: &mut Value, member_pod_name: &str) {
+        let service = &self.set.service_name;
+        (spec["hostname"], spec["subdomain"]) = (json!(member_pod_name), json!(service));
+        (spec["dnsPolicy"], spec["dnsConfig"]) =
+            (json!("None"), json!({"nameservers": ["127.0.0.1"]}));
+        let names = [service.clone(), format!("{member_pod_name}.{service}")];
+        let names = names.iter().flat_map(|name| {
+            let namespace = &self.set.namespace;
+            [
+                name.clone(),
+                format!("{name}.{namespace}"),
+                format!("{name}.{namespace}.svc"),
+                format!("{name}.{namespace}.svc.cluster.local"),
+            ]
+        });
+        if !service.is_empty() {
+            spec["hostAliases"] =
+                json!([{"ip": "127.0.0.1", "hostnames": names.collect::<Vec<_>>()}]);
+        }
     }
 }
 
@@ -188,7 +190,11 @@ fn bootstrap_test_volume(volume: &Value, data: Option<&Value>) -> Value {
 }
 
 /// Makes the mounts of PVCs and `hostPath` volumes read-only, because other pods use them.
-fn make_shared_mounts_read_only(container: &mut Value, volumes: &Value, data: Option<&Value>) {
+pub(super) fn make_shared_mounts_read_only(
+    container: &mut Value,
+    volumes: &Value,
+    data: Option<&Value>,
+) {
     let is_shared = |name: &Value| {
         data != Some(name)
             && array_items(volumes).any(|volume| {

@@ -263,7 +263,24 @@ other pod is replaced.
 
 If the image is wrong, run `kubectl mariadb upgrade NAME --image IMAGE` with another one. If the \
 refusal offers `operation abort`, that brings the old image back. Otherwise correct what the pod's \
-log shows, and run `kubectl mariadb operation resume NAME`.";
+log shows, delete the pod, and run `kubectl mariadb operation resume NAME`.";
+
+    REHEARSAL_FAILED = "MDB772", Error, "A pod would not work after its next start",
+    "Before it replaces a running pod, the command starts the pod template on scratch volumes, with \
+the current ConfigMaps and Secrets. The server rejected an option or a file, or something that the \
+pod requires is missing. Nothing was changed.
+
+Correct it, and run the command again. An option with the prefix `loose-` is ignored by versions \
+that lack it. The official images have no `mysql*` programs since 11.0; the `mariadb*` names work \
+since 10.5. If only the rehearsal has the fault, add `--skip-rehearsal`.";
+
+    RESTART_CHANGES_SERIES = "MDB773", Error, "A restart would change the release series",
+    "The new pod would get another series of MariaDB: a tag such as `latest` has moved, or the pod \
+template has another image. A newer series converts the data, and an older one may damage it. \
+Nothing was changed.
+
+Run `kubectl mariadb upgrade NAME --image IMAGE` with an exact version: the running one to keep it, \
+or the new one to upgrade. Both replace the pods.";
 
     IMAGE_UNUSABLE = "MDB738", Error, "The image cannot be used",
     "`upgrade` first tests the image in a pod without volumes. That failed: the image cannot be \

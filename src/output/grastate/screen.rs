@@ -331,7 +331,7 @@ pub(super) fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut 
         HelperKind::RecoverPosition => "to recover positions that the files do not contain",
         HelperKind::WriteStateFile => "to write a recovered position into grastate.dat",
         HelperKind::ResetPosition => "to remove the position from a data directory",
-        HelperKind::TestBootstrapOption => "to try a start",
+        HelperKind::TestBootstrapOption | HelperKind::RehearseStart => "to try a start",
         HelperKind::CheckImage => "to try an image",
         HelperKind::ReceiveCopy | HelperKind::InstallCopy => "to copy data to a volume",
         HelperKind::BackupStorage => "to reach backups on a volume",
@@ -379,7 +379,7 @@ pub(super) fn render_helper_plan(target: &Target, helpers: &[Helper], out: &mut 
             "They write: `mariadbd --wsrep-recover` does InnoDB's crash recovery in each data directory, as every start would. \
              No server may run on these volumes meanwhile: do not change the StatefulSet"
         }
-        HelperKind::TestBootstrapOption => "It mounts no data",
+        HelperKind::TestBootstrapOption | HelperKind::RehearseStart => "It mounts no data",
         HelperKind::PurgeBinlogs => "They delete old binary logs, and nothing else",
         HelperKind::CheckImage => "It mounts no volume, and only prints the version of the server",
         HelperKind::ReceiveCopy | HelperKind::InstallCopy => {

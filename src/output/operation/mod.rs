@@ -335,7 +335,7 @@ impl CommandOutput for OperationReport {
 #[cfg_attr(test, schemars(rename = "Progress"))]
 pub struct ProgressEvent {
     /// The kind of progress update: `begins` (a step starts), `waits`, `again` (the cluster is
-    /// observed again) or `willStop`.
+    /// observed again), `rehearsal` (before the first step) or `willStop`.
     #[serde(rename = "event")]
     pub event_kind: String,
     pub step: Option<String>,
@@ -398,6 +398,7 @@ impl ProgressEvent {
                 ..plain("begins", &step.description)
             },
             OperationEvent::Waiting { why } => plain("waits", why),
+            OperationEvent::Rehearsal { message } => plain("rehearsal", message),
             OperationEvent::Retrying { why } => plain("again", why),
             OperationEvent::StopRequested => plain(
                 "willStop",

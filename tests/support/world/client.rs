@@ -360,8 +360,8 @@ impl ClientSession {
             return true;
         }
 
-        // No server has scheduled events, or tables.
-        if text.contains("information_schema.EVENTS") {
+        // No server has scheduled events, installed plugins, or tables.
+        if text.contains("information_schema.EVENTS") || text.ends_with("FROM mysql.plugin") {
             return true;
         }
         if text.starts_with("SELECT TABLE_SCHEMA, TABLE_NAME") {

@@ -27,6 +27,8 @@ pub struct HelperJobs {
     pub recovery_log: Option<&'static str>,
     /// The log of a trial start, in place of the usual line that names the option.
     pub trial_log: Option<&'static str>,
+    /// The log of a rehearsal, in place of that of one that passes.
+    pub rehearsal_log: Option<&'static str>,
     /// The ordinals whose volumes give read errors.
     pub unreadable_volumes: BTreeSet<u32>,
     /// The ordinals whose volumes cannot be written.
@@ -309,7 +311,8 @@ fn create_job_or_pod(
 
     object["metadata"]["uid"] = json!(format!("uid-{name}-{}", world.helpers.created.len()));
     let kind = object["metadata"]["labels"]["kubectl-mariadb/helper"].as_str();
-    let mounts_member_claim = !matches!(kind, Some("try" | "trial" | "store" | "drill"));
+    let mounts_member_claim =
+        !matches!(kind, Some("try" | "trial" | "rehearse" | "store" | "drill"));
     if let Some(cluster) = world
         .clusters
         .iter()
@@ -457,6 +460,10 @@ fn pod_log(world: &World, pod: &str) -> FakeResponse {
                 cluster.version_of_image(image)
             );
             return FakeResponse::Text(200, Box::leak(text.into_boxed_str()));
+        }
+        if job["metadata"]["labels"]["kubectl-mariadb/helper"] == "rehearse" {
+            let log = world.helpers.rehearsal_log;
+            return FakeResponse::Text(200, log.unwrap_or("kubectl-mariadb: result: passed\n"));
         }
         if job["metadata"]["labels"]["kubectl-mariadb/helper"] == "trial" {
             let default_log = "2026-01-02  4:00:00 0 [ERROR] mariadbd: Error while setting value 'kubectl-mariadb-trial' to 'binlog_format'\n";

@@ -24,17 +24,19 @@ use crate::model::names::Ordinal;
 use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
+use crate::model::start_failure::log_message_suffix;
 use crate::model::topology::{ReplicationPrimary, Topology, all_replicas_follow};
 
 use super::writable_replicas::starts_writable;
 use crate::decide::operation::checks::operator_primary::restore_semi_sync_timeout_step;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::waiting::MEMBER_JOIN_TIMEOUT;
 use crate::decide::wait_reason::WaitReason;
 
 /// How long a replaced pod may take to start and catch up. The limit is long because the pod may
 /// need an SST, which copies all data.
-pub const POD_STARTUP_TIMEOUT: Duration = Duration::from_secs(3600);
+pub const POD_STARTUP_TIMEOUT: Duration = MEMBER_JOIN_TIMEOUT;
 
 /// The maximum lag, in seconds, at which a replica counts as caught up.
 pub const MAX_LAG_SECONDS: u64 = 1;
@@ -643,5 +645,10 @@ pub fn permanent_start_failure(snapshot: &Snapshot, ordinal: Ordinal) -> Option<
             end.exit_code, end.reason
         )
     });
-    Some(format!("{waiting_reason}{end}"))
+    let log = snapshot
+        .failing_containers
+        .iter()
+        .find(|log| log.pod == pod.name);
+    let message = log.map_or_else(String::new, |log| log_message_suffix(&log.failure));
+    Some(format!("{waiting_reason}{end}{message}"))
 }

@@ -21,6 +21,10 @@ pub enum OperationEvent<'a> {
     Retrying {
         why: &'a str,
     },
+    /// The rehearsal before the first step has begun, or has a warning.
+    Rehearsal {
+        message: &'a str,
+    },
     /// The operation was asked to stop. It stops after the current step.
     StopRequested,
 }

@@ -3,12 +3,14 @@
 pub mod abort;
 pub mod closing;
 pub mod events;
+mod failed_start;
 pub mod give_up;
 mod helm;
 pub mod intent;
 pub mod journal;
 pub mod pacing;
 pub mod preview;
+pub mod rehearsal;
 pub mod resumption;
 pub mod step_numbers;
 pub mod stored_form;

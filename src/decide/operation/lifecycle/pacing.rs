@@ -14,6 +14,7 @@ use crate::decide::manager;
 use crate::decide::operation::checks::gates::is_member_joining;
 use crate::decide::operation::decide_operation;
 use crate::decide::operation::plan::action::{Action, PrimaryMove, RequiredSnapshots};
+use crate::decide::operation::plan::waiting::MEMBER_JOIN_TIMEOUT;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::primary_move::WRITE_OUTAGE_TIMEOUT;
 
@@ -51,6 +52,15 @@ impl Operation {
     /// # Errors
     /// Required information about the cluster could not be read.
     pub fn decide_next(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
+        let decision = self.decide_by_procedure(snapshot)?;
+        // Only the waits for a pod to start or to join are this long.
+        let awaits_start =
+            matches!(decision, Decision::Wait { limit, .. } if limit >= MEMBER_JOIN_TIMEOUT);
+        let refusal = awaits_start.then(|| self.failed_start_refusal(snapshot));
+        Ok(refusal.flatten().map_or(decision, Decision::Refuse))
+    }
+
+    fn decide_by_procedure(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
         if self.is_aborting {
             return Ok(plan_operation_abort(snapshot, self));
         }

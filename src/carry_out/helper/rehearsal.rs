@@ -1,0 +1,334 @@
+//! Rehearses the next start of a member in a helper pod.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use serde_json::Value;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::api::PodRef;
+use crate::api::exec::{ExecOutcome, exec_command};
+use crate::api::objects::{NamespaceScope, list_events};
+use crate::api::pod_log::{LogPart, read_log_tail};
+use crate::api::sql::connection::SqlConnection;
+use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
+use crate::decide::helper::rehearsal::{
+    ConfigMapData, PREPARE_CONTAINER_NAME, ProgramCall, Rehearsal, RehearsalOutcome,
+    RehearsalRequest, mounted_config_maps, reported_missing_programs,
+};
+use crate::decide::helper::{HELPER_CONTAINER_NAME, HelperBuilder, parse_server_version};
+use crate::decide::operation::lifecycle::rehearsal::{RehearsalReport, keeps_old_template};
+use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::{Container, ContainerState, Pod};
+use crate::model::snapshot::Snapshot;
+
+use super::progress::{HelperPodState, helper_pod_state};
+use super::{CreatedJob, HelperPodError, HelperRunner, LOG_LINES, MAX_OUTPUT_BYTES};
+
+/// How many polls a pod may wait for a node: 15 s.
+const MAX_UNSCHEDULED_POLLS: u32 = 50;
+/// How many polls its containers may run: 30 s. A start program may wait for other members forever.
+const MAX_RUNNING_POLLS: u32 = 100;
+const POLLS_PER_EVENT_READ: u32 = 15;
+const MEMBER_QUERY_TIMEOUT: Duration = Duration::from_secs(30);
+const PRINT_EXISTING_PROGRAMS_SCRIPT: &str =
+    "for name; do command -v \"$name\" >/dev/null && echo \"$name\"; done; true";
+
+impl HelperRunner<'_> {
+    /// Rehearses a start. Whatever keeps the rehearsal from running makes it inconclusive.
+    pub async fn rehearse_start(
+        &self,
+        snapshot: &Snapshot,
+        request: &RehearsalRequest<'_>,
+        run_id: &str,
+    ) -> RehearsalReport {
+        let member = PodRef::for_member(snapshot, request.ordinal);
+        let rehearsing = async {
+            let rehearsal = self
+                .build_rehearsal(snapshot, request, &member, run_id)
+                .await?;
+            let helpers = std::slice::from_ref(&rehearsal.helper);
+            if let Some((_, rejection)) = self.find_rejected_helpers(helpers).await.pop_first() {
+                return Err(HelperPodError::from(rejection));
+            }
+            let job = self.create_job(&rehearsal.helper).await?;
+            let report = self.collect_report(&rehearsal, &job, &member).await;
+            self.remove_without_waiting(&job).await;
+            report
+        };
+        Box::pin(rehearsing)
+            .await
+            .unwrap_or_else(|error| RehearsalReport {
+                image: snapshot
+                    .stateful_set_of(request.ordinal)
+                    .pod_layout
+                    .image
+                    .clone(),
+                version: None,
+                outcome: RehearsalOutcome::Inconclusive(Why::from(error).to_string()),
+            })
+    }
+
+    async fn build_rehearsal(
+        &self,
+        snapshot: &Snapshot,
+        request: &RehearsalRequest<'_>,
+        member: &PodRef,
+        run_id: &str,
+    ) -> Result<Rehearsal, ChangeFailure> {
+        let set = snapshot.stateful_set_of(request.ordinal);
+        let template = if keeps_old_template(snapshot, request) {
+            read_object(self.api, ResourceKind::Pods, self.namespace, &member.name).await?
+        } else {
+            read_object(
+                self.api,
+                ResourceKind::StatefulSets,
+                self.namespace,
+                &set.name,
+            )
+            .await?["spec"]["template"]
+                .take()
+        };
+        let config_maps = self.read_config_maps(&template).await?;
+        let plugins = timeout(MEMBER_QUERY_TIMEOUT, self.read_installed_plugins(member))
+            .await
+            .map_err(|_| {
+                ChangeFailure::NotRun(format!("{} did not list its plugins", member.name))
+            })??;
+
+        HelperBuilder {
+            set,
+            pod_template: &template,
+        }
+        .rehearsal(request, &config_maps, &plugins, run_id)
+        .map_err(|error| ChangeFailure::NotRun(error.to_string()))
+    }
+
+    async fn read_config_maps(&self, template: &Value) -> Result<ConfigMapData, ChangeFailure> {
+        let reads = mounted_config_maps(template)
+            .into_iter()
+            .map(|name| async move {
+                match read_object(self.api, ResourceKind::ConfigMaps, self.namespace, name).await {
+                    Ok(mut object) => Ok((name.to_owned(), object["data"].take())),
+                    // The kubelet reports it, unless it is optional.
+                    Err(ChangeFailure::NotFound) => Ok((name.to_owned(), Value::Null)),
+                    Err(failure) => Err(failure),
+                }
+            });
+        join_all(reads).await.into_iter().collect()
+    }
+
+    async fn read_installed_plugins(&self, member: &PodRef) -> Result<Vec<String>, ChangeFailure> {
+        let mut connection = SqlConnection::open_read_only(self.api, member).await?;
+        let rows = connection
+            .execute("SELECT DISTINCT dl FROM mysql.plugin")
+            .await;
+        connection.close();
+        Ok(rows?.into_iter().flatten().flatten().collect())
+    }
+
+    async fn collect_report(
+        &self,
+        rehearsal: &Rehearsal,
+        job: &CreatedJob,
+        member: &PodRef,
+    ) -> Result<RehearsalReport, HelperPodError> {
+        let (pod, mut outcome) = self.wait_for_outcome(rehearsal, job).await?;
+        let prepare_log = match self.read_container_log(&pod, PREPARE_CONTAINER_NAME).await {
+            Err(error) if outcome == RehearsalOutcome::Passed => return Err(error),
+            // The container may never have started.
+            log => log.unwrap_or_default(),
+        };
+        if !pod.containers.iter().any(has_printed_result) {
+            outcome = outcome.or_unknown_option(&prepare_log);
+        }
+
+        let outcome = match (
+            self.describe_lost_programs(rehearsal, &prepare_log, member)
+                .await,
+            outcome,
+        ) {
+            (Ok(mut faults), outcome) if !faults.is_empty() => {
+                if let RehearsalOutcome::Failed(why) = outcome {
+                    faults.push(why);
+                }
+                RehearsalOutcome::Failed(faults.join("; "))
+            }
+            (Err(why), RehearsalOutcome::Passed) => RehearsalOutcome::Inconclusive(why.to_string()),
+            (_, outcome) => outcome,
+        };
+        Ok(RehearsalReport {
+            image: rehearsal.helper.image.clone(),
+            version: parse_server_version(&prepare_log).ok(),
+            outcome,
+        })
+    }
+
+    /// Describes the calls of programs that the image lacks. A name in a script counts only if it is
+    /// a program in the running member.
+    async fn describe_lost_programs(
+        &self,
+        rehearsal: &Rehearsal,
+        prepare_log: &str,
+        member: &PodRef,
+    ) -> Result<Vec<String>, Why> {
+        let missing: Vec<&str> = reported_missing_programs(prepare_log).collect();
+        if missing.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let argv = [
+            &["sh", "-c", PRINT_EXISTING_PROGRAMS_SCRIPT, "sh"],
+            &missing[..],
+        ]
+        .concat();
+        let existing = match exec_command(
+            self.api,
+            member,
+            &argv,
+            b"",
+            MEMBER_QUERY_TIMEOUT,
+            MAX_OUTPUT_BYTES,
+        )
+        .await
+        {
+            ExecOutcome::OutputComplete { stdout } | ExecOutcome::Exited { stdout, .. } => {
+                String::from_utf8_lossy(&stdout).into_owned()
+            }
+            ExecOutcome::NotRun(why) | ExecOutcome::MayHaveRun(why) => return Err(why),
+        };
+        let lost = rehearsal.program_calls.iter().filter(|call| {
+            missing.contains(&call.program.as_str())
+                && (call.is_unconditional || existing.lines().any(|name| name == call.program))
+        });
+        Ok(lost.map(ProgramCall::describe_missing).collect())
+    }
+
+    async fn wait_for_outcome(
+        &self,
+        rehearsal: &Rehearsal,
+        job: &CreatedJob,
+    ) -> Result<(Pod, RehearsalOutcome), HelperPodError> {
+        let limit = rehearsal.helper.kind.max_lifetime();
+        let started_at = Instant::now();
+        let (mut unscheduled_polls, mut pending_polls, mut running_polls) = (0, 0, 0);
+        let mut reason = "its pod was not created".to_owned();
+
+        while unscheduled_polls < MAX_UNSCHEDULED_POLLS && started_at.elapsed() < limit {
+            sleep(self.poll_interval).await;
+            let Some(pod) = self
+                .find_job_pod(job)
+                .await
+                .map_err(HelperPodError::PodsNotListed)?
+            else {
+                unscheduled_polls += 1;
+                continue;
+            };
+            if let Some(outcome) = self.judge_pod(rehearsal, &pod).await? {
+                return Ok((pod, outcome));
+            }
+            reason = match helper_pod_state(&pod) {
+                HelperPodState::Pending(why) | HelperPodState::CannotStart(why) => why,
+                HelperPodState::Running | HelperPodState::Ended => {
+                    "its start program is running".to_owned()
+                }
+            };
+
+            if pod.node.is_none() {
+                unscheduled_polls += 1;
+            } else if pod
+                .all_containers()
+                .any(|it| matches!(it.state, ContainerState::Running { .. }))
+            {
+                running_polls += 1;
+                if running_polls == MAX_RUNNING_POLLS {
+                    let why = format!("{reason}, and may be waiting for other members");
+                    return Ok((pod, RehearsalOutcome::Inconclusive(why)));
+                }
+            } else {
+                pending_polls += 1;
+                if pending_polls % POLLS_PER_EVENT_READ == 0
+                    && let Some(fault) = self.read_mount_fault(&pod).await
+                {
+                    return Ok((pod, RehearsalOutcome::Failed(fault)));
+                }
+            }
+        }
+        Err(HelperPodError::CannotStart {
+            reason,
+            init_log: String::new(),
+        })
+    }
+
+    /// The outcome of a rehearsal, or `None` while its pod may still make progress.
+    async fn judge_pod(
+        &self,
+        rehearsal: &Rehearsal,
+        pod: &Pod,
+    ) -> Result<Option<RehearsalOutcome>, HelperPodError> {
+        if pod.containers.iter().any(has_printed_result) {
+            let log = self.read_container_log(pod, HELPER_CONTAINER_NAME).await?;
+            return Ok(Some(rehearsal.judge_server_log(&log)));
+        }
+
+        for container in pod.all_containers() {
+            // Even a passing fault of the registry would keep the member down.
+            let pull_failure = container.describe_wait_if(|reason, _| reason == "ImagePullBackOff");
+            if let Some(why) = container.image_fault().or(pull_failure) {
+                return Ok(Some(if container.image == rehearsal.helper.image {
+                    RehearsalOutcome::ImageUnavailable(why)
+                } else {
+                    RehearsalOutcome::Failed(why)
+                }));
+            }
+            if let Some(why) = container.configuration_fault() {
+                return Ok(Some(RehearsalOutcome::Failed(why)));
+            }
+            if let Some(why) =
+                container.describe_wait_if(|reason, _| reason.starts_with("CreateContainer"))
+            {
+                return Ok(Some(RehearsalOutcome::Inconclusive(why)));
+            }
+            if let ContainerState::Terminated(end) = &container.state
+                && (end.exit_code != 0 || container.name == rehearsal.server_container)
+            {
+                let log = self.read_container_log(pod, &container.name).await?;
+                return Ok(Some(rehearsal.judge_early_exit(
+                    &container.name,
+                    end.exit_code,
+                    &log,
+                )));
+            }
+        }
+        Ok(pod
+            .status_reason
+            .clone()
+            .map(RehearsalOutcome::Inconclusive))
+    }
+
+    async fn read_mount_fault(&self, pod: &Pod) -> Option<String> {
+        let events = list_events(self.api, NamespaceScope::Namespace(self.namespace)).await;
+        pod.mount_fault(events.as_result().ok()?.get(self.namespace)?)
+    }
+
+    async fn read_container_log(
+        &self,
+        pod: &Pod,
+        container: &str,
+    ) -> Result<String, HelperPodError> {
+        let container = PodRef {
+            namespace: self.namespace.to_owned(),
+            name: pod.name.clone(),
+            container: container.to_owned(),
+        };
+        match read_log_tail(self.api, &container, LogPart::Latest, LOG_LINES).await {
+            Fact::Known(log) => Ok(log),
+            Fact::Unknown(why) => Err(HelperPodError::LogUnreadable(why)),
+        }
+    }
+}
+
+fn has_printed_result(container: &Container) -> bool {
+    container.name == HELPER_CONTAINER_NAME
+        && matches!(&container.state, ContainerState::Terminated(end) if end.exit_code == 0)
+}

@@ -1,0 +1,99 @@
+//! The rehearsal between the confirmation of a plan and its first step. It changes nothing in the
+//! cluster, so it needs neither the lock nor the journal.
+
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+
+use crate::api::Api;
+use crate::carry_out::helper::HelperRunner;
+use crate::decide::operation::lifecycle::events::OperationEvent;
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::lifecycle::preview::PreparedOperation;
+use crate::decide::operation::lifecycle::rehearsal::starts_to_rehearse;
+use crate::failure::Failure;
+use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
+use crate::output::prompt::Confirmation;
+use crate::process::run_until_interrupted;
+
+use super::context::OperationContext;
+
+/// Rehearses the starts that an operation depends on. Returns the output with which the command
+/// ends, or `None` if the operation may begin.
+pub(super) async fn rehearse_starts(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    messages: &OperationMessages<'_>,
+    intent: &Intent,
+    prepared: &PreparedOperation,
+) -> Result<Option<OperationOutput>, Failure> {
+    let (snapshot, process) = (&prepared.snapshot, context.process);
+    let requests = starts_to_rehearse(&prepared.task, snapshot);
+    if requests.is_empty() || context.skips_rehearsal {
+        return Ok(None);
+    }
+    let pods: Vec<&str> = requests
+        .iter()
+        .map(|request| request.pod.name.as_str())
+        .collect();
+    let activity = format!(
+        "rehearsing the start of {} on scratch volumes",
+        pods.join(", ")
+    );
+    report_progress(context, &activity);
+
+    let runner = HelperRunner::new(
+        api,
+        &snapshot.target.namespace,
+        process.clock,
+        process.pace.check,
+    );
+    let run_id = &context.own_lock_identity.session_id;
+    let rehearsals = join_all(
+        requests
+            .iter()
+            .map(|request| runner.rehearse_start(snapshot, request, run_id)),
+    );
+    let limit = context.deadline.map_or(Duration::MAX, |deadline| {
+        deadline.saturating_duration_since(Instant::now())
+    });
+    let reports = run_until_interrupted(process.signals, async {
+        Ok(tokio::time::timeout(limit, rehearsals).await)
+    })
+    .await;
+    // Under a quota, a remaining pod could take the place of the next one.
+    runner.remove_all_jobs().await;
+    let Ok(reports) = reports? else {
+        return Ok(Some(messages.wait_timed_out_output(&activity, limit)));
+    };
+
+    let command_line = intent.command_line(&snapshot.target.name);
+    let mut warnings = Vec::new();
+    for (request, report) in requests.iter().zip(&reports) {
+        if let Some(refusal) = report.refusal(snapshot, request, &command_line) {
+            return Ok(Some(messages.refusal_output(&refusal, false)));
+        }
+        warnings.extend(report.warnings(snapshot, request));
+    }
+    for warning in &warnings {
+        report_progress(context, &format!("warning: {warning}"));
+    }
+    if warnings.is_empty() || context.change_flags.yes {
+        return Ok(None);
+    }
+
+    let asking = async {
+        Ok(context
+            .prompter
+            .confirm("Continue anyway?", context.printer)
+            .await)
+    };
+    let answer = run_until_interrupted(process.signals, asking).await?;
+    Ok((answer != Confirmation::Yes).then(|| messages.declined_output()))
+}
+
+fn report_progress(context: &mut OperationContext<'_>, message: &str) {
+    context
+        .printer
+        .print_operation_progress(&ProgressEvent::new(&OperationEvent::Rehearsal { message }));
+}

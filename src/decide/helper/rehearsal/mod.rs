@@ -1,0 +1,14 @@
+//! A rehearsal tries the next start of a member before its pod is replaced (safety I2).
+//!
+//! The init containers and the start program of the pod template run on scratch volumes. A wrapper
+//! is mounted over the server, so that no start program can make it listen or connect.
+
+mod outcome;
+mod pod;
+mod programs;
+#[cfg(test)]
+mod tests;
+
+pub use outcome::{RehearsalOutcome, reported_missing_programs};
+pub use pod::{PREPARE_CONTAINER_NAME, Rehearsal, RehearsalRequest};
+pub use programs::{ConfigMapData, ProgramCall, mounted_config_maps};

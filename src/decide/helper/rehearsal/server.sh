@@ -1,0 +1,45 @@
+#!/bin/sh
+# Takes the place of mariadbd in a rehearsal. It runs the server with the options that the start program has chosen, but only in modes
+# that open no port and connect to no other server.
+work=/kubectl-mariadb
+server=$work/mariadbd
+set -f
+# shellcheck disable=SC2046
+set -- "$@" $(cat "$work/plugins")
+
+for argument; do
+  case $argument in
+  --version | -V) exec "$server" --no-defaults --version ;;
+  --help | '-?' | --print-defaults) "$server" "$@" && exit 0 ;;
+  --bootstrap) exec cat >/dev/null ;;
+  esac
+done
+
+# Stays, so that an ended container means that the start program has failed.
+finish() {
+  echo "kubectl-mariadb: result: $1" >>"$work/log"
+  mv "$work/log" "$work/result"
+  exec sleep 60
+}
+run_server() { "$server" "$@" </dev/null >"$work/output" 2>"$work/log"; }
+
+umask 022
+set -- "$@" --skip-log-error --skip-networking --skip-slave-start --loose-wsrep-recover=0
+run_server "$@" --verbose --help || finish options
+has_galera=$(sed -n 's/^wsrep-on  *TRUE$/yes/p' "$work/output")
+provider_options=$(sed -n 's/^wsrep-provider-options  *//p' "$work/output")
+
+# The pod is small, and its data directory has neither time zones nor anything to recover.
+set -- "$@" --innodb-buffer-pool-size=32M --innodb-log-file-size=16M --innodb-log-buffer-size=2M --innodb-data-file-path=ibdata1:12M:autoextend \
+  --innodb-temp-data-file-path=ibtmp1:12M:autoextend --key-buffer-size=1M --aria-pagecache-buffer-size=4M --query-cache-size=0 \
+  --loose-performance-schema=0 --default-time-zone=SYSTEM --innodb-force-recovery=0
+run_server "$@" --bootstrap --loose-wsrep-on=0 || finish start
+# Only --bootstrap continues after this error.
+! grep -q 'ERROR.*Failed to setup SSL' "$work/log" || finish start
+
+if [ -n "$has_galera" ]; then
+  # Galera reads its options and certificates, and then ends because it has no transport of this name.
+  run_server "$@" --wsrep-cluster-address=none:// "--wsrep-provider-options=$provider_options;gcache.size=1M"
+  ! grep -q 'Failed to load provider' "$work/log" || finish start
+fi
+finish passed

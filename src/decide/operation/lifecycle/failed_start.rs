@@ -1,0 +1,126 @@
+//! Ends the wait for a pod whose fault no waiting clears.
+
+use crate::decide::goal::Goal;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::operations as rules;
+use crate::model::kubernetes::{Container, Event, Pod};
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::start_failure::{LoggedFailureCause, log_message_suffix, redact_log_line};
+
+use super::journal::Operation;
+
+/// After this many failures of a probe or a container, the next attempt is not awaited.
+const REPEATED_FAILURE_COUNT: u32 = 3;
+
+impl Operation {
+    /// The refusal to wait any longer for pods to start.
+    pub(super) fn failed_start_refusal(&self, snapshot: &Snapshot) -> Option<Refusal> {
+        let events = snapshot
+            .objects
+            .events
+            .as_result()
+            .map_or(&[][..], Vec::as_slice);
+        snapshot.members.iter().find_map(|(ordinal, member)| {
+            let pod = member
+                .pod
+                .as_ref()
+                .filter(|pod| self.awaits_pod(snapshot, *ordinal, pod))?;
+            let fault = pod
+                .all_containers()
+                .find_map(|container| self.container_fault(snapshot, pod, container))
+                .or_else(|| pod.mount_fault(events))
+                .or_else(|| {
+                    self.probe_fault(pod, events, responding_server(snapshot, *ordinal).is_some())
+                })?;
+
+            let verb = if self.is_aborting { "abort" } else { "resume" };
+            let advice =
+                "waiting does not help: correct this first, then delete the pod and continue";
+            Some(
+                Refusal::new(
+                    &rules::DOES_NOT_COME_UP,
+                    format!("{} does not become Ready: {fault}", pod.name),
+                )
+                .with_evidence([advice.to_owned()])
+                .suggest_kubectl(&format!("delete pod {}", pod.name))
+                .suggest_plugin_command(&format!("operation {verb} {}", snapshot.target.name)),
+            )
+        })
+    }
+
+    /// Whether the operation needs this pod to become Ready, and will not itself remove it.
+    fn awaits_pod(&self, snapshot: &Snapshot, ordinal: Ordinal, pod: &Pod) -> bool {
+        let set = snapshot.stateful_set_of(ordinal);
+        let is_needed = match self.goal {
+            Goal::Upgrade => pod.revision.as_ref() == Some(&set.update_revision),
+            Goal::Restart | Goal::Rebuild => {
+                self.target_ordinal().is_none_or(|target| target == ordinal)
+            }
+            _ => self
+                .task
+                .desired_member_count()
+                .is_none_or(|count| ordinal.number() < set.start_ordinal + count),
+        };
+        is_needed
+            && !pod.is_ready
+            && pod.deletion_timestamp.is_none()
+            && !self.has_changed_nothing()
+    }
+
+    /// Whether the pod starts on its own data beside healthy members. In other operations, a start
+    /// may fail until another member is up, or until the data has arrived.
+    const fn expects_plain_start(&self) -> bool {
+        matches!(self.goal, Goal::Restart | Goal::Upgrade)
+    }
+
+    fn container_fault(
+        &self,
+        snapshot: &Snapshot,
+        pod: &Pod,
+        container: &Container,
+    ) -> Option<String> {
+        if let Some(fault) = container
+            .image_fault()
+            .or_else(|| container.configuration_fault())
+        {
+            return Some(fault);
+        }
+
+        let exit_code = container.failed_exit_code()?;
+        let mut logs = snapshot.failing_containers.iter();
+        let log = logs.find(|log| log.pod == pod.name && log.container == container.name);
+        let cause = log.and_then(|log| log.failure.as_result().ok()?.as_ref()?.cause);
+        // Shells and container runtimes report with these codes that a program cannot be run.
+        let lacks_program = (126..=128).contains(&exit_code) && container.restart_count > 0;
+        let is_repeated =
+            self.expects_plain_start() && container.restart_count >= REPEATED_FAILURE_COUNT;
+
+        (cause.is_some_and(LoggedFailureCause::is_permanent) || lacks_program || is_repeated).then(
+            || {
+                let message = log.map_or_else(String::new, |log| log_message_suffix(&log.failure));
+                format!(
+                    "container {} ended with exit code {exit_code}{message}",
+                    container.name
+                )
+            },
+        )
+    }
+
+    fn probe_fault(&self, pod: &Pod, events: &[Event], is_responding: bool) -> Option<String> {
+        let mut failures = pod
+            .events_with_reason(events, "Unhealthy")
+            .filter(|event| event.count >= REPEATED_FAILURE_COUNT);
+        failures.find_map(|event| {
+            // With further output, the script has continued without the program.
+            let only_line = Some(event.message.trim()).filter(|message| !message.contains('\n'));
+            let lacks_program = only_line.is_some_and(|line| {
+                line.contains("executable file") || is_responding && line.ends_with("not found")
+            });
+            let is_denied =
+                self.expects_plain_start() && event.message.contains("Access denied for user");
+            (lacks_program || is_denied).then(|| redact_log_line(&event.message.replace('\n', " ")))
+        })
+    }
+}

@@ -1,0 +1,145 @@
+//! Which starts are rehearsed before an operation begins, and what follows from the results.
+
+use crate::decide::helper::rehearsal::{RehearsalOutcome, RehearsalRequest};
+use crate::decide::operation::rolling::upgrade::image_repository;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::operations as rules;
+use crate::model::kubernetes::UpdateStrategy;
+use crate::model::member_lookup::responding_server;
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+use crate::model::version::Version;
+
+use super::task::Task;
+
+/// The members whose start is rehearsed. Of the running ones that the task replaces, these are the
+/// first and the last of each StatefulSet, because start scripts choose the role by the ordinal.
+#[must_use]
+pub fn starts_to_rehearse<'a>(task: &'a Task, snapshot: &'a Snapshot) -> Vec<RehearsalRequest<'a>> {
+    let (ordinals, new_image): (Vec<Ordinal>, _) = match task {
+        Task::Upgrade(upgrade) => (
+            upgrade.pods_to_replace.iter().copied().collect(),
+            Some(upgrade.to.image.as_str()),
+        ),
+        Task::Restart(restart) => (restart.old_pod_uids.keys().copied().collect(), None),
+        Task::Rebuild(_) | Task::RebuildReplica(_) => (Vec::from_iter(task.target_ordinal()), None),
+        _ => return Vec::new(),
+    };
+    let request = |ordinal: &Ordinal| {
+        responding_server(snapshot, *ordinal)?;
+        let member = snapshot.members.get(ordinal)?;
+        Some(RehearsalRequest {
+            ordinal: *ordinal,
+            pod: member.pod.as_ref()?,
+            datadir: member
+                .data_dir
+                .as_result()
+                .map_or("/var/lib/mysql", |files| files.datadir.as_str()),
+            new_image,
+        })
+    };
+
+    let first_and_last = snapshot.stateful_sets().flat_map(|set| {
+        let mut requests = ordinals
+            .iter()
+            .filter(|ordinal| snapshot.stateful_set_of(**ordinal).name == set.name)
+            .filter_map(request);
+        [requests.next(), requests.next_back()]
+    });
+    first_and_last.flatten().collect()
+}
+
+/// Whether a partition makes the pod return as it is, instead of with the current template.
+#[must_use]
+pub fn keeps_old_template(snapshot: &Snapshot, request: &RehearsalRequest<'_>) -> bool {
+    let set = snapshot.stateful_set_of(request.ordinal);
+    request.new_image.is_none()
+        && set.current_revision != set.update_revision
+        && matches!(set.update_strategy, UpdateStrategy::RollingUpdate { partition } if request.ordinal.number() < set.start_ordinal + partition)
+}
+
+/// What the rehearsal of one member has shown.
+#[derive(Clone, Debug)]
+pub struct RehearsalReport {
+    pub image: String,
+    /// The version of the server in that image, if it has run.
+    pub version: Option<Version>,
+    pub outcome: RehearsalOutcome,
+}
+
+impl RehearsalReport {
+    /// The refusal of the command `command_line`, if the pod must not be replaced.
+    #[must_use]
+    pub fn refusal(
+        &self,
+        snapshot: &Snapshot,
+        request: &RehearsalRequest<'_>,
+        command_line: &str,
+    ) -> Option<Refusal> {
+        let (pod, image) = (&request.pod.name, &self.image);
+        if let Some((running, next)) = self.unrequested_version_change(snapshot, request)
+            && running.series() != next.series()
+        {
+            let name = &snapshot.target.name;
+            let summary = format!(
+                "{pod} runs {running}, but would start with {next}, which cannot be undone"
+            );
+            let choices = [running]
+                .into_iter()
+                .chain((next > running).then_some(next));
+            let refusal = Refusal::new(&rules::RESTART_CHANGES_SERIES, summary)
+                .with_evidence([format!("version of {image} now: {next}")]);
+            return Some(choices.fold(refusal, |refusal, version| {
+                refusal.suggest_plugin_command(&format!(
+                    "upgrade {name} --image {}:{version}",
+                    image_repository(image)
+                ))
+            }));
+        }
+
+        match &self.outcome {
+            RehearsalOutcome::Passed | RehearsalOutcome::Inconclusive(_) => None,
+            RehearsalOutcome::ImageUnavailable(why) if request.new_image.is_some() => {
+                let summary = format!("{image} cannot be used: it cannot be pulled");
+                Some(Refusal::new(&rules::IMAGE_UNUSABLE, summary).with_evidence([why.clone()]))
+            }
+            RehearsalOutcome::Failed(why) | RehearsalOutcome::ImageUnavailable(why) => {
+                let summary = format!("{pod} would not work after a start with {image}: {why}");
+                let advice = "correct this and run the command again; if only the rehearsal has this fault, add --skip-rehearsal";
+                Some(
+                    Refusal::new(&rules::REHEARSAL_FAILED, summary)
+                        .with_evidence([advice.to_owned()])
+                        .suggest_plugin_command(command_line),
+                )
+            }
+        }
+    }
+
+    /// What the user should know before the operation continues.
+    #[must_use]
+    pub fn warnings(&self, snapshot: &Snapshot, request: &RehearsalRequest<'_>) -> Vec<String> {
+        let pod = &request.pod.name;
+        let mut warnings = Vec::new();
+        if let RehearsalOutcome::Inconclusive(why) = &self.outcome {
+            warnings.push(format!("the start of {pod} could not be rehearsed: {why}"));
+        }
+        if let Some((running, next)) = self.unrequested_version_change(snapshot, request) {
+            warnings.push(format!(
+                "{pod} runs {running}, and will start with {next} from {}",
+                self.image
+            ));
+        }
+        warnings
+    }
+
+    /// The running and the next version, if they differ although the operation is no upgrade.
+    fn unrequested_version_change<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+        request: &RehearsalRequest<'_>,
+    ) -> Option<(&'a Version, &'a Version)> {
+        let running = &responding_server(snapshot, request.ordinal)?.version;
+        let next = self.version.as_ref()?;
+        (request.new_image.is_none() && running != next).then_some((running, next))
+    }
+}
