@@ -25,6 +25,7 @@ mod primary_move;
 mod rebuild;
 mod recover;
 mod refusals;
+mod rehearsal;
 mod replace;
 mod replaced_pods;
 mod replica;

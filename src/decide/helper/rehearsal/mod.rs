@@ -1,4 +1,4 @@
-//! A rehearsal tries the next start of a member before its pod is replaced (safety I2).
+//! A rehearsal tries the next start of a member before its pod is replaced (safety C5).
 //!
 //! The init containers and the start program of the pod template run on scratch volumes. A wrapper
 //! is mounted over the server, so that no start program can make it listen or connect.

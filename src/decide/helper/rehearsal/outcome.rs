@@ -110,7 +110,8 @@ impl Rehearsal {
                 Some(LoggedFailureCause::DiskFull) => false,
                 _ => self.is_named_file_faithful(first) == Some(true),
             };
-        if !is_proven {
+        // A start script may take a value from the data directory or from DNS.
+        if !is_proven || first.contains("value ''") {
             return RehearsalOutcome::Inconclusive(redact_log_line(first));
         }
 

@@ -1,5 +1,6 @@
 //! The manifests of helper pods, and the safety rules that they must follow.
 
+mod rehearsal;
 mod seeder;
 mod trial;
 

@@ -630,6 +630,7 @@ pub fn does_not_come_up(stage: &TestStage) -> Result<()> {
             &[
                 "upgrade",
                 "db",
+                "--skip-rehearsal",
                 "--image",
                 &other.image,
                 "--yes",

@@ -480,6 +480,22 @@ fn upgrade_groups(older: MariadbSeries) -> Vec<TestGroup> {
             replication,
             &[("upgrade::restart::replication", KEEPS, upgrade::restart)],
         ),
+        group(
+            ClusterShape::new(ClusterKind::Single, older),
+            &[(
+                "rehearsal::single",
+                SPOILS,
+                crate::rehearsal::judges_options,
+            )],
+        ),
+        group(
+            ClusterShape::bitnami(older),
+            &[(
+                "rehearsal::bitnami",
+                SPOILS,
+                crate::rehearsal::judges_options,
+            )],
+        ),
     ]
 }
 

@@ -1,0 +1,61 @@
+//! The rehearsal of the next start, with real servers and start scripts.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+
+use crate::operations::{describe_output, run_expecting_exit, stdout_contains};
+use crate::stage::TestStage;
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
+
+const RESTART: &[&str] = &[
+    "restart",
+    "db",
+    "--pod=db-0",
+    "--yes",
+    LONG_POD_TIMEOUT_FLAG,
+];
+
+/// Options with which the server would not start are refused, and those of an installed plugin pass.
+pub fn judges_options(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let config_maps = cluster.get_object("configmaps")?;
+    let mut config_maps = config_maps["items"].as_array().into_iter().flatten();
+    let (name, file, original) = config_maps
+        .find_map(|map| {
+            let (file, text) = map["data"]
+                .as_object()?
+                .iter()
+                .find(|(file, _)| matches!(file.as_str(), "db.cnf" | "my.cnf"))?;
+            Some((map["metadata"]["name"].as_str()?, file, text.as_str()?))
+        })
+        .context("no ConfigMap has an option file")?;
+    let configure = |option: &str| {
+        let patch = json!({"data": {file: format!("{original}\n[mariadb]\n{option}\n")}});
+        cluster.kubectl(&["patch", "configmap", name, "-p", &patch.to_string()])
+    };
+    let pod_uid = || cluster.kubectl(&["get", "pod/db-0", "-o=jsonpath={.metadata.uid}"]);
+
+    let original_uid = pod_uid()?;
+    for (option, named) in [
+        ("max_conections=200", "max_conections"),
+        ("ssl_cert=/missing.crt", "/missing.crt"),
+    ] {
+        configure(option)?;
+        let ended = run_expecting_exit(stage, RESTART, 5)?;
+        ensure!(
+            stdout_contains(&ended, "MDB772") && stdout_contains(&ended, named),
+            "{}",
+            describe_output(&ended)
+        );
+    }
+    ensure!(pod_uid()? == original_uid, "db-0 was replaced");
+
+    cluster.sql(0, "INSTALL SONAME 'server_audit'")?;
+    configure("server_audit_events=CONNECT")?;
+    let output = describe_output(&run_expecting_exit(stage, RESTART, 0)?);
+    ensure!(
+        output.contains("rehearsing") && !output.contains("could not be rehearsed"),
+        "{output}"
+    );
+    Ok(())
+}
