@@ -17,7 +17,7 @@ use crate::decide::helper::rehearsal::{
     RehearsalRequest, mounted_config_maps, reported_missing_programs,
 };
 use crate::decide::helper::{HELPER_CONTAINER_NAME, HelperBuilder, parse_server_version};
-use crate::decide::operation::lifecycle::rehearsal::{RehearsalReport, keeps_old_template};
+use crate::decide::operation::lifecycle::rehearsal::RehearsalReport;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{Container, ContainerState, Pod};
 use crate::model::snapshot::Snapshot;
@@ -77,18 +77,13 @@ impl HelperRunner<'_> {
         run_id: &str,
     ) -> Result<Rehearsal, ChangeFailure> {
         let set = snapshot.stateful_set_of(request.ordinal);
-        let template = if keeps_old_template(snapshot, request) {
-            read_object(self.api, ResourceKind::Pods, self.namespace, &member.name).await?
-        } else {
-            read_object(
-                self.api,
-                ResourceKind::StatefulSets,
-                self.namespace,
-                &set.name,
-            )
-            .await?["spec"]["template"]
-                .take()
-        };
+        let reading = read_object(
+            self.api,
+            ResourceKind::StatefulSets,
+            self.namespace,
+            &set.name,
+        );
+        let template = reading.await?["spec"]["template"].take();
         let config_maps = self.read_config_maps(&template).await?;
         let plugins = timeout(MEMBER_QUERY_TIMEOUT, self.read_installed_plugins(member))
             .await

@@ -275,8 +275,8 @@ that lack it. The official images have no `mysql*` programs since 11.0; the `mar
 since 10.5. If only the rehearsal has the fault, add `--skip-rehearsal`.";
 
     RESTART_CHANGES_SERIES = "MDB773", Error, "A restart would change the release series",
-    "The new pod would get another series of MariaDB: a tag such as `latest` has moved, or the pod \
-template has another image. A newer series converts the data, and an older one may damage it. \
+    "The new pod would get another series of MariaDB: a tag such as `latest` has moved. \
+A newer series converts the data, and an older one may damage it. \
 Nothing was changed.
 
 Run `kubectl mariadb upgrade NAME --image IMAGE` with an exact version: the running one to keep it, \

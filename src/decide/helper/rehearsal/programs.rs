@@ -20,7 +20,7 @@ const HANDLERS: [(&str, &str); 5] = [
 ];
 const SHELLS: [&str; 4] = ["sh", "bash", "dash", "ash"];
 /// The words that are followed by another command.
-const COMMAND_PREFIXES: [&str; 18] = [
+const COMMAND_PREFIXES: [&str; 17] = [
     "if",
     "then",
     "else",
@@ -29,7 +29,6 @@ const COMMAND_PREFIXES: [&str; 18] = [
     "until",
     "do",
     "!",
-    "{",
     "exec",
     "env",
     "timeout",
@@ -200,7 +199,7 @@ impl ScriptReader<'_> {
             let names = commands.iter().flatten().map(|word| file_name(word));
             self.optional.extend(
                 names
-                    .filter(|name| name.starts_with("mariadb"))
+                    .filter(|name| current_name(name).is_some_and(|other| line.contains(&other)))
                     .map(str::to_owned),
             );
         }
@@ -276,6 +275,8 @@ fn split_commands(script: &str) -> Vec<Vec<String>> {
                 letters.find(|letter| *letter == '\n');
                 commands.push(std::mem::take(&mut words));
             }
+            // The body of a function.
+            (None, '{') if word.is_empty() => commands.push(std::mem::take(&mut words)),
             // The pattern of a `case`.
             (None, ')') if !closes => (words, word) = (Vec::new(), String::new()),
             (None, ' ' | '\t' | '\n' | ';' | '|' | '&' | ')' | '`') => {

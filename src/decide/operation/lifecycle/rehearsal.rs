@@ -4,7 +4,6 @@ use crate::decide::helper::rehearsal::{RehearsalOutcome, RehearsalRequest};
 use crate::decide::operation::rolling::upgrade::image_repository;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::model::kubernetes::UpdateStrategy;
 use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -47,15 +46,6 @@ pub fn starts_to_rehearse<'a>(task: &'a Task, snapshot: &'a Snapshot) -> Vec<Reh
         [requests.next(), requests.next_back()]
     });
     first_and_last.flatten().collect()
-}
-
-/// Whether a partition makes the pod return as it is, instead of with the current template.
-#[must_use]
-pub fn keeps_old_template(snapshot: &Snapshot, request: &RehearsalRequest<'_>) -> bool {
-    let set = snapshot.stateful_set_of(request.ordinal);
-    request.new_image.is_none()
-        && set.current_revision != set.update_revision
-        && matches!(set.update_strategy, UpdateStrategy::RollingUpdate { partition } if request.ordinal.number() < set.start_ordinal + partition)
 }
 
 /// What the rehearsal of one member has shown.
