@@ -130,6 +130,9 @@ impl RehearsalReport {
     ) -> Option<(&'a Version, &'a Version)> {
         let running = &responding_server(snapshot, request.ordinal)?.version;
         let next = self.version.as_ref()?;
-        (request.new_image.is_none() && running != next).then_some((running, next))
+        let revision = &snapshot.stateful_set_of(request.ordinal).update_revision;
+        let is_in_rollout = request.pod.revision.as_ref() != Some(revision);
+        (request.new_image.is_none() && !is_in_rollout && running != next)
+            .then_some((running, next))
     }
 }
