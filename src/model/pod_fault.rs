@@ -61,9 +61,7 @@ impl Pod {
         reason: &'a str,
     ) -> impl Iterator<Item = &'a Event> {
         events.iter().filter(move |event| {
-            event.reason == reason
-                && event.involved_object.strip_prefix("Pod/") == Some(&self.name)
-                && event.last_seen_at.is_some_and(|at| at > self.created_at)
+            event.reason == reason && event.involved_uid.as_ref() == Some(&self.uid)
         })
     }
 

@@ -109,18 +109,22 @@ impl Operation {
     }
 
     fn probe_fault(&self, pod: &Pod, events: &[Event], is_responding: bool) -> Option<String> {
-        let mut failures = pod
-            .events_with_reason(events, "Unhealthy")
-            .filter(|event| event.count >= REPEATED_FAILURE_COUNT);
-        failures.find_map(|event| {
-            // With further output, the script has continued without the program.
-            let only_line = Some(event.message.trim()).filter(|message| !message.contains('\n'));
-            let lacks_program = only_line.is_some_and(|line| {
-                line.contains("executable file") || is_responding && line.ends_with("not found")
-            });
-            let is_denied =
-                self.expects_plain_start() && event.message.contains("Access denied for user");
-            (lacks_program || is_denied).then(|| redact_log_line(&event.message.replace('\n', " ")))
-        })
+        pod.events_with_reason(events, "Unhealthy")
+            .find_map(|event| {
+                let message = event.message.trim();
+                // The container runtime's message begins with ids, and differs each time.
+                let mut markers = ["exec: \"", "executable file"].into_iter();
+                if let Some(start) = markers.find_map(|marker| message.find(marker)) {
+                    return Some(format!("a probe cannot be run: {}", &message[start..]));
+                }
+
+                // With further lines, the script has continued without the program.
+                let lacks_program =
+                    is_responding && message.ends_with("not found") && !message.contains('\n');
+                let is_denied =
+                    self.expects_plain_start() && message.contains("Access denied for user");
+                (event.count >= REPEATED_FAILURE_COUNT && (lacks_program || is_denied))
+                    .then(|| redact_log_line(&message.replace('\n', " ")))
+            })
     }
 }
