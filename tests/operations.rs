@@ -107,8 +107,11 @@ impl Fates {
 impl Counted {
     fn fate_of(&mut self, request: &Request) -> Option<Fate> {
         let change = request.method != "GET" && request.query_param("dryRun").is_none();
+        // The Job of a rehearsal precedes the operation, and ends by its own deadline.
+        let is_rehearsal = request.path.contains("-rehearse")
+            || String::from_utf8_lossy(&request.body).contains("-rehearse");
         let counts = match self.of {
-            Of::Changes => change,
+            Of::Changes => change && !is_rehearsal,
             Of::Execs => request.path.ends_with("/exec"),
             Of::All => true,
         };

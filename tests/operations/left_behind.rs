@@ -138,7 +138,8 @@ async fn a_rebuild_stops_if_its_server_becomes_writable_during_the_copy() {
     let world = second_leads(true);
     let shared = world.clone();
     let server = FakeApiServer::start(move |request| {
-        if !shared.lock().helpers.created.is_empty() {
+        // The first Job is the rehearsal.
+        if shared.lock().helpers.created.len() > 1 {
             shared
                 .lock()
                 .cluster("db")
