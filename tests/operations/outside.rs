@@ -233,3 +233,22 @@ async fn ordinary_clusters_are_recovered() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_member_that_left_first_is_not_bootstrapped_after_a_scale_in() {
+    let mut cluster = SimCluster::galera("shop", "db", 2).with_controller(true);
+    cluster.scale(0);
+    cluster.as_galera().mark_unsafe(0);
+    cluster.scale(1);
+    cluster.as_galera().kill(&[0]);
+    cluster.crash_loop(0);
+    let world = World::with_clusters([cluster]);
+
+    let refused = played(&serve(&world, &Fates::default()).await, RECOVER, 5).await;
+    let message = unwrapped(&refused.stdout);
+    assert!(
+        message.contains("galera recover db --replicas 2"),
+        "{message}"
+    );
+    assert!(!was_bootstrapped(&world, "db"));
+}

@@ -99,7 +99,7 @@ impl BootstrapNodeState {
     /// Collects the state of the member `ordinal`, or returns `None` if it is not electable.
     /// `files` has the files of all candidates.
     ///
-    /// Set `was_scaled_to_zero` if the servers were already stopped before the recovery began. Only
+    /// Set `was_scaled_in` if the StatefulSet has fewer members than volumes, or none at all. Only
     /// then does a graceful shutdown suggest that other members kept running, because a shutdown
     /// without a quorum leaves the same files.
     #[must_use]
@@ -107,7 +107,7 @@ impl BootstrapNodeState {
         ordinal: Ordinal,
         election: &Election,
         files: &BTreeMap<Ordinal, DataDirState>,
-        was_scaled_to_zero: bool,
+        was_scaled_in: bool,
     ) -> Option<Self> {
         let position = election.candidates.get(&ordinal)?.electable_position()?;
         Some(Self {
@@ -116,7 +116,7 @@ impl BootstrapNodeState {
             was_sole_member: files
                 .get(&ordinal)
                 .is_some_and(DataDirState::was_sole_member),
-            last_component: infer_last_component(election, files, was_scaled_to_zero),
+            last_component: infer_last_component(election, files, was_scaled_in),
         })
     }
 }
@@ -124,7 +124,7 @@ impl BootstrapNodeState {
 fn infer_last_component(
     election: &Election,
     files: &BTreeMap<Ordinal, DataDirState>,
-    was_scaled_to_zero: bool,
+    was_scaled_in: bool,
 ) -> LastPrimaryComponent {
     let seqno_of = |ordinal: &Ordinal| {
         Some(
@@ -178,7 +178,7 @@ fn infer_last_component(
     };
     match most_advanced[..] {
         [(ordinal, _)]
-            if was_scaled_to_zero && election.candidates.values().all(has_left_gracefully) =>
+            if was_scaled_in && election.candidates.values().all(has_left_gracefully) =>
         {
             LastPrimaryComponent::OtherMemberStoppedLater { ordinal }
         }
@@ -201,8 +201,8 @@ pub fn compare_external_members_with_elected_node(
     let files = members
         .filter_map(|(ordinal, member)| Some((*ordinal, member.data_dir.as_result().ok()?.clone())))
         .collect();
-    let was_scaled_to_zero = snapshot.objects.stateful_set.replicas == 0;
-    BootstrapNodeState::from_candidate(ordinal, election, &files, was_scaled_to_zero)
+    let was_scaled_in = snapshot.objects.stateful_set.replicas == 0;
+    BootstrapNodeState::from_candidate(ordinal, election, &files, was_scaled_in)
         .map(|bootstrap_data| {
             assess_external_members(snapshot, &ExternalMembersRecord::default(), &bootstrap_data)
         })

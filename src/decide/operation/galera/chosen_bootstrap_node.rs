@@ -64,14 +64,14 @@ impl RecoveryRequest {
 }
 
 /// Validates the member that the user chose to bootstrap. Returns it as the bootstrap node together
-/// with the data loss that this causes, or refuses. `outside_losses` lists the data that members
-/// outside the StatefulSet would lose, each with a description.
+/// with the data loss that this causes, or refuses. `other_losses` lists the data that members
+/// would lose whatever their seqno, or outside the StatefulSet, each with a description.
 pub fn validate_bootstrap_choice(
     snapshot: &Snapshot,
     choice: &BootstrapChoice,
     requested_members: Option<u32>,
     election: &Election,
-    outside_losses: &[(DataLossToken, String)],
+    other_losses: &[(DataLossToken, String)],
 ) -> Result<(BootstrapNode, Option<DataLossToken>), Refusal> {
     let ordinal = choice.ordinal;
     let pod = snapshot.pod_name(ordinal);
@@ -111,7 +111,7 @@ pub fn validate_bootstrap_choice(
         ordinal,
         state_uuid: position.uuid,
     };
-    if candidate.data_lost_if_elected.is_empty() && outside_losses.is_empty() {
+    if candidate.data_lost_if_elected.is_empty() && other_losses.is_empty() {
         return Ok((bootstrap_node, None));
     }
 
@@ -119,7 +119,7 @@ pub fn validate_bootstrap_choice(
         snapshot,
         election,
         &candidate.data_lost_if_elected,
-        outside_losses,
+        other_losses,
     );
     if choice
         .accepted_loss
@@ -135,7 +135,7 @@ pub fn validate_bootstrap_choice(
         requested_members,
         election,
         &candidate.data_lost_if_elected,
-        outside_losses,
+        other_losses,
     ))
 }
 
@@ -143,23 +143,23 @@ fn combined_loss_token(
     snapshot: &Snapshot,
     election: &Election,
     losses: &[BootstrapDataLoss],
-    outside_losses: &[(DataLossToken, String)],
+    other_losses: &[(DataLossToken, String)],
 ) -> DataLossToken {
     let members_loss = (!losses.is_empty()).then(|| loss_token_for(snapshot, election, losses));
     DataLossToken::join(
         members_loss
             .iter()
-            .chain(outside_losses.iter().map(|(loss, _)| loss)),
+            .chain(other_losses.iter().map(|(loss, _)| loss)),
     )
 }
 
-fn data_loss_refusal(
+pub fn data_loss_refusal(
     snapshot: &Snapshot,
     pod: &str,
     requested_members: Option<u32>,
     election: &Election,
     losses: &[BootstrapDataLoss],
-    outside_losses: &[(DataLossToken, String)],
+    other_losses: &[(DataLossToken, String)],
 ) -> Refusal {
     let summary = if election.unread_members().is_empty() {
         format!("a bootstrap of {pod} erases data that only other members have")
@@ -175,7 +175,7 @@ fn data_loss_refusal(
                 .iter()
                 .flat_map(|lost| describe_loss(snapshot, election, lost))
                 .chain(
-                    outside_losses
+                    other_losses
                         .iter()
                         .map(|(_, description)| description.clone()),
                 )
@@ -185,7 +185,7 @@ fn data_loss_refusal(
         .suggest_plugin_command(&bootstrap_command_line(
             pod,
             requested_members,
-            &combined_loss_token(snapshot, election, losses, outside_losses).0,
+            &combined_loss_token(snapshot, election, losses, other_losses).0,
         ))
 }
 

@@ -429,6 +429,7 @@ impl<'a> ExternalMembersComparison<'a> {
             && matches!(
                 self.bootstrap_node_state.last_component,
                 LastPrimaryComponent::HasUnknownMembers { .. }
+                    | LastPrimaryComponent::OtherMemberStoppedLater { .. }
             )
         {
             let advice = format!(

@@ -255,7 +255,7 @@ fn member_count_from_pvcs(snapshot: &Snapshot) -> u32 {
 }
 
 /// The PVCs of ordinals outside of `range`.
-fn pvcs_outside_range(snapshot: &Snapshot, range: OrdinalRange) -> Result<Vec<String>, Why> {
+pub fn pvcs_outside_range(snapshot: &Snapshot, range: OrdinalRange) -> Result<Vec<String>, Why> {
     let set = &snapshot.objects.stateful_set;
     let is_outside_range = |ordinal: Ordinal| !range.ordinals().any(|wanted| wanted == ordinal);
     let claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
+use crate::decide::loss_token::DataLossToken;
+use crate::decide::operation::galera::progress::BootstrapChoice;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::VolumeReadResults;
 use crate::decide::operation::plan::{Decision, Plan};
@@ -73,8 +75,8 @@ fn reset_to_new_operation(snapshot: &Snapshot, recovery: &mut NewOperation, seqn
         ..VolumeReadResults::default()
     };
 
-    if let Action::RecoverPositions { datadirs } =
-        &recovery_plan(snapshot, recovery).steps[0].action
+    if let Ok(Decision::Proceed(plan)) = recovery.decide_next(snapshot)
+        && let Action::RecoverPositions { datadirs } = &plan.steps[0].action
     {
         let positions = datadirs.keys().map(|ordinal| {
             let position = GaleraPosition {
@@ -94,6 +96,36 @@ fn reset_to_new_operation(snapshot: &Snapshot, recovery: &mut NewOperation, seqn
     }
 }
 
+fn accept_loss_of(recovery: &mut NewOperation, loss: &str) {
+    recovery.bootstrap().recovery.bootstrap_choice = Some(BootstrapChoice {
+        ordinal: BOOTSTRAP_NODE.ordinal,
+        accepted_loss: Some(DataLossToken(loss.to_owned())),
+    });
+}
+
+#[test]
+fn what_an_isolated_member_wrote_is_erased_only_if_that_is_accepted() {
+    let seqnos = [150, 149, 200];
+    let (snapshot, mut recovery) = stopped_cluster(seqnos, 0);
+    reset_to_new_operation(&snapshot, &mut recovery, seqnos);
+    let Ok(Decision::Refuse(refusal)) = recovery.decide_next(&snapshot) else {
+        panic!("it is not refused");
+    };
+    let commands = format!("{:?}", refusal.suggested_commands);
+    assert!(
+        commands.contains("--accept-data-loss=db-0:alone-until-150"),
+        "{commands}"
+    );
+
+    accept_loss_of(&mut recovery, "db-0:alone-until-150");
+    assert_eq!(
+        recovery_plan(&snapshot, &recovery)
+            .possible_data_losses
+            .len(),
+        1
+    );
+}
+
 #[test]
 fn members_of_an_isolated_component_are_remembered_between_two_writes() {
     for (seqnos, isolated) in [([150, 149, 200], 0), ([149, 150, 200], 1)] {
@@ -103,6 +135,7 @@ fn members_of_an_isolated_component_are_remembered_between_two_writes() {
             for _ in 0..4 {
                 if is_interrupted {
                     reset_to_new_operation(&snapshot, &mut recovery, seqnos);
+                    accept_loss_of(&mut recovery, &format!("db-{isolated}:alone-until-150"));
                 }
                 let next = recovery_plan(&snapshot, &recovery)
                     .steps

@@ -3,10 +3,13 @@
 use crate::decide::bootstrap_election::{
     BootstrapEligibility, Election, ElectionCandidate, ElectionOutcome,
 };
+use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::galera::bootstrap_sequence::{
     bootstrap_sequence_steps, cleanup_steps,
 };
-use crate::decide::operation::galera::chosen_bootstrap_node::validate_bootstrap_choice;
+use crate::decide::operation::galera::chosen_bootstrap_node::{
+    data_loss_refusal, validate_bootstrap_choice,
+};
 use crate::decide::operation::galera::outside_members::ExternalMembersComparison;
 use crate::decide::operation::galera::progress::{BootstrapChoice, BootstrapProgress};
 use crate::decide::operation::galera::trial_start;
@@ -42,13 +45,19 @@ pub(super) fn plan_bootstrap_of_chosen_member(
         return Decision::Refuse(refusal);
     }
 
-    let outside_losses = outside
+    let mut other_losses = outside
         .as_ref()
         .map(ExternalMembersComparison::loss_tokens_and_descriptions)
         .unwrap_or_default();
+    other_losses.extend(losses_of_isolated_members(
+        snapshot,
+        memo,
+        choice.ordinal,
+        &election,
+    ));
     let members = progress.recovery.member_count_from_user;
     let (bootstrap_node, loss) =
-        match validate_bootstrap_choice(snapshot, choice, members, &election, &outside_losses) {
+        match validate_bootstrap_choice(snapshot, choice, members, &election, &other_losses) {
             Ok(chosen) => chosen,
             Err(refusal) => return Decision::Refuse(refusal),
         };
@@ -113,6 +122,18 @@ pub(super) fn plan_bootstrap_of_elected_member(
         return Ok(Decision::Refuse(refusal));
     }
 
+    let isolated_losses = losses_of_isolated_members(snapshot, memo, ordinal, &election);
+    if !isolated_losses.is_empty() {
+        return Ok(Decision::Refuse(data_loss_refusal(
+            snapshot,
+            &snapshot.pod_name(ordinal),
+            progress.recovery.member_count_from_user,
+            &election,
+            &election.candidates[&ordinal].data_lost_if_elected,
+            &isolated_losses,
+        )));
+    }
+
     // The evidence is shown before anything is started (safety A10).
     let mut description = format!(
         "use {} as the bootstrap node: {}",
@@ -151,6 +172,31 @@ pub(super) fn plan_bootstrap_of_elected_member(
         notes,
         ..Plan::default()
     }))
+}
+
+/// The writes that members may have accepted alone, which an SST from `bootstrap_node` erases.
+fn losses_of_isolated_members(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: Ordinal,
+    election: &Election,
+) -> Vec<(DataLossToken, String)> {
+    let position_of = |ordinal| election.candidates.get(&ordinal)?.known_position();
+    let files = &memo.volume_read_results.data_directories;
+    let isolated = position_of(bootstrap_node)
+        .into_iter()
+        .flat_map(|at| possibly_diverged_members(at, election, files));
+
+    let loss_of = |ordinal| {
+        let (pod, seqno) = (snapshot.pod_name(ordinal), position_of(ordinal)?.seqno);
+        Some((
+            DataLossToken(format!("{pod}:alone-until-{seqno}")),
+            format!(
+                "lost: what clients wrote to {pod} alone, if anything: its files show a primary component of its own, up to seqno {seqno}"
+            ),
+        ))
+    };
+    isolated.filter_map(loss_of).collect()
 }
 
 fn record_election_step(

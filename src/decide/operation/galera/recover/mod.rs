@@ -261,11 +261,14 @@ fn compare_with_external_members<'a>(
     ordinal: Ordinal,
     election: &Election,
 ) -> Option<ExternalMembersComparison<'a>> {
+    let left_over =
+        super::scaled_to_zero::pvcs_outside_range(snapshot, memo.original_ordinal_range);
+    let was_scaled_in = left_over.is_ok_and(|claims| !claims.is_empty());
     let bootstrap_data = BootstrapNodeState::from_candidate(
         ordinal,
         election,
         &memo.volume_read_results.data_directories,
-        progress.recovery.member_count_from_user.is_some(),
+        was_scaled_in || progress.recovery.member_count_from_user.is_some(),
     )?;
     Some(ExternalMembersComparison::new(
         snapshot,

@@ -215,10 +215,28 @@ fn wrong_one(stage: &TestStage) -> Result<()> {
     .map(drop)
 }
 
-/// Recovers from the stopped set: a member of the majority is bootstrapped, and the plan says what
-/// happens to the other side.
+/// Recovers from the stopped set: a member of the majority is bootstrapped, once the loss of the
+/// other side is accepted.
 fn without_the_wrong_one(stage: &TestStage, history: &str) -> Result<Duration> {
-    let recovered = from_zero(stage)?;
+    let refused = run_recovery_command(stage, &[&RECOVER_ARGS[..], &["--replicas", "3"]].concat())?;
+    let printed = refused.document.to_string();
+    let command = printed
+        .split('"')
+        .find_map(|text| text.strip_prefix("kubectl mariadb galera bootstrap "));
+    let command = command.with_context(|| refused.describe_run())?;
+    ensure!(
+        refused.output.code == Some(5) && command.contains("db-2:alone-until-"),
+        "{command}"
+    );
+
+    run_recovery_command(stage, &["operation", "abort", "-y"])?;
+    let flags = command.split(' ').take_while(|word| *word != "-n");
+    let bootstrap: Vec<&str> = ["galera", "bootstrap", "-y"]
+        .into_iter()
+        .chain(flags)
+        .collect();
+    let recovered = run_recovery_command(stage, &bootstrap)?;
+    recovered.ensure_outcome(0, "done")?;
     ensure_fully_recovered(stage, history)?;
     let told = recovered
         .describe_run()
