@@ -206,6 +206,37 @@ impl Snapshot {
         }
     }
 
+    /// The PVCs that the database container of this ordinal mounts for something other than the
+    /// server's files, such as dumps. The position of a server says nothing about their contents.
+    #[must_use]
+    pub fn claims_with_other_files(&self, ordinal: Ordinal) -> Vec<String> {
+        let set = self.stateful_set_of(ordinal);
+        let servers = self
+            .members
+            .values()
+            .filter_map(|it| it.server.as_result().ok());
+        let working_media = servers
+            .flat_map(|server| &server.working_folders)
+            .map(|(_, path)| {
+                self.storage_medium(ordinal, self.mount_containing(ordinal, path, None))
+            });
+        let folders = self.server_folders(ordinal).into_iter();
+        let mut known: Vec<_> = folders.map(|it| it.medium).chain(working_media).collect();
+        if self.objects.manager.operator().is_some() {
+            // It has only the configuration that the operator writes at each start.
+            known.push(StorageMedium::Claim(format!(
+                "galera-{}",
+                self.pod_name(ordinal)
+            )));
+        }
+
+        let mut claims: Vec<String> = set.server_claim_names(ordinal).collect();
+        let is_only_claim = claims.len() == 1;
+        claims
+            .retain(|name| !is_only_claim && !known.contains(&StorageMedium::Claim(name.clone())));
+        claims
+    }
+
     fn guess_data_folder(&self, ordinal: Ordinal) -> ServerFolder {
         let mount = self
             .stateful_set_of(ordinal)

@@ -43,6 +43,8 @@ pub struct LeftoverVolumes {
     /// Whether `scale` removed the replica when it had no data of its own, and no pod has used the
     /// volumes since.
     pub is_recorded_as_redundant: bool,
+    /// The names of the PVCs that are not for the server's files, and are not read.
+    pub claims_with_other_files: Vec<String>,
 }
 
 /// Why a blank PVC can be deleted in any state of the members.
@@ -155,6 +157,7 @@ pub fn find_leftovers(
             used_by,
             data_dir_state: Fact::Unknown(Why::NotRequested),
             is_recorded_as_redundant: redundant.contains(&ordinal),
+            claims_with_other_files: snapshot.claims_with_other_files(ordinal),
         }
     };
     found.into_iter().map(to_leftover).collect()
@@ -483,6 +486,44 @@ pub fn decide_leftover(
     member_data: &DataOnAllMembers,
     accepted: &[DataLossToken],
 ) -> LeftoverDecision {
+    let decision = decide_by_server_files(leftover, isolated, member_data, accepted);
+    let unread: Vec<&PvcDetails> = (leftover.claims.iter())
+        .filter(|it| !it.is_blank && leftover.claims_with_other_files.contains(&it.name))
+        .collect();
+    let (reason, loss) = match decision {
+        _ if unread.is_empty() => return decision,
+        LeftoverDecision::Keep {
+            loss_to_accept: None,
+            ..
+        } => return decision,
+        LeftoverDecision::Keep {
+            reason,
+            loss_to_accept: loss,
+        }
+        | LeftoverDecision::Delete {
+            reason,
+            accepted_loss: loss,
+        } => (reason, loss),
+    };
+
+    let names: Vec<&str> = unread.iter().map(|claim| claim.name.as_str()).collect();
+    let others = unread
+        .iter()
+        .map(|it| DataLossToken(format!("{}:unknown:{}", it.name, it.uid)));
+    let losses: Vec<DataLossToken> = loss.into_iter().chain(others).collect();
+    let reason = format!(
+        "the files on {} are not the server's, and were not read; of the data: {reason}",
+        names.join(", ")
+    );
+    delete_if_accepted(reason, DataLossToken::join(&losses), accepted)
+}
+
+fn decide_by_server_files(
+    leftover: &LeftoverVolumes,
+    isolated: Option<&LeftoverVolumes>,
+    member_data: &DataOnAllMembers,
+    accepted: &[DataLossToken],
+) -> LeftoverDecision {
     let keep = |reason: String| LeftoverDecision::Keep {
         reason,
         loss_to_accept: None,
@@ -602,7 +643,18 @@ pub fn decide_leftover(
         .claims
         .first()
         .map_or("", |claim| claim.name.as_str());
-    let loss = DataLossToken(format!("{name}:{lost_data}"));
+    delete_if_accepted(
+        reason,
+        DataLossToken(format!("{name}:{lost_data}")),
+        accepted,
+    )
+}
+
+fn delete_if_accepted(
+    reason: String,
+    loss: DataLossToken,
+    accepted: &[DataLossToken],
+) -> LeftoverDecision {
     // One value of the flag may name several volumes, and one volume several GTID ranges.
     if loss.individual_losses().all(|part| {
         accepted

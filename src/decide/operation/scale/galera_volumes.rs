@@ -229,6 +229,20 @@ pub fn record_preexisting_pvcs(
         )));
     }
 
+    let unread: Vec<String> = (stale_claims.keys())
+        .flat_map(|ordinal| snapshot.claims_with_other_files(*ordinal))
+        .collect();
+    if scale.existing_volume_policy == ExistingVolumePolicy::Prune && !unread.is_empty() {
+        let summary = format!(
+            "the files on {} are not the server's, and no member has a copy",
+            unread.join(", ")
+        );
+        let command = format!("pvc prune {}", snapshot.target.name);
+        return Ok(Some(
+            Refusal::new(&rules::STALE_VOLUME, summary).suggest_plugin_command(&command),
+        ));
+    }
+
     let expected_count = |ordinal: &Ordinal| {
         snapshot
             .objects

@@ -861,6 +861,7 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
             find_leftovers(&healthy_replication(), &data_volumes(4), &known_mounts(&[])).remove(0);
         LeftoverVolumes {
             is_recorded_as_redundant: false,
+            claims_with_other_files: Vec::new(),
             data_dir_state: Fact::Known(files),
             ..leftover
         }
@@ -959,4 +960,34 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
         !is_same_history(&members, &another),
         "the primary has lost transactions"
     );
+}
+
+#[test]
+fn a_pvc_for_other_files_is_not_judged_by_the_data_directory() {
+    let mut snapshot = healthy_galera();
+    let set = &mut snapshot.objects.stateful_set;
+    set.claim_template_names = vec!["data".to_owned(), "dumps".to_owned()];
+    set.pod_layout.mounts = [("data", "/var/lib/mysql"), ("dumps", "/dumps")]
+        .map(|(volume, path)| Mount {
+            path: path.to_owned(),
+            volume: volume.to_owned(),
+            source: VolumeSource::Claim,
+            shared_pvc_name: None,
+        })
+        .into();
+    let volumes = ["data-db-3", "dumps-db-3"].map(bound_volume);
+    let leftovers = find_leftovers(&snapshot, &volumes, &Fact::Known(PodsByPvc::new()));
+    let members = data_on_all_members(&snapshot).unwrap();
+    let is_deleted = |accepted: &str| {
+        let accepted = [DataLossToken(accepted.to_owned())];
+        matches!(
+            decide_leftover(&leftovers[0], None, &members, &accepted),
+            LeftoverDecision::Delete { .. }
+        )
+    };
+
+    assert!(!is_deleted("data-db-3:unknown:uid-data-db-3"));
+    assert!(is_deleted(
+        "data-db-3:unknown:uid-data-db-3+dumps-db-3:unknown:uid-dumps-db-3"
+    ));
 }

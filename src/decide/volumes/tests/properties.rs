@@ -227,6 +227,7 @@ fn scenario_leftovers(world: &PruneScenario) -> Vec<LeftoverVolumes> {
         &(Option<ActualData>, FileEvidence, bool, bool),
     )| LeftoverVolumes {
         is_recorded_as_redundant: false,
+        claims_with_other_files: Vec::new(),
         pod: String::new(),
         ordinal: Ordinal::new(u32::try_from(first + number).unwrap()),
         claims: vec![bound_claim(first + number)],
