@@ -11,8 +11,9 @@ use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::database_name::is_database_name;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
+use crate::model::table::ComparableTable;
 use crate::model::topology::Topology;
-use crate::observe::comparison::{ComparedServerConnection, compare_table};
+use crate::observe::comparison::{ComparedServerConnection, add_extra_definitions, compare_table};
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::verified::VerifyDataReport;
@@ -110,8 +111,10 @@ async fn compare_servers(
         .list_tables()
         .await
         .map_err(|why| Failure::new(FailureKind::Unobserved, why.to_string()))?;
-    let is_selected =
-        |database: &String| args.database.is_empty() || args.database.contains(database);
+    let is_selected = |table: &ComparableTable| {
+        is_database_name(&table.database)
+            && (args.database.is_empty() || args.database.contains(&table.database))
+    };
     if let Some(missing) = args
         .database
         .iter()
@@ -122,10 +125,7 @@ async fn compare_servers(
             format!("{} has no database {missing} with tables", reference.pod),
         ));
     }
-    let tables: Vec<_> = tables
-        .into_iter()
-        .filter(|table| is_database_name(&table.database) && is_selected(&table.database))
-        .collect();
+    let tables: Vec<_> = tables.into_iter().filter(is_selected).collect();
 
     let mut last_report = Instant::now();
     let mut rows = 0;
@@ -145,6 +145,14 @@ async fn compare_servers(
             }
         };
         compared.push(compare_table(&mut reference, &mut others, table, report_progress).await);
+    }
+
+    for other in &mut others {
+        let listed =
+            add_extra_definitions(&mut reference, other, &tables, is_selected, &mut compared);
+        if let Err(why) = listed.await {
+            unread_members.push((other.pod.clone(), why.to_string()));
+        }
     }
 
     Ok(VerifyDataReport::new(

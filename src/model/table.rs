@@ -21,6 +21,8 @@ pub struct TableColumn {
     /// Whether the column can hold values of several megabytes. Such values are hashed separately,
     /// because a concatenated row larger than `max_allowed_packet` would become NULL.
     pub can_hold_large_values: bool,
+    /// Whether it is a `FLOAT`, whose text has only six digits.
+    pub is_float: bool,
 }
 
 /// Whether a value of this type can have megabytes.
@@ -108,7 +110,11 @@ impl ComparableTable {
     /// boundaries between values.
     fn row_checksum_expression(&self) -> String {
         let value = |column: &TableColumn| {
-            let value = format!("CAST({} AS BINARY)", quote_name(&column.name));
+            let mut value = quote_name(&column.name);
+            if column.is_float {
+                value = format!("CAST({value} AS DOUBLE)");
+            }
+            let value = format!("CAST({value} AS BINARY)");
             if column.can_hold_large_values {
                 format!("QUOTE(MD5({value}))")
             } else {
@@ -194,11 +200,12 @@ impl ComparableTable {
         )
     }
 
-    /// The query for the number of rows in a range, and their combined checksum.
+    /// The query for the number of rows in a range, and the sum of their checksums. With XOR,
+    /// equal rows would cancel each other.
     #[must_use]
     pub fn range_checksum_query(&self, range: &KeyRange) -> String {
         format!(
-            "SELECT COUNT(*), COALESCE(BIT_XOR({}), 0) FROM {}{}",
+            "SELECT COUNT(*), COALESCE(SUM({}), 0) FROM {}{}",
             self.row_checksum_expression(),
             self.qualified_name(),
             self.where_clause(range)

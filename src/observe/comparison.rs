@@ -178,6 +178,7 @@ impl ComparedServerConnection {
             let column = TableColumn {
                 name,
                 can_hold_large_values: is_large_data_type(&kind),
+                is_float: kind == "float",
             };
             columns.entry((database, table)).or_default().push((
                 column,
@@ -279,6 +280,53 @@ async fn compare_until_stable(
     }
 
     Err(ComparisonError::RowsKeepChanging)
+}
+
+/// Marks the tables and columns that only `other` has as not compared. `tables` are those of the
+/// reference server before the comparison; what a client has created since does not count.
+pub async fn add_extra_definitions(
+    reference: &mut ComparedServerConnection,
+    other: &mut ComparedServerConnection,
+    tables: &[ComparableTable],
+    is_selected: impl Fn(&ComparableTable) -> bool,
+    compared: &mut Vec<ComparedTable>,
+) -> Result<(), ComparisonError> {
+    let found = other.list_tables().await?;
+    let current = reference.list_tables().await?;
+    let known_columns: BTreeSet<_> = (tables.iter().chain(&current))
+        .flat_map(|table| {
+            table
+                .columns
+                .iter()
+                .map(move |it| (&table.database, &table.name, &it.name))
+        })
+        .collect();
+
+    for table in found.iter().filter(|table| is_selected(table)) {
+        let mut columns = table.columns.iter().map(|column| &column.name);
+        let Some(extra) =
+            columns.find(|it| !known_columns.contains(&(&table.database, &table.name, *it)))
+        else {
+            continue;
+        };
+        let result = (compared.iter_mut())
+            .filter(|it| it.database == table.database && it.name == table.name)
+            .flat_map(|it| &mut it.results_by_pod)
+            .find(|(pod, _)| *pod == other.pod);
+        let lacks =
+            |what: &str| TableMatch::Unknown(format!("{} does not have {what}", reference.pod));
+        match result {
+            Some((_, result @ TableMatch::Same)) => *result = lacks(&format!("its column {extra}")),
+            Some(_) => {}
+            None => compared.push(ComparedTable {
+                database: table.database.clone(),
+                name: table.name.clone(),
+                reference_row_count: 0,
+                results_by_pod: vec![(other.pod.clone(), lacks("this table"))],
+            }),
+        }
+    }
+    Ok(())
 }
 
 /// Compares one table on all servers. `report_progress` receives the number of rows of each chunk.

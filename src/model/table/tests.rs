@@ -17,6 +17,7 @@ fn table() -> ComparableTable {
         columns: vec![TableColumn {
             name: "id".to_owned(),
             can_hold_large_values: false,
+            is_float: false,
         }],
         primary_key,
     }

@@ -67,6 +67,7 @@ pub fn differences(stage: &TestStage) -> Result<()> {
     );
 
     cluster.sql(primary, &format!("DROP TABLE {WRITER_DATABASE}.still"))?;
+    hidden_differences(stage, primary, other, alone)?;
     cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     stage.expect_status(&ExpectedStatus::default())?;
     stage.record_result(TrialRecord {
@@ -76,4 +77,29 @@ pub fn differences(stage: &TestStage) -> Result<()> {
         duration: Some(took),
         acknowledged_rows: Some(written.acknowledged.row_count()),
     })
+}
+
+/// Pairs of equal rows, the last digits of a `FLOAT`, and a table and a column of `other` alone.
+fn hidden_differences(stage: &TestStage, primary: u32, other: u32, alone: &str) -> Result<()> {
+    let verify = ["verify-data", "db", "-D", "hidden"];
+    stage.cluster.sql(
+        primary,
+        "CREATE DATABASE hidden; USE hidden; CREATE TABLE wide (i INT PRIMARY KEY);
+         CREATE TABLE pairs (v INT); INSERT INTO pairs VALUES (1), (1);
+         CREATE TABLE floats (i INT PRIMARY KEY, v FLOAT); INSERT INTO floats VALUES (1, 1234567)",
+    )?;
+    run_expecting_exit(stage, &verify, 0)?;
+
+    let change = "USE hidden; UPDATE pairs SET v = 2; UPDATE floats SET v = 1234568;
+                  ALTER TABLE wide ADD v INT; CREATE TABLE extra (i INT)";
+    stage.cluster.sql(other, &format!("{alone}; {change}"))?;
+    let found = run_expecting_exit(stage, &verify, 3)?;
+    for table in ["pairs", "floats", "wide", "extra"] {
+        ensure!(
+            stdout_contains(&found, &format!("hidden.{table} on db-{other}")),
+            "{}",
+            describe_output(&found)
+        );
+    }
+    stage.cluster.sql(primary, "DROP DATABASE hidden").map(drop)
 }
