@@ -175,5 +175,12 @@ fn missing_audit_facts(snapshot: &Snapshot, facts: &AuditFacts) -> MissingFacts 
 
     let mut missing = missing_facts(snapshot);
     missing.required.extend(unread_variables);
+    if let Err(why @ (Why::TimedOut(_) | Why::Failed(_))) = facts.unusual_tables.as_result() {
+        missing.required.push(MissingFact {
+            subject: "tables",
+            pod: None,
+            why: why.clone(),
+        });
+    }
     missing
 }

@@ -569,8 +569,16 @@ impl PrimaryMove {
     pub fn switchover_note(&self, snapshot: &Snapshot) -> String {
         let old = snapshot.pod_name(self.from);
         let new = snapshot.pod_name(self.to);
+        let runs_events =
+            |ordinal| responding_server(snapshot, ordinal).map(|it| it.is_event_scheduler_on);
+        let events = if (runs_events(self.from), runs_events(self.to)) == (Some(true), Some(false))
+        {
+            format!("then stop, because event_scheduler is off on {new}: turn it on there")
+        } else {
+            format!("then run on {new}, and are disabled on {old}")
+        };
         format!(
-            "{} Scheduled events (`CREATE EVENT`) then run on {new}, and are disabled on {old}. Client connections to {old} are closed. Accounts that may write on a read-only server must not write meanwhile.",
+            "{} Scheduled events (`CREATE EVENT`) {events}. Client connections to {old} are closed. Accounts that may write on a read-only server must not write meanwhile.",
             self.client_routing_note(snapshot)
         )
     }

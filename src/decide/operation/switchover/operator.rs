@@ -193,6 +193,10 @@ fn operator_switchover_notes(
     );
 
     let mut all_notes = Vec::from_iter(warning);
+    all_notes.push(
+        "Before version 26.10, mariadb-operator deletes binary logs in a switchover. Save what you need of them first, with backup logs or backup errant."
+            .to_owned(),
+    );
     all_notes.push(gitops_note);
     all_notes
 }
