@@ -26,6 +26,13 @@ impl AccessibleBackup {
         Some(&backup.origin.as_ref()?.name)
     }
 
+    /// Leaves a local copy on this machine.
+    pub(in crate::commands) fn keep_on_disk(self) {
+        if let Some(mut file) = self.local_file {
+            file.keep_on_disk();
+        }
+    }
+
     /// Makes a backup readable for a temporary server. A backup in a bucket is downloaded to the
     /// current folder, and a local backup has its checksum verified.
     pub(in crate::commands) async fn prepare(

@@ -23,7 +23,9 @@ use crate::decide::schedules::object_reference;
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::place::{BackupLocation, OperatorBackupName};
+use crate::model::fact::Why;
 use crate::model::operator::BackupKind;
+use crate::model::snapshot::Snapshot;
 use crate::observe::restores::list_restores;
 use crate::output::Printer;
 use crate::output::operator_restore::OperatorRestoreReport;
@@ -67,19 +69,34 @@ async fn run_restore(
     let group = operator
         .ok_or_else(|| OperatorRestoreError::NoOperator(target.name.clone()))?
         .api_group;
-    let journal = snapshot.objects.journal_summary.as_result().ok();
-    if let Some(unfinished) = journal.and_then(|journal| journal.unfinished_operation.as_ref()) {
-        let cluster = target.name.clone();
-        let goal = unfinished.name.clone();
-        return Err(OperatorRestoreError::OtherOperationUnfinished { cluster, goal }.into());
-    }
+    let check_cluster = async |snapshot: &Snapshot| {
+        let journal = snapshot
+            .objects
+            .journal_summary
+            .as_result()
+            .map_err(|why| {
+                let kind = match why {
+                    Why::Forbidden(_) => FailureKind::Forbidden,
+                    _ => FailureKind::Unobserved,
+                };
+                Failure::new(
+                    kind,
+                    format!("it is unknown whether another operation is running: {why}"),
+                )
+            })?;
+        if let Some(unfinished) = &journal.unfinished_operation {
+            let cluster = target.name.clone();
+            let goal = unfinished.name.clone();
+            return Err(OperatorRestoreError::OtherOperationUnfinished { cluster, goal }.into());
+        }
 
-    let primary =
-        choose_server(&snapshot, &ServerSelector::Primary, SqlEffect::ChangesData)?.ordinal;
-    let runs = list_restores(api, &snapshot)
-        .await
-        .map_err(JobError::from)?;
-    let superseded = restore_runs_to_replace(&runs)?;
+        let primary =
+            choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ChangesData)?.ordinal;
+        let runs = list_restores(api, snapshot).await.map_err(JobError::from)?;
+        restore_runs_to_replace(&runs)?;
+        Ok::<_, Failure>((PodRef::for_member(snapshot, primary), runs))
+    };
+    let (primary, _) = check_cluster(&snapshot).await?;
 
     let (file, dumped_tables) = Box::pin(verify_newest_dump(&cluster, &args.from, printer)).await?;
     let read_object = async |resource, name: &str| {
@@ -93,14 +110,14 @@ async fn run_restore(
         &process.clock.now().strftime("%Y%m%d%H%M%S").to_string(),
     )?;
 
-    let restore = OperatorRestore {
+    let mut restore = OperatorRestore {
         job_client: JobClient {
             api,
             namespace: &target.namespace,
             poll_interval: process.pace.check,
         },
         group,
-        primary: PodRef::for_member(&snapshot, primary),
+        primary,
     };
 
     let mut report = OperatorRestoreReport::planned_restore(
@@ -122,6 +139,11 @@ async fn run_restore(
         let answer = async { Ok(asker.confirm_loss(question, &target.name, printer).await) };
         ensure_confirmed(run_until_interrupted(process.signals, answer).await?)?;
     }
+
+    // Reading the dump and the confirmation may have taken long.
+    let (primary, runs) = check_cluster(&cluster.observe(request.pod_timeout).await?).await?;
+    restore.primary = primary;
+    let superseded = restore_runs_to_replace(&runs)?;
 
     let running = async {
         let created = restore.run(&object, &superseded, |text| printer.print_progress(text));

@@ -70,6 +70,7 @@ impl StepExecutor<'_> {
             return Ok(PreRestoreDump {
                 file_info: None,
                 databases: Vec::new(),
+                omissions: Vec::new(),
             });
         }
 
@@ -92,6 +93,7 @@ impl StepExecutor<'_> {
         Ok(PreRestoreDump {
             file_info: Some(backup.file),
             databases: names,
+            omissions: backup.omissions,
         })
     }
 
@@ -139,7 +141,8 @@ impl StepExecutor<'_> {
         let restorer = self.restorer(snapshot, ordinal, &job);
         let remarks = match restorer.load_in_place(&mut session).await {
             Err(RestoreStepError::LoadFailed(error @ LoadError::Rejected { .. }))
-                if planned_job.is_some() =>
+                if planned_job.is_some()
+                    && matches!(&self.operation_details, Some(Task::InPlaceRestore(it)) if it.can_revert_without_loss()) =>
             {
                 return Ok(RestoreStepResult::StatementRejected(error.to_string()));
             }

@@ -32,7 +32,7 @@ use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::process::{Process, run_async, run_until_interrupted};
 
-use super::{absolute_path_string, ensure_binlogs_cover_time};
+use super::{absolute_path_string, ensure_binlogs_cover_time, may_be_unfinished};
 
 /// The length of the id in the names of a restore's temporary databases.
 const RESTORE_ID_LENGTH: usize = 6;
@@ -64,10 +64,7 @@ pub(super) fn run_logical_restore(
             let intent = Intent::LogicalRestore(Box::new(restore));
             let exit =
                 begin_cluster_operation(&intent, request, &args.cluster_change, process, printer);
-            (
-                exit,
-                matches!(exit, Exit::Failed | Exit::TimedOut | Exit::Interrupted),
-            )
+            (exit, may_be_unfinished(exit))
         }
         Err(failure) => (printer.print_failure(&failure), false),
     };

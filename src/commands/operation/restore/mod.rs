@@ -18,6 +18,8 @@ use crate::decide::restore::scope::RestoreSelection;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::BackupCreationMethod;
 use crate::model::backup::place::BackupLocation;
+use crate::model::snapshot::Snapshot;
+use crate::observe::{ObserveOptions, observe_if_it_has_peers};
 use crate::output::Printer;
 use crate::process::{Process, run_async};
 
@@ -39,19 +41,33 @@ pub fn run_restore(
             false,
             prepare_physical_restore(request, args, process, printer),
         ) {
-            // A copy from a bucket is deleted after the operation.
-            Ok((restore_request, _local_copy)) => begin_cluster_operation(
-                &Intent::PhysicalRestore(Box::new(restore_request)),
-                request,
-                &args.cluster_change,
-                process,
-                printer,
-            ),
+            Ok((restore_request, local_copy)) => {
+                let intent = Intent::PhysicalRestore(Box::new(restore_request));
+                let exit = begin_cluster_operation(
+                    &intent,
+                    request,
+                    &args.cluster_change,
+                    process,
+                    printer,
+                );
+                if let Some(copy) = local_copy.filter(|_| may_be_unfinished(exit)) {
+                    copy.keep_on_disk();
+                }
+                exit
+            }
             Err(failure) => printer.print_failure(&failure),
         };
     }
 
     logical::run_logical_restore(request, args, process, printer)
+}
+
+/// Whether `operation resume` may still need the local copy of a backup after this exit.
+const fn may_be_unfinished(exit: Exit) -> bool {
+    matches!(
+        exit,
+        Exit::Failed | Exit::TimedOut | Exit::Interrupted | Exit::Forbidden | Exit::Unobserved
+    )
 }
 
 async fn prepare_physical_restore(
@@ -92,18 +108,25 @@ async fn prepare_physical_restore(
     }
     ensure_binlogs_cover_time(&site, request, args, printer).await?;
 
-    let local_copy = if args.cluster_change.write.dry_run == DryRun::None {
-        Some(
-            AccessibleBackup::prepare(
-                &args.from,
-                &site.storage_opener(&HelperPodArgs::default()),
-                printer,
+    let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
+    let cluster = observe_if_it_has_peers(&site.api, &site.target, observe_options).await?;
+    let peer_stateful_set = (cluster.iter().flat_map(Snapshot::stateful_sets))
+        .find(|set| set.name != site.target.name && set.replicas > 0)
+        .map(|set| set.name.clone());
+
+    let local_copy =
+        if peer_stateful_set.is_none() && args.cluster_change.write.dry_run == DryRun::None {
+            Some(
+                AccessibleBackup::prepare(
+                    &args.from,
+                    &site.storage_opener(&HelperPodArgs::default()),
+                    printer,
+                )
+                .await?,
             )
-            .await?,
-        )
-    } else {
-        None
-    };
+        } else {
+            None
+        };
     if let (Some(local_copy), Some(_)) = (&local_copy, args.to_time) {
         local_copy
             .download_stored_binlogs(&site.storage_opener(&HelperPodArgs::default()))
@@ -132,6 +155,7 @@ async fn prepare_physical_restore(
             backup_argument: args.from.to_string(),
             member_count: args.replicas,
             new_state_uuid,
+            peer_stateful_set,
         },
         local_copy,
     ))

@@ -75,7 +75,11 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
         )
     }) {
         Some((Task::PhysicalRestore(replacing), members)) if replacing.may_be_partly_replaced() => {
-            builder.push_plugin_command(&[
+            let until = replacing
+                .restore_point
+                .replay_binlogs_until
+                .map(|time| format!("--to-time={time}"));
+            let mut words = vec![
                 "restore",
                 &snapshot.target.name,
                 "--method",
@@ -84,7 +88,9 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
                 &replacing.restore_point.backup_location,
                 "--replicas",
                 &members,
-            ]);
+            ];
+            words.extend(until.as_deref());
+            builder.push_plugin_command(&words);
         }
         _ => builder.push_commands_to_start_members(operation, has_stop_record),
     }
@@ -460,6 +466,19 @@ impl ManualCommandList<'_> {
             }
             Task::RebuildReplica(renewed) => self.push_rebuild_commands(renewed, operation),
             Task::InPlaceRestore(restoring) => {
+                if restoring.is_partly_loaded()
+                    && restoring
+                        .pre_restore_dump
+                        .as_ref()
+                        .is_some_and(|saved| saved.file_info.is_some())
+                {
+                    self.push_plugin_command(&[
+                        "restore",
+                        name,
+                        "--from",
+                        &restoring.pre_restore_dump_path,
+                    ]);
+                }
                 for ordinal in restoring.servers_still_read_only(snapshot) {
                     self.push_plugin_command(&[
                         "sql",
@@ -469,18 +488,6 @@ impl ManualCommandList<'_> {
                         "--write",
                         "-e",
                         "SET GLOBAL read_only=OFF",
-                    ]);
-                }
-                if restoring
-                    .pre_restore_dump
-                    .as_ref()
-                    .is_some_and(|saved| saved.file_info.is_some())
-                {
-                    self.push_plugin_command(&[
-                        "restore",
-                        name,
-                        "--from",
-                        &restoring.pre_restore_dump_path,
                     ]);
                 }
             }

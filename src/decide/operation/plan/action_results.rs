@@ -74,4 +74,7 @@ pub struct PreRestoreDump {
     #[serde(rename = "dump")]
     pub file_info: Option<BackupFileInfo>,
     pub databases: Vec<String>,
+    /// The parts of these databases that a dump cannot hold.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub omissions: Vec<String>,
 }

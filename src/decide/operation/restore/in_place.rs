@@ -143,8 +143,13 @@ impl InPlaceRestore {
         saved: &PreRestoreDump,
     ) -> Step {
         let file = self.pre_restore_dump_path.clone();
+        let exceptions: String = saved
+            .omissions
+            .iter()
+            .map(|part| format!("; this loses {part}"))
+            .collect();
         let description = format!(
-            "load {file} on {}: the databases as they were before",
+            "load {file} on {}: the databases as they were before{exceptions}",
             snapshot.pod_name(ordinal)
         );
         let added = self
@@ -160,6 +165,22 @@ impl InPlaceRestore {
             databases_to_drop: added.cloned().collect(),
         };
         Step::new("load what was saved", description, action)
+    }
+
+    fn saved_file_remarks(&self) -> impl Iterator<Item = String> {
+        let omissions = self
+            .pre_restore_dump
+            .iter()
+            .flat_map(|saved| &saved.omissions);
+        omissions.map(|part| format!("{} lacks {part}.", self.pre_restore_dump_path))
+    }
+
+    /// Whether loading the saved file brings back all that the databases had.
+    #[must_use]
+    pub fn can_revert_without_loss(&self) -> bool {
+        self.pre_restore_dump
+            .as_ref()
+            .is_some_and(|saved| saved.omissions.is_empty())
     }
 
     /// Whether a partial load can simply be repeated, which is the case if the dump replaces every
@@ -191,32 +212,30 @@ impl InPlaceRestore {
         self.has_load_begun && !self.is_backup_loaded && !self.is_reverted_by_abort
     }
 
-    /// The step that dumps the partly loaded databases to a file, if clients may have written to
-    /// them. `is_writable` says whether any server currently accepts writes.
+    /// The step that dumps the databases to a file, if clients may have written to them since a load
+    /// began. `is_writable` says whether any server currently accepts writes.
     fn save_client_writes_step(&self, target: Ordinal, is_writable: bool) -> Option<Step> {
-        (self.is_partly_loaded() && (self.may_have_unsaved_client_writes || is_writable)).then(
-            || {
-                let databases = self.databases.clone();
-                let file = format!(
-                    "{}.{}",
-                    self.pre_restore_dump_path,
-                    self.files_with_writes_during_load.len() + 2
-                );
-                let description = format!(
-                    "save what clients have written to {} since the load began to {file}",
-                    self.format_database_names()
-                );
-                Step::new(
-                    "save later writes",
-                    description,
-                    Action::DumpDatabases {
-                        ordinal: target,
-                        databases,
-                        file,
-                    },
-                )
-            },
-        )
+        (self.has_load_begun && (self.may_have_unsaved_client_writes || is_writable)).then(|| {
+            let databases = self.databases.clone();
+            let file = format!(
+                "{}.{}",
+                self.pre_restore_dump_path,
+                self.files_with_writes_during_load.len() + 2
+            );
+            let description = format!(
+                "save what clients have written to {} since the load began to {file}",
+                self.format_database_names()
+            );
+            Step::new(
+                "save later writes",
+                description,
+                Action::DumpDatabases {
+                    ordinal: target,
+                    databases,
+                    file,
+                },
+            )
+        })
     }
 }
 
@@ -331,9 +350,10 @@ impl Procedure for InPlaceRestore {
                 self.pre_restore_dump_path
             ));
         }
+        lines.extend(self.saved_file_remarks());
         for file in &self.files_with_writes_during_load {
             lines.push(format!(
-                "A server had restarted during the load: what clients wrote then is in {file}."
+                "What clients wrote after the load began is in {file}."
             ));
         }
         lines.extend(self.closing_remarks.iter().cloned());
@@ -343,7 +363,12 @@ impl Procedure for InPlaceRestore {
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
         if matches!(step.action, Action::LoadDump { .. }) {
             self.has_load_begun = true;
+            self.is_backup_loaded = false;
             self.is_rolled_back_for_retry = false;
+        }
+        // Either the servers have been writable since the load began, or they are about to be.
+        if matches!(step.action, Action::SetReadOnly { .. }) {
+            self.may_have_unsaved_client_writes |= self.has_load_begun;
         }
     }
 
@@ -368,9 +393,6 @@ impl Procedure for InPlaceRestore {
                     self.files_with_writes_during_load.push(file.clone());
                 }
             }
-            Action::SetReadOnly {
-                read_only: true, ..
-            } => self.may_have_unsaved_client_writes |= self.is_partly_loaded(),
             Action::LoadDump { file, .. } if *file == self.pre_restore_dump_path && !aborting => {
                 self.is_rolled_back_for_retry = true;
             }
@@ -424,7 +446,7 @@ fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Res
         && !restore.can_repeat_partial_load()
     {
         steps.push(Step {
-            skips_confirmation: true,
+            skips_confirmation: saved.omissions.is_empty(),
             ..restore.load_pre_restore_dump_step(snapshot, target, saved)
         });
     }
@@ -511,8 +533,13 @@ fn read_only_warning(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<St
         .collect();
     (!read_only_pods.is_empty()).then(|| {
         format!(
-            "{} was not seen to be writable again: `operation abort` makes it so",
-            read_only_pods.join(", ")
+            "{} was not seen to be writable again: `operation {}` makes it so",
+            read_only_pods.join(", "),
+            if restore.is_backup_loaded {
+                "resume"
+            } else {
+                "abort"
+            }
         )
     })
 }

@@ -149,6 +149,7 @@ fn in_place_nothing_is_written_between_the_saved_copy_and_the_backup() {
         let nothing = PreRestoreDump {
             file_info: None,
             databases: Vec::new(),
+            omissions: Vec::new(),
         };
         let mut restore = begin_test_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6");
         assert_eq!(
@@ -175,14 +176,8 @@ fn in_place_nothing_is_written_between_the_saved_copy_and_the_backup() {
             IN_PLACE_STEP_IDS[3],
         ];
         assert_eq!(next_step_ids(&restore, &snapshot), with_later_writes);
+        complete_next_step(&mut restore, &snapshot, RestoreStepResult::Done(Vec::new()));
         make_all_read_only(&mut snapshot);
-        let read_only_action = Action::SetReadOnly {
-            ordinals: Vec::new(),
-            read_only: true,
-        };
-        restore
-            .task
-            .record_result(&read_only_action, &ActionResults::default(), false);
         assert_eq!(next_step_ids(&restore, &snapshot), with_later_writes[1..]);
 
         let save = Action::DumpDatabases {
@@ -214,6 +209,7 @@ fn a_script_that_has_stopped_halfway_runs_again_on_what_was_saved() {
     restore.restoring().pre_restore_dump = Some(PreRestoreDump {
         file_info: None,
         databases: Vec::new(),
+        omissions: Vec::new(),
     });
 
     assert_eq!(next_step_ids(&restore, &snapshot)[0], "load what was saved");
@@ -293,6 +289,7 @@ fn a_script_that_is_rejected_in_place_is_reverted_and_writes_return() {
     restore.restoring().pre_restore_dump = Some(PreRestoreDump {
         file_info: None,
         databases: Vec::new(),
+        omissions: Vec::new(),
     });
 
     let rejection = RestoreStepResult::StatementRejected("error 1064".to_owned());
@@ -333,5 +330,28 @@ fn the_servers_that_respond_are_made_writable_without_the_others() {
             .matches("db-")
             .count(),
         2
+    );
+}
+
+#[test]
+fn an_abort_after_the_load_first_saves_what_clients_have_written_since() {
+    let snapshot = healthy_replication();
+    let mut restore = begin_test_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6");
+    restore.restoring().has_load_begun = true;
+    restore.restoring().is_backup_loaded = true;
+    restore.restoring().pre_restore_dump = Some(PreRestoreDump {
+        file_info: None,
+        databases: Vec::new(),
+        omissions: vec!["the history of shop.t".to_owned()],
+    });
+
+    let Decision::Proceed(plan) = restore.task.plan_abort(&snapshot, &restore.memo, &[]) else {
+        panic!("no plan");
+    };
+    assert_eq!(plan.steps[1].id, "save later writes");
+    assert!(
+        plan.steps[2]
+            .description
+            .ends_with("this loses the history of shop.t")
     );
 }

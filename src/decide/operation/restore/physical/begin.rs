@@ -38,6 +38,8 @@ pub struct PhysicalRestoreRequest {
     pub member_count: Option<u32>,
     /// A random state UUID, which a Galera cluster gets after the restore.
     pub new_state_uuid: Uuid,
+    /// Another StatefulSet that has members of this cluster.
+    pub peer_stateful_set: Option<String>,
 }
 
 impl PhysicalRestoreRequest {
@@ -85,7 +87,9 @@ pub(super) fn examine_restore_target(
     if let Some(why) = unknown_reasons.find(|why| matches!(why, Why::Forbidden(_))) {
         return Err(why.clone().into());
     }
-    if let Some(refusal) = refuse_restore_into_standby(snapshot) {
+    if request.peer_stateful_set.is_none()
+        && let Some(refusal) = refuse_restore_into_standby(snapshot)
+    {
         return Err(refusal.into());
     }
 
@@ -105,6 +109,10 @@ fn collect_restore_target(
     stopped: Option<&ClusterStopRecord>,
     claims: &[&str],
 ) -> Result<PhysicalRestoreTarget, PhysicalRestoreObstacle> {
+    if let Some(peer) = &request.peer_stateful_set {
+        return Err(PhysicalRestoreObstacle::PeerStatefulSet(peer.clone()));
+    }
+
     let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
     // mariadb-operator scales the StatefulSet to 0 for a recovery of its own.
     let known_sizes = [

@@ -406,6 +406,20 @@ impl PhysicalRestore {
 
         let mut all_notes = vec![accounts_note.to_owned(), binlog_note.to_owned()];
         all_notes.extend(binlog_archive_warning(snapshot));
+        let claims = snapshot.objects.claims.as_result().into_iter().flatten();
+        let leftovers: Vec<&str> = claims
+            .map(|claim| claim.name.as_str())
+            .filter(|name| {
+                let ordinal = snapshot.objects.stateful_set.ordinal_of_claim(name);
+                ordinal.is_some_and(|it| !self.volumes.data_pvc_names.contains_key(&it))
+            })
+            .collect();
+        if !self.roles.is_galera && !leftovers.is_empty() {
+            all_notes.push(format!(
+                "Left-over PVCs keep the former data, under GTIDs that will be used again: never start a replica on {}.",
+                leftovers.join(", ")
+            ));
+        }
         all_notes
     }
 

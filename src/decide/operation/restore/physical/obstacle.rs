@@ -50,6 +50,11 @@ pub(super) enum PhysicalRestoreObstacle {
         "the member {name} is outside of the StatefulSet, and would keep the old cluster alive"
     )]
     MemberOutsideStatefulSet { name: String },
+    #[error(
+        "the servers of the StatefulSet {0} belong to it, and would keep the old data: use --method \
+         logical, or scale {0} to 0 and delete its PVCs after the restore"
+    )]
+    PeerStatefulSet(String),
     #[error("its servers do not all replicate from one primary in the StatefulSet")]
     NoSinglePrimary,
 }

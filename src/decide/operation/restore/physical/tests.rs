@@ -19,6 +19,7 @@ fn try_begin_restore(snapshot: &Snapshot) -> Result<(Memo, PhysicalRestore), Ref
         restore_point,
         member_count: None,
         new_state_uuid: Uuid::from_u128(99),
+        peer_stateful_set: None,
     };
 
     match PhysicalRestore::begin(&request, snapshot, None).unwrap() {
