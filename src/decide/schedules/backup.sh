@@ -195,7 +195,7 @@ choose_server() {
 # the same transactions, a GTID position, and the scheduled events enabled.
 can_replace_primary() (
   primary_id=$server_id awaited=$current_position
-  primary_state=$(ask 'SELECT @@gtid_binlog_state') && use_server "$1" &&
+  primary_state=$(ask "SELECT CONCAT(@@gtid_binlog_state, ',', @@gtid_slave_pos)") && use_server "$1" &&
     [ "$has_log$logs_all$foreign_events" = 110 ] && [ "$lag" -le "$max_lag" ] &&
     [ "$(replica_field Master_Server_Id)" = "$primary_id" ] &&
     [ "$(ask "SELECT MASTER_GTID_WAIT('$awaited', $max_lag)")" = 0 ] &&
@@ -481,6 +481,21 @@ copy_log() {
   rm -f "$work/$log"
 }
 
+# Without log_slave_updates, a promoted server has not logged what it replicated. The backup, or the
+# last stored log of the former primary, must reach as far.
+ensure_no_gap() {
+  unlogged=$(ask "SELECT IF(@@log_slave_updates, '', @@gtid_slave_pos)") || fail "$pod does not respond"
+  for replicated in $(echo "$unlogged" | tr , ' '); do
+    is_not_after "$replicated" "$position" && continue
+    for copy in "$backup.binlogs/$(echo "$replicated" | cut -d - -f 2)".*.gz; do :; done
+    # What the server replicated before it was backed up is in the backup.
+    [ -f "$copy" ] || [ "$pod" != "$backup_pod" ] || continue
+    gzip -dc "$copy" | "$log_reader" --no-defaults --loose-skip-gtid-strict-mode - |
+      grep -aqwF -e "$replicated" ||
+      fail "the stored logs lack $replicated, which $pod has not logged: only a new backup can be continued"
+  done
+}
+
 # Copies the binary logs that continue the backup $1. Runs in a subshell.
 copy_logs() (
   backup=$1
@@ -506,6 +521,7 @@ copy_logs() (
     fail "$pod no longer has the binary logs that continue $backup: only a new backup can be continued"
 
   while read -r log; do copy_log </dev/null; done <"$work/wanted"
+  ensure_no_gap
   { echo "$until" >"$backup.binlogs/until.part" &&
     mv "$backup.binlogs/until.part" "$backup.binlogs/until"; } || fail "the volume cannot be written"
   echo "copied the binary logs of $pod for $backup, until $until"
