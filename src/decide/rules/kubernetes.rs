@@ -193,8 +193,9 @@ unresponsive node, a finalizer, a volume that cannot be unmounted, or a hung con
 unfinished `rebuild`: resume or abort that. Do not force-delete the pod unless a Ready node \
 reports its container as terminated: the server may still write to the volume.
 
-If the StatefulSet or the namespace of such a `rebuild` was deleted, `kubectl mariadb status NAME` \
-prints the command that removes the finalizer.";
+If the StatefulSet or the namespace of such a `rebuild` is being deleted, remove the finalizer: \
+`kubectl patch pod POD --type=merge -p '{\"metadata\":{\"finalizers\":null}}'`. Otherwise that \
+would start a server on data that may be incomplete.";
 
     TERMINATING = "MDB126", Warning, "A pod is being deleted",
     "A user, a rollout, a drain or a scale-in has deleted this pod, and its server is shutting \

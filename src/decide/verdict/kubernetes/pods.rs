@@ -41,10 +41,13 @@ pub(super) fn check_pod(context: &VerdictContext, ordinal: Ordinal, pod: &Pod) -
         } else {
             (&rule::TERMINATING, format!("{name} is being deleted"))
         };
-        let finding = Finding::new(rule, summary).with_evidence(
+        let mut finding = Finding::new(rule, summary).with_evidence(
             format!("metadata.deletionTimestamp of pod/{name}"),
             deadline,
         );
+        if pod.has_replacement_blocking_finalizer {
+            finding.summary += ": a `rebuild` holds it (`kubectl mariadb explain MDB125`)";
+        }
         return Some(finding.suggest_kubectl(&describe).with_pods([name]));
     }
 
