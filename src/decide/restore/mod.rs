@@ -3,10 +3,12 @@
 //! The tables of a dump are loaded into staging databases on the cluster. One `RENAME TABLE` then
 //! swaps them with the live tables. Views, routines, triggers and events ("programs") cannot be
 //! renamed to another database, so they are tested in the staging databases, and created again
-//! after the swap.
+//! in the live ones.
 
 pub mod accounts;
+pub mod catalog;
 pub mod forecast;
+pub mod foreign_keys;
 pub mod job;
 mod notes;
 pub mod programs;
@@ -17,6 +19,8 @@ pub mod script;
 pub mod space;
 pub mod survey;
 pub mod swap;
+pub mod swap_script;
+pub mod triggers;
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -64,6 +64,31 @@ impl RestoreInputs {
             .any(|database| !self.objects_to_replace_or_drop(database).is_empty())
     }
 
+    /// Tells how long the swap of a staged restore makes clients wait.
+    #[must_use]
+    pub fn swap_pause_note(&self, is_galera: bool) -> String {
+        /// Each rename is synced to disk, so the rate depends on the volume and on its load.
+        const RENAMES_PER_SECOND: [usize; 2] = [1000, 150];
+
+        let objects = self.scope.databases.iter().flat_map(|database| {
+            let incoming = database.objects_to_create(&self.inventory).into_iter();
+            incoming.chain(self.objects_to_replace_or_drop(database))
+        });
+        let renames = objects.filter(|key| key.kind == ObjectKind::Table).count();
+        let who = if is_galera {
+            "all writers of the cluster"
+        } else {
+            "clients of these tables"
+        };
+        match RENAMES_PER_SECOND.map(|rate| renames.div_ceil(rate)) {
+            [_, 0 | 1] => format!("During the swap, {who} wait about 1 s."),
+            [least, most] => format!(
+                "During the swap, {who} wait about {least} to {most} s, or longer on a busy server: it renames {renames} tables at once. \
+                 With -D or --table, it renames fewer."
+            ),
+        }
+    }
+
     pub(super) fn objects_to_replace_or_drop(
         &self,
         database: &RestoredDatabase,

@@ -5,14 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::{CreateStatement, ObjectKind, StatementMeaning};
 use crate::model::dump::tokens::Tokens;
-use crate::model::dump::{
-    DumpStatement, OutgoingStatement, quote_name, quote_qualified_name, with_utf8_charset,
-};
+use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name};
 
 use super::rewrite::{DatabaseNameMap, StatementRewrite, use_database};
 use super::scope::{RestoreScope, RestoredDatabase};
 use super::script::LOAD_SESSION_SETUP_SQL;
 use super::survey::PreRestoreState;
+use super::triggers::TriggerScript;
 
 pub use super::rewrite::RestoreDestination;
 
@@ -31,7 +30,7 @@ pub struct StoredProgramScript {
     /// The statements that run first. They replay the dump's `SET` statements, and copy the session
     /// settings of each view, routine, trigger or event into user variables.
     pub preparation_statements: Vec<OutgoingStatement>,
-    pub trigger_statements: Vec<OutgoingStatement>,
+    pub triggers: Vec<TriggerScript>,
     pub view_routine_event_statements: Vec<OutgoingStatement>,
 }
 
@@ -124,29 +123,34 @@ impl StoredProgramScript {
             programs = keep_programs_creatable_in_staging(programs, inventory, survey);
         }
 
-        let (triggers, other_programs): (Vec<_>, Vec<_>) = programs
-            .iter()
-            .partition(|program| program.parsed_create_statement.kind == ObjectKind::Trigger);
-        let creation_script = |programs: Vec<&DumpedProgram<'_>>| {
-            let scripts = programs.into_iter().map(|program| {
-                program.create_statements(
-                    names,
-                    options.get(program.database.name_in_dump.as_str()).copied(),
-                )
-            });
-            scripts.flatten().collect()
-        };
-
-        Self {
+        let mut script = Self {
             preparation_statements,
-            trigger_statements: creation_script(triggers),
-            view_routine_event_statements: creation_script(other_programs),
+            triggers: Vec::new(),
+            view_routine_event_statements: Vec::new(),
+        };
+        for program in programs {
+            let source = program.database.name_in_dump.as_str();
+            let statements = program.create_statements(names, options.get(source).copied());
+            let creation = program.parsed_create_statement;
+            match creation
+                .trigger_table
+                .as_ref()
+                .zip(names.map_database(source))
+            {
+                Some((table, database)) => script.triggers.push(TriggerScript {
+                    name: creation.name.name.clone(),
+                    table: (database, program.statement.normalize_name(&table.name)),
+                    statements,
+                }),
+                None => script.view_routine_event_statements.extend(statements),
+            }
         }
+        script
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.trigger_statements.is_empty() && self.view_routine_event_statements.is_empty()
+        self.triggers.is_empty() && self.view_routine_event_statements.is_empty()
     }
 }
 
@@ -214,11 +218,7 @@ impl DumpedProgram<'_> {
         }
         rewrite = match parsed_create_statement.kind {
             // The server would store `OR REPLACE` as a part of the trigger's definition.
-            ObjectKind::Trigger => {
-                let name = quote_qualified_name(&database, &parsed_create_statement.name.name);
-                script.extend(with_utf8_charset(format!("DROP TRIGGER IF EXISTS {name}")));
-                rewrite
-            }
+            ObjectKind::Trigger => rewrite,
             ObjectKind::Event if names.destination == RestoreDestination::Staging => rewrite
                 .disable_event(parsed_create_statement)
                 .with_or_replace_clause(parsed_create_statement),

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::dump::meaning::StatementMeaning;
-use crate::model::dump::{DumpStatement, quote_name};
+use crate::model::dump::meaning::{ObjectKind, StatementMeaning};
+use crate::model::dump::{DumpStatement, quote_name, quote_qualified_name, with_utf8_charset};
 
 use super::scope::RestoreScope;
-use super::swap::{
-    DatabaseSwapRecord, replace_temporary_names_in_sql, scripts_to_recreate_programs,
-};
+use super::swap::{DatabaseSwapRecord, replace_temporary_names_in_sql, replaced_programs};
 
 pub const SAVED_DUMP_HEADER: &[u8] =
     b"-- MariaDB dump of tables that kubectl mariadb has taken out of use\n";
@@ -88,12 +86,17 @@ impl ScratchDumpTranslator {
                 .iter()
                 .flat_map(|record| record.replaced_programs.iter().map(move |it| (record, it)))
         };
-        let is_readable = |database: &str, key: &_| {
-            !programs().any(|(record, it)| {
-                it.is_broken_view && record.database.name_on_cluster == database && it.key == *key
-            })
-        };
-        for sql in scripts_to_recreate_programs(&self.swap_records, is_readable).concat() {
+        let mut statements = Vec::new();
+        for (database, program) in replaced_programs(&self.swap_records) {
+            if program.key.kind == ObjectKind::Trigger {
+                let name = quote_qualified_name(database, &program.key.name);
+                statements.extend(with_utf8_charset(format!("DROP TRIGGER IF EXISTS {name}")));
+            }
+            if !program.is_broken_view {
+                statements.extend(program.create_statements(database));
+            }
+        }
+        for sql in statements {
             text.extend(sql.text);
             text.extend(format!("\n{PROGRAM_DELIMITER}\n").bytes());
         }

@@ -1,5 +1,6 @@
 //! The steps of a restore directly into the live databases.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -10,26 +11,28 @@ use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::loader::LoadError;
 use crate::carry_out::backup::schemas::ServerSchemas;
 use crate::carry_out::backup::{BackupTask, read_enabled_events, read_server_contents};
-use crate::carry_out::drain::kill_client_connections;
 use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::server::{make_read_only, make_writable};
 use crate::decide::backup::source::CatchUpTarget;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action_results::PreRestoreDump;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
+use crate::decide::restore::foreign_keys::TableName;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::decide::restore::scope::{RestoreScope, RestoreSelection};
 use crate::decide::restore::script::LoadTask;
 use crate::decide::restore::survey::PreRestoreState;
 use crate::model::backup::BackupFileInfo;
 use crate::model::database_name::is_database_name;
-use crate::model::dump::inventory::DumpInventory;
+use crate::model::dump::inventory::{DumpInventory, ObjectKey};
+use crate::model::dump::meaning::ObjectKind;
 use crate::model::dump::{DumpReadOptions, quote_name};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
+use super::blockers::free_tables;
 use super::session::RestoreSession;
-use super::survey::survey_cluster;
+use super::survey::{read_database_objects, survey_cluster};
 use super::{RestoreStepError, Restorer, scan_unchanged_dump};
 
 impl StepExecutor<'_> {
@@ -109,15 +112,42 @@ impl StepExecutor<'_> {
     ) -> Result<RestoreStepResult, ChangeFailure> {
         let pod = PodRef::for_member(snapshot, ordinal);
         let mut session = RestoreSession::open(self.api, &pod).await?;
+        let outcome = self
+            .drop_and_load(
+                &mut session,
+                (snapshot, ordinal),
+                (file, dump),
+                expected_databases,
+                databases_to_drop,
+            )
+            .await;
+        session.report_ended_clients(outcome)
+    }
+
+    async fn drop_and_load(
+        &self,
+        session: &mut RestoreSession,
+        (snapshot, ordinal): (&Snapshot, Ordinal),
+        (file, dump): (&str, Option<&BackupFileInfo>),
+        expected_databases: &[String],
+        databases_to_drop: &[String],
+    ) -> Result<RestoreStepResult, ChangeFailure> {
+        let pod = PodRef::for_member(snapshot, ordinal);
         let survey = survey_cluster(self.api, snapshot, ordinal, &[]).await?;
-        // An open transaction would delay DROP DATABASE.
-        kill_client_connections(&mut session.connection).await?;
 
         // The journal of an earlier release may name folders that are not databases.
         for name in databases_to_drop
             .iter()
             .filter(|name| survey.databases.contains_key(*name))
         {
+            let objects = read_database_objects(session, name).await?.into_keys();
+            free_tables(
+                session,
+                snapshot,
+                ordinal,
+                &tables_and_views(name, objects).collect(),
+            )
+            .await?;
             session
                 .execute(&format!("DROP DATABASE {}", quote_name(name)))
                 .await?;
@@ -139,7 +169,7 @@ impl StepExecutor<'_> {
         };
 
         let restorer = self.restorer(snapshot, ordinal, &job);
-        let remarks = match restorer.load_in_place(&mut session).await {
+        let remarks = match restorer.load_in_place(session).await {
             Err(RestoreStepError::LoadFailed(error @ LoadError::Rejected { .. }))
                 if planned_job.is_some()
                     && matches!(&self.operation_details, Some(Task::InPlaceRestore(it)) if it.can_revert_without_loss()) =>
@@ -163,6 +193,16 @@ impl StepExecutor<'_> {
             ))),
         }
     }
+}
+
+fn tables_and_views(
+    database: &str,
+    objects: impl IntoIterator<Item = ObjectKey>,
+) -> impl Iterator<Item = TableName> {
+    objects
+        .into_iter()
+        .filter(|key| matches!(key.kind, ObjectKind::Table | ObjectKind::View))
+        .map(move |key| (database.to_owned(), key.name))
 }
 
 /// Builds a restore job that loads a whole dump made by this plugin, without selecting or renaming
@@ -200,6 +240,19 @@ impl Restorer<'_> {
         session: &mut RestoreSession,
     ) -> Result<Vec<String>, RestoreStepError> {
         let inventory = self.load_inventory().await?;
+        let mut tables = BTreeSet::new();
+        for database in &self.job.scope.databases {
+            let name = &database.name_on_cluster;
+            let live = read_database_objects(session, name).await?;
+            let mut changed = database.objects_to_replace_or_drop(&inventory, &live);
+            let modified = database
+                .selected_objects(&inventory)
+                .filter(|(_, object)| object.table_details.is_modified);
+            changed.extend(modified.map(|(key, _)| key.clone()));
+            tables.extend(tables_and_views(name, changed));
+        }
+        free_tables(session, self.snapshot, self.ordinal, &tables).await?;
+
         self.set_temporary_settings(|setting| &setting.temporary_value)
             .await?;
         let loaded = self.load_with_accounts(session, &inventory).await;

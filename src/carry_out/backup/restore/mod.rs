@@ -1,6 +1,8 @@
 //! The steps of a logical restore.
 
+mod blockers;
 mod capture;
+mod catalog;
 mod in_place;
 mod save;
 mod session;
@@ -26,6 +28,7 @@ use crate::decide::restore::swap::RestoreProgressMarker;
 use crate::model::backup::BackupFileInfo;
 use crate::model::dump::inventory::DumpInventory;
 use crate::model::dump::{DumpError, DumpReadOptions, OutgoingStatement};
+use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::process::Clock;
@@ -88,7 +91,8 @@ impl StepExecutor<'_> {
         };
         let restorer = self.restorer(snapshot, ordinal, &restore.job);
 
-        match restorer.run_step(restore, step).await {
+        let mut session = RestoreSession::open(self.api, &restorer.pod).await?;
+        let outcome = match restorer.run_step(&mut session, restore, step).await {
             Err(RestoreStepError::LoadFailed(error @ LoadError::Rejected { .. }))
                 if step < RestoreStep::DropStagingAfterSuccess && !swap::is_lock_error(&error) =>
             {
@@ -100,7 +104,8 @@ impl StepExecutor<'_> {
                 ))
             }
             result => result.map_err(ChangeFailure::from),
-        }
+        };
+        session.report_ended_clients(outcome)
     }
 
     fn restorer<'a>(
@@ -121,8 +126,13 @@ impl StepExecutor<'_> {
 }
 
 impl Restorer<'_> {
+    fn is_galera(&self) -> bool {
+        responding_server(self.snapshot, self.ordinal).is_some_and(|it| it.galera.is_some())
+    }
+
     async fn run_step(
         &self,
+        session: &mut RestoreSession,
         restore: &StagedRestore,
         step: RestoreStep,
     ) -> Result<RestoreStepResult, RestoreStepError> {
@@ -131,8 +141,10 @@ impl Restorer<'_> {
             SaveReplacedTables, SaveRevertedTables, SwapTables, SwapTablesBack,
         };
 
-        let mut session = RestoreSession::open(self.api, &self.pod).await?;
-        let marker = self.read_progress_marker(&mut session).await?;
+        if matches!(step, SwapTables | SwapTablesBack) {
+            self.wait_for_earlier_script(session).await?;
+        }
+        let marker = self.read_progress_marker(session).await?;
         if matches!(
             step,
             LoadIntoStaging | SwapTables | AppendRows | SwapTablesBack
@@ -162,25 +174,24 @@ impl Restorer<'_> {
             (SaveRevertedTables | DropStagingAfterAbort, Some(RestoreProgressMarker::Swapped)) => {
                 return Ok(go_back_to(SwapTablesBack));
             }
-            (LoadIntoStaging, None) => self
-                .load_into_staging(&mut session)
-                .await
-                .map(|()| Vec::new())?,
-            (SwapTables, Some(marker)) => return self.swap_tables(&mut session, marker).await,
+            (LoadIntoStaging, None) => {
+                self.load_into_staging(session).await.map(|()| Vec::new())?
+            }
+            (SwapTables, Some(marker)) => return self.swap_tables(session, marker).await,
             (SaveReplacedTables, _) => {
-                self.save_replaced_tables(&mut session, &restore.output_file_for_step(step))
+                self.save_replaced_tables(session, &restore.output_file_for_step(step))
                     .await?
             }
-            (AppendRows, _) => self.append_rows(&mut session).await?,
-            (SwapTablesBack, marker) => self.undo_table_swap(&mut session, marker).await?,
+            (AppendRows, _) => self.append_rows(session).await?,
+            (SwapTablesBack, marker) => self.undo_table_swap(session, marker).await?,
             (SaveRevertedTables, _) => {
                 return Ok(self
-                    .save_reverted_tables(&mut session, &restore.output_file_for_step(step))
+                    .save_reverted_tables(session, &restore.output_file_for_step(step))
                     .await?);
             }
             (DropStagingAfterSuccess | DropStagingAfterAbort, _) => {
-                self.drop_scratch_databases(&mut session).await?;
-                self.revert_settings(&mut session).await?
+                self.drop_scratch_databases(session).await?;
+                self.revert_settings(session).await?
             }
         };
 

@@ -3,6 +3,7 @@
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::model::sql::quote_string;
 
 /// The session settings for a restore. Foreign key checks are off, so that the restore's temporary
@@ -12,13 +13,41 @@ const SESSION_SETUP_SQL: &str = "SET SESSION sql_mode = '', foreign_key_checks =
 
 pub(super) struct RestoreSession {
     pub connection: SqlConnection,
+    /// A sentence for each client that this session has ended because it blocked the restore.
+    pub ended_clients: Vec<String>,
 }
 
 impl RestoreSession {
     pub(super) async fn open(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
         let mut connection = SqlConnection::open(api, pod).await?;
         connection.execute(SESSION_SETUP_SQL).await?;
-        Ok(Self { connection })
+        Ok(Self {
+            connection,
+            ended_clients: Vec::new(),
+        })
+    }
+
+    /// Adds the clients that were ended to the outcome of a step, whatever that is.
+    pub(super) fn report_ended_clients(
+        self,
+        mut outcome: Result<RestoreStepResult, ChangeFailure>,
+    ) -> Result<RestoreStepResult, ChangeFailure> {
+        if self.ended_clients.is_empty() {
+            return outcome;
+        }
+
+        let sentences = self.ended_clients.join(" ");
+        let suffix = format!(". {}", sentences.trim_end_matches('.'));
+        match &mut outcome {
+            Ok(
+                RestoreStepResult::Done(remarks) | RestoreStepResult::ContinueAtStep(_, remarks),
+            ) => {
+                remarks.extend(self.ended_clients);
+            }
+            Ok(RestoreStepResult::StatementRejected(message)) => message.push_str(&suffix),
+            Err(failure) => *failure = ChangeFailure::Rejected(format!("{failure}{suffix}")),
+        }
+        outcome
     }
 
     pub(super) async fn execute(&mut self, statement: &str) -> Result<(), ChangeFailure> {
@@ -59,13 +88,15 @@ impl RestoreSession {
     }
 
     /// Ends the sessions whose ids `query` returns.
-    pub(super) async fn kill_sessions(&mut self, query: &str) -> Result<(), ChangeFailure> {
+    pub(super) async fn end_loaders(&mut self, query: &str) -> Result<(), ChangeFailure> {
         for id in self.query_column(query).await? {
-            // An error of the server means that the session has ended meanwhile.
-            if let Err(lost @ ChangeFailure::OutcomeUnknown(_)) =
-                self.execute(&format!("KILL {id}")).await
-            {
-                return Err(lost);
+            match self.execute(&format!("KILL {id}")).await {
+                Ok(()) => self.ended_clients.push(format!(
+                    "Ended session {id}, which still used a staging database."
+                )),
+                // The session has ended meanwhile.
+                Err(ChangeFailure::SqlError { .. }) => {}
+                Err(failure) => return Err(failure),
             }
         }
         Ok(())

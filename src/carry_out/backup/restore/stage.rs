@@ -4,16 +4,19 @@
 use futures::future::try_join_all;
 
 use crate::api::writes::ChangeFailure;
+use crate::carry_out::backup::loader::LoadError;
 use crate::decide::restore::accounts::system_rows_query;
+use crate::decide::restore::foreign_keys::MISFIT_ERROR_CODES;
 use crate::decide::restore::programs::{RestoreDestination, StoredProgramScript};
 use crate::decide::restore::script::LoadTask;
 use crate::decide::restore::survey::PreRestoreState;
 use crate::decide::restore::swap::RestoreProgressMarker;
-use crate::model::dump::inventory::{DumpInventory, ROUTINE_AND_ACCOUNT_TABLES};
+use crate::model::dump::inventory::{DumpInventory, ObjectKey, ROUTINE_AND_ACCOUNT_TABLES};
 use crate::model::dump::meaning::ObjectKind;
 use crate::model::dump::{OutgoingStatement, quote_name, quote_qualified_name};
 use crate::model::sql::quote_string;
 
+use super::blockers::free_tables;
 use super::session::RestoreSession;
 use super::survey::read_database_objects;
 use super::{RestoreStepError, Restorer};
@@ -43,6 +46,7 @@ impl Restorer<'_> {
             try_join_all(passes).await?;
         }
         self.test_stored_programs(session, &inventory).await?;
+        self.rehearse_foreign_keys(session, &inventory).await?;
 
         let marker = quote_qualified_name(
             &scope.control_database,
@@ -111,15 +115,70 @@ impl Restorer<'_> {
         let script =
             StoredProgramScript::new(scope, inventory, &survey, RestoreDestination::Staging);
         if !script.is_empty() {
+            self.drop_staged_triggers(session).await?;
             let parts = [
                 script.preparation_statements,
-                script.trigger_statements,
+                script
+                    .triggers
+                    .into_iter()
+                    .flat_map(|it| it.statements)
+                    .collect(),
                 script.view_routine_event_statements,
             ];
             self.run_script(parts.concat()).await?;
         }
 
         // A table with a trigger cannot be renamed to another database.
+        Ok(self.drop_staged_triggers(session).await?)
+    }
+
+    /// Tests whether the foreign keys of the tables that stay fit their restored parents.
+    async fn rehearse_foreign_keys(
+        &self,
+        session: &mut RestoreSession,
+        inventory: &DumpInventory,
+    ) -> Result<(), RestoreStepError> {
+        let scope = &self.job.scope;
+        let find = |name: &str| scope.databases.iter().find(|it| it.name_on_cluster == name);
+
+        for key in self.read_foreign_keys(session).await? {
+            let is_child_replaced = find(&key.child.0).is_some_and(|it| {
+                it.is_replaced_entirely
+                    || it.replaces_object(&ObjectKey::table(&key.child.1), inventory)
+            });
+            let stays = !is_child_replaced && !key.child.0.starts_with(&scope.control_database);
+            let Some(database) = find(&key.parent.0).filter(|it| {
+                stays && it.replaces_object(&ObjectKey::table(&key.parent.1), inventory)
+            }) else {
+                continue;
+            };
+
+            let staged_parent = (scope.staging_database_name(database), key.parent.1.clone());
+            let script =
+                key.rehearsal_script(&scope.control_database, staged_parent, self.is_galera());
+            match self.run_script(script).await {
+                Err(LoadError::Rejected { code, .. }) if MISFIT_ERROR_CODES.contains(&code) => {
+                    let message = key.describe_misfit(database);
+                    return Err(LoadError::Rejected {
+                        code,
+                        message,
+                        location: None,
+                    }
+                    .into());
+                }
+                // The swap adds the real key before it takes anything away.
+                Err(LoadError::Rejected { .. }) => {}
+                other => other?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn drop_staged_triggers(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<(), ChangeFailure> {
+        let scope = &self.job.scope;
         for database in &scope.databases {
             let staging = scope.staging_database_name(database);
             let objects = read_database_objects(session, &staging).await?.into_keys();
@@ -230,15 +289,14 @@ impl Restorer<'_> {
     ) -> Result<(), ChangeFailure> {
         let scope = &self.job.scope;
 
-        // The last statement of an interrupted load runs on, and keeps its table locked. Sessions
-        // of other accounts, such as the application's, are never ended here.
+        // An interrupted load runs on in the pod, and would write into the databases of the next one.
         let prefix = quote_string(&scope.control_database);
         let loaders = format!(
             "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() \
              AND USER = SUBSTRING_INDEX(USER(), '@', 1) \
-             AND (LOCATE({prefix}, DB) = 1 OR LOCATE({prefix}, INFO))"
+             AND LOCATE({prefix}, DB) = 1"
         );
-        session.kill_sessions(&loaders).await?;
+        session.end_loaders(&loaders).await?;
 
         let data_databases = scope.databases.iter().flat_map(|it| {
             [
@@ -247,6 +305,10 @@ impl Restorer<'_> {
             ]
         });
         for name in data_databases.chain([scope.control_database.clone()]) {
+            // A client that changes a parent table also locks its children here.
+            let tables = session.list_tables(&name).await?.into_iter();
+            let tables = tables.map(|table| (name.clone(), table)).collect();
+            free_tables(session, self.snapshot, self.ordinal, &tables).await?;
             session
                 .execute(&format!("DROP DATABASE IF EXISTS {}", quote_name(&name)))
                 .await?;

@@ -217,6 +217,14 @@ impl OperationSummary {
         }
     }
 
+    /// Appends sentences to the message.
+    #[must_use]
+    pub fn with_remarks(mut self, remarks: &[String]) -> Self {
+        self.message
+            .extend(remarks.iter().flat_map(|remark| [" ", remark]));
+        self
+    }
+
     /// Adds a `kubectl mariadb` command to run next.
     #[must_use]
     pub fn suggest_plugin_command(mut self, arguments: &str) -> Self {

@@ -103,7 +103,8 @@ impl InPlaceRestore {
         let mut plan_notes = situation.plan_notes(&job);
         plan_notes.extend([
             format!("It is loaded in place, because {reason}. If the server rejects a statement, the saved databases are loaded again."),
-            "Stop your applications first, if you can: their connections are closed, and until the end they cannot write to any database. \
+            "Stop your applications first, if you can: until the end they cannot write to any database, and a session that is \
+             proven to block the load for 5 s is ended. \
              Accounts that may write on a read-only server (root, or ALL PRIVILEGES) must not do so: that would be lost."
                 .to_owned(),
         ]);
@@ -338,6 +339,15 @@ impl Procedure for InPlaceRestore {
     }
 
     /// Tells the user which files hold the contents that the databases had before the restore.
+    fn abort_summary(
+        &self,
+        _snapshot: &Snapshot,
+        _memo: &Memo,
+        default_summary: OperationSummary,
+    ) -> OperationSummary {
+        default_summary.with_remarks(&self.closing_remarks)
+    }
+
     fn final_remarks(&self, _snapshot: &Snapshot) -> Vec<String> {
         let mut lines = Vec::new();
         if self

@@ -95,8 +95,9 @@ fn choose_procedure(
                 "cannot be prepared for the functions of the backup",
             )?;
         }
+        let is_galera = responding_server(snapshot, target).is_some_and(|it| it.galera.is_some());
         return Ok(LogicalRestore::Staged(Box::new(StagedRestore::new(
-            request, situation, job,
+            request, situation, job, is_galera,
         ))));
     };
 

@@ -58,15 +58,21 @@ impl StagedRestore {
         request: &RestoreRequest,
         situation: &RestoreInputs,
         job: RestoreJob,
+        is_galera: bool,
     ) -> Self {
         let replaces_data = situation.replaces_anything();
         let mut plan_notes = situation.plan_notes(&job);
         if replaces_data {
-            plan_notes.push(
-                "Clients can write meanwhile. What they write to replaced tables before the swap is only in the saved file. A transaction \
-                 that blocks the swap for 5 s is rolled back."
-                    .to_owned(),
-            );
+            let blockers = if is_galera {
+                "Galera rolls back the transactions that use these tables then. For a moment, writes to a table with triggers fail \
+                 with error 1205."
+            } else {
+                "A session that is proven to block the swap for 5 s is ended."
+            };
+            plan_notes.extend([
+                "Clients can write meanwhile. What they write to replaced tables before the swap is only in the saved file.".to_owned(),
+                format!("{} {blockers}", situation.swap_pause_note(is_galera)),
+            ]);
         }
 
         Self {
@@ -102,6 +108,9 @@ impl StagedRestore {
             lines.push(format!(
                 "databases {}: may have the tables of the backup, without its views and programs; the former tables are in {control}_old*",
                 self.job.scope.format_target_database_names()
+            ));
+            lines.push(format!(
+                "tables, triggers and foreign keys named {control}*: stand in for those of an unfinished swap; triggers {control}_guard* reject writes"
             ));
         }
 
@@ -293,6 +302,15 @@ impl Procedure for StagedRestore {
     /// depends on which members can reach each other.
     fn tolerates_network_partition(&self) -> bool {
         true
+    }
+
+    fn abort_summary(
+        &self,
+        _snapshot: &Snapshot,
+        _memo: &Memo,
+        default_summary: OperationSummary,
+    ) -> OperationSummary {
+        default_summary.with_remarks(&self.closing_remarks)
     }
 
     fn final_remarks(&self, _snapshot: &Snapshot) -> Vec<String> {

@@ -138,7 +138,15 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "dumps::parts_of_a_backup",
     ),
     (
-        "sql db --write -e 'INSERT IGNORE INTO shop.orders SELECT * FROM shop_before.orders; DROP DATABASE shop_before'",
+        "sql db --write -e 'INSERT INTO shop.orders SELECT * FROM shop_before.orders WHERE id NOT IN (SELECT id FROM shop.orders)'",
+        "sql::right_server_of_galera",
+    ),
+    (
+        "sql db --write -e 'UPDATE shop.orders o JOIN shop_before.orders b USING (id) SET o.total = b.total WHERE o.total = 0'",
+        "sql::right_server_of_galera",
+    ),
+    (
+        "sql db -e 'SELECT * FROM shop_before.orders EXCEPT SELECT * FROM shop.orders'",
         "sql::right_server_of_galera",
     ),
     (

@@ -52,7 +52,7 @@ fn reset(stage: &TestStage) -> Result<()> {
 }
 
 /// Leaves the cluster as other trials expect it.
-fn drop_databases(stage: &TestStage) -> Result<()> {
+pub fn drop_databases(stage: &TestStage) -> Result<()> {
     let drop_all = format!(
         "{CLIENT} -N -e \"{DATABASES}\" | sed 's/.*/SET foreign_key_checks = 0; DROP DATABASE `&`;/' | {{ {CLIENT}; }}"
     );
@@ -64,7 +64,7 @@ fn drop_databases(stage: &TestStage) -> Result<()> {
 }
 
 /// Every definition and row of a server, without what differs between servers and between loads.
-fn contents(stage: &TestStage, ordinal: u32) -> Result<String> {
+pub fn contents(stage: &TestStage, ordinal: u32) -> Result<String> {
     let script = format!(
         "export MYSQL_PWD=$MARIADB_ROOT_PASSWORD; {CLIENT} -N -e \"{DATABASES}\" | while read -r name; do \
          mariadb-dump -uroot --default-character-set=utf8mb4 --routines --events --hex-blob --skip-comments --skip-lock-tables -B \"$name\"; \
@@ -80,7 +80,7 @@ fn contents(stage: &TestStage, ordinal: u32) -> Result<String> {
     Ok(ended.stdout)
 }
 
-fn ensure_every_server_has(stage: &TestStage, expected: &str, after: &str) -> Result<()> {
+pub fn ensure_every_server_has(stage: &TestStage, expected: &str, after: &str) -> Result<()> {
     for ordinal in stage.cluster.shape.ordinals() {
         wait_until("every server has the same", DEFAULT_WAIT_TIMEOUT, || {
             let found = contents(stage, ordinal)?;
@@ -98,7 +98,7 @@ fn ensure_every_server_has(stage: &TestStage, expected: &str, after: &str) -> Re
     Ok(())
 }
 
-fn restore(stage: &TestStage, file: &Path, flags: &[&str], exit: i32) -> Result<ProcessOutput> {
+pub fn restore(stage: &TestStage, file: &Path, flags: &[&str], exit: i32) -> Result<ProcessOutput> {
     for name in ["saved", "saved.json", "saved.2", "saved.2.json"] {
         let _ = fs::remove_file(stage.artifacts_folder.join(name));
     }

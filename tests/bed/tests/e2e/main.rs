@@ -48,6 +48,7 @@ mod stage;
 mod status;
 mod steering;
 mod support;
+mod swaps;
 mod switchover;
 mod switchover_habits;
 mod upgrade;

@@ -3,15 +3,17 @@
 use bed::testing::shape::{ClusterKind, ClusterShape, MariadbSeries};
 
 use super::{Body, KEEPS, group};
-use crate::dumps;
 use crate::groups::TestGroup;
+use crate::{dumps, swaps};
 
-const TRIALS: [(&str, Body); 5] = [
+const TRIALS: [(&str, Body); 7] = [
     ("rejected", dumps::rejected),
     ("interrupted", dumps::interrupted),
     ("parts_of_a_backup", dumps::parts_of_a_backup),
     ("as_the_client_loads_them", dumps::as_the_client_loads_them),
     ("under_writers", dumps::under_writers),
+    ("swap_obstacles", swaps::obstacles),
+    ("swap_interrupted_anywhere", swaps::interrupted_anywhere),
 ];
 
 pub(super) fn restore_groups() -> Vec<TestGroup> {

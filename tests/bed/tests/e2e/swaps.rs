@@ -1,0 +1,322 @@
+//! Staged restores of generated schemas fail at seeded points, while clients read and write.
+
+use std::fs;
+use std::process::Child;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use bed::testing::shape::ClusterKind;
+use mysql::Conn;
+use mysql::prelude::Queryable as _;
+
+use crate::dumps::{contents, drop_databases, ensure_every_server_has, restore};
+use crate::operations::{
+    describe_output, run_expecting_exit, send_signal, spawn_plugin, stdout_contains,
+};
+use crate::restore::writable_ordinal;
+use crate::stage::TestStage;
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
+
+const TABLES: usize = 4;
+/// Lock wait timeout and deadlock, after which applications retry.
+const RETRIED_ERRORS: [u16; 2] = [1205, 1213];
+const FOREIGN_KEY_ERRORS: [u16; 2] = [1451, 1452];
+
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, limit: usize) -> usize {
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
+        (self.0 >> 33) as usize % limit
+    }
+}
+
+/// One version of `shop`. Each trigger appends a digit to `stamps`, and the default of `expected`
+/// is what all triggers of that version make.
+fn generate_shop(random: &mut Random, version: usize) -> String {
+    let mut lines =
+        vec!["DROP DATABASE IF EXISTS shop; CREATE DATABASE shop; USE shop;".to_owned()];
+    // The names of keys and triggers move between tables from one version to the next.
+    let shift = random.below(2);
+    for table in 0..TABLES {
+        let name = (table + shift) % TABLES;
+        let trigger_count = random.below(3).max(usize::from(table == 0));
+        let digits: Vec<usize> = (0..trigger_count).map(|_| 1 + random.below(9)).collect();
+        let expected = digits.iter().fold(0, |sum, digit| sum * 10 + digit);
+        let constraint =
+            [String::new(), format!("CONSTRAINT `ké {name}`")][random.below(3).min(1)].clone();
+        let parent = random.below(table + 1);
+        let rule = ["", "ON UPDATE CASCADE", "ON DELETE NO ACTION"][random.below(3)];
+        lines.push(format!(
+            "CREATE TABLE t{table} (id INT PRIMARY KEY, parent INT, stamps INT DEFAULT 0, expected INT DEFAULT {expected}, \
+             since_{version} INT, {constraint} FOREIGN KEY (parent) REFERENCES t{parent} (id) {rule});\n\
+             INSERT INTO t{table} (id) VALUES (1), (2), (1{version});"
+        ));
+        lines.extend(digits.iter().enumerate().map(|(index, digit)| {
+            format!("CREATE TRIGGER s{name}_{index} BEFORE INSERT ON t{table} FOR EACH ROW SET NEW.stamps = NEW.stamps * 10 + {digit};")
+        }));
+    }
+    let kinds = [
+        "VIEW either AS SELECT id FROM t0",
+        "TABLE either (id INT PRIMARY KEY)",
+    ];
+    lines.push(format!(
+        "CREATE {};\nCREATE TABLE only_{version} (id INT PRIMARY KEY);\nCREATE VIEW v AS SELECT since_{version} FROM t1;\n",
+        kinds[random.below(2)]
+    ));
+    lines.join("\n")
+}
+
+/// Creates `shop`, and a child of two of its tables in another database. Returns the contents.
+fn install(stage: &TestStage, shop: &str) -> Result<String> {
+    let primary = writable_ordinal(stage)?;
+    let script = format!(
+        "SET NAMES utf8mb4; CREATE OR REPLACE DATABASE crm; {shop} \
+         CREATE TABLE crm.child (id INT PRIMARY KEY, parent INT, other INT, FOREIGN KEY (parent) REFERENCES shop.t0 (id), \
+         CONSTRAINT named FOREIGN KEY (other) REFERENCES shop.t3 (id) ON DELETE SET NULL); INSERT INTO crm.child VALUES (1, 2, 2)"
+    );
+    stage.cluster.sql(primary, &script)?;
+    contents(stage, primary)
+}
+
+/// Fails if the server accepts a write without the triggers or keys. Leaves the rows as they were.
+fn write_and_check(client: &mut Conn, table: usize) -> Result<()> {
+    client.query_drop("BEGIN")?;
+    let insert = format!(
+        "INSERT INTO shop.t{table} (id, parent) VALUES (100, 1) RETURNING stamps, expected"
+    );
+    let rows: Vec<(u32, u32)> = client.query(insert)?;
+    ensure!(
+        rows[0].0 == rows[0].1,
+        "the triggers of t{table} made {rows:?}"
+    );
+    client.query_drop(format!("DELETE FROM shop.t{table} WHERE id = 100"))?;
+    client.query_drop("COMMIT")?;
+
+    for forbidden in [
+        &format!("INSERT INTO shop.t{table} (id, parent) VALUES (101, 999)"),
+        "INSERT INTO crm.child (id, parent) VALUES (101, 999)",
+        "DELETE FROM shop.t0 WHERE id = 2",
+    ] {
+        match client.query_drop(forbidden) {
+            Err(mysql::Error::MySqlError(error)) if FOREIGN_KEY_ERRORS.contains(&error.code) => {}
+            Err(error) => return Err(error.into()),
+            Ok(()) => bail!("the server accepted {forbidden}"),
+        }
+    }
+    Ok(client.query_drop("SELECT COUNT(*) FROM shop.t1 JOIN crm.child")?)
+}
+
+fn write_until(mut client: Conn, is_stopped: &AtomicBool) -> Result<()> {
+    let mut successes = 0;
+    for table in (0..TABLES)
+        .cycle()
+        .take_while(|_| !is_stopped.load(Ordering::SeqCst))
+    {
+        match write_and_check(&mut client, table) {
+            Ok(()) => successes += 1,
+            Err(error) => match error.downcast_ref() {
+                Some(mysql::Error::MySqlError(it)) if RETRIED_ERRORS.contains(&it.code) => {
+                    client.query_drop("ROLLBACK")?
+                }
+                _ => return Err(error),
+            },
+        }
+        thread::sleep(Duration::from_millis(3));
+    }
+    ensure!(successes > 0, "no write succeeded");
+    Ok(())
+}
+
+fn connect(stage: &TestStage, ordinal: u32) -> Result<Conn> {
+    stage.cluster.connect(&stage.cluster.pod(ordinal)?)
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    /// Ctrl-C while the dump is loaded.
+    InterruptLoad,
+    /// The plugin is killed after so many schema changes of the swap.
+    Kill(usize),
+    /// The session that runs the swap is killed at that point, and the plugin gets Ctrl-C.
+    Cut(usize),
+}
+
+/// Waits for the point of `fault`, or for the end of the swap, and causes the fault.
+fn interrupt(mut plugin: Child, server: &mut Conn, fault: Fault) -> Result<()> {
+    const CONTROL: &str = "SELECT SCHEMA_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME LIKE 'kubectl_mariadb%' ORDER BY 1";
+    const CHANGES: &str = "SELECT SUM(VARIABLE_VALUE) FROM information_schema.GLOBAL_STATUS \
+        WHERE VARIABLE_NAME IN ('COM_ALTER_TABLE', 'COM_RENAME_TABLE', 'COM_CREATE_TRIGGER', 'COM_DROP_TRIGGER')";
+
+    let mut changes_at_start = None;
+    while plugin.try_wait()?.is_none() {
+        thread::sleep(Duration::from_millis(1));
+        let Some(control) = server.query_first::<String, _>(CONTROL)? else {
+            continue;
+        };
+        let (Fault::Kill(after) | Fault::Cut(after)) = fault else {
+            break;
+        };
+        let (session, changes): (Option<u64>, usize) = server
+            .query_first(format!("SELECT IS_USED_LOCK('{control}'), ({CHANGES})"))?
+            .context("no row")?;
+        match session {
+            Some(id) if changes >= *changes_at_start.get_or_insert(changes) + after => {
+                if matches!(fault, Fault::Cut(_)) {
+                    // It may have ended meanwhile.
+                    let _ = server.query_drop(format!("KILL {id}"));
+                }
+                break;
+            }
+            None if changes_at_start.is_some_and(|start| changes > start) => break,
+            _ => {}
+        }
+    }
+    // After SIGKILL, the next command waits a minute for the lock.
+    send_signal(
+        &plugin,
+        if matches!(fault, Fault::Kill(_)) {
+            "KILL"
+        } else {
+            "INT"
+        },
+    )?;
+    ensure!(
+        !plugin.wait()?.success(),
+        "the restore ended before {fault:?}"
+    );
+    Ok(())
+}
+
+fn run_round(stage: &TestStage, seed: u64, fault: Fault, command: &str) -> Result<()> {
+    let mut random = Random(seed);
+    let (dump, migrated) = (generate_shop(&mut random, 1), generate_shop(&mut random, 2));
+    let (restored, original) = (install(stage, &dump)?, install(stage, &migrated)?);
+    ensure_every_server_has(stage, &original, "the migration")?;
+    fs::write(
+        stage.artifacts_folder.join("shop.sql"),
+        format!("SET NAMES utf8mb4;\n{dump}"),
+    )?;
+
+    let primary = writable_ordinal(stage)?;
+    let is_galera = stage.cluster.shape.kind == ClusterKind::Galera;
+    let client = connect(stage, if is_galera { 1 } else { primary })?;
+    let is_stopped = AtomicBool::new(false);
+    let fail_and_finish = || {
+        let save_to = format!("--save-to=saved-{seed}");
+        let args = [
+            "restore",
+            "db",
+            "--from=shop.sql",
+            &save_to,
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ];
+        interrupt(
+            spawn_plugin(stage, &args)?,
+            &mut connect(stage, primary)?,
+            fault,
+        )?;
+        run_expecting_exit(
+            stage,
+            &["operation", command, "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+            0,
+        )
+    };
+    thread::scope(|scope| {
+        let writer = scope.spawn(|| write_until(client, &is_stopped));
+        let finished = fail_and_finish();
+        is_stopped.store(true, Ordering::SeqCst);
+        writer.join().expect("it does not panic").and(finished)
+    })?;
+
+    let expected = if command == "abort" {
+        original
+    } else {
+        restored
+    };
+    ensure_every_server_has(stage, &expected, command)
+}
+
+pub fn interrupted_anywhere(stage: &TestStage) -> Result<()> {
+    let rounds = [
+        (Fault::InterruptLoad, "resume"),
+        (Fault::Cut(5), "resume"),
+        (Fault::Cut(10), "abort"),
+        (Fault::Kill(8), "abort"),
+        (Fault::Cut(16), "resume"),
+        (Fault::Cut(22), "abort"),
+        (Fault::Cut(30), "resume"),
+        (Fault::Cut(34), "abort"),
+    ];
+    drop_databases(stage)?;
+    for (seed, (fault, command)) in (1..).zip(rounds) {
+        run_round(stage, seed, fault, command)
+            .with_context(|| format!("seed {seed}, {fault:?}, {command}"))?;
+    }
+    drop_databases(stage)
+}
+
+/// A key that cannot fit changes nothing, and of three idle transactions only the blocker is ended.
+pub fn obstacles(stage: &TestStage) -> Result<()> {
+    let primary = writable_ordinal(stage)?;
+    let shop = generate_shop(&mut Random(1), 1);
+    drop_databases(stage)?;
+    let before = install(stage, &shop)?;
+    let file = stage.artifacts_folder.join("obstacles.sql");
+
+    fs::write(
+        &file,
+        "USE shop; CREATE OR REPLACE TABLE t0 (id BIGINT PRIMARY KEY);\n",
+    )?;
+    let ended = restore(stage, &file, &[], 1)?;
+    let message = ended
+        .stderr
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
+    ensure!(
+        message.contains("--into shop_before") && message.contains("nothing was changed"),
+        "{message}"
+    );
+    ensure_every_server_has(stage, &before, "a key that does not fit")?;
+
+    let begin = |statement: &str| -> Result<Conn> {
+        let mut client = connect(stage, primary)?;
+        client.query_drop(format!("BEGIN; {statement}"))?;
+        Ok(client)
+    };
+    let mut blocker = begin("SELECT * FROM crm.child")?;
+    let bystanders = [
+        begin("USE shop; INSERT INTO only_1 VALUES (1)")?,
+        begin("INSERT INTO shop.only_1 VALUES (2)")?,
+    ];
+    fs::write(&file, format!("SET NAMES utf8mb4;\n{shop}"))?;
+    let ended = restore(stage, &file, &["--table", "shop.t0"], 0)?;
+    for mut bystander in bystanders {
+        bystander.query_drop("COMMIT")?;
+    }
+    let is_named = stdout_contains(
+        &ended,
+        &format!("Ended session {} ", blocker.connection_id()),
+    );
+    ensure!(
+        is_named || stage.cluster.shape.kind == ClusterKind::Galera,
+        "{}",
+        describe_output(&ended)
+    );
+    ensure!(blocker.query_drop("COMMIT").is_err(), "the blocker lives");
+    ensure!(
+        stage
+            .cluster
+            .sql(primary, "DELETE FROM shop.only_1 RETURNING id")?
+            == "1\n2"
+    );
+    ensure_every_server_has(stage, &before, "a blocked swap")?;
+    drop_databases(stage)
+}
