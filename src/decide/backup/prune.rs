@@ -53,7 +53,7 @@ impl PrunePlan {
         retention: Retention,
         now: Timestamp,
     ) -> Self {
-        let mut clusters: BTreeMap<String, Vec<(&StoredBackupFile, &BackupDescription)>> =
+        let mut clusters: BTreeMap<_, Vec<(&StoredBackupFile, &BackupDescription)>> =
             BTreeMap::new();
         for file in files {
             if let Some(backup) = file
@@ -61,8 +61,10 @@ impl PrunePlan {
                 .as_ref()
                 .filter(|backup| is_prunable(backup))
             {
+                // Dumps of single databases must not displace the backups of all.
+                let is_partial = backup.contents.has_all_databases == Some(false);
                 clusters
-                    .entry(backup.describe_cluster())
+                    .entry((backup.describe_cluster(), is_partial))
                     .or_default()
                     .push((file, backup));
             }

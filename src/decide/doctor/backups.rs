@@ -91,7 +91,8 @@ fn check_last_backup(context: &AuditContext) -> Result<CheckOutcome, Why> {
     Ok(CheckOutcome::Found(vec![finding]))
 }
 
-/// The time and the location of the newest backup, which may be from a CronJob of another tool.
+/// The time and the location of the newest backup. That a CronJob of another tool makes backups is a
+/// guess from its words, so it cannot stand in for an active schedule of this plugin.
 fn last_backup(context: &AuditContext) -> Option<(Timestamp, String)> {
     let cron_jobs = context
         .facts
@@ -99,9 +100,19 @@ fn last_backup(context: &AuditContext) -> Option<(Timestamp, String)> {
         .as_result()
         .into_iter()
         .flatten();
+    let has_own_schedule = cron_jobs
+        .clone()
+        .any(|job| job.installed.is_some() && !job.is_suspended);
     let by_cron_jobs = cron_jobs
-        .filter(|job| !job.copies_binlogs)
-        .filter_map(|job| Some((job.last_success_at?, format!("cronjob/{}", job.name))));
+        .filter(|job| !job.copies_binlogs && (job.installed.is_some() || !has_own_schedule))
+        .filter_map(|job| {
+            let doubt = if job.installed.is_some() {
+                ""
+            } else {
+                ", if that makes backups"
+            };
+            Some((job.last_success_at?, format!("cronjob/{}{doubt}", job.name)))
+        });
 
     let recorded = context.snapshot.last_backup();
     by_cron_jobs

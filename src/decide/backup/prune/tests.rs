@@ -59,6 +59,19 @@ fn a_partial_backup_does_not_displace_a_whole_one() {
 }
 
 #[test]
+fn dumps_of_chosen_databases_are_counted_by_themselves() {
+    let mut files = [1, 2, 3, 4, 5].map(|days| stored_backup("a", days, &["shop"]));
+    for file in &mut files[..3] {
+        file.description
+            .as_mut()
+            .unwrap()
+            .contents
+            .has_all_databases = Some(false);
+    }
+    assert_eq!(deleted_names(&files, &[], "2"), ["a-3"]);
+}
+
+#[test]
 fn files_of_other_programs_and_replaced_data_stay() {
     let mut files = [1, 2, 3, 4, 5].map(|days| stored_backup("a", days, &["shop"]));
     files[0]
