@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::helper::HelperRunner;
 use super::in_pod::{PodScriptError, build_plain_script, run_script};
 use crate::api::objects::get_stateful_set_json;
-use crate::api::sql::connection::{RESET_SQL_MODE, SqlConnection};
+use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::decide::binlog_purge::{LogAccess, LogsByMember, ServerPurge, log_access};
@@ -186,8 +186,7 @@ impl BinlogPurger<'_> {
     /// A Galera member that has left its cluster rejects most statements while `wsrep_on` is set.
     fn session_statements(&self, ordinal: Ordinal) -> Vec<String> {
         let galera = galera_state_of(self.snapshot, ordinal).map(|_| "SET SESSION wsrep_on = OFF");
-        let statements = galera.into_iter().chain([RESET_SQL_MODE]);
-        statements.map(str::to_owned).collect()
+        galera.into_iter().map(str::to_owned).collect()
     }
 
     async fn execute(

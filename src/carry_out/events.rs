@@ -3,7 +3,6 @@
 //! those that an administrator has disabled on the primary.
 
 use crate::api::PodRef;
-use crate::api::sql::connection::RESET_SQL_MODE;
 use crate::api::sql::xml::SqlValue;
 use crate::api::writes::ChangeFailure;
 use crate::model::names::Ordinal;
@@ -88,7 +87,6 @@ impl StepExecutor<'_> {
         let mut connection =
             SqlConnection::open(self.api, &PodRef::for_member(snapshot, to)).await?;
         if has_event_scheduler(&mut connection).await? {
-            connection.execute(RESET_SQL_MODE).await?;
             connection.execute(DISABLE_BINLOG_SQL).await?;
             connection
                 .execute(&alter_events_statement(
@@ -108,7 +106,6 @@ pub(super) async fn enable_restored_events(
     connection: &mut SqlConnection,
 ) -> Result<(), ChangeFailure> {
     if has_event_scheduler(connection).await? {
-        connection.execute(RESET_SQL_MODE).await?;
         connection.execute(DISABLE_BINLOG_SQL).await?;
         connection
             .execute(&alter_events_statement(

@@ -25,8 +25,12 @@ pub async fn kill_sessions(
     is_galera: bool,
     statement: &str,
 ) -> Result<BTreeSet<u64>, Failure> {
-    let no_sync_wait = if is_galera { ", wsrep_sync_wait=0" } else { "" };
-    let statements = format!("SET SESSION sql_mode=''{no_sync_wait};\nDELIMITER //\n{statement}//");
+    let no_sync_wait = if is_galera {
+        "SET SESSION wsrep_sync_wait=0;"
+    } else {
+        ""
+    };
+    let statements = format!("{no_sync_wait}\nDELIMITER //\n{statement}//");
     let script = build_sql_script(api, pod, &[("statements", &statements)], &[], KILL_COMMAND);
 
     match run_script_for_text(api, pod, &script, KILL_TIMEOUT).await {

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use futures::future::{join_all, try_join_all};
 
-use crate::api::sql::connection::RESET_SQL_MODE;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::decide::operation::checks::writable_replicas::starts_writable;
@@ -661,7 +660,7 @@ fn unreadable_master_info(pod: &str) -> ChangeFailure {
 /// Builds the statements that make the session's later replication statements apply to the right
 /// channel: the one through which `replica` replicates from this cluster.
 pub(super) fn select_channel_statements(snapshot: &Snapshot, replica: Ordinal) -> Vec<String> {
-    let mut statements = vec![RESET_SQL_MODE.to_owned()];
+    let mut statements = Vec::new();
     if let Some(channel) =
         upstream_channel(snapshot, replica).filter(|channel| !channel.name.is_empty())
     {

@@ -1,6 +1,5 @@
 //! Removes what a `postStart` hook has written from the binary log of a rebuilt replica.
 
-use crate::api::sql::connection::RESET_SQL_MODE;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::model::sql::quote_string;
@@ -16,7 +15,6 @@ const MAX_LOG_BYTES: u64 = 32 << 20;
 pub(super) async fn discard_setup_statements(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure> {
     with_statements_timeout(async {
         let mut connection = SqlConnection::open(api, pod).await?;
-        connection.execute(RESET_SQL_MODE).await?;
 
         connection.execute("STOP ALL SLAVES").await?;
         if !may_have_own_data(&mut connection).await? {

@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 
-use crate::api::sql::connection::{RESET_SQL_MODE, SqlConnection};
+use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::model::binary_log::BinlogStart;
@@ -80,7 +80,6 @@ async fn read_binlog_start(
     applied: GtidList,
 ) -> Result<BinlogStart, ChangeFailure> {
     let mut connection = SqlConnection::open_read_only(api, pod).await?;
-    connection.execute(RESET_SQL_MODE).await?;
 
     let mut start = None;
     for file in connection

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::reading_script::read_with_script;
-use crate::api::sql::connection::{RESET_SQL_MODE, SqlConnection};
+use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::model::binlog_files::{BinlogFile, BinlogFiles, BinlogHead, BinlogServerState};
@@ -170,7 +170,6 @@ async fn add_server_report(
     logs: &mut BinlogFiles,
 ) -> Result<(), ChangeFailure> {
     let mut connection = SqlConnection::open_read_only(api, pod).await?;
-    connection.execute(RESET_SQL_MODE).await?;
 
     let row = connection.execute(SERVER_STATE_QUERY).await?.concat();
     let number = |index: usize| row.get(index)?.as_ref()?.parse::<u32>().ok();

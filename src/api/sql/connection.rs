@@ -11,10 +11,6 @@ use crate::model::sql::Quoting;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Resets `sql_mode`, so that `\` escapes characters in strings. The quoting of SQL literals relies
-/// on that.
-pub const RESET_SQL_MODE: &str = "SET SESSION sql_mode = ''";
-
 /// The error code for a lock that another client held for too long.
 pub const ER_LOCK_WAIT_TIMEOUT: u32 = 1205;
 
