@@ -24,7 +24,12 @@ const POD_TIMEOUT: &str = "--pod-timeout=15s";
 /// Each kind of lock is held in turn, beside idle sessions and a transaction that hold none.
 pub fn locks(stage: &TestStage) -> Result<()> {
     let cases = [
-        ("MDB190", "BEGIN; SELECT COUNT(*) FROM w0 FOR UPDATE", None),
+        (
+            "MDB190",
+            "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; \
+             BEGIN; SELECT COUNT(*) FROM w0 FOR UPDATE",
+            None,
+        ),
         ("MDB191", "LOCK TABLES w0 WRITE", None),
         (
             "MDB191",
