@@ -44,6 +44,11 @@ impl RestoreTracker {
         if tokens.consume_if_next(&["RENAME", "TABLE"]) {
             return self.plan_rename(text, tokens, is_selected);
         }
+        if database_of_program(tokens.clone())
+            .is_some_and(|it| !is_selected(&it) && !self.0.contains(&it))
+        {
+            return Some(RestoreReplay::Skip);
+        }
         if is_scratch_name(&default_database) {
             // The server logs such a statement with the new database as the default one.
             if tokens.consume_if_next(&["CREATE", "DATABASE"]) {
@@ -62,7 +67,7 @@ impl RestoreTracker {
             || tokens.consume_if_next(&["DROP", "TRIGGER"]);
         while tokens.consume_if_one_of(&[
             "CREATE", "DROP", "INSERT", "REPLACE", "UPDATE", "DELETE", "INTO", "FROM", "TABLE",
-            "IF", "NOT", "EXISTS",
+            "IF", "NOT", "EXISTS", "IGNORE",
         ]) {}
         let qualifier = read_qualified_name(&mut tokens);
         let database = qualifier.as_deref().unwrap_or(&default_database);
@@ -118,6 +123,25 @@ impl RestoreTracker {
 
 fn is_scratch_name(database: &str) -> bool {
     database.starts_with(SCRATCH_DATABASE_PREFIX)
+}
+
+/// The database that a statement names for the one view or stored program that it creates or drops.
+fn database_of_program(mut tokens: Tokens) -> Option<String> {
+    if !tokens.consume_if_one_of(&["CREATE", "DROP"]) {
+        return None;
+    }
+    let kind = tokens.skip_past(&[
+        "TABLE",
+        "TRIGGER",
+        "VIEW",
+        "PROCEDURE",
+        "FUNCTION",
+        "EVENT",
+        "PACKAGE",
+    ])?;
+    while tokens.consume_if_one_of(&["BODY", "IF", "NOT", "EXISTS"]) {}
+    let database = read_qualified_name(&mut tokens)?;
+    (!kind.is_keyword_or_symbol("TABLE") && !tokens.consume_if_next(&[","])).then_some(database)
 }
 
 /// Reads `database.name`, and returns the database.
