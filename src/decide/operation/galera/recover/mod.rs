@@ -15,8 +15,10 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::bootstrap_election::outside::BootstrapNodeState;
+use crate::decide::bootstrap_election::outside::{BootstrapNodeState, LastPrimaryComponent};
 use crate::decide::bootstrap_election::{Election, elect_from_files};
+use crate::decide::manager::declared_member_count;
+use crate::decide::operation::galera::scaled_to_zero::pvcs_outside_range;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::recover::{
     RecoveryStrategy, are_all_members_synced, choose_recovery_strategy, plan_grastate_changes,
@@ -261,15 +263,23 @@ fn compare_with_external_members<'a>(
     ordinal: Ordinal,
     election: &Election,
 ) -> Option<ExternalMembersComparison<'a>> {
-    let left_over =
-        super::scaled_to_zero::pvcs_outside_range(snapshot, memo.original_ordinal_range);
-    let was_scaled_in = left_over.is_ok_and(|claims| !claims.is_empty());
-    let bootstrap_data = BootstrapNodeState::from_candidate(
+    let left_over = pvcs_outside_range(snapshot, memo.original_ordinal_range);
+    let was_scaled_in = left_over.is_ok_and(|claims| !claims.is_empty())
+        && declared_member_count(snapshot).is_none();
+    let mut bootstrap_data = BootstrapNodeState::from_candidate(
         ordinal,
         election,
         &memo.volume_read_results.data_directories,
         was_scaled_in || progress.recovery.member_count_from_user.is_some(),
     )?;
+    // A failed start erases the signs of a graceful shutdown. But the only member of a cluster
+    // would have been alone in its last primary component.
+    if was_scaled_in
+        && election.candidates.len() == 1
+        && bootstrap_data.last_component == LastPrimaryComponent::Unknown
+    {
+        bootstrap_data.last_component = LastPrimaryComponent::OtherMemberStoppedLater { ordinal };
+    }
     Some(ExternalMembersComparison::new(
         snapshot,
         memo,
