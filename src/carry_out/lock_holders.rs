@@ -80,7 +80,7 @@ pub async fn find_lock_holders(
     connection: &mut SqlConnection,
     tables: &[(String, String)],
 ) -> Result<Vec<LockHolder>, LockProofError> {
-    // The sessions come first: one that goes on to another transaction after its locks were read
+    // The sessions come first: one that begins another transaction after its locks were read
     // then counts as changed, and is not killed.
     let mut sets = BTreeMap::new();
     for (name, query) in session_list_queries("1", STATEMENT_BYTES) {

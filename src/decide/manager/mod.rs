@@ -9,9 +9,13 @@ pub mod replica_backup;
 pub mod rollout;
 pub mod storage;
 
+use crate::model::fact::Fact;
 use crate::model::manager::OperatorObjects;
-use crate::model::operator::{ClusterMode, MariaDbObject, OperatorControls};
+use crate::model::operator::{ClusterMode, MariaDbObject, OperatorControls, OperatorVersion};
 use crate::model::snapshot::Snapshot;
+
+/// The first mariadb-operator that keeps the binary logs of a server that becomes a replica.
+const FIRST_VERSION_KEEPING_LOGS: OperatorVersion = OperatorVersion::new(26, 10, 0);
 
 /// The operator whose `MariaDB` object owns the StatefulSet.
 fn owning_operator(snapshot: &Snapshot) -> Option<&OperatorObjects> {
@@ -128,4 +132,14 @@ pub fn is_mariadb_object_unreadable(snapshot: &Snapshot) -> bool {
         .as_ref()
         .is_some_and(|owner| owner.operator_api_group().is_some())
         && mariadb_object(snapshot).is_none()
+}
+
+/// Whether the operator deletes the binary logs of a server that it makes a replica. `None` if
+/// neither its Deployment nor its agents show a version.
+pub fn resets_binary_logs(snapshot: &Snapshot) -> Option<bool> {
+    let version = match snapshot.objects.manager.operator()?.operator_version() {
+        Fact::Known(version) => version,
+        Fact::Unknown(_) => mariadb_object(snapshot)?.data_plane_version()?,
+    };
+    Some(version < FIRST_VERSION_KEEPING_LOGS)
 }

@@ -201,7 +201,7 @@ impl<'a, 'm> HolderSearch<'a, 'm> {
             return Blocker::Sessions(holders.into());
         }
 
-        // No write completes before a DDL statement in Galera does, whoever holds the lock.
+        // No write completes before a DDL statement in Galera does, whatever holds the lock.
         if let Some((WaitCause::GaleraDdl, ddl)) = &self.commit_obstacle
             && !ddl.sessions().iter().any(is_waiting)
         {

@@ -29,11 +29,11 @@ use crate::decide::rules::primary::{
     NO_PROMOTABLE_REPLICA, OPERATOR_CANNOT_SWITCH, PRIMARY_RESPONDS,
 };
 use crate::decide::witnesses::proof_of_life;
-use crate::model::fact::{Fact, Why};
+use crate::model::fact::Why;
 use crate::model::galera::GaleraComponents;
 use crate::model::member_lookup::{member_pod, responding_server};
 use crate::model::names::Ordinal;
-use crate::model::operator::{ClusterMode, MariaDbObject, OperatorVersion};
+use crate::model::operator::{ClusterMode, MariaDbObject};
 use crate::model::replication_source::{
     ReplicationSource, resolve_channel_source, upstream_channel,
 };
@@ -46,9 +46,6 @@ const OPERATOR_FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 const SUSPENSION_TIMEOUT: Duration = Duration::from_secs(45);
 /// How long after the promotion the operator stays suspended while other servers are waited for.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(90);
-
-/// The first mariadb-operator that keeps the binary logs of a server that becomes a replica.
-const FIRST_VERSION_KEEPING_LOGS: OperatorVersion = OperatorVersion::new(26, 10, 0);
 
 /// Decides how a failover begins, with or without mariadb-operator.
 ///
@@ -321,19 +318,9 @@ fn decide_before_resuming(
     Ok(Decision::Done.with_steps_appended(steps.map(without_confirmation)))
 }
 
-/// Whether the operator deletes the binary logs of a server that it makes a replica. `None` if
-/// neither its Deployment nor its agents show a version.
-fn operator_resets_binary_logs(snapshot: &Snapshot) -> Option<bool> {
-    let version = match snapshot.objects.manager.operator()?.operator_version() {
-        Fact::Known(version) => version,
-        Fact::Unknown(_) => mariadb_object(snapshot)?.data_plane_version()?,
-    };
-    Some(version < FIRST_VERSION_KEEPING_LOGS)
-}
-
 fn binary_log_note(snapshot: &Snapshot, failover: &Switchover) -> Option<String> {
     let old = snapshot.pod_name(failover.from);
-    match operator_resets_binary_logs(snapshot) {
+    match manager::resets_binary_logs(snapshot) {
         _ if manager::point_in_time_recovery_name(snapshot).is_some() => None,
         Some(false) => None,
         Some(true) => Some(format!(
@@ -359,7 +346,7 @@ fn reset_binary_log_step(snapshot: &Snapshot, failover: &Switchover) -> Option<S
     let received = &responding_server(snapshot, failover.to)?
         .gtid_variables
         .slave_pos;
-    let is_needed = operator_resets_binary_logs(snapshot) == Some(true)
+    let is_needed = manager::resets_binary_logs(snapshot) == Some(true)
         && !logged.is_empty()
         && received.covers(logged)
         && replication_progress(snapshot, ordinal, failover.to) == ReplicationProgress::Replicating
@@ -402,7 +389,7 @@ fn late_return_note(snapshot: &Snapshot, failover: &Switchover) -> String {
     let name = &snapshot.target.name;
     let old = snapshot.pod_name(failover.from);
     let new = snapshot.pod_name(failover.to);
-    let deletion = match operator_resets_binary_logs(snapshot) {
+    let deletion = match manager::resets_binary_logs(snapshot) {
         Some(false) => {
             return format!(
                 "If {old} returns after this command, mariadb-operator makes it a replica and keeps \

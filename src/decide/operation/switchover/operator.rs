@@ -19,7 +19,7 @@ use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject};
 use crate::model::snapshot::Snapshot;
 
-use crate::decide::manager::mariadb_object;
+use crate::decide::manager::{mariadb_object, point_in_time_recovery_name, resets_binary_logs};
 use crate::decide::operation::checks::operator_primary::restore_semi_sync_timeout_step;
 use crate::decide::operation::operator_settings::wait_for_operator_object;
 
@@ -193,10 +193,14 @@ fn operator_switchover_notes(
     );
 
     let mut all_notes = Vec::from_iter(warning);
-    all_notes.push(
+    if resets_binary_logs(snapshot) != Some(false)
+        && point_in_time_recovery_name(snapshot).is_none()
+    {
+        all_notes.push(
         "Before version 26.10, mariadb-operator deletes binary logs in a switchover. Save what you need of them first, with backup logs or backup errant."
             .to_owned(),
     );
+    }
     all_notes.push(gitops_note);
     all_notes
 }

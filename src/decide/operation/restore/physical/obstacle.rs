@@ -52,7 +52,7 @@ pub(super) enum PhysicalRestoreObstacle {
     MemberOutsideStatefulSet { name: String },
     #[error(
         "the servers of the StatefulSet {0} belong to it, and would keep the old data: use --method \
-         logical, or scale {0} to 0 and delete its PVCs after the restore"
+         logical, or first scale {0} to 0 and start it on new volumes afterwards"
     )]
     PeerStatefulSet(String),
     #[error("its servers do not all replicate from one primary in the StatefulSet")]
