@@ -54,6 +54,13 @@ impl Operation {
     fn awaits_pod(&self, snapshot: &Snapshot, ordinal: Ordinal, pod: &Pod) -> bool {
         let set = snapshot.stateful_set_of(ordinal);
         let is_needed = match self.goal {
+            // An abort replaces the pods that have the new image, and removes those that were added.
+            Goal::Upgrade if self.is_aborting => {
+                pod.revision.as_ref() == Some(&set.current_revision)
+            }
+            Goal::Scale if self.is_aborting => {
+                ordinal.number() < set.start_ordinal + self.memo.original_ordinal_range.replicas
+            }
             Goal::Upgrade => pod.revision.as_ref() == Some(&set.update_revision),
             Goal::Restart | Goal::Rebuild => {
                 self.target_ordinal().is_none_or(|target| target == ordinal)
