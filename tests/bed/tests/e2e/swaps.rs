@@ -153,6 +153,7 @@ fn interrupt(mut plugin: Child, server: &mut Conn, fault: Fault) -> Result<()> {
     const CHANGES: &str = "SELECT SUM(VARIABLE_VALUE) FROM information_schema.GLOBAL_STATUS \
         WHERE VARIABLE_NAME IN ('COM_ALTER_TABLE', 'COM_RENAME_TABLE', 'COM_CREATE_TRIGGER', 'COM_DROP_TRIGGER')";
 
+    let is_galera = server.query_first::<u8, _>("SELECT @@wsrep_on")? == Some(1);
     let mut changes_at_start = None;
     while plugin.try_wait()?.is_none() {
         thread::sleep(Duration::from_millis(1));
@@ -167,7 +168,8 @@ fn interrupt(mut plugin: Child, server: &mut Conn, fault: Fault) -> Result<()> {
             .context("no row")?;
         match session {
             Some(id) if changes >= *changes_at_start.get_or_insert(changes) + after => {
-                if matches!(fault, Fault::Cut(_)) {
+                // Galera completes a killed schema change on the other members only.
+                if matches!(fault, Fault::Cut(_)) && !is_galera {
                     // It may have ended meanwhile.
                     let _ = server.query_drop(format!("KILL {id}"));
                 }
