@@ -322,7 +322,11 @@ async fn a_staged_restore_is_replayed_for_the_databases_of_the_dump() {
         .add_statement(new, &format!("CREATE DATABASE {new}"))
         .add_statement(new, "CREATE TABLE t (i INT)")
         .add_row_events(&[new, "crm"])
-.add_statement("shop", "CREATE DEFINER=`a`@`%` TRIGGER IF NOT EXISTS crm.g BEFORE INSERT ON crm.n FOR EACH ROW DO 1")
+        .add_statement(
+            "shop",
+            "CREATE DEFINER=`a`@`%` TRIGGER IF NOT EXISTS crm.g \
+             BEFORE INSERT ON crm.n FOR EACH ROW DO 1",
+        )
         .add_statement("", &format!("/*! RENAME TABLE {new}.n TO crm.n */"))
         .add_statement(
             "crm",
@@ -330,7 +334,8 @@ async fn a_staged_restore_is_replayed_for_the_databases_of_the_dump() {
         )
         .add_statement(
             "shop",
-            "/*! ALTER TABLE crm.c ADD FOREIGN KEY (i) REFERENCES shop.t (i) */",
+            "/*! ALTER TABLE crm.c ADD FOREIGN KEY (i) REFERENCES shop.t (i), \
+             RENAME INDEX a TO b */",
         )
         .commit();
     scene.serve(vec![log]);

@@ -59,9 +59,7 @@ const PICTURES: &[Picture] = &[
 
 fn hung_member() -> SharedWorld {
     let mut db = SimCluster::galera("shop", "db", 3);
-    db.member(2).sql = SqlBehavior::Refuses(
-        "ERROR 2013 (HY000): Lost connection to server at 'handshake: reading initial communication packet', system error: 110",
-    );
+    db.member(2).sql = SqlBehavior::Unresponsive;
     World::with_clusters([db])
 }
 

@@ -38,7 +38,7 @@ pub const KEY_NAMES_TABLE: &str = "key_names";
 
 /// Clients queue behind a statement that waits for a lock, so it waits only briefly. `wait_timeout`
 /// frees the locks of a script whose rest never arrives.
-const SESSION_SETUP_SQL: &str = "SET SESSION sql_mode = '', character_set_client = utf8mb4, \
+const SESSION_SETUP_SQL: &str = "SET SESSION sql_mode = 0, character_set_client = utf8mb4, \
     collation_connection = utf8mb4_general_ci, autocommit = 1, foreign_key_checks = 0, \
     lock_wait_timeout = 1, innodb_lock_wait_timeout = 1, wait_timeout = 10, max_statement_time = 0, \
     innodb_strict_mode = OFF, system_versioning_alter_history = KEEP";

@@ -558,15 +558,19 @@ fn parse_alter(tokens: &mut Tokens<'_>) -> Option<StatementMeaning> {
         });
     }
 
-    // `RENAME` and `… TABLE` clauses change a second table.
+    (!alters_second_table(tokens)).then_some(StatementMeaning::AlterTable(table))
+}
+
+/// Whether the clauses of an `ALTER TABLE` rename the table, or name another one.
+pub fn alters_second_table(tokens: &mut Tokens<'_>) -> bool {
     while let Some(word) = tokens.skip_past(&["RENAME", "TABLE"]) {
         if word.is_keyword_or_symbol("TABLE")
             || !tokens.consume_if_one_of(&["COLUMN", "INDEX", "KEY"])
         {
-            return None;
+            return true;
         }
     }
-    Some(StatementMeaning::AlterTable(table))
+    false
 }
 
 /// Parses a list of accounts, each of which may be followed by its authentication.

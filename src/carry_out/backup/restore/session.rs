@@ -8,8 +8,7 @@ use crate::model::sql::quote_string;
 
 /// The session settings for a restore. Foreign key checks are off, so that the restore's temporary
 /// databases can be dropped in any order.
-const SESSION_SETUP_SQL: &str = "SET SESSION sql_mode = '', foreign_key_checks = 0, lock_wait_timeout = 60, max_statement_time = 0, \
-    group_concat_max_len = 1048576, autocommit = 1, sql_quote_show_create = 1";
+const SESSION_SETUP_SQL: &str = "SET SESSION foreign_key_checks = 0, lock_wait_timeout = 60";
 
 pub(super) struct RestoreSession {
     pub connection: SqlConnection,

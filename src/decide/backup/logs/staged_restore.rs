@@ -4,6 +4,7 @@
 //! scratch databases are replayed, but not what the restore did to databases outside of the backup.
 
 use crate::model::database_name::SCRATCH_DATABASE_PREFIX;
+use crate::model::dump::meaning::alters_second_table;
 use crate::model::dump::tokens::Tokens;
 use crate::model::sql::piece::Quoting;
 
@@ -83,7 +84,7 @@ impl RestoreTracker {
             let alters_other_table = alters
                 && qualifier.is_some()
                 && !is_selected(database)
-                && !tokens.any(|it| it.is_one_of(&["RENAME", "TABLE"]));
+                && !alters_second_table(&mut tokens);
             let is_of_earlier_restore =
                 is_scratch_name(database) && !tokens.any(|it| is_selected(&it.unquoted()));
             (alters_other_table || is_of_earlier_restore).then_some(RestoreReplay::Skip)
