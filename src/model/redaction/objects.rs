@@ -103,7 +103,7 @@ fn filter_field(value: &mut Value, parent: &str, name: &str, filter: &mut ValueF
                 match (name, child.as_str()) {
                     ("env", "value") => filter_field(field, "data", &own_name, filter),
                     ("matchExpressions", "values") => {
-                        filter_field(field, "labels", &own_name, filter)
+                        filter_field(field, "labels", &own_name, filter);
                     }
                     _ => filter_field(field, name, child, filter),
                 }

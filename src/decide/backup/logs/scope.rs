@@ -173,7 +173,7 @@ impl BinlogEventFilter {
                 Some(RestoreReplay::Skip) => return Ok(()),
                 Some(RestoreReplay::Try) => may_fail = true,
                 Some(RestoreReplay::Replace(text)) => {
-                    (statement.text, is_changed) = (Cow::Owned(text), true)
+                    (statement.text, is_changed) = (Cow::Owned(text), true);
                 }
             }
             if !has_default_database {

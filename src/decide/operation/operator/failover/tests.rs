@@ -4,6 +4,7 @@ use crate::decide::operation::operator_settings::RESUME_OPERATOR_STEP_ID;
 use crate::decide::operation::testing::{
     NewOperation, begin_test_operation, default_intent, try_begin_operation,
 };
+use crate::model::fact::Fact;
 use crate::model::manager::ClusterManager;
 use crate::model::operator::OperatorControls;
 use crate::model::operator_version::OperatorDeployment;
