@@ -339,7 +339,11 @@ impl Node {
         let total = host::meminfo_bytes("MemTotal")?;
         let reserved = total - total / u64::from(self.node_count.max(1));
         for (file, content) in config::render_files(&self.layout, reserved) {
-            fs::write(folder.join(file), content)?;
+            // kube-proxy exits when its configuration is written.
+            let path = folder.join(file);
+            if !fs::read_to_string(&path).is_ok_and(|present| present == content) {
+                fs::write(path, content)?;
+            }
         }
 
         pki::ensure_node_certificate(&self.layout)?;
