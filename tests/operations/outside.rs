@@ -239,8 +239,8 @@ async fn a_member_that_left_first_is_not_bootstrapped_after_a_scale_in() {
     let mut cluster = SimCluster::galera("shop", "db", 2).with_controller(true);
     cluster.scale(0);
     cluster.as_galera().mark_unsafe(0);
-    cluster.scale(1);
-    cluster.as_galera().kill(&[0]);
+    cluster.replicas = 1;
+    cluster.as_galera().bootstrap(0, false);
     cluster.crash_loop(0);
     let world = World::with_clusters([cluster]);
 
