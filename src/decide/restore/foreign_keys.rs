@@ -6,6 +6,8 @@ use super::scope::RestoredDatabase;
 
 /// The errors with which the server rejects a key whose parent lacks fitting columns or an index.
 pub const MISFIT_ERROR_CODES: [u32; 4] = [1005, 1215, 1822, 1825];
+/// The error with which a server before 12.1 rejects a second key of one name in a database.
+pub const NAME_CLASH_ERROR_CODE: u32 = 1005;
 
 /// A database, and the name of a table or view in it.
 pub type TableName = (String, String);
@@ -65,15 +67,30 @@ impl ForeignKey {
     /// Explains that the key does not fit its parent in `database` of the dump, and what works.
     #[must_use]
     pub fn describe_misfit(&self, database: &RestoredDatabase) -> String {
-        let [child, parent] =
-            [&self.child, &self.parent].map(|(database, table)| format!("{database}.{table}"));
-        let replace = if self.child.0 == self.parent.0 && database.selected_tables.is_empty() {
-            "add --replace to drop the tables that the backup lacks, "
-        } else {
-            ""
-        };
+        let (parent_database, parent) = &self.parent;
+        let problem = format!("does not fit the columns or indexes of {parent_database}.{parent}");
+        self.describe_obstacle(&problem, database)
+    }
+
+    /// Explains that `other` of the dump has the name of this key, and what works.
+    #[must_use]
+    pub fn describe_name_clash(&self, other: &Self, database: &RestoredDatabase) -> String {
+        self.describe_obstacle(
+            &format!("has the name of a key of {}", other.child.1),
+            database,
+        )
+    }
+
+    fn describe_obstacle(&self, problem: &str, database: &RestoredDatabase) -> String {
+        let child = format!("{}.{}", self.child.0, self.child.1);
+        let replace =
+            if self.child.0 == database.name_on_cluster && database.selected_tables.is_empty() {
+                "add --replace to drop the tables that the backup lacks, "
+            } else {
+                ""
+            };
         format!(
-            "{child} is not restored, and its foreign key {} does not fit the columns or indexes of {parent} in the backup. \
+            "{child} is not restored, and its foreign key {} {problem} in the backup. \
              Restore beside the database with -D {} --into {}_before, {replace}or first run ALTER TABLE {} {}",
             self.name,
             database.name_in_dump,

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::model::backup::BackupFileInfo;
-use crate::model::dump::inventory::{DumpInventory, DumpedAccountFormat, DumpedObject};
+use crate::model::dump::inventory::{DumpInventory, DumpedAccountFormat, DumpedObject, ObjectKey};
 use crate::model::dump::meaning::{Account, ObjectKind};
 use crate::model::dump::{DumpLocation, DumpReadOptions};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::scope::{RestoreScope, RestoreSelection};
+use super::scope::{RestoreScope, RestoreSelection, RestoredDatabase};
 use super::space::SpaceShortage;
 use super::survey::PreRestoreState;
 
@@ -296,6 +296,25 @@ impl RestoreInputs {
                 let shortage = self.shortage_for_staging(snapshot, table_bytes);
                 shortage.map(StagingObstacle::InsufficientSpace)
             })
+    }
+
+    /// Finds a trigger of a table that stays, whose name the dump uses on another table, as after
+    /// a `RENAME TABLE`. Returns its database, its name and its table.
+    #[must_use]
+    pub fn find_displaced_trigger(&self) -> Option<(&RestoredDatabase, String, &str)> {
+        self.scope.databases.iter().find_map(|database| {
+            let outgoing = self.objects_to_replace_or_drop(database);
+            outgoing.iter().find_map(|key| {
+                let live = self
+                    .pre_restore_state
+                    .find_object(&database.name_on_cluster, key)?;
+                let table = live.trigger_table.as_deref()?;
+                let dumped = self.inventory.object(&database.name_in_dump, key)?;
+                let is_displaced = dumped.trigger_table.as_deref()? != table
+                    && !outgoing.contains(&ObjectKey::table(table));
+                is_displaced.then(|| (database, key.name.clone(), table))
+            })
+        })
     }
 
     fn find_statement_preventing_staging(&self) -> Option<StagingObstacle> {

@@ -1,12 +1,14 @@
 //! Fills the staging databases, appends rows to tables that are kept, and drops the scratch
 //! databases.
 
+use std::collections::BTreeMap;
+
 use futures::future::try_join_all;
 
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::loader::LoadError;
 use crate::decide::restore::accounts::system_rows_query;
-use crate::decide::restore::foreign_keys::MISFIT_ERROR_CODES;
+use crate::decide::restore::foreign_keys::{MISFIT_ERROR_CODES, NAME_CLASH_ERROR_CODE};
 use crate::decide::restore::programs::{RestoreDestination, StoredProgramScript};
 use crate::decide::restore::script::LoadTask;
 use crate::decide::restore::survey::PreRestoreState;
@@ -14,6 +16,7 @@ use crate::decide::restore::swap::RestoreProgressMarker;
 use crate::model::dump::inventory::{DumpInventory, ObjectKey, ROUTINE_AND_ACCOUNT_TABLES};
 use crate::model::dump::meaning::ObjectKind;
 use crate::model::dump::{OutgoingStatement, quote_name, quote_qualified_name};
+use crate::model::member_lookup::responding_server;
 use crate::model::sql::quote_string;
 
 use super::blockers::free_tables;
@@ -141,12 +144,32 @@ impl Restorer<'_> {
         let scope = &self.job.scope;
         let find = |name: &str| scope.databases.iter().find(|it| it.name_on_cluster == name);
 
-        for key in self.read_foreign_keys(session).await? {
+        let requires_unique_names = responding_server(self.snapshot, self.ordinal)
+            .is_some_and(|server| (server.version.major, server.version.minor) < (12, 1));
+
+        let keys = self.read_foreign_keys(session).await?;
+        let by_name: BTreeMap<_, _> = (keys.iter())
+            .map(|key| ((key.child.0.clone(), key.name.to_lowercase()), key))
+            .collect();
+        for key in &keys {
             let is_child_replaced = find(&key.child.0).is_some_and(|it| {
                 it.is_replaced_entirely
                     || it.replaces_object(&ObjectKey::table(&key.child.1), inventory)
             });
             let stays = !is_child_replaced && !key.child.0.starts_with(&scope.control_database);
+            if let Some(database) = find(&key.child.0).filter(|_| stays && requires_unique_names)
+                && let Some(staged) = by_name.get(&(
+                    scope.staging_database_name(database),
+                    key.name.to_lowercase(),
+                ))
+            {
+                return Err(LoadError::Rejected {
+                    code: NAME_CLASH_ERROR_CODE,
+                    message: key.describe_name_clash(staged, database),
+                    location: None,
+                }
+                .into());
+            }
             let Some(database) = find(&key.parent.0).filter(|it| {
                 stays && it.replaces_object(&ObjectKey::table(&key.parent.1), inventory)
             }) else {

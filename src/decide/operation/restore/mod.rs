@@ -81,6 +81,15 @@ fn choose_procedure(
         .map_err(Clone::clone)?;
     let job = RestoreJob::new(situation, snapshot, target);
     ensure_dump_suits_server(request, snapshot, target)?;
+    if let Some((database, trigger, table)) = situation.find_displaced_trigger() {
+        let (source, live) = (&database.name_in_dump, &database.name_on_cluster);
+        let summary =
+            format!("{live}.{table} is not restored, and would lose its trigger {trigger}");
+        return Err(Refusal::new(&rules::NO_TARGET, summary).with_evidence([
+            "the backup has a trigger of that name on another table".to_owned(),
+            format!("restore beside the database with -D {source} --into {live}_before, or first drop the trigger"),
+        ]));
+    }
     let bytes = if situation.inventory.has_only_database_names {
         restored_database_bytes(request, &job)
     } else {

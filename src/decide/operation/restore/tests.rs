@@ -355,3 +355,19 @@ fn an_abort_after_the_load_first_saves_what_clients_have_written_since() {
             .ends_with("this loses the history of shop.t")
     );
 }
+
+#[test]
+fn a_renamed_table_does_not_lose_its_trigger_to_the_restored_one() {
+    let begin = |table: &str| {
+        let file = format!(
+            "USE shop; CREATE TABLE {table} (id INT);
+             CREATE TRIGGER round BEFORE INSERT ON {table} FOR EACH ROW DO 1;"
+        );
+        testing::try_begin_operation(&restore_intent(&file, "10.11.6"), &healthy_replication())
+    };
+    assert!(begin("orders").is_ok());
+    assert_eq!(
+        begin("former_name").unwrap_err().unwrap().summary,
+        "shop.orders is not restored, and would lose its trigger round"
+    );
+}
