@@ -16,6 +16,7 @@ use crate::decide::backup::databases::select_databases;
 use crate::decide::backup::request::{BackupRequest, choose_backup_location};
 use crate::decide::backup::saved_accounts::AccountScope;
 use crate::decide::backup::source::{catch_up_target, choose_backup_source};
+use crate::decide::goal::Goal;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::format::FileFormat;
 use crate::model::backup::place::{BackupLocation, NewBackupDestination};
@@ -112,6 +113,14 @@ async fn create_and_record_backup(
     }
 
     let snapshot = cluster.observe(request.pod_timeout).await?;
+    if let Ok(journal) = snapshot.objects.journal_summary.as_result()
+        && (journal.unfinished_operation.as_ref())
+            .is_some_and(|it| it.name == Goal::LogicalRestore.command_name())
+    {
+        printer.print_progress(
+            "warning: a restore is unfinished, so this backup may have half-restored databases",
+        );
+    }
     let backup = Box::pin(create_backup_at(
         &place, method, &cluster, &snapshot, args, printer,
     ))

@@ -49,7 +49,12 @@ pub fn plan_dump(catalog: &DumpCatalog, is_write_free: bool) -> DumpPlan {
     };
     let mut plan = DumpPlan::default();
 
-    for folder in &catalog.non_database_folders {
+    // The copies that a restore makes have no writers, and it leaves these folders alone.
+    for folder in catalog
+        .non_database_folders
+        .iter()
+        .filter(|_| !is_write_free)
+    {
         plan.omission_notes
             .push(format!("the folder {folder}, which is not a database"));
     }

@@ -147,7 +147,7 @@ pub fn ensure_partition_is_respected(snapshot: &Snapshot) -> Result<RolloutSetti
         return Err(match outdated_pod {
             Some(pod) => {
                 let advice = format!(
-                    "{} has an older revision: replace such pods, one at a time, before you change the strategy",
+                    "{} has an older revision: replace such pods, one at a time, before you change the strategy. Their start is not rehearsed",
                     pod.name
                 );
                 refusal

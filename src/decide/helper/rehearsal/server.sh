@@ -22,12 +22,24 @@ finish() {
   exec sleep 60
 }
 run_server() { "$server" "$@" </dev/null >"$work/output" 2>"$work/log"; }
+reject() { echo "[ERROR] $*" >"$work/log"; finish start; }
+print_option() { sed -n "s/^$1  *//p" "$work/output"; }
 
 umask 022
 set -- "$@" --skip-log-error --skip-networking --skip-slave-start --loose-wsrep-recover=0
 run_server "$@" --verbose --help || finish options
 has_galera=$(sed -n 's/^wsrep-on  *TRUE$/yes/p' "$work/output")
-provider_options=$(sed -n 's/^wsrep-provider-options  *//p' "$work/output")
+provider_options=$(print_option wsrep-provider-options)
+
+# The server uses these only when it begins to serve clients.
+path=$(print_option init-file)
+case $path in /*) [ -r "$path" ] || reject "init_file cannot be read: $path" ;; esac
+for name in socket pid-file; do
+  path=$(print_option "$name")
+  case $path in /*) [ -w "${path%/*}/" ] || reject "$name cannot be created: $path" ;; esac
+done
+address=$(print_option bind-address)
+case $address in *:*:*) ;; *:[0-9]*) reject "Error while setting value '$address' to 'bind-address': it takes no port" ;; esac
 
 # The pod is small, and its data directory has neither time zones nor anything to recover.
 set -- "$@" --innodb-buffer-pool-size=32M --innodb-log-file-size=16M --innodb-log-buffer-size=2M --innodb-data-file-path=ibdata1:12M:autoextend \
@@ -42,4 +54,7 @@ if [ -n "$has_galera" ]; then
   run_server "$@" --wsrep-cluster-address=none:// "--wsrep-provider-options=$provider_options;gcache.size=1M"
   ! grep -q 'Failed to load provider' "$work/log" || finish start
 fi
+
+unknown=$(mariadb --version 2>&1 | sed -n "s/.*unknown [a-z]* '\([^=']*\).*/\1/p")
+[ -z "$unknown" ] || reject "the client rejects its option $unknown, and so may a probe that runs it"
 finish passed

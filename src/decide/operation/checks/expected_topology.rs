@@ -25,6 +25,7 @@ use crate::model::replication_source::{ReplicationSource, resolve_channel_source
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::log_message_suffix;
+use crate::model::start_failure::redact_log_line;
 use crate::model::topology::{ReplicationPrimary, Topology, all_replicas_follow};
 
 use super::writable_replicas::starts_writable;
@@ -441,19 +442,27 @@ fn verify_server_responds(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), W
 }
 
 fn verify_pod_ready(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), WaitReason> {
-    let is_ready = snapshot
+    let pod = snapshot
         .members
         .get(&ordinal)
-        .and_then(|member| member.pod.as_ref())
-        .is_some_and(|pod| pod.is_ready);
-    if is_ready {
-        Ok(())
-    } else {
-        Err(WaitReason::new(format!(
-            "{} is not Ready yet",
-            snapshot.pod_name(ordinal)
-        )))
+        .and_then(|it| it.pod.as_ref());
+    if pod.is_some_and(|pod| pod.is_ready) {
+        return Ok(());
     }
+
+    let events = snapshot.objects.events.as_result().ok();
+    let probe_failure = pod.zip(events).and_then(|(pod, events)| {
+        let failures = pod.events_with_reason(events, "Unhealthy");
+        let latest = failures.max_by_key(|event| event.last_seen_at)?;
+        // Probes fail a few times during every start.
+        (latest.count > 3)
+            .then(|| format!(": {}", redact_log_line(&latest.message.replace('\n', " "))))
+    });
+    Err(WaitReason::new(format!(
+        "{} is not Ready yet{}",
+        snapshot.pod_name(ordinal),
+        probe_failure.unwrap_or_default()
+    )))
 }
 
 /// Checks that every replica replicates from `primary`, directly or through another replica.

@@ -128,9 +128,15 @@ impl Operation {
                 // With further lines, the script has continued without the program.
                 let lacks_program =
                     is_responding && message.ends_with("not found") && !message.contains('\n');
-                let is_denied =
-                    self.expects_plain_start() && message.contains("Access denied for user");
-                (event.count >= REPEATED_FAILURE_COUNT && (lacks_program || is_denied))
+                let has_client_error = self.expects_plain_start()
+                    && [
+                        "Access denied for user",
+                        "unknown variable '",
+                        "unknown option '",
+                    ]
+                    .iter()
+                    .any(|error| message.contains(error));
+                (event.count >= REPEATED_FAILURE_COUNT && (lacks_program || has_client_error))
                     .then(|| redact_log_line(&message.replace('\n', " ")))
             })
     }

@@ -102,7 +102,7 @@ impl InPlaceRestore {
     ) -> Self {
         let mut plan_notes = situation.plan_notes(&job);
         plan_notes.extend([
-            format!("It is loaded in place, because {reason}. If the server rejects a statement, the saved databases are loaded again."),
+            format!("It is loaded in place, because {reason}. Nothing is tried first, not even the foreign keys of tables that stay. If the server rejects a statement, the saved databases are loaded again, unless that would lose something."),
             "Stop your applications first, if you can: until the end they cannot write to any database, and a session that is \
              proven to block the load for 5 s is ended. \
              Accounts that may write on a read-only server (root, or ALL PRIVILEGES) must not do so: that would be lost."

@@ -39,6 +39,8 @@ pub fn judges_options(stage: &TestStage) -> Result<()> {
     for (option, named) in [
         ("max_conections=200", "max_conections"),
         ("ssl_cert=/missing.crt", "/missing.crt"),
+        ("init_file=/missing.sql", "/missing.sql"),
+        ("bind_address=0.0.0.0:3306", "0.0.0.0:3306"),
     ] {
         configure(option)?;
         let ended = run_expecting_exit(stage, RESTART, 5)?;
