@@ -144,11 +144,7 @@ impl InPlaceRestore {
         saved: &PreRestoreDump,
     ) -> Step {
         let file = self.pre_restore_dump_path.clone();
-        let exceptions: String = saved
-            .omissions
-            .iter()
-            .map(|part| format!("; this loses {part}"))
-            .collect();
+        let exceptions = self.loss_of_revert();
         let description = format!(
             "load {file} on {}: the databases as they were before{exceptions}",
             snapshot.pod_name(ordinal)
@@ -168,12 +164,22 @@ impl InPlaceRestore {
         Step::new("load what was saved", description, action)
     }
 
-    fn saved_file_remarks(&self) -> impl Iterator<Item = String> {
-        let omissions = self
-            .pre_restore_dump
-            .iter()
-            .flat_map(|saved| &saved.omissions);
-        omissions.map(|part| format!("{} lacks {part}.", self.pre_restore_dump_path))
+    /// What the databases had, and the saved file lacks.
+    fn unsaved_parts(&self) -> Option<String> {
+        let omissions = &self.pre_restore_dump.as_ref()?.omissions;
+        (!omissions.is_empty()).then(|| omissions.join("; "))
+    }
+
+    fn loss_of_revert(&self) -> String {
+        self.unsaved_parts()
+            .map_or_else(String::new, |parts| format!("; this loses {parts}"))
+    }
+
+    fn later_write_remarks(&self) -> Vec<String> {
+        let files = self.files_with_writes_during_load.iter();
+        files
+            .map(|file| format!("What clients wrote after the load began is in {file}."))
+            .collect()
     }
 
     /// Whether loading the saved file brings back all that the databases had.
@@ -341,11 +347,20 @@ impl Procedure for InPlaceRestore {
     /// Tells the user which files hold the contents that the databases had before the restore.
     fn abort_summary(
         &self,
-        _snapshot: &Snapshot,
+        snapshot: &Snapshot,
         _memo: &Memo,
         default_summary: OperationSummary,
     ) -> OperationSummary {
-        default_summary.with_remarks(&self.closing_remarks)
+        let summary = match self.unsaved_parts().filter(|_| self.has_load_begun) {
+            Some(parts) => OperationSummary::new(format!(
+                "The restore of {} was reverted, except for {parts}.",
+                snapshot.target.name
+            )),
+            None => default_summary,
+        };
+        summary
+            .with_remarks(&self.later_write_remarks())
+            .with_remarks(&self.closing_remarks)
     }
 
     fn final_remarks(&self, _snapshot: &Snapshot) -> Vec<String> {
@@ -360,12 +375,11 @@ impl Procedure for InPlaceRestore {
                 self.pre_restore_dump_path
             ));
         }
-        lines.extend(self.saved_file_remarks());
-        for file in &self.files_with_writes_during_load {
-            lines.push(format!(
-                "What clients wrote after the load began is in {file}."
-            ));
-        }
+        lines.extend(
+            self.unsaved_parts()
+                .map(|parts| format!("That file lacks {parts}.")),
+        );
+        lines.extend(self.later_write_remarks());
         lines.extend(self.closing_remarks.iter().cloned());
         lines
     }
@@ -533,8 +547,9 @@ fn read_only_warning(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<St
             |pod_names| format!("{pod_names} accepts writes"),
         );
         return Some(format!(
-            "the databases may be incomplete, and {clients}: `operation resume` completes the restore, and `operation abort` loads {} again",
-            restore.pre_restore_dump_path
+            "the databases may be incomplete, and {clients}: `operation resume` completes the restore, and `operation abort` loads {} again{}",
+            restore.pre_restore_dump_path,
+            restore.loss_of_revert()
         ));
     }
 

@@ -122,7 +122,10 @@ fn write_until(mut client: Conn, is_stopped: &AtomicBool) -> Result<()> {
             Ok(()) => successes += 1,
             Err(error) => match error.downcast_ref() {
                 Some(mysql::Error::MySqlError(it)) if RETRIED_ERRORS.contains(&it.code) => {
-                    client.query_drop("ROLLBACK")?;
+                    // Galera may report to this statement that it has aborted the transaction.
+                    client
+                        .query_drop("ROLLBACK")
+                        .or_else(|_| client.query_drop("ROLLBACK"))?;
                 }
                 _ => return Err(error),
             },
