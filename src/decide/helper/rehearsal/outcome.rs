@@ -8,13 +8,14 @@ use crate::model::start_failure::{LoggedFailureCause, parse_start_failure, redac
 use super::Rehearsal;
 
 /// Errors that only the text of an option can cause.
-const INVALID_OPTION_ERRORS: [&str; 7] = [
+const INVALID_OPTION_ERRORS: [&str; 8] = [
     "Unknown collation",
     "is not a compiled character set",
     "is not valid for CHARACTER SET",
     "Unknown locale",
     "Unknown/unsupported storage engine",
     "Too many arguments",
+    "the client rejects its option",
     "WSREP: Unrecognized parameter",
 ];
 /// Errors of a server that has read a file, and rejects its content.

@@ -40,6 +40,7 @@ pub fn judges_options(stage: &TestStage) -> Result<()> {
         ("max_conections=200", "max_conections"),
         ("ssl_cert=/missing.crt", "/missing.crt"),
         ("init_file=/missing.sql", "/missing.sql"),
+        ("[client]\ndefault-charset=utf8mb4", "default-charset"),
         ("bind_address=0.0.0.0:3306", "0.0.0.0:3306"),
     ] {
         configure(option)?;
