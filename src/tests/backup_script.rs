@@ -180,19 +180,19 @@ fn a_replica_with_other_data_is_not_a_source() {
     let cases: [(&str, Change<Server>); 8] = [
         ("stopped", |it| it.channels[0].is_sql_thread_running = false),
         ("disconnected", |it| {
-            it.channels[0].io_thread = IoThreadState::Connecting
+            it.channels[0].io_thread = IoThreadState::Connecting;
         }),
         ("stale", |it| it.channels[0].lag_seconds = Some(11)),
         ("delayed", |it| it.channels[0].delay_seconds = 60),
         ("filtered", |it| {
-            it.channels[0].filters = vec!["Replicate_Do_DB: a".into()]
+            it.channels[0].filters = vec!["Replicate_Do_DB: a".into()];
         }),
         ("skips errors", |it| {
-            it.error_skipping_settings = vec!["ALL".into()]
+            it.error_skipping_settings = vec!["ALL".into()];
         }),
         ("detached", |it| it.channels.clear()),
         ("errant", |it| {
-            it.gtid_variables.binlog_state = "0-10-3514,0-11-3515".parse().unwrap()
+            it.gtid_variables.binlog_state = "0-10-3514,0-11-3515".parse().unwrap();
         }),
     ];
     for (case, change) in cases {
