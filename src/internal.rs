@@ -27,21 +27,21 @@ pub mod decide {
 }
 
 pub mod model {
+    pub use crate::model::cluster::manager::{ClusterManager, OperatorObjects};
+    pub use crate::model::cluster::server::Server;
+    pub use crate::model::cluster::snapshot::Snapshot;
     pub use crate::model::fact::{Fact, SqlObstacle, Why};
-    pub use crate::model::gtid::{Gtid, GtidList};
+    pub use crate::model::galera::wsrep::{ClusterStatus, LocalState};
     pub use crate::model::kubernetes::{
         ContainerState, ContainerTermination, NodeReady, Pod, PodManagement, StatefulSet,
         UpdateStrategy, VolumeSource,
     };
-    pub use crate::model::log_event::{
-        BINLOG_MAGIC, EVENT_HEADER_LENGTH, EventKind, LogEvent, encode_event, event_length,
-    };
-    pub use crate::model::manager::{ClusterManager, OperatorObjects};
     pub use crate::model::names::{Ordinal, Target};
     pub use crate::model::operator::{BackupKind, ClusterMode, OperatorApiGroup};
-    pub use crate::model::server::Server;
-    pub use crate::model::snapshot::Snapshot;
-    pub use crate::model::wsrep::{ClusterStatus, LocalState};
+    pub use crate::model::replication::gtid::{Gtid, GtidList};
+    pub use crate::model::replication::log_event::{
+        BINLOG_MAGIC, EVENT_HEADER_LENGTH, EventKind, LogEvent, encode_event, event_length,
+    };
 }
 
 pub mod observe {

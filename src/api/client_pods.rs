@@ -3,9 +3,9 @@
 use kube::core::params::ListParams;
 use serde::Deserialize;
 
+use crate::model::cluster::journal_summary::JOURNAL_LABEL;
+use crate::model::cluster::sessions::clients::{ClientPod, short_kind};
 use crate::model::fact::Why;
-use crate::model::journal_summary::JOURNAL_LABEL;
-use crate::model::sessions::clients::{ClientPod, short_kind};
 
 use super::Api;
 use super::objects::{NamespaceScope, list_objects, list_request};

@@ -7,9 +7,9 @@ use kube::core::params::ListParams;
 use serde::Deserialize;
 
 use crate::failure::{Failure, FailureKind};
-use crate::model::disruption::{DisruptionBudget, LocalVolume};
 use crate::model::fact::Fact;
 use crate::model::kubernetes::ZONE_LABEL;
+use crate::model::kubernetes::disruption::{DisruptionBudget, LocalVolume};
 
 use super::error::ApiError;
 use super::objects::{NamespaceScope, PodFilter, list_objects, list_request};

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::model::kubernetes::{
     Chart, ChartKind, Mount, PodLayout, Probe, ProbeHandler, ServerArguments, VolumeSource,
 };
-use crate::model::start_hook::logged_setup_statement;
+use crate::model::replication::start_hook::logged_setup_statement;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]

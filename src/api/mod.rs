@@ -16,8 +16,8 @@ use error::ApiError;
 use log::RequestLog;
 use secret::SecretPasswords;
 
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 pub mod backoff;
 pub mod client_pods;

@@ -9,12 +9,12 @@ use serde::Deserialize as _;
 use serde_json::Value;
 
 use crate::failure::{Failure, FailureKind};
-use crate::model::cluster_address::ClusterAddress;
-use crate::model::fact::{Fact, Why};
-use crate::model::names::Target;
-use crate::model::outside::{
+use crate::model::cluster::outside::{
     NamespaceObjects, NamespacePod, Workload, WorkloadRole, mentions_arbitrator,
 };
+use crate::model::fact::{Fact, Why};
+use crate::model::galera::cluster_address::ClusterAddress;
+use crate::model::names::Target;
 
 use super::objects::{
     NamespaceScope, get_stateful_set_json, list_claims, list_objects, list_request, list_services,

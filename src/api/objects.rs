@@ -11,8 +11,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::failure::{Failure, FailureKind};
+use crate::model::cluster::journal_summary::JOURNAL_LABEL;
 use crate::model::fact::{Fact, Why};
-use crate::model::journal_summary::JOURNAL_LABEL;
 use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Pod, Service, StatefulSet};
 use crate::model::names::Ordinal;
 use crate::model::operator::{

@@ -6,9 +6,9 @@ use serde_json::Value;
 
 use crate::failure::FailureKind;
 use crate::model::fact::Fact;
-use crate::model::gitops::GitOpsOwner;
+use crate::model::kubernetes::gitops::GitOpsOwner;
+use crate::model::kubernetes::other_controllers::{Autoscaler, OtherControllers};
 use crate::model::operator::OperatorApiGroup;
-use crate::model::other_controllers::{Autoscaler, OtherControllers};
 
 use super::writes::{ResourceKind, read_object};
 use super::{Api, ApiRequest, objects};

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::model::gitops::GitOpsOwner;
 use crate::model::kubernetes as model;
+use crate::model::kubernetes::gitops::GitOpsOwner;
 
 use super::layout::{self, PodTemplate};
 

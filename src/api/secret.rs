@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
-use crate::model::secret_key::SecretKey;
+use crate::model::kubernetes::secret_key::SecretKey;
 
 use super::{Api, ApiRequest, Password, PodRef};
 

@@ -4,7 +4,7 @@
 use serde::Deserialize;
 
 use crate::model::fact::Fact;
-use crate::model::operator_version::OperatorDeployment;
+use crate::model::operator::operator_version::OperatorDeployment;
 
 use super::objects::{NamespaceScope, list_and_convert_by_label, list_request};
 use super::raw::ObjectMetadata;

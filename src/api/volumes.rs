@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use crate::failure::FailureKind;
 use crate::model::fact::Fact;
-use crate::model::volumes::{PodsByPvc, PvcDetails, StorageClass};
+use crate::model::storage::volumes::{PodsByPvc, PvcDetails, StorageClass};
 
 use super::error::ApiError;
 use super::objects::{ByNamespace, NamespaceScope, group_by_namespace, list_objects, list_request};

@@ -16,12 +16,12 @@ use crate::decide::binlog_purge::{LogAccess, LogsByMember, ServerPurge, log_acce
 use crate::decide::helper::{
     HELPER_CONTAINER_NAME, Helper, HelperBuilder, HelperKind, plan_helpers,
 };
-use crate::model::binlog_files::BinlogFiles;
+use crate::model::cluster::member_lookup::galera_state_of;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::sql::quote_string;
+use crate::model::storage::binlog_files::BinlogFiles;
 use crate::observe::binlog_files::{list_binlog_files, read_binlog_files};
 
 /// Deletes each file in `$files` with its GTID index.

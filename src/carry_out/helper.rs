@@ -30,12 +30,12 @@ use crate::decide::helper::{
 };
 use crate::decide::operation::plan::action_results::ImageTestResult;
 use crate::failure::{Failure, FailureKind};
-use crate::model::disk::DataDirState;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
+use crate::model::galera::recovered::{RecoveredBy, RecoveredPosition, parse_helper_output};
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
-use crate::model::recovered::{RecoveredBy, RecoveredPosition, parse_helper_output};
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::DataDirState;
 use crate::observe::probe;
 use crate::process::Clock;
 

@@ -3,37 +3,19 @@
 
 pub mod backup;
 pub mod binlog_purge;
-mod drain;
-mod events;
 pub mod executor;
-pub mod grastate;
+pub mod galera;
 pub mod helper;
 mod in_pod;
-pub mod journal;
-pub mod kill;
-pub mod lock_holders;
 pub mod operation;
-mod operator_switchover;
-mod outside;
-pub mod peer_sets;
-mod pods;
-pub mod prepare;
 mod relay;
-mod relay_log;
-mod replication_source;
-mod routing;
-mod safe_to_bootstrap;
-mod seed;
-mod server;
-mod source_host;
-mod spec;
-mod sst_account;
-mod start_hook;
+pub mod replication;
+pub mod sessions;
 pub mod volumes;
 
 use crate::api::writes::ChangeFailure;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 /// Whether a command that changes something is a dry run, and of which kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

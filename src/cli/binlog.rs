@@ -7,8 +7,8 @@ use clap::{ArgGroup, Args, Subcommand};
 use super::duration;
 use super::pod_name::PodName;
 use super::write::ChangeFlags;
-use crate::model::quantity::Quantity;
-use crate::model::retention::Retention;
+use crate::model::schedule::retention::Retention;
+use crate::model::storage::quantity::Quantity;
 use crate::model::target_name::TargetName;
 
 /// Delete old binary logs

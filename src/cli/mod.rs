@@ -37,7 +37,7 @@ use self::global::{ConnectionArgs, OutputArgs};
 pub use self::sql::SqlArgs;
 pub use self::status::StatusArgs;
 pub use self::wait::WaitArgs;
-use crate::model::secret_key::SecretKey;
+use crate::model::kubernetes::secret_key::SecretKey;
 use crate::model::target_name::TargetName;
 
 /// Check, upgrade and recover MariaDB clusters on Kubernetes

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 
 use super::write::ChangeFlags;
-use crate::model::quantity::Quantity;
+use crate::model::storage::quantity::Quantity;
 use crate::model::target_name::TargetName;
 
 /// List, measure, delete and expand the PVCs of clusters

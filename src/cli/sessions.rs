@@ -7,7 +7,7 @@ use clap::{ArgGroup, Args, ValueEnum};
 use super::duration;
 use super::write::ChangeFlags;
 use crate::decide::sessions::kill::{KillRequest, SessionSelector};
-use crate::model::sessions::clients::short_kind;
+use crate::model::cluster::sessions::clients::short_kind;
 use crate::model::target_name::TargetName;
 
 /// Show what the servers do now, and who blocks whom

@@ -17,13 +17,13 @@ use crate::decide::can_stop::{
     CanStopAnswer, MemberShutdownMode, PodBudgetsAndVolumes, PodStopRequest, StopDecision,
     ToleratedLoad, decide_stop, decide_stop_from_two_snapshots,
 };
+use crate::decide::evidence::stability::MIN_SNAPSHOT_INTERVAL;
 use crate::decide::missing_facts;
-use crate::decide::stability::MIN_SNAPSHOT_INTERVAL;
 use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::{Ordinal, Target};
-use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::can_stop::{CanStopCluster, CanStopReport};

@@ -9,8 +9,8 @@ use crate::api::objects::{
 use crate::api::secret::with_password_from_secret;
 use crate::cli::CommandLine;
 use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::cluster::peer_sets::without_declared_peers;
 use crate::model::names::{Ordinal, Target};
-use crate::model::peer_sets::without_declared_peers;
 use crate::model::target_name::TargetName;
 use crate::output::Printer;
 use crate::output::prompt::{can_prompt_choice, prompt_choice};

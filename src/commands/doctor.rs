@@ -12,7 +12,7 @@ use crate::cli::CommandLine;
 use crate::cli::doctor::DoctorArgs;
 use crate::decide::doctor::{audit_cluster, audit_without_stateful_set};
 use crate::failure::{Exit, Failure};
-use crate::model::audit::AuditFacts;
+use crate::model::cluster::audit::AuditFacts;
 use crate::observe::audit::read_audit_facts;
 use crate::observe::{self, Fleet, ObserveOptions};
 use crate::output::Printer;

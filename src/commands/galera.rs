@@ -1,11 +1,11 @@
 //! The `galera grastate` command.
 
 use crate::api::connect::connect;
-use crate::carry_out::grastate::{self, GrastateOptions};
+use crate::carry_out::galera::grastate::{self, GrastateOptions};
 use crate::carry_out::helper::HelperRunner;
 use crate::cli::CommandLine;
 use crate::cli::galera::GrastateArgs;
-use crate::decide::grastate_report::GrastateReport;
+use crate::decide::galera::grastate_report::GrastateReport;
 use crate::decide::helper::Helper;
 use crate::failure::{Exit, Failure};
 use crate::observe::ObserveOptions;

@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep};
 use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
 use crate::api::{Api, PodRef};
-use crate::carry_out::kill::kill_sessions;
-use crate::carry_out::lock_holders::read_sessions_with_locks;
+use crate::carry_out::sessions::kill::kill_sessions;
+use crate::carry_out::sessions::lock_holders::read_sessions_with_locks;
 use crate::cli::CommandLine;
 use crate::cli::sessions::KillArgs;
 use crate::cli::write::DryRun;
@@ -19,11 +19,11 @@ use crate::decide::sessions::kill::{
     members_lacking_proof, plan_kill,
 };
 use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::cluster::sessions::MemberSessions;
+use crate::model::cluster::sessions::clients::ClientDirectory;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
-use crate::model::sessions::MemberSessions;
-use crate::model::sessions::clients::ClientDirectory;
-use crate::model::snapshot::Snapshot;
 use crate::observe::clients::observe_with_clients;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;

@@ -7,17 +7,19 @@ use jiff::Timestamp;
 use super::cluster::connect_and_select;
 use crate::api::Api;
 use crate::api::line_stream::LogRange;
-use crate::carry_out::journal::StoredJournal;
+use crate::carry_out::operation::journal::StoredJournal;
 use crate::cli::CommandLine;
 use crate::cli::global::OutputFormat;
 use crate::cli::logs::LogsArgs;
-use crate::decide::log_selection::{ContainerChoice, LogSelection, OperatorChoice, RunChoice};
 use crate::decide::operation::lifecycle::journal::Journal;
 use crate::decide::timeline::TimelineBuilder;
+use crate::decide::timeline::log_selection::{
+    ContainerChoice, LogSelection, OperatorChoice, RunChoice,
+};
 use crate::decide::{MissingFact, MissingFacts};
 use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::model::text_log::LogKind;
 use crate::observe::ObserveOptions;

@@ -4,8 +4,8 @@ use crate::api::Password;
 use crate::cli::CommandLine;
 use crate::cli::global::OutputFormat;
 use crate::failure::{Failure, FailureKind};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, SqlObstacle, Why};
-use crate::model::snapshot::Snapshot;
 use crate::output::prompt;
 use crate::process::Process;
 

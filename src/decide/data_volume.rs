@@ -1,8 +1,8 @@
 //! Finds the volume that holds the data directory, and the node on which it depends.
 
-use crate::model::folders::is_within_folder;
+use crate::model::cluster::folders::is_within_folder;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{Claim, StatefulSet, VolumeSource};
-use crate::model::snapshot::Snapshot;
 
 /// Returns the name of the node that holds the data of a PVC.
 ///

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::Topology;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::Topology;
 
 /// The kind of operation that the user has requested on a cluster, such as a restart or a failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,44 +2,32 @@
 
 pub mod age;
 pub mod backup;
-pub mod binary_log_setup;
 pub mod binlog_purge;
-pub mod bootstrap_election;
-mod bootstrap_switch;
 pub mod can_stop;
-pub mod component;
 pub mod data_volume;
-pub mod disputed_primary;
 pub mod doctor;
-pub mod errant;
-mod exit;
+pub mod evidence;
 pub mod finding;
+pub mod galera;
 pub mod goal;
-pub mod grastate_report;
 pub mod helper;
-pub mod log_selection;
-pub mod loss_token;
 pub mod manager;
 pub mod operation;
-pub mod primary_services;
 pub mod recover;
 pub mod refusal;
+pub mod replication;
 pub mod restore;
-pub mod roles;
-pub mod route;
 pub mod rules;
 pub mod schedules;
 pub mod sessions;
 pub mod sql;
-pub mod stability;
-pub mod stop_record;
 pub mod timeline;
 pub mod verdict;
 pub mod versions;
 pub mod volumes;
 pub mod wait_condition;
-pub mod wait_reason;
-pub mod witnesses;
 
-pub use exit::{MissingFact, MissingFacts, exit_code_of_unread, missing_facts, verdict_exit_code};
+pub use evidence::exit::{
+    MissingFact, MissingFacts, exit_code_of_unread, missing_facts, verdict_exit_code,
+};
 pub use verdict::{ClusterState, Verdict, compute_verdict};

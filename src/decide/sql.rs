@@ -3,17 +3,17 @@
 use std::fmt;
 
 use crate::failure::{Failure, FailureKind};
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::replication_source::{ReplicationSource, resolve_channel_source};
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology, replication_ring};
 use crate::model::fact::Why;
-use crate::model::galera::GaleraComponents;
 use crate::model::names::Ordinal;
-use crate::model::replica::ReplicationChannel;
-use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::replica::ReplicationChannel;
 use crate::model::sql::{
     Quoting, SplitStatement, ensure_read_only, is_server_local, split_statements,
 };
-use crate::model::topology::{ReplicationPrimary, Topology, replication_ring};
 
 /// Where the user wants a statement to run.
 #[derive(Clone, Debug, PartialEq, Eq)]

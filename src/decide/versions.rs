@@ -2,7 +2,7 @@
 //! issues.
 
 use crate::model::operator::OperatorVersion;
-use crate::model::operator_version::OperatorDeployment;
+use crate::model::operator::operator_version::OperatorDeployment;
 use crate::model::version::Version;
 
 /// A note about the version of a cluster's servers or of an operator.

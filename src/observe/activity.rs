@@ -6,7 +6,7 @@ use crate::api::sql::connection::{ER_LOCK_WAIT_TIMEOUT, SqlConnection};
 use crate::api::sql::xml::SqlValue;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::model::activity::{PrimaryClientActivity, ReplicatedEvents};
+use crate::model::cluster::activity::{PrimaryClientActivity, ReplicatedEvents};
 use crate::model::fact::Fact;
 
 use super::options::unknown_on_timeout;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
+use crate::model::cluster::journal_summary::RecordedPeers;
+use crate::model::cluster::manager::ClusterManager;
+use crate::model::cluster::snapshot::{ClusterObjects, Member, Snapshot};
 use crate::model::fact::{Fact, Why};
-use crate::model::journal_summary::RecordedPeers;
 use crate::model::kubernetes::{ContainerState, Pod, StatefulSet};
-use crate::model::manager::ClusterManager;
 use crate::model::names::{Ordinal, Target};
-use crate::model::snapshot::{ClusterObjects, Member, Snapshot};
 
 /// Builds a cluster's snapshot from its StatefulSet and pods, without querying any server. Each
 /// member's server state and files start as unknown. The reason is `NotRequested` if the database

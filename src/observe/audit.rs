@@ -12,15 +12,15 @@ use crate::api::sql::connection::SqlConnection;
 use crate::api::sql::xml::SqlValue;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_labelled_objects, read_object};
 use crate::api::{Api, PodRef};
-use crate::model::audit::{
+use crate::model::cluster::audit::{
     AuditFacts, GlobalVariables, SetDefinition, UnusualTable, UnusualTables, container_named,
 };
+use crate::model::cluster::member_lookup::{galera_state_of, responding_server};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{Node, POD_NAME_LABEL, StatefulSet};
-use crate::model::member_lookup::{galera_state_of, responding_server};
 use crate::model::names::Ordinal;
-use crate::model::quantity::Quantity;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::quantity::Quantity;
 
 use super::cron_jobs::list_backup_cron_jobs;
 use super::options::unknown_on_timeout;

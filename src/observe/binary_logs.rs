@@ -5,11 +5,11 @@ use futures::future::join_all;
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::model::binary_log::BinlogStart;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
-use crate::model::gtid::GtidList;
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::binary_log::BinlogStart;
+use crate::model::replication::gtid::GtidList;
 use crate::model::sql::quote_string;
 
 use super::options::{ObserveOptions, unknown_on_timeout};

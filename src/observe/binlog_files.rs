@@ -9,14 +9,14 @@ use super::reading_script::read_with_script;
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::model::binlog_files::{BinlogFile, BinlogFiles, BinlogHead, BinlogServerState};
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::file_system::{FileSystemUsage, STAT_FORMAT};
 use crate::model::kubernetes::VolumeSource;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::sql::quote_string;
+use crate::model::storage::binlog_files::{BinlogFile, BinlogFiles, BinlogHead, BinlogServerState};
+use crate::model::storage::file_system::{FileSystemUsage, STAT_FORMAT};
 
 const LIST_FUNCTIONS: &str = include_str!("binlog_files.sh");
 /// The time limit for listing the files, and for the queries. There may be thousands of files.

@@ -3,9 +3,9 @@
 use crate::api::Api;
 use crate::api::objects::get_pod;
 use crate::failure::Failure;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::assemble;
 use super::logs;

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 
-use crate::model::disk::Certificate;
+use crate::model::storage::disk::Certificate;
 
 /// Parses a line with the path of a certificate, followed by the base64 lines of its PEM body.
 /// `None` if there is no certificate, or it cannot be parsed.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use crate::api::Api;
 use crate::api::disruption::get_local_volumes;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
-use crate::model::snapshot::Snapshot;
 
 use super::extras;
 use super::members::member_node_names;

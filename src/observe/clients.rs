@@ -8,10 +8,10 @@ use futures::future::{join, join_all};
 use crate::api::Api;
 use crate::api::client_pods::{find_client_pods_by_ip, list_client_pods};
 use crate::failure::Failure;
+use crate::model::cluster::sessions::MemberSessions;
+use crate::model::cluster::sessions::clients::{ClientDirectory, ClientPod, ip_of};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
-use crate::model::sessions::MemberSessions;
-use crate::model::sessions::clients::{ClientDirectory, ClientPod, ip_of};
-use crate::model::snapshot::Snapshot;
 
 use super::options::unknown_on_timeout;
 

@@ -13,11 +13,11 @@ use tokio::time::{sleep, timeout};
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::model::comparison::{ComparedTable, DifferenceKind, RowDifference, TableMatch};
-use crate::model::fact::Why;
-use crate::model::table::{
+use crate::model::comparison::table::{
     ComparableTable, KeyColumn, KeyRange, LiteralForm, TableColumn, is_large_data_type,
 };
+use crate::model::comparison::{ComparedTable, DifferenceKind, RowDifference, TableMatch};
+use crate::model::fact::Why;
 
 /// How many differing rows of a table are reported.
 pub const MAX_REPORTED_ROWS: usize = 20;

@@ -9,12 +9,12 @@ use tokio::time::timeout;
 use crate::api::Api;
 use crate::api::writes::{ResourceKind, read_all_objects, read_labelled_objects};
 use crate::model::backup::{BackupCreationMethod, LastBackup};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::schedule::{
     BINLOG_COPY_JOB_ANNOTATION, BackupCronJob, CLUSTER_LABEL, InstalledSchedule, SCHEDULE_LABEL,
     SCRIPT_DIGEST_ANNOTATION, STORAGE_ANNOTATION,
 };
-use crate::model::snapshot::Snapshot;
 
 /// Lists the CronJobs that back up a cluster. CronJobs of mariadb-operator are omitted, because
 /// they are reported through its `Backup` objects.

@@ -12,11 +12,13 @@ use crate::api::objects::{NamespaceScope, PodFilter, get_nodes, list_claims, lis
 use crate::api::pod_log::{LogPart, read_log_tail};
 use crate::api::{Api, Password, PodRef};
 use crate::failure::Failure;
+use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::fact::{Fact, Why};
+use crate::model::galera::recovered::{
+    RecoveredBy, RecoveredPosition, recovered_position_if_still_valid,
+};
 use crate::model::kubernetes::{ContainerState, Node, Pod};
 use crate::model::names::{Ordinal, Target};
-use crate::model::recovered::{RecoveredBy, RecoveredPosition, recovered_position_if_still_valid};
-use crate::model::snapshot::{Member, Snapshot};
 
 use super::assemble;
 use super::members::{owned_pods, sample_pod};

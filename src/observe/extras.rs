@@ -11,12 +11,12 @@ use crate::api::objects::{
     ByNamespace, NamespaceScope, OwnedNamespaceScope, get_nodes, is_event_about_set, list_claims,
     list_endpoint_slices, list_events, list_nodes, list_services,
 };
+use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::fact::Fact;
 use crate::model::kubernetes::{
     Claim, EndpointSlice, Event, Node, POD_NAME_LABEL, Service, StatefulSet,
 };
 use crate::model::names::Ordinal;
-use crate::model::snapshot::{Member, Snapshot};
 
 /// The in-flight requests for a cluster's optional objects: PVCs, Services, EndpointSlices and
 /// events. They run in the background, so they do not delay querying the pods.

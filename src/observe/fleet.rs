@@ -16,12 +16,12 @@ use crate::api::Api;
 use crate::api::objects::{NamespaceScope, PodFilter, list_pods, list_stateful_sets};
 use crate::decide::volumes::removed_replicas::may_have_removed_replicas;
 use crate::failure::Failure;
+use crate::model::cluster::peer_sets::{SpecRelation, group_into_clusters, may_be_incomplete};
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::model::fact::Why;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Target;
-use crate::model::peer_sets::{SpecRelation, group_into_clusters, may_be_incomplete};
-use crate::model::snapshot::Snapshot;
-use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 
 /// The maximum number of parallel execs.
 const MAX_PARALLEL_EXECS: usize = 32;

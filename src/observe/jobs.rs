@@ -8,11 +8,11 @@ use jiff::Timestamp;
 
 use crate::api::objects::{NamespaceScope, PodFilter, list_pods};
 use crate::api::{Api, PodRef};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::operator::MariaDbObject;
-use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::{FailingContainer, parse_start_failure};
 
 use super::logs::{last_failed_run, read_log_with_timeout};

@@ -9,12 +9,12 @@ use serde_json::Value;
 use super::options::unknown_on_timeout;
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, list_journals};
+use crate::model::cluster::journal_summary::JournalSummary;
+use crate::model::cluster::journal_summary::RecordedPeers;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
-use crate::model::journal_summary::JournalSummary;
-use crate::model::journal_summary::RecordedPeers;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Target;
-use crate::model::snapshot::Snapshot;
 
 /// The label with the name of a journal's StatefulSet.
 const SET_LABEL: &str = "kubectl-mariadb/set";

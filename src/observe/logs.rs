@@ -9,12 +9,12 @@ use tokio::sync::Semaphore;
 
 use crate::api::pod_log::{LogPart, read_log_tail};
 use crate::api::{Api, PodRef};
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
-use crate::model::galera::GaleraComponents;
+use crate::model::galera::recovered::{LastStartOutcome, parse_last_start};
 use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Pod};
 use crate::model::names::Ordinal;
-use crate::model::recovered::{LastStartOutcome, parse_last_start};
-use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::{
     FailingContainer, LoggedFailureCause, StartFailure, find_sst_login_refusal, parse_start_failure,
 };

@@ -13,14 +13,14 @@ use crate::api::objects::{
     list_backup_runs, list_backups, list_mariadb_objects,
 };
 use crate::api::{Api, groups, versions};
+use crate::model::cluster::manager::ClusterManager;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{ControllerRef, StatefulSet};
-use crate::model::manager::ClusterManager;
 use crate::model::names::Target;
+use crate::model::operator::operator_version::OperatorDeployment;
 use crate::model::operator::{
     BackupKind, BackupRun, MariaDbObject, OperatorApiGroup, OperatorBackup,
 };
-use crate::model::operator_version::OperatorDeployment;
 
 /// An in-flight request for the `MariaDB` object that has the same name as a StatefulSet. It is
 /// sent before the StatefulSet's owner is known, so it assumes the operator's current API group.

@@ -10,10 +10,10 @@ use crate::api::objects::OwnedPod;
 use crate::api::script::SCRIPT_LOADER_ARGV;
 use crate::api::secret::read_password;
 use crate::api::{Api, Password, PodRef};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{Pod, PodLayout, StatefulSet};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::options::ObserveOptions;
 use super::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};

@@ -42,13 +42,13 @@ use crate::api::Api;
 use crate::api::objects::{NamespaceScope, PodFilter, get_stateful_set, list_pods};
 use crate::decide::volumes::removed_replicas::may_have_removed_replicas;
 use crate::failure::{Failure, FailureKind};
+use crate::model::cluster::manager::ClusterManager;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::needs_journal_to_find_primary;
+use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::model::kubernetes::VolumeSource;
-use crate::model::manager::ClusterManager;
 use crate::model::names::Target;
-use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
-use crate::model::topology::needs_journal_to_find_primary;
-use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 
 pub use binary_logs::{add_binlog_starts, add_binlog_starts_including_galera};
 pub use bootstrap_node::add_bootstrap_node;

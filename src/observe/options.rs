@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
+use crate::model::cluster::sessions::SessionScope;
 use crate::model::fact::{Fact, Why};
-use crate::model::sessions::SessionScope;
 use crate::process::Clock;
 
 /// The options for observing a cluster: whether its pods are queried, and the time limit.

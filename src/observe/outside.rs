@@ -9,10 +9,12 @@ use crate::api::neighbours::list_namespace_objects;
 use crate::api::objects::NamespaceScope;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::failure::Failure;
+use crate::model::cluster::outside::{
+    MembersOutsideStatefulSet, NamespaceObjects, OtherStatefulSet,
+};
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::Topology;
 use crate::model::names::{Ordinal, Target};
-use crate::model::outside::{MembersOutsideStatefulSet, NamespaceObjects, OtherStatefulSet};
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::Topology;
 
 use super::journals::ListedJournals;
 use super::{ObserveOptions, add_bootstrap_node, observe_datadirs};

@@ -7,13 +7,13 @@ use super::{ObserveOptions, ObservedTarget, observe_target};
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, list_stateful_sets};
 use crate::failure::{Failure, FailureKind};
+use crate::model::cluster::peer_sets::{
+    SpecRelation, could_be_peers, has_unidentified_partners, may_have_peers, take_cluster,
+};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Target;
-use crate::model::peer_sets::{
-    SpecRelation, could_be_peers, has_unidentified_partners, may_have_peers, take_cluster,
-};
-use crate::model::snapshot::Snapshot;
 
 /// The maximum number of StatefulSets that are queried only because they might be peers. Those
 /// that a spec or a journal names are queried in any case.

@@ -10,19 +10,19 @@ use jiff::Timestamp;
 
 use super::{certificate, server, sessions};
 use crate::api::{script, sql};
-use crate::model::bootstrap_switch::{ScriptedBootstrap, SwitchFileOrigins};
-use crate::model::disk::{
+use crate::model::cluster::server::Server;
+use crate::model::cluster::sessions::{ServerSessions, SessionScope};
+use crate::model::fact::{Fact, SqlObstacle, Why};
+use crate::model::galera::bootstrap_switch::{ScriptedBootstrap, SwitchFileOrigins};
+use crate::model::galera::grastate::Grastate;
+use crate::model::galera::gvwstate::Gvwstate;
+use crate::model::galera::state_file_error::StateFileError;
+use crate::model::kubernetes::PodLayout;
+use crate::model::replication::gtid::GtidState;
+use crate::model::storage::disk::{
     DataDirState, DiskSpace, ServerProcess, SstProcess, StateFile, TransferSide,
 };
-use crate::model::fact::{Fact, SqlObstacle, Why};
-use crate::model::file_system::{FileSystemUsage, STAT_FORMAT};
-use crate::model::grastate::Grastate;
-use crate::model::gtid::GtidState;
-use crate::model::gvwstate::Gvwstate;
-use crate::model::kubernetes::PodLayout;
-use crate::model::server::Server;
-use crate::model::sessions::{ServerSessions, SessionScope};
-use crate::model::state_file_error::StateFileError;
+use crate::model::storage::file_system::{FileSystemUsage, STAT_FORMAT};
 
 /// The marker that starts each section of the probe script's output, and each SQL result set in it.
 pub const SECTION_MARK: &str = "@@kubectl-mariadb@@";

@@ -9,9 +9,9 @@ use crate::api::Api;
 use crate::api::secret::read_secret_object;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
 use crate::decide::MissingFact;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::redaction::{KnownSecrets, referenced_secrets};
-use crate::model::snapshot::Snapshot;
 
 /// The objects of a cluster, with their secrets still in them.
 #[derive(Default)]

@@ -3,7 +3,7 @@
 use crate::api::Api;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects};
 use crate::decide::backup::operator_restore::{RestoreRun, parse_restore_runs};
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
 
 /// Lists the operator's restores of a cluster, the newest first. Empty if no operator manages the
 /// cluster.

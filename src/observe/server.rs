@@ -8,14 +8,14 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::api::sql::NamedRow;
-use crate::model::folders::FolderContents;
-use crate::model::replica::{InvalidReplicaStatus, ReplicationChannel};
-use crate::model::server::{
+use crate::model::cluster::folders::FolderContents;
+use crate::model::cluster::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, ReplicaHost,
     SemiSync, Server,
 };
-use crate::model::sessions::unread_sessions;
-use crate::model::wsrep;
+use crate::model::cluster::sessions::unread_sessions;
+use crate::model::galera::wsrep;
+use crate::model::replication::replica::{InvalidReplicaStatus, ReplicationChannel};
 
 /// The global variables that are read. None of them contains a secret.
 const VARIABLE_NAMES: &[&str] = &[

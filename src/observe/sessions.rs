@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::api::sql::NamedRow;
-use crate::model::server::Server;
-use crate::model::sessions::rates::Counters;
-use crate::model::sessions::{
+use crate::model::cluster::server::Server;
+use crate::model::cluster::sessions::rates::Counters;
+use crate::model::cluster::sessions::{
     BACKUP_LOCK_NAME, LockedObject, MAX_SESSIONS, MetadataLock, RowLockWait, SLOW_STATEMENT_TIME,
     ServerSessions, Session, SessionScope, Transaction,
 };

@@ -10,8 +10,8 @@ use crate::api::volumes::{
     get_reclaim_policies, get_storage_class, list_pods_by_mounted_pvc, list_pvc_details,
 };
 use crate::failure::Failure;
-use crate::model::snapshot::Snapshot;
-use crate::model::volumes::PvcDetails;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::storage::volumes::PvcDetails;
 
 use super::options::{ObserveOptions, unknown_on_timeout};
 

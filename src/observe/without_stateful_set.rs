@@ -7,10 +7,10 @@ use super::options::{ObserveOptions, unknown_on_timeout};
 use crate::api::objects::{NamespaceScope, OwnedPod, get_mariadb_object};
 use crate::api::{Api, deployments};
 use crate::failure::{Failure, FailureKind};
+use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::model::fact::Fact;
 use crate::model::names::Target;
 use crate::model::operator::{MariaDbObject, OperatorApiGroup};
-use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 
 /// Looks for a `MariaDB` object with the name of `target`, after no StatefulSet of that name was
 /// found. `current_view` is the result of that search in the operator's current API group. Returns

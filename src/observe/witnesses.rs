@@ -11,12 +11,12 @@ use super::reading_script::read_with_script;
 use crate::api::script::CLIENT_SHELL_FUNCTIONS;
 use crate::api::sql::{parse_error_line, parse_result_sets};
 use crate::api::{Api, Password, PodRef};
-use crate::decide::witnesses::{channel_from, choose_witnesses};
+use crate::decide::evidence::witnesses::{channel_from, choose_witnesses};
+use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::testimony::{SignOfLife, Testimony};
 use crate::model::fact::Why;
-use crate::model::member_lookup::member_pod;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::testimony::{SignOfLife, Testimony};
 
 const WITNESS_FUNCTIONS: [&str; 2] = [CLIENT_SHELL_FUNCTIONS, include_str!("witnesses.sh")];
 /// The time that a witness gets in addition to the pod timeout. It waits for the suspect meanwhile.

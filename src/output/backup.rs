@@ -14,9 +14,9 @@ use crate::model::backup::place::BackupLocation;
 use crate::model::backup::{
     BackupDescription, Compression, Database, StoredBackupFile, join_database_names as names_of,
 };
+use crate::model::cluster::transfer::ByteSize;
 use crate::model::names::Target;
 use crate::model::operator::BackupKind;
-use crate::model::transfer::ByteSize;
 
 /// A backup that has not been modified.
 #[derive(Debug, Serialize)]

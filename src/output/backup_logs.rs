@@ -7,7 +7,7 @@ use super::CommandOutput;
 use super::style::TextStyle;
 use super::styled::StyledText;
 use crate::failure::Exit;
-use crate::model::binary_log::CopiedBinlogs;
+use crate::model::replication::binary_log::CopiedBinlogs;
 
 /// The result of copying a server's binary logs into the folder next to a backup.
 #[derive(Debug, Serialize)]

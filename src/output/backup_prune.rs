@@ -10,7 +10,7 @@ use super::styled::{Column, Span, StyledText};
 use crate::decide::backup::prune::{BackupWithVerdict, PrunePlan, PruneVerdict};
 use crate::failure::Exit;
 use crate::model::backup::place::BackupLocation;
-use crate::model::transfer::ByteSize;
+use crate::model::cluster::transfer::ByteSize;
 
 /// The backups of a folder, and which of them are deleted.
 #[derive(Debug, Serialize)]

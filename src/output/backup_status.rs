@@ -14,9 +14,9 @@ use crate::decide::backup::operator_restore::RestoreRun;
 use crate::decide::schedules::{BackupSchedule, OutdatedSchedule, ScheduleState};
 use crate::failure::Exit;
 use crate::model::backup::BackupDescription;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::schedule::BackupCronJob;
-use crate::model::snapshot::Snapshot;
 
 /// An overview of a cluster's backups. It is based on description files and stored binary logs; the
 /// backups themselves are not read.

@@ -9,8 +9,8 @@ use super::style::TextStyle;
 use super::styled::{Column, Span, StyledText};
 use crate::decide::can_stop::{CanStopAnswer, StopDecision, StopReason, StopReasonSeverity};
 use crate::failure::Exit;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 /// The result of `can-stop`: whether a pod, node or zone can be stopped now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

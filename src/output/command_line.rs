@@ -4,7 +4,7 @@ mod grammar;
 
 use crate::cli::global::ConnectionArgs;
 use crate::decide::finding::NextCommand;
-use crate::model::secret_key::SecretKey;
+use crate::model::kubernetes::secret_key::SecretKey;
 
 const PLUGIN_COMMAND_PREFIX: &str = "kubectl mariadb";
 

@@ -5,9 +5,9 @@ use std::path::Path;
 use serde::Serialize;
 
 use crate::failure::Exit;
-use crate::model::changes::ExtractedTransactions;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::{Ordinal, Target};
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::changes::ExtractedTransactions;
 
 use super::CommandOutput;
 use super::style::TextStyle;

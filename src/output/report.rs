@@ -22,9 +22,9 @@ use super::styled::{Span, StyledText};
 use crate::cli::global::OutputFormat;
 use crate::decide::MissingFacts;
 use crate::failure::Exit;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Target;
 use crate::model::redaction::{KnownSecrets, TextRedactor, redact_document, redact_object};
-use crate::model::snapshot::Snapshot;
 use crate::model::text_log::{LogKind, LogLine, LogSource};
 
 const REDACTION_NOTICE: &str = "Variables, commands, options, annotations and ConfigMaps keep only \

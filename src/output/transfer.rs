@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::Printer;
 use super::age::format_duration;
-use crate::model::transfer::ByteSize;
+use crate::model::cluster::transfer::ByteSize;
 
 /// The minimum time between two progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);

@@ -10,7 +10,7 @@ use crate::decide::versions::{self, VersionGroup, VersionRemark};
 use crate::failure::Exit;
 use crate::model::fact::Fact;
 use crate::model::names::Target;
-use crate::model::operator_version::OperatorDeployment;
+use crate::model::operator::operator_version::OperatorDeployment;
 
 /// The output of `version --client`, which has only the version of the plugin.
 #[derive(Debug, Serialize)]

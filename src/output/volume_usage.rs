@@ -10,15 +10,15 @@ use super::style::TextStyle;
 use super::styled::{Column, Span, StyledText};
 use crate::decide::exit_code_of_unread;
 use crate::failure::Exit;
+use crate::model::cluster::folders::StorageMedium;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::transfer::ByteSize;
+use crate::model::cluster::volume_contents::{FileKind, FolderListings, KindUsage};
+use crate::model::cluster::written_volumes::WrittenVolume;
 use crate::model::fact::Why;
-use crate::model::file_system::FILLING_PERCENT;
-use crate::model::folders::StorageMedium;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::transfer::ByteSize;
-use crate::model::volume_contents::{FileKind, FolderListings, KindUsage};
-use crate::model::written_volumes::WrittenVolume;
+use crate::model::storage::file_system::FILLING_PERCENT;
 
 /// What uses the volumes that the servers of a cluster write to.
 #[derive(Debug, Serialize)]

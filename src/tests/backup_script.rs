@@ -12,12 +12,12 @@ use crate::decide::backup::prune::PrunePlan;
 use crate::decide::backup::source::choose_backup_source;
 use crate::decide::schedules::refresh::server_variables;
 use crate::model::backup::{Database, StoredBackupFile};
-use crate::model::replica::IoThreadState;
-use crate::model::retention::Retention;
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::writer_service::{selected_pod, writer_services};
+use crate::model::replication::replica::IoThreadState;
+use crate::model::schedule::retention::Retention;
 use crate::model::testing::*;
-use crate::model::writer_service::{selected_pod, writer_services};
 
 /// Replaces DNS and the client: a host is a folder, with a file for the response to each query.
 const FAKE_NETWORK: &str = r#"

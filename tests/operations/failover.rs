@@ -222,7 +222,7 @@ async fn a_replica_that_receives_more_before_the_fence_is_promoted_instead() {
 
 #[tokio::test]
 async fn errant_transactions_are_saved_completely_or_not_at_all() {
-    let world = crate::permissions::diverged();
+    let world = crate::interface::permissions::diverged();
     let folder = tempfile::tempdir().unwrap();
     let server = world.serve().await;
     let file = folder.path().join("errant.sql");

@@ -1,6 +1,6 @@
 //! Whether a pod template would bootstrap a new Galera cluster.
 
-use crate::model::bootstrap_switch::{ScriptedBootstrap, StartScripts};
+use crate::model::galera::bootstrap_switch::{ScriptedBootstrap, StartScripts};
 use crate::model::kubernetes::{Mount, VolumeSource};
 
 use super::{TemplateContainer, TemplateSpec};

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use crate::model::secret_key::SecretKey;
+use crate::model::kubernetes::secret_key::SecretKey;
 
 use super::TemplateContainer;
 

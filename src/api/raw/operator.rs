@@ -8,9 +8,9 @@ use uuid::Uuid;
 
 use crate::api::objects::BackupOwner;
 use crate::model::fact::{Fact, Why};
+use crate::model::galera::position::GaleraPosition;
 use crate::model::names::Ordinal;
 use crate::model::operator as model;
-use crate::model::position::GaleraPosition;
 
 use super::{ObjectMetadata, RawCondition};
 

@@ -16,9 +16,9 @@ use crate::decide::backup::saved_accounts::{
 use crate::decide::backup::trial_load::DumpedView;
 use crate::decide::sql::synced_members;
 use crate::model::backup::catalog::{DumpCatalog, TableKind};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::dump::quote_name;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::catalog::CatalogReader;
 

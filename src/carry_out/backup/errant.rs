@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use crate::api::transfer::{FileTransferError, TransferError, receive_file};
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
-use crate::model::changes::{ExtractedTransactions, LoggedTransaction};
-use crate::model::gtid::ErrantRange;
+use crate::model::replication::changes::{ExtractedTransactions, LoggedTransaction};
+use crate::model::replication::gtid::ErrantRange;
 
 use super::SEND_BACKUP_SCRIPT;
 use super::storage::local::PartialFile;

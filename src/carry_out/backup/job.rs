@@ -13,7 +13,7 @@ use crate::api::{Api, PodRef};
 use crate::decide::helper::variables::array_items;
 use crate::decide::schedules::on_demand::MAX_OBJECT_NAME_LENGTH;
 use crate::failure::{Failure, FailureKind};
-use crate::model::job::{JobOutcome, is_owned_by};
+use crate::model::kubernetes::job::{JobOutcome, is_owned_by};
 
 /// How long mariadb-operator may take to create a Job.
 pub(super) const JOB_START_TIMEOUT: Duration = Duration::from_secs(60);

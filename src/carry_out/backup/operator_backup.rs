@@ -19,7 +19,7 @@ use crate::decide::schedules::on_demand::{
 };
 use crate::decide::schedules::{job_from_cron_job, manual_job_name};
 use crate::model::fact::Why;
-use crate::model::job::{JobOutcome, is_owned_by};
+use crate::model::kubernetes::job::{JobOutcome, is_owned_by};
 use crate::model::names::Target;
 use crate::model::operator::{BackupKind, OperatorApiGroup};
 

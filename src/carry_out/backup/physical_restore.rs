@@ -16,7 +16,7 @@ use crate::api::transfer::find_reported_value;
 use crate::api::writes::{
     ChangeFailure, ResourceKind, create_object, delete_object, read_all_objects, read_object,
 };
-use crate::carry_out::events::enable_restored_events;
+use crate::carry_out::executor::events::enable_restored_events;
 use crate::carry_out::executor::{StepExecutor, scheduled_pod};
 use crate::carry_out::in_pod::{self, PodScriptError};
 use crate::carry_out::relay::{RelayEndpoint, relay_between_pods};
@@ -31,11 +31,11 @@ use crate::model::backup::place::{BackupLocation, PvcPath};
 use crate::model::backup::{
     BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin, Compression,
 };
-use crate::model::grastate::Grastate;
-use crate::model::journal_summary::JOURNAL_LABEL;
+use crate::model::cluster::journal_summary::JOURNAL_LABEL;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::galera::grastate::Grastate;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::sql::quote_string;
 
 use super::storage::Storage;

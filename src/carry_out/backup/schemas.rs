@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::carry_out::executor::server::SqlConnection;
 use crate::carry_out::in_pod;
-use crate::carry_out::server::SqlConnection;
 use crate::decide::helper::SHARED_SHELL_FUNCTIONS;
 use crate::model::backup::Database;
-use crate::model::database_name::{is_builtin_database, is_database_name};
+use crate::model::sql::database_name::{is_builtin_database, is_database_name};
 
 /// Selects the name, the number of tables (without views) and the size of every schema.
 const SCHEMAS_QUERY: &str = "SELECT s.SCHEMA_NAME, COUNT(t.TABLE_NAME), COALESCE(SUM(t.DATA_LENGTH), 0) FROM information_schema.SCHEMATA s LEFT JOIN \

@@ -6,20 +6,20 @@ use jiff::Timestamp;
 use crate::api::transfer::find_reported_value;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::carry_out::executor::server::SqlConnection;
 use crate::carry_out::in_pod;
-use crate::carry_out::seed::PHYSICAL_COPY_SCRIPT;
-use crate::carry_out::server::SqlConnection;
+use crate::carry_out::replication::seed::PHYSICAL_COPY_SCRIPT;
+use crate::decide::backup::route::MemberTrafficEncryption;
 use crate::decide::backup::source::CatchUpTarget;
-use crate::decide::route::MemberTrafficEncryption;
 use crate::model::backup::{
     BackupContents, BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin,
     Compression,
 };
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::galera::position::GaleraPosition;
 use crate::model::names::Ordinal;
-use crate::model::position::GaleraPosition;
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
 use crate::process::Clock;
 
 use super::dump_script::{DUMP_SCRIPT, DumpOptions, PreparedDump, compare_unreplicated_tables};

@@ -9,18 +9,18 @@ use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod::{self, PodScriptError};
 use crate::carry_out::relay::{MissingPodIp, RelayEndpoint, relay_between_pods};
-use crate::carry_out::seed::PHYSICAL_COPY_SCRIPT;
+use crate::carry_out::replication::seed::PHYSICAL_COPY_SCRIPT;
+use crate::decide::backup::route::MemberTrafficEncryption;
 use crate::decide::backup::source::CatchUpTarget;
 use crate::decide::backup::trial_load::DEFAULT_DATABASE;
 use crate::decide::helper::{
     BACKUPS_MOUNT_PATH, HELPER_CONTAINER_NAME, HelperKind, TEMPORARY_SERVER_PATH,
 };
-use crate::decide::route::MemberTrafficEncryption;
 use crate::model::backup::place::{BackupLocation, PvcPath};
 use crate::model::backup::{BackupContents, BackupCreationMethod, BackupDescription};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 pub use super::temporary_server_error::TemporaryServerError;
 use super::temporary_server_input::BackupInput;

@@ -2,13 +2,13 @@
 
 use crate::api::PodRef;
 use crate::api::writes::{ChangeFailure, ResourceKind, create_object, delete_object, read_object};
-use crate::carry_out::server::execute_idempotent;
+use crate::carry_out::executor::server::execute_idempotent;
 use crate::decide::helper::bootstrap_pod;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::helper::server_option::ServerOption;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::StepExecutor;
 

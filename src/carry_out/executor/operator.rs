@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::api::writes::{ChangeFailure, ResourceKind, patch_mariadb_status, read_object};
-use crate::carry_out::spec;
+use crate::carry_out::executor::spec;
 use crate::decide::manager::mariadb_object;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Ordinal;
-use crate::model::quantity::Quantity;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::quantity::Quantity;
 
 use super::StepExecutor;
 

@@ -3,12 +3,12 @@
 use serde_json::{Value, json};
 
 use crate::api::writes::{ChangeFailure, ObservedSpecVersion, ResourceKind, edit_spec};
-use crate::carry_out::spec::{self, SpecEditResult};
+use crate::carry_out::executor::spec::{self, SpecEditResult};
 use crate::decide::manager::rollout::RolloutSettings;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::operator::OperatorControls;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
 use super::StepExecutor;
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use crate::api::writes::ChangeFailure;
+use crate::decide::galera::stop_record::{BootstrapNode, StoppedGrastate};
 use crate::decide::helper::{GrastateChange, Helper, HelperKind};
-use crate::decide::stop_record::{BootstrapNode, StoppedGrastate};
-use crate::model::disk::{DataDirState, StateFile};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
+use crate::model::galera::recovered::RecoveredPosition;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Ordinal;
-use crate::model::recovered::RecoveredPosition;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::{DataDirState, StateFile};
 
 use super::{StepExecutor, scheduled_pod};
 

@@ -4,9 +4,9 @@ use crate::api::permission::MayBeForbidden;
 use crate::api::writes::ChangeFailure;
 use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::plan::action_results::ImageTestResult;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{NodeReady, Pod, StatefulSet};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::{StepExecutor, scheduled_pod};
 

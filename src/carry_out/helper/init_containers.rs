@@ -3,9 +3,9 @@
 use crate::api::PodRef;
 use crate::api::pod_log::{LogPart, read_log_tail};
 use crate::decide::helper::{HELPER_CONTAINER_NAME, Helper};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
 use crate::model::kubernetes::Pod;
-use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::{log_message_suffix, parse_start_failure};
 
 use super::{HelperPodError, HelperRunner, LOG_LINES};

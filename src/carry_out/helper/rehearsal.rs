@@ -18,9 +18,9 @@ use crate::decide::helper::rehearsal::{
 };
 use crate::decide::helper::{HELPER_CONTAINER_NAME, HelperBuilder, parse_server_version};
 use crate::decide::operation::lifecycle::rehearsal::RehearsalReport;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{Container, ContainerState, Pod};
-use crate::model::snapshot::Snapshot;
 
 use super::progress::{HelperPodState, helper_pod_state};
 use super::{CreatedJob, HelperPodError, HelperRunner, LOG_LINES, MAX_OUTPUT_BYTES};

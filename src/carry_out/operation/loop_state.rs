@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::decide::finding::Rule;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
 
 pub(super) struct OperationLoopState {
     /// When the most recent step was carried out. Before the first step, it is the time when the

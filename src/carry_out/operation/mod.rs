@@ -1,8 +1,11 @@
 //! The loop that runs every operation: check the cluster, decide, record the next step in the
 //! journal (compare-and-swap), carry it out, and check again.
 
+pub mod journal;
 mod loop_state;
 mod parallel_steps;
+pub mod peer_sets;
+pub mod prepare;
 mod primary_switch;
 mod steps;
 
@@ -25,15 +28,15 @@ use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::primary_move::needs_binlog_start_position;
 use crate::decide::refusal::Refusal;
 use crate::failure::{Failure, FailureKind};
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::galera::GaleraComponents;
 use crate::model::names::{Ordinal, Target};
-use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::process::Pace;
 
-use super::journal::JournalHandle;
-use super::server::MAX_READ_ONLY_DELAY;
+use super::executor::server::MAX_READ_ONLY_DELAY;
+use super::operation::journal::JournalHandle;
 use loop_state::{ObservationConclusion, OperationLoopState};
 use steps::{MAX_STEP_ATTEMPTS, journal_error_to_operation_end, record_step_start, release_lock};
 

@@ -4,10 +4,10 @@ use std::time::Instant;
 
 use futures::future::join_all;
 
-use crate::carry_out::journal::JournalHandle;
+use crate::carry_out::operation::journal::JournalHandle;
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::plan::Plan;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
 
 use super::OperationRunner;
 use super::loop_state::OperationLoopState;

@@ -11,19 +11,18 @@ use futures::future::{join_all, try_join_all};
 use tokio::time::{sleep, timeout};
 
 use crate::api::writes::ChangeFailure;
-use crate::carry_out::drain::kill_client_connections;
-use crate::carry_out::events::disable_events;
 use crate::carry_out::executor::StepExecutor;
-use crate::carry_out::journal::JournalHandle;
-use crate::carry_out::relay_log;
-use crate::carry_out::replication_source::{
+use crate::carry_out::executor::drain::kill_client_connections;
+use crate::carry_out::executor::events::disable_events;
+use crate::carry_out::executor::server::{
+    MAX_READ_ONLY_DELAY, SHORT_LOCK_WAIT_SQL, SqlConnection, with_statements_timeout,
+};
+use crate::carry_out::operation::journal::JournalHandle;
+use crate::carry_out::replication::relay_log;
+use crate::carry_out::replication::replication_source::{
     ChangeSourceStatements, ReplicaLoginPolicy, mark_unlogged_writes, promotion_statements,
     read_gtid_positions, unlogged_domain,
 };
-use crate::carry_out::server::{
-    MAX_READ_ONLY_DELAY, SHORT_LOCK_WAIT_SQL, SqlConnection, with_statements_timeout,
-};
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::task::Task;
@@ -33,11 +32,12 @@ use crate::decide::operation::plan::{Plan, Step};
 use crate::decide::operation::switchover::failover::{
     AcceptedLosses, replicas_to_disconnect, transactions_received_after_position, writable_replicas,
 };
-use crate::model::gtid::GtidList;
-use crate::model::member_lookup::responding_server;
+use crate::decide::refusal::loss_token::DataLossToken;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::upstream_channel;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::replication_source::upstream_channel;
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::gtid::GtidList;
 use crate::observe::activity::describe_long_statements;
 
 use super::OperationRunner;

@@ -10,7 +10,7 @@ use crate::api::writes::ownership::release_fields;
 use crate::api::writes::{ChangeFailure, ResourceKind};
 use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::helper::HelperRunner;
-use crate::carry_out::journal::JournalHandle;
+use crate::carry_out::operation::journal::JournalHandle;
 use crate::decide::operation::lifecycle::events::{
     JournalWriteError, OperationEnd, OperationEvent,
 };
@@ -19,7 +19,7 @@ use crate::decide::operation::plan::action::{Action, RequiredSnapshots};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::{Plan, Step};
 use crate::failure::{Failure, FailureKind};
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
 
 use super::OperationRunner;
 use super::loop_state::OperationLoopState;

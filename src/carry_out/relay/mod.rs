@@ -15,11 +15,11 @@ use crate::api::script::{append_minified, shell_assignments};
 use crate::api::transfer::chunks::{self, ChunkReader, ChunkWriter};
 use crate::api::transfer::find_reported_value;
 use crate::api::{Api, PodRef};
-use crate::decide::helper::HelperKind;
-use crate::decide::route::{
+use crate::decide::backup::route::{
     CopyRoute, MemberTrafficEncryption, PortProbeResult, choose_copy_route, socat_connect_address,
     socat_listen_address,
 };
+use crate::decide::helper::HelperKind;
 use crate::model::fact::Why;
 
 use super::in_pod::{self, DONE_LINE, PodScriptError};

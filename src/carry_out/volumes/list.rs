@@ -12,18 +12,18 @@ use crate::api::volumes::{
 };
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::helper::HelperRunner;
-use crate::carry_out::prepare::missing_information_failure;
+use crate::carry_out::operation::prepare::missing_information_failure;
 use crate::carry_out::{Consent, RunMode};
 use crate::decide::helper::{Helper, HelperBuilder};
 use crate::decide::missing_facts;
 use crate::decide::volumes::list::{ClaimEntry, NamespaceVolumes, VolumeInventory, list_claims};
 use crate::decide::volumes::prune::find_leftovers;
 use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Target;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::volumes::PvcDetails;
 use crate::model::target_name::TargetName;
-use crate::model::volumes::PvcDetails;
 use crate::observe::{self, ObserveOptions, unknown_on_timeout};
 
 use super::{plan_volume_inspections, run_inspections};

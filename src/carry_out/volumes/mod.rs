@@ -11,10 +11,10 @@ use crate::api::Api;
 use crate::api::writes::{ChangeFailure, ResourceKind, apply_json_patch};
 use crate::decide::helper::{HelperBuilder, HelperPlan, plan_reading_helpers_for_ordinals};
 use crate::decide::operation::plan::action_results::ActionResults;
-use crate::model::disk::DataDirState;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::DataDirState;
 use crate::observe;
 
 use super::executor::StepExecutor;

@@ -5,7 +5,7 @@ use clap::{Args, ValueHint};
 use super::location_parser;
 use crate::cli::write::ChangeFlags;
 use crate::model::backup::place::BackupLocation;
-use crate::model::retention::Retention;
+use crate::model::schedule::retention::Retention;
 use crate::model::target_name::TargetName;
 
 /// Delete old backups from a folder, a PVC or a bucket

@@ -4,10 +4,10 @@ use clap::{Args, ValueEnum};
 
 use crate::cli::write::ChangeFlags;
 use crate::decide::schedules::{BinlogCopySchedule, ScheduleName, StorageAddress};
-use crate::model::cron::Cron;
-use crate::model::quantity::Quantity;
-use crate::model::retention::Retention;
-use crate::model::secret_key::SecretKey;
+use crate::model::kubernetes::secret_key::SecretKey;
+use crate::model::schedule::cron::Cron;
+use crate::model::schedule::retention::Retention;
+use crate::model::storage::quantity::Quantity;
 use crate::model::target_name::TargetName;
 
 const BUCKET_HEADING: &str = "Bucket, with mariadb-operator";

@@ -23,10 +23,10 @@ use crate::model::backup::place::{BackupLocation, NewBackupDestination};
 use crate::model::backup::{
     BackupCreationMethod, BackupDescription, join_database_names, parse_description_json,
 };
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::operator::BackupKind;
-use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::backup::OperatorBackupReport;

@@ -5,14 +5,14 @@ use std::path::Path;
 
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::errant::save_errant_transactions;
-use crate::carry_out::prepare::missing_information_failure;
+use crate::carry_out::operation::prepare::missing_information_failure;
 use crate::cli::CommandLine;
 use crate::cli::backup::BackupErrantArgs;
 use crate::commands::cluster::{parse_pod_name, report_invalid_pod_name};
-use crate::decide::errant::{self, primary_to_compare_with};
+use crate::decide::replication::errant::{self, primary_to_compare_with};
 use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;

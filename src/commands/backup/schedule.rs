@@ -8,7 +8,7 @@ use crate::api::secret::with_password_from_secret;
 use crate::api::writes::{ResourceKind, read_object};
 use crate::carry_out::backup::job::{JobClient, JobError};
 use crate::carry_out::backup::schedule::ScheduleObjects;
-use crate::carry_out::prepare::read_stateful_set_json;
+use crate::carry_out::operation::prepare::read_stateful_set_json;
 use crate::cli::CommandLine;
 use crate::cli::backup::{ScheduleArgs, ScheduleSettings, ScheduledMethod, Scheduler};
 use crate::cli::write::DryRun;
@@ -22,8 +22,8 @@ use crate::decide::schedules::{
     operator_manifests, plan_changes, plan_pvc, plan_refresh,
 };
 use crate::failure::{Exit, Failure};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::operator::BackupKind;
-use crate::model::snapshot::Snapshot;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::backup_schedule::{ScheduleChange, format_manifests};

@@ -4,7 +4,7 @@ use crate::carry_out::backup::logs::BinlogCollection;
 use crate::cli::CommandLine;
 use crate::cli::backup::{BackupShowArgs, HelperPodArgs};
 use crate::failure::{Exit, Failure, FailureKind};
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::observe::cron_jobs::list_backup_cron_jobs;
 use crate::observe::restores::list_restores;
 use crate::output::Printer;

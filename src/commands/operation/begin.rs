@@ -6,9 +6,11 @@ use serde_json::Value;
 
 use crate::api::Api;
 use crate::api::writes::ChangeFailure;
-use crate::carry_out::journal::JournalHandle;
-use crate::carry_out::peer_sets::{ReplaceableOperation, refuse_if_peer_is_locked};
-use crate::carry_out::prepare::{OperationPreparer, acquire_lock, read_stateful_set_json};
+use crate::carry_out::operation::journal::JournalHandle;
+use crate::carry_out::operation::peer_sets::{ReplaceableOperation, refuse_if_peer_is_locked};
+use crate::carry_out::operation::prepare::{
+    OperationPreparer, acquire_lock, read_stateful_set_json,
+};
 use crate::cli::CommandLine;
 use crate::cli::galera::{BootstrapArgs, BootstrapFlags, RecoverArgs};
 use crate::cli::operation::{
@@ -19,7 +21,6 @@ use crate::cli::pod_name::PodName;
 use crate::cli::pvc::{PvcExpandArgs, PvcPruneArgs};
 use crate::cli::write::{ChangeFlags, DryRun};
 use crate::commands::cluster::{parse_pod_name, report_invalid_pod_name};
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::galera::chosen_bootstrap_node;
 use crate::decide::operation::galera::progress::BootstrapChoice;
 use crate::decide::operation::lifecycle::events::OperationEvent;
@@ -32,6 +33,7 @@ use crate::decide::operation::scale::ExistingVolumePolicy;
 use crate::decide::operation::switchover::SwitchoverRequest;
 use crate::decide::operation::switchover::failover as failing;
 use crate::decide::operation::{rebuild as rebuilding, scale as scaling};
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::names::{Ordinal, Target};
 use crate::model::target_name::TargetName;

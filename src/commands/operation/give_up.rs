@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use crate::api::Api;
-use crate::carry_out::journal::StoredJournal;
+use crate::carry_out::operation::journal::StoredJournal;
 use crate::carry_out::operation::take_cluster_snapshot;
 use crate::cli::CommandLine;
 use crate::cli::operation::ResumeArgs;

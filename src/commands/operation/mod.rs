@@ -12,11 +12,11 @@ use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::objects::get_stateful_set;
 use crate::api::other_writers::find_other_controllers;
-use crate::carry_out::journal::{JournalHandle, list_operation_journals};
-use crate::carry_out::operation::take_snapshot_for_goal;
-use crate::carry_out::prepare::{
+use crate::carry_out::operation::journal::{JournalHandle, list_operation_journals};
+use crate::carry_out::operation::prepare::{
     missing_information_failure, read_stateful_set_json, wait_for_stale_heartbeat,
 };
+use crate::carry_out::operation::take_snapshot_for_goal;
 use crate::cli::CommandLine;
 use crate::cli::operation::{OperationVerb, ResumeArgs, TargetArgs};
 use crate::cli::write::DryRun;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use crate::api::Api;
-use crate::carry_out::peer_sets::start_stateful_set;
+use crate::carry_out::operation::peer_sets::start_stateful_set;
 use crate::cli::CommandLine;
 use crate::decide::operation::galera::chosen_bootstrap_node::RecoveryRequest;
 use crate::decide::operation::galera::recover::stages::{

@@ -2,7 +2,7 @@
 
 use crate::failure::{Failure, FailureKind};
 use crate::model::backup::Database;
-use crate::model::database_name::{SCRATCH_DATABASE_PREFIX, is_builtin_database};
+use crate::model::sql::database_name::{SCRATCH_DATABASE_PREFIX, is_builtin_database};
 
 /// Selects the databases that the user names, or else all user databases.
 ///

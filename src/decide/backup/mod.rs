@@ -7,6 +7,7 @@ pub mod operator_restore;
 pub mod operator_source;
 pub mod prune;
 pub mod request;
+pub mod route;
 pub mod saved_accounts;
 pub mod source;
 pub mod trial_load;

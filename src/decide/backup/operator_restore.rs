@@ -11,10 +11,10 @@ use crate::decide::schedules::on_demand::{MAX_OBJECT_NAME_LENGTH, name_with_suff
 use crate::decide::schedules::{common_job_spec, existing_pvc_storage_spec};
 use crate::failure::{Failure, FailureKind};
 use crate::model::backup::place::BackupLocation;
-use crate::model::database_name::is_builtin_database;
 use crate::model::dump::meaning::{ObjectKind, ObjectName, StatementMeaning};
 use crate::model::dump::{DumpError, DumpReader};
-use crate::model::job::{JobOutcome, is_owned_by};
+use crate::model::kubernetes::job::{JobOutcome, is_owned_by};
+use crate::model::sql::database_name::is_builtin_database;
 
 /// The label that marks the `Restore` objects of this plugin. Its value is the name of the cluster.
 pub const RESTORED_CLUSTER_LABEL: &str = "kubectl-mariadb/restore-of";

@@ -8,8 +8,8 @@ use crate::model::backup::StoredBackupFile;
 use crate::model::backup::place::{
     BackupLocation, Bucket, ObjectStoreProvider, OperatorBackupName, PvcPath,
 };
+use crate::model::kubernetes::secret_key::SecretKey;
 use crate::model::operator::{BackupKind, BackupRun, BackupRunState};
-use crate::model::secret_key::SecretKey;
 
 /// The tolerated difference between the clock of the backup storage and that of Kubernetes.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_secs(2);

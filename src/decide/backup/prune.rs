@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 
 use crate::model::backup::{BackupCreationMethod, BackupDescription, StoredBackupFile};
-use crate::model::retention::Retention;
+use crate::model::schedule::retention::Retention;
 
 /// Whether pruning keeps or deletes a backup, and why.
 #[derive(Clone, Debug, PartialEq, Eq)]

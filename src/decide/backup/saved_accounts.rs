@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::model::backup::catalog::{Grantee, GranteeProperty, QualifiedName};
-use crate::model::database_name::is_builtin_database;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
+use crate::model::sql::database_name::is_builtin_database;
 
 use super::dump_plan::format_name_list;
 

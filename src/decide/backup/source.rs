@@ -1,14 +1,14 @@
 //! Chooses the server to back up.
 
 use crate::failure::{Failure, FailureKind};
-use crate::model::gtid::GtidList;
+use crate::model::cluster::replication_source::{ReplicationSource, resolve_channel_source};
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology, replication_ring};
+use crate::model::cluster::writer_service::{selected_pod, writer_services};
 use crate::model::names::Ordinal;
-use crate::model::replica::ReplicationChannel;
-use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology, replication_ring};
-use crate::model::writer_service::{selected_pod, writer_services};
+use crate::model::replication::gtid::GtidList;
+use crate::model::replication::replica::ReplicationChannel;
 
 use crate::decide::sql::{
     ChosenServerRole, ServerChoice, ServerSelector, SqlEffect, choose_server, synced_members,

@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::backup::catalog::QualifiedName;
-use crate::model::database_name::{is_builtin_database, is_database_name};
 use crate::model::dump::inventory::ROUTINE_AND_ACCOUNT_TABLES;
 use crate::model::dump::meaning::{
     AssignedVariable, Assignment, ObjectKind, ObjectName, StatementMeaning,
 };
 use crate::model::dump::versioning::RowEndColumn;
 use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name, with_utf8_charset};
+use crate::model::sql::database_name::{is_builtin_database, is_database_name};
 
 /// The database to load into if a dump names none.
 pub const DEFAULT_DATABASE: &str = "dump";

@@ -9,17 +9,17 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::exit::{ServerAvailability, database_container, server_availability};
+use super::evidence::exit::{ServerAvailability, database_container, server_availability};
 use crate::model::backup::LastBackup;
-use crate::model::binlog_files::{BinlogFile, BinlogFiles};
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::external_replica_count;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::{SqlObstacle, Why};
-use crate::model::file_system::{FILLING_PERCENT, NEARLY_FULL_PERCENT};
-use crate::model::gtid::GtidList;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::replication_source::external_replica_count;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
+use crate::model::replication::gtid::GtidList;
+use crate::model::storage::binlog_files::{BinlogFile, BinlogFiles};
+use crate::model::storage::file_system::{FILLING_PERCENT, NEARLY_FULL_PERCENT};
 
 use replicas::log_consumers;
 

@@ -2,14 +2,14 @@
 //!
 //! The logs of a replica count as well as those of the primary, because it may be promoted.
 
-use crate::model::binlog_files::BinlogFiles;
-use crate::model::gtid::GtidList;
-use crate::model::member_lookup::responding_server;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::{ReplicationSource, resolve_channel_source};
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::names::Ordinal;
-use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
+use crate::model::replication::gtid::GtidList;
+use crate::model::storage::binlog_files::BinlogFiles;
 
 /// A member that may ask a server for its binary logs.
 pub(super) struct LogConsumer {

@@ -1,10 +1,10 @@
 use jiff::SignedDuration;
 
 use super::*;
-use crate::model::binlog_files::{BinlogHead, BinlogServerState};
-use crate::model::file_system::FileSystemUsage;
-use crate::model::replica::IoThreadState;
-use crate::model::server::ReplicaHost;
+use crate::model::cluster::server::ReplicaHost;
+use crate::model::replication::replica::IoThreadState;
+use crate::model::storage::binlog_files::{BinlogHead, BinlogServerState};
+use crate::model::storage::file_system::FileSystemUsage;
 use crate::model::testing::{
     gtid_variables, healthy_galera, healthy_replication, make_unresponsive, noon,
     server_report_mut, single_server_snapshot,

@@ -3,12 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::galera::{Component, UnconfirmedMemberKind, donor_ordinals, is_ist_possible};
+use crate::model::cluster::galera::{
+    Component, UnconfirmedMemberKind, donor_ordinals, is_ist_possible,
+};
+use crate::model::cluster::server::GaleraState;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::galera::position::GaleraPosition;
+use crate::model::galera::wsrep::WsrepStatus;
 use crate::model::names::Ordinal;
-use crate::model::position::GaleraPosition;
-use crate::model::server::GaleraState;
-use crate::model::snapshot::Snapshot;
-use crate::model::wsrep::WsrepStatus;
 
 use super::{
     MemberShutdownMode, PodStopRequest, ServerAvailability, StopContext, StopDecision, StopReason,

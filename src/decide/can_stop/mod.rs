@@ -11,17 +11,17 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::bootstrap_switch::PodSwitches;
-use crate::model::disruption::{DisruptionBudget, LocalVolume};
+use crate::decide::galera::bootstrap_switch::PodSwitches;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::snapshot::{Member, Snapshot};
+use crate::model::cluster::topology::Topology;
 use crate::model::fact::Fact;
-use crate::model::galera::GaleraComponents;
+use crate::model::kubernetes::disruption::{DisruptionBudget, LocalVolume};
 use crate::model::kubernetes::{Pod, StatefulSet, UpdateStrategy};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::{Member, Snapshot};
-use crate::model::topology::Topology;
 
-use super::exit::{ServerAvailability, server_availability};
-use super::stability::compare_snapshots;
+use super::evidence::exit::{ServerAvailability, server_availability};
+use super::evidence::stability::compare_snapshots;
 
 /// The pods of one cluster that are to be stopped, and the conditions of the stop.
 #[derive(Clone, Debug, PartialEq, Eq)]

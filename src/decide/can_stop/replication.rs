@@ -1,14 +1,14 @@
 //! Replication: never the primary, never a server that others replicate from, never the last
 //! replica that replicates.
 
-use crate::model::member_lookup::responding_server;
-use crate::model::names::Ordinal;
-use crate::model::replica::ReplicationChannel;
-use crate::model::replication_source::{
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::{
     ReplicationSource, external_replica_count, resolve_channel_source,
 };
-use crate::model::server::Server;
-use crate::model::topology::ReplicationPrimary;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::topology::ReplicationPrimary;
+use crate::model::names::Ordinal;
+use crate::model::replication::replica::ReplicationChannel;
 
 use super::{
     MemberShutdownMode, ServerAvailability, StopContext, StopDecision, StopReason,

@@ -5,13 +5,13 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::model::fact::Why;
+use crate::model::galera::wsrep::LocalState;
 use crate::model::kubernetes::VolumeSource;
 use crate::model::testing::{
     galera_state_mut, healthy_galera, healthy_replication, make_unresponsive, member_files_mut,
     noon, ring_of_three_servers, running_channel_from, server_report_mut, single_server_snapshot,
     split_brain_galera, zero_uuid_galera,
 };
-use crate::model::wsrep::LocalState;
 
 fn scope_of(ordinals: &[u32]) -> PodStopRequest {
     PodStopRequest {

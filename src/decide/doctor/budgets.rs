@@ -4,11 +4,11 @@ use serde_json::json;
 
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::audit as rules;
-use crate::model::disruption::DisruptionBudget;
+use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::topology::Topology;
 use crate::model::fact::Why;
+use crate::model::kubernetes::disruption::DisruptionBudget;
 use crate::model::kubernetes::{POD_NAME_LABEL, StatefulSet};
-use crate::model::member_lookup::member_pod;
-use crate::model::topology::Topology;
 
 use super::CheckOutcome;
 use super::context::{AuditContext, required};

@@ -3,12 +3,12 @@
 use serde_json::Value;
 
 use crate::decide::Verdict;
-use crate::model::audit::{AuditFacts, GlobalVariables, SetDefinition, container_named};
+use crate::model::cluster::audit::{AuditFacts, GlobalVariables, SetDefinition, container_named};
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
 
 pub(super) const MIB: u64 = 1 << 20;
 

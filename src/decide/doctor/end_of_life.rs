@@ -6,8 +6,8 @@ use jiff::tz::TimeZone;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::operation::rolling::upgrade::image_repository;
 use crate::decide::rules::audit as rules;
+use crate::model::cluster::member_lookup::responding_server;
 use crate::model::fact::Why;
-use crate::model::member_lookup::responding_server;
 use crate::model::version::Version;
 
 use super::CheckOutcome;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::manager::{grace_period_field, mariadb_object};
-use crate::model::gitops::GitOpsOwner;
+use crate::model::kubernetes::gitops::GitOpsOwner;
 use crate::model::kubernetes::{ChartKind, StatefulSet};
 use crate::model::names::Ordinal;
 

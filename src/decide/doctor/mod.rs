@@ -19,11 +19,11 @@ use std::cmp::Reverse;
 use crate::decide::manager::rollout::is_rolling_out;
 use crate::decide::verdict::{compute_verdict, verdict_without_statefulset};
 use crate::decide::{MissingFact, MissingFacts, missing_facts};
-use crate::model::audit::AuditFacts;
+use crate::model::cluster::audit::AuditFacts;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::Topology;
+use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::model::fact::Why;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::Topology;
-use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 
 use context::AuditContext;
 pub use fix::{AuditFinding, Fix, Snippet};

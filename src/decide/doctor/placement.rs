@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::audit as rules;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::topology::Topology;
 use crate::model::fact::Why;
-use crate::model::galera::GaleraComponents;
 use crate::model::kubernetes::{Node, StatefulSet, ZONE_LABEL};
-use crate::model::member_lookup::member_pod;
 use crate::model::names::Ordinal;
-use crate::model::topology::Topology;
 
 use super::CheckOutcome;
 use super::context::{AuditContext, required};

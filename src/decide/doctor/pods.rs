@@ -8,12 +8,12 @@ use crate::decide::operation::scale::probes::{
     SUGGESTED_SST_TIME_LIMIT_SECONDS, probe_that_limits_sst,
 };
 use crate::decide::rules::audit as rules;
-use crate::model::audit::GlobalVariables;
+use crate::model::cluster::audit::GlobalVariables;
+use crate::model::cluster::member_lookup::{member_pod, responding_server};
+use crate::model::cluster::transfer::ByteSize;
 use crate::model::fact::Why;
 use crate::model::kubernetes::{Probe, ProbeHandler, StatefulSet};
-use crate::model::member_lookup::{member_pod, responding_server};
 use crate::model::names::Ordinal;
-use crate::model::transfer::ByteSize;
 
 use super::CheckOutcome;
 use super::context::{AuditContext, MIB, required};

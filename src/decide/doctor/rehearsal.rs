@@ -15,13 +15,13 @@ use crate::decide::operation::switchover::failover::FailoverRequest;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::{audit as rules, galera, operations, primary};
 use crate::decide::{ClusterState, missing_facts};
-use crate::model::disk::ServerProcess;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::Topology;
 use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::other_controllers::OtherControllers;
 use crate::model::kubernetes::{ContainerState, ContainerTermination, POD_NAME_LABEL};
 use crate::model::names::Ordinal;
-use crate::model::other_controllers::OtherControllers;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::Topology;
+use crate::model::storage::disk::ServerProcess;
 
 use super::CheckOutcome;
 use super::context::AuditContext;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::audit as rules;
-use crate::model::audit::GlobalVariables;
+use crate::model::cluster::audit::GlobalVariables;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::sql::quote_string;

@@ -4,8 +4,8 @@ use crate::decide::finding::{Finding, NextCommand, Severity};
 use crate::decide::manager::mariadb_object;
 use crate::decide::rules::audit::is_advice;
 use crate::decide::rules::{backup, galera, managers, replication, storage, unreadable};
+use crate::model::cluster::member_lookup::responding_server;
 use crate::model::fact::Why;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
 
 use super::CheckOutcome;

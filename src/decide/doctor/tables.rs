@@ -2,7 +2,7 @@
 
 use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::audit as rules;
-use crate::model::audit::{UnusualTable, UnusualTables};
+use crate::model::cluster::audit::{UnusualTable, UnusualTables};
 use crate::model::dump::quote_qualified_name;
 use crate::model::fact::Why;
 

@@ -7,13 +7,13 @@ use super::context::MIB;
 use super::*;
 use crate::decide::finding::{NextCommand, Rule, Severity};
 use crate::decide::rules::audit::{self as rules, ADVICE_RULES};
-use crate::model::audit::{GlobalVariables, SetDefinition, UnusualTable, UnusualTables};
-use crate::model::disruption::DisruptionBudget;
+use crate::model::cluster::audit::{GlobalVariables, SetDefinition, UnusualTable, UnusualTables};
 use crate::model::fact::Fact;
-use crate::model::gitops::GitOpsOwner;
+use crate::model::kubernetes::disruption::DisruptionBudget;
+use crate::model::kubernetes::gitops::GitOpsOwner;
+use crate::model::kubernetes::other_controllers::{Autoscaler, OtherControllers};
 use crate::model::kubernetes::{Chart, ChartKind, Pod, Probe, ProbeHandler, UpdateStrategy};
 use crate::model::names::Ordinal;
-use crate::model::other_controllers::{Autoscaler, OtherControllers};
 use crate::model::schedule::{BackupCronJob, InstalledSchedule};
 use crate::model::testing::{
     healthy_galera, healthy_replication, make_unresponsive, member_files_mut, noon,

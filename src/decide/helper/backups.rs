@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
-use crate::model::quantity::Quantity;
+use crate::model::storage::quantity::Quantity;
 
 use super::containers::container_with_small_limits;
 use super::manifest::remove_service_account_token;

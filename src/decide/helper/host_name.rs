@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::Helper;
 

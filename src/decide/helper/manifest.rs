@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::model::grastate::Grastate;
+use crate::model::galera::grastate::Grastate;
 use crate::model::kubernetes::{ControllerRef, Pod, StatefulSet};
 use crate::model::names::Ordinal;
 

@@ -24,7 +24,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::model::grastate::Grastate;
+use crate::model::galera::grastate::Grastate;
 use crate::model::names::Ordinal;
 
 pub use backups::{

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::exit::{database_container, is_container_running};
+use crate::decide::evidence::exit::{database_container, is_container_running};
+use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{Node, NodeReady};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::{Member, Snapshot};
 
 use super::{Helper, HelperBuilder, HelperKind};
 

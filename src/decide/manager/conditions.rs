@@ -1,7 +1,7 @@
 //! Whether mariadb-operator is idle, as the conditions and the status of the `MariaDB` object show.
 
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::operator::{ClusterMode, Condition, MariaDbObject};
-use crate::model::snapshot::Snapshot;
 
 /// The conditions of the `MariaDB` object that show whether the operator is idle. Each is False
 /// while its task is running or has failed. An absent condition is fine: its task never had to run.

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::OPERATOR_CANNOT_SWITCH;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject};
-use crate::model::snapshot::Snapshot;
 
 use super::mariadb_object;
 

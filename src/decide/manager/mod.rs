@@ -9,10 +9,10 @@ pub mod replica_backup;
 pub mod rollout;
 pub mod storage;
 
+use crate::model::cluster::manager::OperatorObjects;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
-use crate::model::manager::OperatorObjects;
 use crate::model::operator::{ClusterMode, MariaDbObject, OperatorControls, OperatorVersion};
-use crate::model::snapshot::Snapshot;
 
 /// The first mariadb-operator that keeps the binary logs of a server that becomes a replica.
 const FIRST_VERSION_KEEPING_LOGS: OperatorVersion = OperatorVersion::new(26, 10, 0);

@@ -4,8 +4,8 @@ use crate::decide::finding::NextCommand;
 use crate::decide::manager::replica_backup::missing_backup_template_refusal;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::CANNOT_REBUILD_REPLICA;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::mariadb_object;
 use super::rollout::is_rolling_out;

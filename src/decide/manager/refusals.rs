@@ -4,9 +4,9 @@ use crate::decide::goal::Goal;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::DESIRED_MEMBERS_NOT_RUNNING;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::operator::ClusterMode;
-use crate::model::snapshot::Snapshot;
 
 use super::{mariadb_object, owning_operator};
 

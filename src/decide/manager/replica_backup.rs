@@ -2,10 +2,10 @@
 
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Claim;
 use crate::model::operator::{BackupKind, MariaDbObject, OperatorBackup};
-use crate::model::snapshot::Snapshot;
 
 /// The name of the backup that mariadb-operator takes to create new replicas. The PVC of that
 /// backup has the same name.

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use crate::decide::age::format_age;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{Pod, UpdateStrategy};
 use crate::model::operator::MariaDbObject;
-use crate::model::snapshot::Snapshot;
 
 use super::{mariadb_object, owning_operator};
 

@@ -4,8 +4,8 @@
 //! the StatefulSet, and waits until all file systems have grown and all pods are Ready. Meanwhile
 //! it does no failover and no recovery, and the size cannot be lowered again.
 
-use crate::model::member_lookup::member_pod;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::snapshot::Snapshot;
 
 use super::conditions::unmet_conditions;
 use super::{mariadb_object, owning_operator};

@@ -32,8 +32,8 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::snapshot::Snapshot;
 
 use super::goal::Goal;
 use galera::progress::BootstrapProgress;

@@ -3,10 +3,10 @@
 use std::ops::{Deref, DerefMut};
 
 use crate::decide::refusal::Refusal;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::other_controllers::OtherControllers;
 use crate::model::names::Ordinal;
-use crate::model::other_controllers::OtherControllers;
-use crate::model::snapshot::Snapshot;
 use crate::model::testing::noon;
 
 use super::galera::chosen_bootstrap_node;

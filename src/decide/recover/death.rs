@@ -1,10 +1,10 @@
 //! Proof that the server of an ordinal does not run (safety F1). A node that does not respond is no
 //! proof, and neither is a missing pod: if it was deleted by force, its server may still run.
 
-use crate::decide::exit::database_container;
+use crate::decide::evidence::exit::database_container;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{ContainerState, NodeReady, Pod};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 /// Evidence that a member's server is certainly not running.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use crate::decide::bootstrap_election::{
+use crate::decide::galera::bootstrap_election::{
     Election, ElectionCandidate, GaleraPositionWithOrigin, elect_from_files,
 };
 use crate::decide::helper::GrastateChange;
-use crate::model::disk::{DataDirState, StateFile};
-use crate::model::grastate::Grastate;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::galera::grastate::Grastate;
+use crate::model::galera::recovered::RecoveredPosition;
 use crate::model::names::Ordinal;
-use crate::model::recovered::RecoveredPosition;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::{DataDirState, StateFile};
 
 /// Elects the bootstrap node from the data directories of stopped servers. `files` must contain
 /// every member that takes part.

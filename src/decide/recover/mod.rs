@@ -13,13 +13,13 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::model::galera::GaleraComponents;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::Topology;
 use crate::model::kubernetes::PodManagement;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::Topology;
 
-use super::exit::{ServerAvailability, server_availability};
+use super::evidence::exit::{ServerAvailability, server_availability};
 use super::finding::{Finding, Severity};
 use super::rules::{galera, kubernetes};
 use super::verdict::compute_verdict_ignoring_sessions;

@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::decide::bootstrap_election::ElectionOutcome;
+use crate::decide::galera::bootstrap_election::ElectionOutcome;
 use crate::decide::operation::galera::progress::BootstrapChoice;
 use crate::decide::operation::plan::Decision;
 use crate::decide::operation::testing::NewOperation;
@@ -12,13 +12,13 @@ use crate::decide::verdict::tests::galera::{
     make_inconsistent, make_non_primary, remove_from_views, restart_after_kill, start_sst,
     wait_for_unscheduled_member,
 };
-use crate::model::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
-use crate::model::grastate::Grastate;
-use crate::model::gvwstate::Gvwstate;
+use crate::model::galera::grastate::Grastate;
+use crate::model::galera::gvwstate::Gvwstate;
+use crate::model::galera::position::GaleraPosition;
+use crate::model::galera::recovered::{RecoveredBy, RecoveredPosition};
 use crate::model::kubernetes::{ContainerState, ContainerTermination, NodeReady};
-use crate::model::position::GaleraPosition;
-use crate::model::recovered::{RecoveredBy, RecoveredPosition};
+use crate::model::storage::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::testing::{
     healthy_galera, healthy_replication, make_unresponsive, noon, partitioned_galera,
     recorded_galera, server_report_mut, split_brain_galera, zero_uuid_galera,

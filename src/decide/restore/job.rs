@@ -6,11 +6,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::model::backup::BackupFileInfo;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::dump::inventory::{DumpInventory, DumpedAccountFormat, DumpedObject, ObjectKey};
 use crate::model::dump::meaning::{Account, ObjectKind};
 use crate::model::dump::{DumpLocation, DumpReadOptions};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::scope::{RestoreScope, RestoreSelection, RestoredDatabase};
 use super::space::SpaceShortage;

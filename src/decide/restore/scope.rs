@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::model::backup::join_database_names;
-use crate::model::database_name::SCRATCH_DATABASE_PREFIX;
 use crate::model::dump::inventory::{DumpInventory, DumpedObject, ObjectKey, is_user_database};
 use crate::model::dump::meaning::ObjectKind;
+use crate::model::sql::database_name::SCRATCH_DATABASE_PREFIX;
 
 use super::survey::{LiveDatabaseObjects, PreRestoreState};
 

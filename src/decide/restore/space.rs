@@ -1,9 +1,9 @@
 //! Whether the volumes have room for a dump. A full volume stops the writes of all databases.
 
+use crate::model::cluster::folders::FolderContents;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::transfer::ByteSize;
 use crate::model::dump::inventory::DumpedTableDetails;
-use crate::model::folders::FolderContents;
-use crate::model::snapshot::Snapshot;
-use crate::model::transfer::ByteSize;
 
 use super::job::RestoreInputs;
 

@@ -10,12 +10,12 @@ use super::request::{
 };
 use crate::decide::helper::variables::array_items;
 use crate::decide::helper::{BACKUPS_MOUNT_PATH, HelperBuilder, metadata_without_sidecars};
-use crate::model::cron::Cron;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::operator::BackupKind;
-use crate::model::retention::Retention;
+use crate::model::schedule::cron::Cron;
+use crate::model::schedule::retention::Retention;
 use crate::model::schedule::{BINLOG_COPY_JOB_ANNOTATION, STORAGE_ANNOTATION};
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
 
 const SCRIPT_FOLDER: &str = "/kubectl-mariadb/script";
 const JOB_CONTAINER_NAME: &str = "backup";

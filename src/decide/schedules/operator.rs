@@ -9,7 +9,7 @@ use super::request::{
 };
 use crate::model::names::Target;
 use crate::model::operator::BackupKind;
-use crate::model::retention::Retention;
+use crate::model::schedule::retention::Retention;
 
 const AWS_ENDPOINT: &str = "s3.amazonaws.com";
 

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use super::operator::changes_immutable_field;
 use super::request::{NewPvcSpec, ScheduleError, ScheduleName, ScheduleRequest, ScheduleStorage};
-use crate::model::cron::Cron;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Target;
+use crate::model::schedule::cron::Cron;
 use crate::model::schedule::{CLUSTER_LABEL, SCHEDULE_LABEL};
 
 /// The manifests of the Kubernetes objects that make up a backup schedule. The PVC for the backups

@@ -9,11 +9,11 @@ use super::login::literal_env_variable;
 use super::plan::{SchedulePlan, is_object_of_schedule, object_metadata, plan_changes};
 use super::request::{ScheduleError, ScheduleName};
 use crate::decide::helper::variables::array_items;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::writer_service::{selected_pod, writer_services};
 use crate::model::kubernetes::StatefulSet;
 use crate::model::schedule::{BackupCronJob, SCRIPT_DIGEST_ANNOTATION};
-use crate::model::snapshot::Snapshot;
 use crate::model::sql::session::SESSION_SETUP_SQL;
-use crate::model::writer_service::{selected_pod, writer_services};
 
 const BACKUP_SCRIPT: &str = include_str!("backup.sh");
 const INCOMPLETE_BACKUP_EXIT_CODE: u8 = 3;

@@ -4,11 +4,11 @@ use std::fmt;
 use std::str::FromStr;
 
 use crate::failure::{Failure, FailureKind};
-use crate::model::cron::Cron;
+use crate::model::kubernetes::secret_key::SecretKey;
 use crate::model::operator::BackupKind;
-use crate::model::quantity::Quantity;
-use crate::model::retention::Retention;
-use crate::model::secret_key::SecretKey;
+use crate::model::schedule::cron::Cron;
+use crate::model::schedule::retention::Retention;
+use crate::model::storage::quantity::Quantity;
 
 /// The maximum length of a schedule's name. A CronJob's name may have 52 characters, and the
 /// CronJob that copies binary logs adds a suffix of five.

@@ -6,13 +6,13 @@ use std::time::Duration;
 use crate::decide::finding::NextCommand;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::sessions as rule;
+use crate::model::cluster::sessions::clients::ClientDirectory;
+use crate::model::cluster::sessions::statement::DDL_KEYWORDS;
+use crate::model::cluster::sessions::waits::{Blocker, BlockerTree, WaitCause};
+use crate::model::cluster::sessions::{MemberSessions, Session};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
-use crate::model::sessions::clients::ClientDirectory;
-use crate::model::sessions::statement::DDL_KEYWORDS;
-use crate::model::sessions::waits::{Blocker, BlockerTree, WaitCause};
-use crate::model::sessions::{MemberSessions, Session};
-use crate::model::snapshot::Snapshot;
 
 use super::{Protection, describe_blocker, describe_session, describe_sessions, describe_waits};
 

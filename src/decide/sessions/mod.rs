@@ -6,10 +6,10 @@ mod tests;
 
 use std::time::Duration;
 
-use crate::model::sessions::clients::ClientDirectory;
-use crate::model::sessions::waits::{Blocker, BlockerTree, Wait};
-use crate::model::sessions::{MemberSessions, Session, SessionKind};
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::sessions::clients::ClientDirectory;
+use crate::model::cluster::sessions::waits::{Blocker, BlockerTree, Wait};
+use crate::model::cluster::sessions::{MemberSessions, Session, SessionKind};
+use crate::model::cluster::snapshot::Snapshot;
 
 use super::age::format_seconds;
 

@@ -1,6 +1,6 @@
 use super::kill::*;
 use super::*;
-use crate::model::sessions::testing::*;
+use crate::model::cluster::sessions::testing::*;
 use crate::model::testing::{healthy_galera, make_unresponsive, single_server_snapshot};
 
 fn request(selector: SessionSelector) -> KillRequest {

@@ -1,10 +1,10 @@
 use super::*;
 use crate::failure::Exit;
+use crate::model::galera::wsrep::LocalState;
 use crate::model::testing::{
     healthy_galera, healthy_replication, make_unresponsive, ring_of_three_servers,
     server_report_mut, single_server_snapshot, snapshot_from_servers, split_brain_galera,
 };
-use crate::model::wsrep::LocalState;
 
 fn try_choose(
     snapshot: &Snapshot,

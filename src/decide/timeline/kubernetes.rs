@@ -5,10 +5,10 @@ use jiff::Timestamp;
 use super::operations::from_operator_event;
 use super::{Incident, IncidentKind, seconds_between, text_between};
 use crate::decide::finding::Severity;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{
     Container, ContainerState, ContainerTermination, Event, NodeReady, Pod,
 };
-use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::redact_log_line;
 
 /// How long before the end of a container its server may have logged the reason.

@@ -4,6 +4,7 @@
 mod condense;
 mod galera;
 mod kubernetes;
+pub mod log_selection;
 mod operations;
 mod server;
 
@@ -16,7 +17,7 @@ use self::galera::GaleraHistory;
 use self::server::ServerHistory;
 use super::finding::Severity;
 use super::operation::lifecycle::journal::Journal;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::text_log::{LogKind, LogLine};
 
 /// What an entry of the timeline is about.

@@ -5,8 +5,8 @@ use jiff::Timestamp;
 use super::{Incident, IncidentKind, text_between};
 use crate::decide::finding::Severity;
 use crate::decide::operation::lifecycle::journal::Journal;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::Event;
-use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::redact_log_line;
 use crate::model::text_log::LogLine;
 

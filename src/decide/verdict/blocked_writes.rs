@@ -8,10 +8,10 @@ use crate::decide::sessions::kill::command_without_blocking_session;
 use crate::decide::sessions::{
     MAX_DESCRIBED_SESSIONS, Protection, describe_blocker, describe_sessions, describe_waits,
 };
-use crate::model::replica::IoThreadState;
-use crate::model::sessions::clients::ClientDirectory;
-use crate::model::sessions::waits::{BlockerTree, LONG_COMMIT_WAIT, WaitCause};
-use crate::model::sessions::{MemberSessions, SLOW_STATEMENT_TIME, Session, SessionKind};
+use crate::model::cluster::sessions::clients::ClientDirectory;
+use crate::model::cluster::sessions::waits::{BlockerTree, LONG_COMMIT_WAIT, WaitCause};
+use crate::model::cluster::sessions::{MemberSessions, SLOW_STATEMENT_TIME, Session, SessionKind};
+use crate::model::replication::replica::IoThreadState;
 
 use super::context::VerdictContext;
 

@@ -3,12 +3,12 @@
 
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::kubernetes as rule;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::{SqlObstacle, Why};
 use crate::model::names::Ordinal;
-use crate::model::server::Server;
-use crate::model::topology::{ReplicationPrimary, Topology};
 
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::galera;
 use crate::decide::verdict::volume_usage::has_no_space_for_writes;

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use crate::decide::exit::{ServerAvailability, database_container, server_availability};
+use crate::decide::evidence::exit::{ServerAvailability, database_container, server_availability};
 use crate::decide::finding::Finding;
-use crate::model::disk::{DataDirState, ServerProcess};
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::{Member, Snapshot};
+use crate::model::cluster::topology::Topology;
 use crate::model::fact::Why;
-use crate::model::galera::GaleraComponents;
 use crate::model::kubernetes::{Container, NodeReady, Pod};
 use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject};
-use crate::model::server::Server;
-use crate::model::snapshot::{Member, Snapshot};
-use crate::model::topology::Topology;
+use crate::model::storage::disk::{DataDirState, ServerProcess};
 
 /// The input of all diagnostic checks: a snapshot, and the server availability, Galera components
 /// and topology derived from it.

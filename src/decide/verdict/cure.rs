@@ -11,7 +11,7 @@ use crate::decide::data_volume::data_claim_template;
 use crate::decide::finding::{Finding, NextCommand, Rule, Severity};
 use crate::decide::rules::{galera as cluster, kubernetes, managers, sessions, start, storage};
 use crate::model::names::Ordinal;
-use crate::model::quantity::Quantity;
+use crate::model::storage::quantity::Quantity;
 
 use super::context::VerdictContext;
 use super::{galera, volume_usage};

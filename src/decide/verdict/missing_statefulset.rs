@@ -3,7 +3,7 @@
 use super::{ClusterState, Verdict, start};
 use crate::decide::finding::Finding;
 use crate::decide::rules::managers as rule;
-use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
+use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 
 /// The verdict for a `MariaDB` object without a StatefulSet. It is always Critical: no server runs,
 /// so clients cannot connect.

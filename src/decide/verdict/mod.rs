@@ -22,10 +22,10 @@ mod volume_usage;
 
 use std::cmp::Reverse;
 
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::Pod;
-use crate::model::snapshot::Snapshot;
 
-use super::exit::ServerAvailability;
+use super::evidence::exit::ServerAvailability;
 use super::finding::{Finding, NextCommand, Rule, Severity};
 use super::rules;
 

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
-use crate::model::galera::Component;
+use crate::model::cluster::galera::Component;
+use crate::model::galera::wsrep::{ClusterStatus, LocalState};
 use crate::model::names::Ordinal;
-use crate::model::replica::IoThreadState;
-use crate::model::wsrep::{ClusterStatus, LocalState};
+use crate::model::replication::replica::IoThreadState;
 
 use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 

@@ -5,7 +5,7 @@ use crate::decide::rules::{galera, kubernetes, start as rule};
 use crate::model::kubernetes::{Container, ContainerState};
 use crate::model::start_failure::{FailingContainer, LoggedFailureCause, StartFailure};
 
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::verdict::context::VerdictContext;
 
 /// The codes of the findings that report a terminated container, whose log may show the cause.

@@ -6,7 +6,7 @@ use crate::model::kubernetes::{Claim, ContainerState, Pod, VolumeSource};
 use crate::model::names::Ordinal;
 
 use super::kubernetes::events;
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
 
 pub(super) fn storage_findings(context: &VerdictContext) -> Vec<Finding> {

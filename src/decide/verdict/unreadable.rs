@@ -1,15 +1,15 @@
 //! What could not be read. These findings show why the verdict is not complete; they never make a
 //! cluster unhealthy.
 
-use crate::decide::exit::missing_facts;
+use crate::decide::evidence::exit::missing_facts;
+use crate::decide::evidence::witnesses::proof_of_life;
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::unreadable as rule;
-use crate::decide::witnesses::proof_of_life;
 use crate::model::fact::{SqlObstacle, Why};
 use crate::model::names::Ordinal;
 
 use super::clients;
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
 
 pub(super) fn read_failure_findings(context: &VerdictContext) -> Vec<Finding> {

@@ -2,11 +2,11 @@
 
 use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::storage as rule;
-use crate::model::file_system::{FILLING_PERCENT, NEARLY_FULL_PERCENT};
-use crate::model::folders::{FolderContents, StorageMedium};
+use crate::model::cluster::folders::{FolderContents, StorageMedium};
+use crate::model::cluster::written_volumes::WrittenVolume;
 use crate::model::names::Ordinal;
-use crate::model::quantity::Quantity;
-use crate::model::written_volumes::WrittenVolume;
+use crate::model::storage::file_system::{FILLING_PERCENT, NEARLY_FULL_PERCENT};
+use crate::model::storage::quantity::Quantity;
 
 use super::context::{VerdictContext, join_with_and};
 

@@ -5,8 +5,8 @@ use serde_json::json;
 
 use crate::decide::data_volume::data_claim_template;
 use crate::decide::finding::NextCommand;
-use crate::model::quantity::Quantity;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::storage::quantity::Quantity;
 
 /// An entry of `spec.volumeClaimTemplates`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,11 +5,11 @@ use crate::decide::manager::refusals;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::{CLAIM_NOT_EXPANDABLE, CLASS_NOT_EXPANDABLE, NEVER_SHRINKS};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
-use crate::model::quantity::Quantity;
-use crate::model::snapshot::Snapshot;
-use crate::model::volumes::{PvcDetails, StorageClass};
+use crate::model::storage::quantity::Quantity;
+use crate::model::storage::volumes::{PvcDetails, StorageClass};
 
 /// What `pvc expand` has to do.
 #[derive(Clone, Debug, PartialEq)]

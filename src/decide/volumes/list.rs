@@ -6,12 +6,12 @@ use uuid::Uuid;
 
 use crate::decide::data_volume::{data_claim_template, data_volume_name};
 use crate::failure::Exit;
-use crate::model::disk::DataDirState;
+use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::StatefulSet;
-use crate::model::quantity::Quantity;
-use crate::model::snapshot::{Member, Snapshot};
-use crate::model::volumes::{PodsByPvc, PvcDetails, StoredData};
+use crate::model::storage::disk::DataDirState;
+use crate::model::storage::quantity::Quantity;
+use crate::model::storage::volumes::{PodsByPvc, PvcDetails, StoredData};
 
 use super::ownership::{ClaimOwnership, OwnershipEvidence, find_claim_ownership};
 use super::prune::{

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::disk::DataDirState;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::Why;
-use crate::model::gtid::{ErrantRange, Gtid, GtidList, GtidState};
 use crate::model::names::Ordinal;
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
+use crate::model::replication::gtid::{ErrantRange, Gtid, GtidList, GtidState};
+use crate::model::storage::disk::DataDirState;
 
 /// The placeholder for the pod's name in the name of a binary log.
 const POD_PLACEHOLDER: &str = "{pod}";

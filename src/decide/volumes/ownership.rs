@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Ordinal;
-use crate::model::volumes::PvcDetails;
+use crate::model::storage::volumes::PvcDetails;
 
 /// The cluster that a PVC belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,14 +6,14 @@
 use std::collections::BTreeSet;
 
 use super::logs::BinlogHistory;
-use crate::model::disk::DataDirState;
-use crate::model::journal_summary::RemovedReplicas;
+use crate::model::cluster::journal_summary::RemovedReplicas;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::kubernetes::Claim;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
+use crate::model::storage::disk::DataDirState;
 
 /// The ordinals of the target StatefulSet whose volumes have no data that the primary lacks:
 /// read-only replicas without errant transactions, and those that were removed as such.

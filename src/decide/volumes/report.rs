@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use crate::decide::finding::{NextCommand, Rule};
-use crate::decide::loss_token::DataLossToken;
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
-use crate::model::volumes::PvcDetails;
+use crate::model::storage::volumes::PvcDetails;
 
 #[derive(Clone, Debug)]
 pub struct PvcOperationReport {

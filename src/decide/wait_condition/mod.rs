@@ -4,17 +4,17 @@ mod waiting;
 
 use std::fmt;
 
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::{SqlObstacle, Why};
-use crate::model::galera::GaleraComponents;
-use crate::model::member_lookup::responding_server;
+use crate::model::galera::wsrep::LocalState;
 use crate::model::names::Ordinal;
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
-use crate::model::wsrep::LocalState;
 
+use super::evidence::wait_reason::WaitReason;
 use super::verdict::{ClusterState, compute_verdict};
-use super::wait_reason::WaitReason;
 
 pub use waiting::{ConditionWaiter, WaitProgress};
 

@@ -1,11 +1,11 @@
 use super::*;
-use crate::model::replica::IoThreadState;
+use crate::model::galera::wsrep::ClusterStatus;
+use crate::model::replication::replica::IoThreadState;
 use crate::model::testing::{
     galera_state_mut, healthy_galera, healthy_replication, make_unresponsive, partitioned_galera,
     replicas_of_external_primary, running_channel_from, server_report_mut, single_server_snapshot,
     snapshot_from_servers, split_brain_galera, zero_uuid_galera,
 };
-use crate::model::wsrep::ClusterStatus;
 
 fn describe_missing(condition: &WaitCondition, snapshot: &Snapshot) -> String {
     match evaluate_condition(condition, snapshot) {

@@ -1,14 +1,14 @@
 //! Repeated checks: two that agree end a wait.
 
 use super::{ConditionState, WaitCondition, evaluate_condition, is_delayed, responding_replicas};
-use crate::decide::exit::missing_facts;
+use crate::decide::evidence::exit::missing_facts;
+use crate::decide::evidence::stability::compare_snapshots;
 use crate::decide::operation::checks::expected_topology::describe_lagging_replica;
-use crate::decide::stability::compare_snapshots;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::Why;
-use crate::model::member_lookup::responding_server;
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
 
 /// Tracks the conditions of `wait` over successive snapshots, until two of them meet all
 /// conditions.

@@ -9,9 +9,9 @@ use std::fmt::Display;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::model::database_name::is_database_name;
+use crate::model::sql::database_name::is_database_name;
 
-use super::position::GaleraPosition;
+use super::galera::position::GaleraPosition;
 
 /// The highest format version of a backup's description file (`FILE.json`) that this program can
 /// read.

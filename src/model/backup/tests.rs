@@ -1,4 +1,4 @@
-use crate::model::database_name::is_builtin_database;
+use crate::model::sql::database_name::is_builtin_database;
 
 use super::*;
 

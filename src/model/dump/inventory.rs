@@ -4,7 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::model::database_name::{SCRATCH_DATABASE_PREFIX, is_builtin_database, is_database_name};
+use crate::model::sql::database_name::{
+    SCRATCH_DATABASE_PREFIX, is_builtin_database, is_database_name,
+};
 
 use super::foreign_text::{SkippedNotices, ensure_is_sql};
 use super::meaning::{

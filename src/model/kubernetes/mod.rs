@@ -1,17 +1,25 @@
 //! Kubernetes objects, as far as decisions depend on them.
 
+pub mod disruption;
+pub mod gitops;
+pub mod job;
+pub mod ordinal_range;
+pub mod other_controllers;
 mod pod;
+pub mod pod_fault;
+pub mod secret_key;
+pub mod set_role;
 
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::bootstrap_switch::StartScripts;
-use super::gitops::GitOpsOwner;
+use super::galera::bootstrap_switch::StartScripts;
+use super::kubernetes::gitops::GitOpsOwner;
+use super::kubernetes::secret_key::SecretKey;
 use super::names::Ordinal;
 use super::operator::OperatorApiGroup;
-use super::secret_key::SecretKey;
 
 pub use pod::{
     BLOCK_REPLACEMENT_FINALIZER, Container, ContainerState, ContainerTermination, LabelledRole,

@@ -7,6 +7,7 @@
 
 mod backup;
 mod control_settings;
+pub mod operator_version;
 
 pub use backup::{BackupKind, BackupRun, BackupRunState, OperatorBackup};
 pub use control_settings::OperatorControls;
@@ -17,9 +18,9 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::gtid::Gtid;
+use super::galera::position::GaleraPosition;
 use super::names::Ordinal;
-use super::position::GaleraPosition;
+use super::replication::gtid::Gtid;
 
 /// The API groups that serve `mariadbs`, all in version `v1alpha1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -1,6 +1,7 @@
 //! SQL as text: where statements end, and which of them only read, or change one server alone.
 
 pub mod compare;
+pub mod database_name;
 pub mod guard;
 pub mod local;
 pub mod piece;

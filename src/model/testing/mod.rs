@@ -9,21 +9,21 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::backup as backups;
-use super::disk::{DataDirState, DiskSpace, ServerProcess, StateFile};
-use super::fact::{Fact, SqlObstacle, Why};
-use super::grastate::Grastate;
-use super::gvwstate::Gvwstate;
-use super::journal_summary::JournalSummary;
-use super::journal_summary::RecordedPeers;
-use super::kubernetes::{EndpointSlice, POD_NAME_LABEL, Service};
-use super::manager::ClusterManager;
-use super::names::{Ordinal, Target};
-use super::replica::{IoThreadState, ReplicationChannel};
-use super::server::{
+use super::cluster::journal_summary::JournalSummary;
+use super::cluster::journal_summary::RecordedPeers;
+use super::cluster::manager::ClusterManager;
+use super::cluster::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, Server,
 };
-use super::snapshot::{ClusterObjects, Member, Snapshot};
-use super::wsrep::{ViewMember, WsrepStatus, parse_provider_options};
+use super::cluster::snapshot::{ClusterObjects, Member, Snapshot};
+use super::fact::{Fact, SqlObstacle, Why};
+use super::galera::grastate::Grastate;
+use super::galera::gvwstate::Gvwstate;
+use super::galera::wsrep::{ViewMember, WsrepStatus, parse_provider_options};
+use super::kubernetes::{EndpointSlice, POD_NAME_LABEL, Service};
+use super::names::{Ordinal, Target};
+use super::replication::replica::{IoThreadState, ReplicationChannel};
+use super::storage::disk::{DataDirState, DiskSpace, ServerProcess, StateFile};
 use jiff::Timestamp;
 
 pub(crate) use objects::{bound_claim, healthy_operator_view, running_pod, test_stateful_set};
@@ -476,7 +476,7 @@ pub(crate) fn writable_server(ordinal: u32) -> Server {
         client_access: ClientAccessSettings::default(),
         has_case_insensitive_names: false,
         is_event_scheduler_on: false,
-        sessions: super::sessions::unread_sessions(),
+        sessions: super::cluster::sessions::unread_sessions(),
     }
 }
 
@@ -574,10 +574,10 @@ pub(crate) fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState 
         },
         starts_read_only: Some(galera.is_none()),
         bootstrap_settings: Vec::new(),
-        switch_file_origins: super::bootstrap_switch::SwitchFileOrigins::default(),
+        switch_file_origins: super::galera::bootstrap_switch::SwitchFileOrigins::default(),
         certificate: None,
         binlog_states: BTreeMap::new(),
-        received_gtid_state: crate::model::gtid::GtidState::default(),
+        received_gtid_state: crate::model::replication::gtid::GtidState::default(),
         has_innodb_binlog: false,
         has_replication_source: false,
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use super::{TEST_SET_NAME, noon};
-use crate::model::bootstrap_switch::StartScripts;
+use crate::model::galera::bootstrap_switch::StartScripts;
 use crate::model::kubernetes::{
     Claim, Container, ContainerState, Mount, Node, NodeReady, OmittedSpecFields, Pod, PodLayout,
     PodManagement, StatefulSet, UpdateStrategy, VolumeSource,

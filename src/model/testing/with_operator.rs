@@ -1,11 +1,11 @@
 //! Clusters of mariadb-operator.
 
 use super::{healthy_galera, healthy_operator_view, healthy_replication, noon};
+use crate::model::cluster::manager::{ClusterManager, OperatorObjects};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::ControllerRef;
-use crate::model::manager::{ClusterManager, OperatorObjects};
 use crate::model::operator::{ClusterMode, Condition, MariaDbObject};
-use crate::model::snapshot::Snapshot;
 
 pub(crate) fn operator_condition(name: &str, is_true: bool, reason: &str) -> Condition {
     let (name, reason, message) = (name.to_owned(), reason.to_owned(), reason.to_owned());

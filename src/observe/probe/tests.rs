@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::volumes::StoredData;
+use crate::model::storage::volumes::StoredData;
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 

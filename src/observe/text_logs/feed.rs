@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::readers::ReaderMessage;
-use crate::decide::log_selection::ContainerRun;
+use crate::decide::timeline::log_selection::ContainerRun;
 use crate::model::fact::Why;
 use crate::model::text_log::{LogKind, LogLine, LogPosition, LogSource};
 

@@ -23,12 +23,12 @@ use self::readers::{LogReader, ReadOrder};
 use super::{ObserveOptions, observe_if_it_has_peers, observe_named_cluster};
 use crate::api::Api;
 use crate::api::line_stream::LogRange;
-use crate::decide::log_selection::{LogSelection, SelectedLog};
+use crate::decide::timeline::log_selection::{LogSelection, SelectedLog};
 use crate::decide::{MissingFact, MissingFacts};
 use crate::failure::Failure;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::names::Target;
-use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::model::text_log::{LogKind, LogLine};
 

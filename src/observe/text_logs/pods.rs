@@ -6,11 +6,11 @@ use tokio::sync::mpsc;
 
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, PodFilter, list_pods};
-use crate::decide::log_selection::{LogSelection, OperatorChoice, SelectedLog};
+use crate::decide::timeline::log_selection::{LogSelection, OperatorChoice, SelectedLog};
 use crate::failure::FailureKind;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::StatefulSet;
-use crate::model::snapshot::Snapshot;
 
 /// The interval at which new pods and restarted containers are found.
 const LISTING_INTERVAL: Duration = Duration::from_secs(1);

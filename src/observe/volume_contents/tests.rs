@@ -1,8 +1,8 @@
 use super::*;
-use crate::model::file_system::FileSystemUsage;
-use crate::model::folders::{FolderContents, StorageMedium};
-use crate::model::volume_contents::FileKind;
-use crate::model::written_volumes::WrittenVolume;
+use crate::model::cluster::folders::{FolderContents, StorageMedium};
+use crate::model::cluster::volume_contents::FileKind;
+use crate::model::cluster::written_volumes::WrittenVolume;
+use crate::model::storage::file_system::FileSystemUsage;
 
 const OUTPUT: &str = "folder 7 /tmp\nsizes\n0\t.\ninodes\n1\t.
 folder 1792 /var/lib/mysql

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::task::JoinHandle;
 
 use crate::api::watch::Watcher;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Target;
-use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::FailingContainer;
 use crate::observe::{ObserveOptions, logs};
 

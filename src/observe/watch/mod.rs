@@ -18,15 +18,15 @@ use crate::api::reachability::ApiReachability;
 use crate::api::watch::{WatchHandle, Watcher};
 use crate::api::{Api, PodRef};
 use crate::failure::Failure;
+use crate::model::cluster::manager::ClusterManager;
+use crate::model::cluster::peer_sets::{group_into_clusters, may_be_incomplete};
+use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::fact::{Fact, WatchInterruption, Why};
 use crate::model::kubernetes::{
     Claim, ContainerState, ControllerRef, EndpointSlice, Event, Node, Service, StatefulSet,
 };
-use crate::model::manager::ClusterManager;
 use crate::model::names::Target;
 use crate::model::operator::{MariaDbObject, OperatorApiGroup};
-use crate::model::peer_sets::{group_into_clusters, may_be_incomplete};
-use crate::model::snapshot::{Member, Snapshot};
 
 use super::assemble;
 use super::extras::OptionalObjects;

@@ -16,11 +16,11 @@ use super::volume_usage::UnreadPod;
 use crate::decide::binlog_purge::{LogsByMember, PurgePlan, PurgeRequest, ServerPurge, Shortfall};
 use crate::decide::exit_code_of_unread;
 use crate::failure::Exit;
-use crate::model::binlog_files::BinlogFiles;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::transfer::ByteSize;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::transfer::ByteSize;
+use crate::model::storage::binlog_files::BinlogFiles;
 
 pub use notes::PurgeNote;
 

@@ -9,9 +9,9 @@ use crate::decide::binlog_purge::{
     log_access,
 };
 use crate::decide::finding::NextCommand;
-use crate::model::gtid::GtidList;
+use crate::model::cluster::replication_source::external_replica_count;
 use crate::model::names::Ordinal;
-use crate::model::replication_source::external_replica_count;
+use crate::model::replication::gtid::GtidList;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Span, StyledText};
 

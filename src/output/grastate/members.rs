@@ -2,12 +2,12 @@
 
 use serde::Serialize;
 
-use crate::decide::bootstrap_election::{
+use crate::decide::galera::bootstrap_election::{
     BootstrapEligibility, ElectionCandidate, GaleraPositionOrigin, ReportedPosition,
 };
-use crate::decide::grastate_report::GrastateReport;
-use crate::model::disk::{DataDirState, ServerProcess, StateFile};
+use crate::decide::galera::grastate_report::GrastateReport;
 use crate::model::names::Ordinal;
+use crate::model::storage::disk::{DataDirState, ServerProcess, StateFile};
 use crate::output::status::UnknownReason;
 
 use super::messages;

@@ -2,21 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::bootstrap_election::outside::{
+use crate::decide::finding::{NextCommand, Rule};
+use crate::decide::galera::bootstrap_election::outside::{
     ExternalMemberConflict, compare_external_members_with_elected_node,
 };
-use crate::decide::bootstrap_election::{
+use crate::decide::galera::bootstrap_election::{
     BootstrapDataLoss, BootstrapEligibility, Disqualification, ElectionCandidate, ElectionOutcome,
     GaleraPositionOrigin, NoElectionReason, OperatorBootstrapChoice, election_exit_code,
 };
-use crate::decide::finding::{NextCommand, Rule};
-use crate::decide::grastate_report::{GrastateReport, HelperSkipReason};
+use crate::decide::galera::grastate_report::{GrastateReport, HelperSkipReason};
 use crate::decide::helper::HelperKind;
 use crate::decide::operation::galera::outside_members::recovery_arguments;
 use crate::decide::rules;
 use crate::failure::Exit;
-use crate::model::disk::{DataDirState, ServerProcess};
 use crate::model::names::Ordinal;
+use crate::model::storage::disk::{DataDirState, ServerProcess};
 
 use super::{NoElectionReasonStatus, plugin_command};
 

@@ -9,10 +9,10 @@ mod tests;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::decide::bootstrap_election::outside::compare_external_members_with_elected_node;
-use crate::decide::bootstrap_election::{self, ElectionOutcome, OperatorBootstrapChoice};
 use crate::decide::finding::NextCommand;
-use crate::decide::grastate_report::{
+use crate::decide::galera::bootstrap_election::outside::compare_external_members_with_elected_node;
+use crate::decide::galera::bootstrap_election::{self, ElectionOutcome, OperatorBootstrapChoice};
+use crate::decide::galera::grastate_report::{
     GrastateReport, HelperSkipReason, HelperState, PlannedHelper,
 };
 use crate::decide::helper::Helper;

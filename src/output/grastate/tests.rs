@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
 use crate::cli::global::OutputFormat;
-use crate::decide::bootstrap_election::elect_bootstrap_node;
+use crate::decide::galera::bootstrap_election::elect_bootstrap_node;
 use crate::decide::helper::{HelperBuilder, HelperKind};
-use crate::model::disk::{ServerProcess, StateFile};
+use crate::model::cluster::manager::{ClusterManager, OperatorObjects};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
-use crate::model::manager::{ClusterManager, OperatorObjects};
+use crate::model::galera::recovered::parse_helper_output;
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorApiGroup;
-use crate::model::recovered::parse_helper_output;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::{ServerProcess, StateFile};
 use crate::model::testing::{healthy_galera, member_files_mut};
 use crate::output::{schema, structured};
 

@@ -10,7 +10,7 @@ use crate::decide::MissingFacts;
 use crate::decide::finding::Severity;
 use crate::decide::timeline::{Incident, IncidentKind};
 use crate::failure::Exit;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::output::CommandOutput;
 use crate::output::age::format_duration;
 use crate::output::status::UnreadFact;

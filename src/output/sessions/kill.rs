@@ -8,9 +8,9 @@ use crate::decide::sessions::kill::{
     KillPlan, KillProgress, KillRequest, SelectedSession, SessionSelector, SkipReason,
 };
 use crate::failure::Exit;
-use crate::model::sessions::MemberSessions;
-use crate::model::sessions::clients::ClientDirectory;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::sessions::MemberSessions;
+use crate::model::cluster::sessions::clients::ClientDirectory;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::output::CommandOutput;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Span, StyledText};

@@ -8,8 +8,8 @@ mod top_screen;
 
 use serde::Serialize;
 
-use crate::model::sessions::clients::ClientDirectory;
-use crate::model::sessions::{Session, SessionKind};
+use crate::model::cluster::sessions::clients::ClientDirectory;
+use crate::model::cluster::sessions::{Session, SessionKind};
 
 /// A session of one server.
 #[derive(Clone, Debug, Serialize)]

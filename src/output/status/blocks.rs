@@ -3,7 +3,7 @@
 use super::replication::ReplicationStatus;
 use super::table::format_percent;
 use super::{ClusterStatusReport, GaleraStatus};
-use crate::model::transfer::ByteSize;
+use crate::model::cluster::transfer::ByteSize;
 use crate::output::age::format_duration;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Column, Span, StyledText};

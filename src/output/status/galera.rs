@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::transfer::TransferStatus;
-use crate::model::galera::{
+use crate::model::cluster::galera::{
     Component, GaleraComponents, NoComponentReason, UnconfirmedMemberKind, UnconfirmedViewMember,
     donor_ordinals,
 };
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::transfer::StateTransfer;
+use crate::model::galera::wsrep::{ClusterStatus, WsrepStatus};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::transfer::StateTransfer;
-use crate::model::wsrep::{ClusterStatus, WsrepStatus};
 
 /// The Galera state of a cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]

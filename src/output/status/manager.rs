@@ -4,11 +4,11 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::unknown::{UnknownReason, value_or_unknown_reason};
+use crate::model::cluster::manager::{ClusterManager, OperatorObjects};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::PodLayout;
-use crate::model::manager::{ClusterManager, OperatorObjects};
 use crate::model::operator::{ClusterMode, Condition, MariaDbObject, OperatorBackup};
-use crate::model::snapshot::Snapshot;
 use crate::output::age::format_age;
 
 /// What manages the cluster's StatefulSet: mariadb-operator, a Helm chart, or neither.

@@ -36,17 +36,17 @@ use super::CommandOutput;
 use super::command_line::InheritedFlags;
 use super::styled::StyledText;
 use crate::decide;
+use crate::decide::evidence::stability::SnapshotComparison;
 use crate::decide::finding::{Finding, NextCommand, Severity};
 use crate::decide::rules::audit::is_advice;
-use crate::decide::stability::SnapshotComparison;
 use crate::decide::{ClusterState, Verdict};
 use crate::failure::Exit;
 use crate::model::backup::LastBackup;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::snapshot::{Member, Snapshot};
+use crate::model::cluster::topology;
 use crate::model::fact::WatchInterruption;
-use crate::model::galera::GaleraComponents;
 use crate::model::names::{Ordinal, Target};
-use crate::model::snapshot::{Member, Snapshot};
-use crate::model::topology;
 
 /// The topology of a cluster, according to its servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

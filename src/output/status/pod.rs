@@ -5,11 +5,11 @@ use serde::Serialize;
 
 use super::replication::ChannelStatus;
 use super::unknown::{UnknownReason, value_or_unknown_reason};
-use crate::model::disk::{DataDirState, StateFile};
+use crate::model::cluster::server::{GaleraState, Server};
+use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::kubernetes::{Container, ContainerState, Pod};
 use crate::model::names::Ordinal;
-use crate::model::server::{GaleraState, Server};
-use crate::model::snapshot::{Member, Snapshot};
+use crate::model::storage::disk::{DataDirState, StateFile};
 
 /// The role of a server in its cluster, as determined by SQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -143,7 +143,7 @@ fn member_state(snapshot: &Snapshot, member: &Member, role: Option<Role>) -> Str
 }
 
 fn server_state(server: &Server) -> String {
-    use crate::model::wsrep::ClusterStatus::{Disconnected, NonPrimary, Other, Primary};
+    use crate::model::galera::wsrep::ClusterStatus::{Disconnected, NonPrimary, Other, Primary};
     match &server.galera {
         Some(galera) => match &galera.status.cluster_status {
             Primary => galera.status.state_comment.clone(),

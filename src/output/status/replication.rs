@@ -3,14 +3,14 @@
 use serde::Serialize;
 
 use super::pod::Role;
-use crate::decide::errant::transactions_missing_on_primary;
-use crate::model::gtid::ErrantRange;
+use crate::decide::replication::errant::transactions_missing_on_primary;
+use crate::model::cluster::replication_source::{ReplicationSource, resolve_channel_source};
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::ReplicationPrimary;
 use crate::model::names::Ordinal;
-use crate::model::replica::{IoThreadState, ReplicationChannel, ServerError};
-use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::ReplicationPrimary;
+use crate::model::replication::gtid::ErrantRange;
+use crate::model::replication::replica::{IoThreadState, ReplicationChannel, ServerError};
 
 /// One replication channel of a server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

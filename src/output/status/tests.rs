@@ -10,18 +10,18 @@ use crate::decide::compute_verdict;
 use crate::decide::finding::Severity;
 use crate::decide::verdict::tests::{case_snapshots, properties::damaged_snapshots};
 use crate::failure::Exit;
-use crate::model::disk::{SstProcess, TransferSide};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, SqlObstacle, Why};
+use crate::model::galera::wsrep::{ClusterStatus, LocalState};
 use crate::model::kubernetes::{ContainerState, ContainerTermination};
 use crate::model::names::Ordinal;
-use crate::model::replica::{IoThreadState, ServerError};
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::replica::{IoThreadState, ServerError};
+use crate::model::storage::disk::{SstProcess, TransferSide};
 use crate::model::testing::{
     galera_state_mut, gtid_variables, healthy_galera, healthy_replication, make_unresponsive,
     member_files_mut, noon, server_report_mut, single_server_snapshot, snapshot_from_servers,
     writable_server,
 };
-use crate::model::wsrep::{ClusterStatus, LocalState};
 use crate::output::command_line::InheritedFlags;
 use crate::output::{CommandOutput, Printer, schema};
 use crate::process::Process;

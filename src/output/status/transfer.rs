@@ -3,9 +3,9 @@
 use serde::Serialize;
 
 use super::unknown::{UnknownReason, value_or_unknown_reason};
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::transfer::{ByteSize, StateTransfer};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::transfer::{ByteSize, StateTransfer};
 use crate::output::age::format_duration;
 
 /// A running state transfer (SST).

@@ -6,8 +6,8 @@ use super::{ClusterStatusReport, FindingStatus, TopologyStatus, UnreadFact};
 use crate::decide::finding::Severity;
 use crate::decide::verdict::verdict_without_statefulset;
 use crate::decide::{self, MissingFact, MissingFacts};
+use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::model::fact::Why;
-use crate::model::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::output::command_line::InheritedFlags;
 
 impl ClusterStatusReport {

@@ -12,8 +12,8 @@ use crate::decide::backup::logs::scope::BackupScope;
 use crate::decide::backup::logs::{BinlogSource, ReplayStartPoint, RestorableRange};
 use crate::failure::Failure;
 use crate::model::backup::BackupDescription;
-use crate::model::log_summary::{ServerBinlogFile, ServerLogs, StoredLogName};
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::replication::log_summary::{ServerBinlogFile, ServerLogs, StoredLogName};
 
 use super::follow::{BinlogReplayFile, build_binlog_chain};
 use super::reader::{BinlogFileError, summarize_log};

@@ -3,9 +3,9 @@
 use crate::api::{Api, PodRef};
 use crate::decide::backup::logs::{BinlogSource, LastStoredBinlog, StoredBinlogIndex};
 use crate::model::backup::BackupDescription;
-use crate::model::binary_log::CopiedBinlogs;
-use crate::model::log_summary::StoredLogName;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::replication::binary_log::CopiedBinlogs;
+use crate::model::replication::log_summary::StoredLogName;
 
 use super::reader::{BinlogFileError, summarize_log};
 use super::server::BinlogServer;

@@ -11,7 +11,7 @@ use crate::decide::backup::logs::history::{
     BinlogCandidate, BinlogChain, BinlogMismatch, BinlogScan, ReplayProgress, TransactionTreatment,
 };
 use crate::decide::backup::logs::scope::{BackupScope, BinlogEventFilter};
-use crate::model::log_event::{BINLOG_MAGIC, EventKind};
+use crate::model::replication::log_event::{BINLOG_MAGIC, EventKind};
 
 use super::BinlogError;
 use super::reader::{BinlogFileError, BinlogReader};

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use flate2::read::MultiGzDecoder;
 
 use crate::carry_out::backup::run_in_thread;
-use crate::model::log_event::{
+use crate::model::replication::log_event::{
     BINLOG_MAGIC, DamagedEvent, EVENT_HEADER_LENGTH, EventKind, LogEvent, event_length,
 };
-use crate::model::log_summary::LogSummary;
+use crate::model::replication::log_summary::LogSummary;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BinlogFileError {

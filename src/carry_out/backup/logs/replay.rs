@@ -15,7 +15,7 @@ use crate::decide::helper::TEMPORARY_SERVER_PATH;
 use crate::failure::Failure;
 use crate::model::backup::BackupDescription;
 use crate::model::backup::place::BackupLocation;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
 
 use super::{BinlogCollection, BinlogError, StoredBinlogs, TransactionsToReplay};
 

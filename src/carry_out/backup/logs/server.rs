@@ -11,8 +11,8 @@ use crate::api::transfer::{FileTransferError, TransferError, find_reported_value
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::SEND_BACKUP_SCRIPT;
 use crate::carry_out::in_pod::{self, PodScriptError};
-use crate::model::log_event::creation_time;
-use crate::model::log_summary::{LogSummary, ServerBinlogFile, ServerLogs};
+use crate::model::replication::log_event::creation_time;
+use crate::model::replication::log_summary::{LogSummary, ServerBinlogFile, ServerLogs};
 
 use super::BinlogError;
 use super::reader::{BinlogFileError, summarize_log};

@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 use crate::carry_out::backup::storage::Storage;
-use crate::model::log_summary::{BINLOG_FOLDER_EXTENSION, LAST_COPY_TIME_FILE_NAME, StoredLogName};
+use crate::model::replication::log_summary::{
+    BINLOG_FOLDER_EXTENSION, LAST_COPY_TIME_FILE_NAME, StoredLogName,
+};
 
 use super::BinlogError;
 

@@ -6,14 +6,14 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::api::writes::ChangeFailure;
-use crate::carry_out::lock_holders::{
+use crate::carry_out::sessions::lock_holders::{
     LockHolder, LockProofError, find_lock_holders, kill_lock_holder,
 };
 use crate::decide::restore::foreign_keys::TableName;
 use crate::decide::restore::swap_script::lock_probe_statement;
-use crate::model::member_lookup::responding_server;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::session::RestoreSession;
 

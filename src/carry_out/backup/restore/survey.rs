@@ -10,11 +10,11 @@ use crate::carry_out::backup::schemas::ServerSchemas;
 use crate::decide::restore::survey::{
     ExistingDatabaseObject, LiveDatabaseObjects, PreRestoreState, RestoreServerSettings,
 };
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::dump::inventory::{ObjectKey, is_user_database};
 use crate::model::dump::meaning::{Account, ObjectKind};
 use crate::model::dump::tokens::Tokens;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::sql::Quoting;
 use crate::model::sql::quote_string;
 

@@ -22,10 +22,10 @@ use crate::model::backup::{
     BackupCreationMethod, BackupDescription, BackupFileInfo, StoredBackupFile,
     parse_description_json,
 };
-use crate::model::journal_summary::JOURNAL_LABEL;
-use crate::model::position::GaleraPosition;
-use crate::model::quantity::Quantity;
-use crate::model::sessions::BACKUP_LOCK_NAME;
+use crate::model::cluster::journal_summary::JOURNAL_LABEL;
+use crate::model::cluster::sessions::BACKUP_LOCK_NAME;
+use crate::model::galera::position::GaleraPosition;
+use crate::model::storage::quantity::Quantity;
 
 use super::{FileChecksum, FileWriter, Storage, StorageError};
 

@@ -18,7 +18,7 @@ use crate::decide::restore::scope::RestoreSelection;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::BackupCreationMethod;
 use crate::model::backup::place::BackupLocation;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::observe::{ObserveOptions, observe_if_it_has_peers};
 use crate::output::Printer;
 use crate::process::{Process, run_async};

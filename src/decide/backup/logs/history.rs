@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::model::changes::LoggedTransaction;
-use crate::model::gtid::{Gtid, GtidList};
-use crate::model::log_summary::{LogSummary, StoredLogName};
+use crate::model::replication::changes::LoggedTransaction;
+use crate::model::replication::gtid::{Gtid, GtidList};
+use crate::model::replication::log_summary::{LogSummary, StoredLogName};
 
 use super::ReplayStartPoint;
 

@@ -9,13 +9,15 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::failure::{Failure, FailureKind};
 use crate::model::backup::{BackupCreationMethod, BackupDescription, BackupOrigin};
-use crate::model::binary_log::BinlogStart;
-use crate::model::gtid::{Gtid, GtidList};
-use crate::model::log_summary::{LogSummary, ServerBinlogFile, ServerLogs, StoredLogName};
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::names::Ordinal;
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
+use crate::model::replication::binary_log::BinlogStart;
+use crate::model::replication::gtid::{Gtid, GtidList};
+use crate::model::replication::log_summary::{
+    LogSummary, ServerBinlogFile, ServerLogs, StoredLogName,
+};
 
 /// The longest time between the start of a dump and the moment at which it takes its consistent
 /// snapshot.

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::staged_restore::{RestoreReplay, RestoreTracker};
 use crate::model::backup::{BackupCreationMethod, BackupDescription};
-use crate::model::log_event::{DamagedEvent, EventKind, LogEvent, LoggedStatement};
+use crate::model::replication::log_event::{DamagedEvent, EventKind, LogEvent, LoggedStatement};
 use crate::model::sql::piece::{Quoting, SqlToken, SqlTokenKind, tokenize_sql};
 
 /// The database name that is given to a logged statement whose default database is not in the

@@ -3,9 +3,9 @@
 //! A restore loads tables into scratch databases, and renames them into the live ones. So the
 //! scratch databases are replayed, but not what the restore did to databases outside of the backup.
 
-use crate::model::database_name::SCRATCH_DATABASE_PREFIX;
 use crate::model::dump::meaning::alters_second_table;
 use crate::model::dump::tokens::Tokens;
+use crate::model::sql::database_name::SCRATCH_DATABASE_PREFIX;
 use crate::model::sql::piece::Quoting;
 
 #[derive(Debug, PartialEq, Eq)]

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{ContainerState, Node, NodeReady};
-use crate::model::snapshot::Snapshot;
 use crate::model::testing::{healthy_galera, operator_managed_replication, test_stateful_set};
 
 /// A pod template with everything that a helper must leave out or change.

@@ -11,29 +11,29 @@ use crate::decide::can_stop::{
     MemberShutdownMode, PodBudgetsAndVolumes, PodStopRequest, StopReasonSeverity, ToleratedLoad,
     decide_stop,
 };
-use crate::decide::component::verify_component_allowing_arbitrator;
-use crate::decide::disputed_primary::ambiguous_primary_refusal;
-use crate::decide::exit::database_container;
+use crate::decide::evidence::exit::database_container;
+use crate::decide::evidence::stability::compare_snapshots;
+use crate::decide::galera::component::verify_component_allowing_arbitrator;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
+use crate::decide::replication::disputed_primary::ambiguous_primary_refusal;
 use crate::decide::rules::operations as rules;
-use crate::decide::stability::compare_snapshots;
+use crate::model::cluster::member_lookup::{galera_state_of, responding_server};
+use crate::model::cluster::replication_source::{ReplicationSource, resolve_channel_source};
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology, all_replicas_follow};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::ContainerState;
-use crate::model::member_lookup::{galera_state_of, responding_server};
 use crate::model::names::Ordinal;
-use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::log_message_suffix;
 use crate::model::start_failure::redact_log_line;
-use crate::model::topology::{ReplicationPrimary, Topology, all_replicas_follow};
 
 use super::writable_replicas::starts_writable;
+use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::operation::checks::operator_primary::restore_semi_sync_timeout_step;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::MEMBER_JOIN_TIMEOUT;
-use crate::decide::wait_reason::WaitReason;
 
 /// How long a replaced pod may take to start and catch up. The limit is long because the pod may
 /// need an SST, which copies all data.

@@ -5,18 +5,18 @@ use std::time::Duration;
 use crate::decide::can_stop::{
     PodBudgetsAndVolumes, PodStopRequest, StopReason, StopReasonSeverity, decide_stop,
 };
-use crate::decide::exit::missing_facts;
+use crate::decide::evidence::exit::missing_facts;
+use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::operation::plan::waiting::{STATEFUL_SET_CONTROLLER_TIMEOUT, wait_decision};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::decide::wait_reason::WaitReason;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::fact::{Fact, SqlObstacle, Why};
-use crate::model::galera::GaleraComponents;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::kubernetes::{Pod, PodManagement};
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::server::Server;
-use crate::model::snapshot::{Member, Snapshot};
 
 use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::Decision;

@@ -4,16 +4,16 @@
 use std::collections::BTreeMap;
 
 use crate::decide::data_volume::node_holding_data;
+use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::volumes as rules;
-use crate::decide::wait_reason::WaitReason;
+use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::{Claim, NodeReady, OUT_OF_SERVICE_TAINT};
-use crate::model::member_lookup::member_pod;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 /// The uids of PVCs, by name.
 pub type ClaimUids = BTreeMap<String, String>;

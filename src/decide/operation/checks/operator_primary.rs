@@ -10,9 +10,9 @@ use crate::decide::operation::checks::expected_topology::{
 };
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
-use crate::model::member_lookup::responding_server;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use crate::decide::manager::mariadb_object;
 

@@ -1,18 +1,20 @@
 //! The common checks before an operation begins.
 
-use crate::decide::primary_services::{ordinal_selected_by_service, single_pod_services};
 use crate::decide::refusal::Refusal;
+use crate::decide::replication::primary_services::{
+    ordinal_selected_by_service, single_pod_services,
+};
 use crate::decide::rules::{galera, operations as rules};
 use crate::decide::verdict::compute_verdict;
+use crate::model::cluster::folders::{FolderContents, StorageMedium};
+use crate::model::cluster::snapshot::{Member, Snapshot};
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::Why;
-use crate::model::folders::{FolderContents, StorageMedium};
-use crate::model::gitops::GitOpsOwner;
+use crate::model::kubernetes::gitops::GitOpsOwner;
+use crate::model::kubernetes::other_controllers::{Autoscaler, OtherControllers};
 use crate::model::kubernetes::{Claim, Pod, UpdateStrategy};
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;
-use crate::model::other_controllers::{Autoscaler, OtherControllers};
-use crate::model::snapshot::{Member, Snapshot};
-use crate::model::topology::{ReplicationPrimary, Topology};
 
 use crate::decide::goal::{Goal, GoalEffect};
 use crate::decide::manager;

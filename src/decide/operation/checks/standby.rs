@@ -4,9 +4,9 @@
 use crate::decide::finding::NextCommand;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::restore::STANDBY;
-use crate::model::replica::ReplicationChannel;
-use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::replication_source::{ReplicationSource, resolve_channel_source};
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::replication::replica::ReplicationChannel;
 
 use crate::decide::manager;
 

@@ -2,9 +2,9 @@
 //! whatever they did before.
 
 use crate::decide::manager;
-use crate::model::member_lookup::responding_server;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 /// Whether a server would be writable after a restart. Replicas that mariadb-operator manages do
 /// not count, because the operator makes them read-only.

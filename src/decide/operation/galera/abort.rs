@@ -1,6 +1,6 @@
 //! Aborts a start, a recovery or a physical restore before the bootstrap.
 
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
 
 use super::progress::{BootstrapProgress, RecoveryProgress};
 use crate::decide::operation::plan::action::Action;

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::component::verify_component_allowing_external_members;
+use crate::decide::galera::component::verify_component_allowing_external_members;
 use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
@@ -17,20 +17,21 @@ use crate::decide::recover::{RecoveryStrategy, choose_recovery_strategy};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
 use crate::decide::rules::operations as rules;
-use crate::model::galera::{GaleraComponents, UnconfirmedMemberKind};
-use crate::model::grastate::Grastate;
+use crate::model::cluster::galera::{GaleraComponents, UnconfirmedMemberKind};
+use crate::model::cluster::member_lookup::galera_state_of;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::galera::grastate::Grastate;
+use crate::model::galera::wsrep::ClusterStatus;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::kubernetes::{ContainerState, Pod};
-use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
-use crate::model::wsrep::ClusterStatus;
 
 use super::hold_traffic::pause_for_data_check_step;
 use super::progress::{BootstrapProgress, RecoveryProgress};
 use super::recover::before_election::steps_to_read_data_directories;
 use super::recover::grastates_after_planned_changes;
 use super::single_member::{self, is_single_member};
+use crate::decide::galera::stop_record::{BootstrapNode, StoppedGrastate};
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::operation::checks::gates::{
     RevertScaleAdvice, check_external_changes, pod_outside_ordinal_range,
@@ -42,7 +43,6 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::procedure::OperationSummary;
-use crate::decide::stop_record::{BootstrapNode, StoppedGrastate};
 
 /// Finds the temporary pod that bootstraps the cluster from the data of member `ordinal`, if it
 /// exists.

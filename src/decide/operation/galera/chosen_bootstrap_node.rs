@@ -5,19 +5,19 @@ use super::progress::BootstrapChoice;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::bootstrap_election::{
+use crate::decide::galera::bootstrap_election::{
     BootstrapDataLoss, BootstrapEligibility, Disqualification, Election, ElectionCandidate,
     elect_bootstrap_node,
 };
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::refusal::Refusal;
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
-use crate::decide::stop_record::BootstrapNode;
+use crate::decide::galera::stop_record::BootstrapNode;
 
 /// The user's options for a recovery.
 #[derive(Clone, Debug, Default)]

@@ -4,10 +4,10 @@
 
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Service;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::progress::RecoveryProgress;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;

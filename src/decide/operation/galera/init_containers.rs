@@ -10,9 +10,9 @@ use std::time::Duration;
 use crate::decide::helper::BootstrapTestResult;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::galera::INIT_CONTAINER_BLOCKS;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{ContainerState, Pod};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::log_message_suffix;
 
 use crate::decide::manager;

@@ -4,20 +4,20 @@
 use super::progress::{BootstrapProgress, RecoveryProgress};
 use std::collections::BTreeSet;
 
-use crate::decide::bootstrap_election::outside::{
+use crate::decide::data_volume::member_count_from_claims;
+use crate::decide::finding::NextCommand;
+use crate::decide::galera::bootstrap_election::outside::{
     BootstrapNodeState, ExternalMemberAssessment, ExternalMemberConflict,
     ExternalMemberConflictKind, LastPrimaryComponent, assess_external_members,
     is_in_primary_component,
 };
-use crate::decide::data_volume::member_count_from_claims;
-use crate::decide::finding::NextCommand;
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::refusal::Refusal;
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::outside::{ExternalMembersRecord, OtherStatefulSet};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::{Ordinal, Target};
-use crate::model::outside::{ExternalMembersRecord, OtherStatefulSet};
-use crate::model::snapshot::Snapshot;
 
 use crate::decide::manager;
 use crate::decide::operation::plan::action::Action;

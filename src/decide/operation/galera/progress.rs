@@ -7,14 +7,14 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::helper::BootstrapTestResult;
+use crate::model::cluster::outside::ExternalMembersRecord;
 use crate::model::names::Ordinal;
-use crate::model::outside::ExternalMembersRecord;
 
-use crate::decide::loss_token::DataLossToken;
+use crate::decide::galera::stop_record::{BootstrapNode, StoppedGrastate};
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
-use crate::decide::stop_record::{BootstrapNode, StoppedGrastate};
+use crate::decide::refusal::loss_token::DataLossToken;
 
 /// How far the bootstrap of a Galera cluster has come.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

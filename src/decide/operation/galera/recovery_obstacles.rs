@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::model::disk::DataDirState;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::DataDirState;
 use crate::model::version::{Version, version_from_image_tag};
 
 use super::outside_members::refuse_if_primary_may_exist_elsewhere;

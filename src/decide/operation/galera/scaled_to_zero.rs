@@ -6,19 +6,19 @@ use crate::decide::operation::plan::waiting::SHUTDOWN_TIMEOUT;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
 use super::chosen_bootstrap_node::{RecoveryRequest, pod_not_in_stateful_set_refusal};
 use super::progress::RecoveryProgress;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::manager;
 use crate::decide::operation::checks::preflight::ORDINAL_LIMIT;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::stop_record::ClusterStopRecord;
 
 /// Decides how to begin the recovery of a StatefulSet that is scaled to 0. The number of members
 /// comes from the `MariaDB` object or from the user. Returns `None` if the normal recovery applies.

@@ -5,18 +5,18 @@
 use super::progress::BootstrapProgress;
 use std::collections::BTreeSet;
 
-use crate::decide::component::verify_component_allowing_external_members;
+use crate::decide::galera::component::verify_component_allowing_external_members;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
-use crate::model::member_lookup::galera_state_of;
+use crate::model::cluster::member_lookup::galera_state_of;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
+use crate::decide::galera::stop_record::BootstrapNode;
 use crate::decide::operation::checks::gates::pod_outside_ordinal_range;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Step};
-use crate::decide::stop_record::BootstrapNode;
 
 pub const fn is_single_member(memo: &Memo) -> bool {
     memo.original_ordinal_range.replicas == 1

@@ -3,13 +3,15 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::bootstrap_election::outside::{BootstrapNodeState, LastPrimaryComponent};
 use crate::decide::data_volume::member_count_from_claims;
+use crate::decide::galera::bootstrap_election::outside::{
+    BootstrapNodeState, LastPrimaryComponent,
+};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 
 use super::abort::plan_bootstrap_abort;
 use super::bootstrap_sequence::{
@@ -20,6 +22,7 @@ use super::outside_members::ExternalMembersComparison;
 use super::progress::BootstrapProgress;
 use super::single_member::is_single_member;
 use super::{outside_members, trial_start};
+use crate::decide::galera::stop_record::{BootstrapNode, ClusterStopRecord, StoppedGrastate};
 use crate::decide::goal::Goal;
 use crate::decide::operation::checks::gates::check_external_changes;
 use crate::decide::operation::plan::action::Action;
@@ -28,7 +31,6 @@ use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
-use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord, StoppedGrastate};
 
 pub fn begin_start(
     snapshot: &Snapshot,

@@ -6,21 +6,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::component::verify_single_primary_component;
+use crate::decide::galera::component::verify_single_primary_component;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
 };
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::member_lookup::galera_state_of;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::Topology;
 use crate::model::fact::Why;
-use crate::model::member_lookup::galera_state_of;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::Topology;
 
 use super::single_member::is_single_member;
 use super::trial_start;
+use crate::decide::galera::stop_record::StoppedGrastate;
+use crate::decide::galera::stop_record::{BootstrapNode, ClusterStopRecord};
 use crate::decide::goal::Goal;
 use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::checks::gates::{
@@ -34,8 +36,6 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::undo::{GaleraRevertInputs, plan_galera_revert};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
-use crate::decide::stop_record::StoppedGrastate;
-use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord};
 
 pub fn begin_stop(
     snapshot: &Snapshot,

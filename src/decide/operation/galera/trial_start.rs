@@ -4,8 +4,8 @@
 use crate::decide::helper::{BootstrapTestResult, exclusive_mount_conflict};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::progress::BootstrapProgress;
 use crate::decide::goal::Goal;

@@ -3,8 +3,8 @@
 use crate::decide::finding::NextCommand;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 
 use super::journal::Operation;
 use super::task::Task;

@@ -1,11 +1,12 @@
 //! Ends an operation that has nothing left to do. The operation restores what it has paused and
 //! finishes its journal, so that it blocks neither mariadb-operator nor the next command.
 
-use crate::model::galera::GaleraComponents;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 
 use super::journal::Operation;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
@@ -13,7 +14,6 @@ use crate::decide::operation::procedure::OperationSummary;
 use crate::decide::operation::procedure::undo::step_to_restore_retention_policy;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::REPLICATION_BROKEN;
-use crate::decide::stop_record::ClusterStopRecord;
 
 impl Operation {
     /// The summary of the completed operation.

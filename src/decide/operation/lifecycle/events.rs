@@ -5,8 +5,8 @@ use crate::decide::operation::lifecycle::step_numbers::StepNumber;
 use crate::decide::operation::plan::{Plan, Step};
 use crate::decide::refusal::Refusal;
 use crate::failure::Failure;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 /// A progress report from a running operation.
 pub enum OperationEvent<'a> {

@@ -3,10 +3,10 @@
 use crate::decide::goal::Goal;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{Container, Event, Pod};
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::{LoggedFailureCause, log_message_suffix, redact_log_line};
 
 use super::journal::Operation;

@@ -3,8 +3,8 @@
 #[cfg(test)]
 mod tests;
 
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{ChartKind, PodLayout};
-use crate::model::snapshot::Snapshot;
 
 use super::task::Task;
 use crate::decide::operation::rolling::upgrade::image_repository;

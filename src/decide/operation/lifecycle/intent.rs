@@ -1,15 +1,16 @@
 //! The operation that the user requests, and the decision whether it begins.
 
-use crate::decide::loss_token::DataLossToken;
+use crate::decide::refusal::loss_token::DataLossToken;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::kubernetes::other_controllers::OtherControllers;
 use crate::model::names::Ordinal;
-use crate::model::other_controllers::OtherControllers;
-use crate::model::quantity::Quantity;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::quantity::Quantity;
 
 use super::give_up::commands_to_complete;
 use super::journal::Operation;
 use super::task::Task;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::goal::Goal;
 use crate::decide::manager::max_scale;
 use crate::decide::operation::checks::preflight::{self, PreflightRequest};
@@ -29,7 +30,6 @@ use crate::decide::operation::switchover;
 use crate::decide::operation::switchover::SwitchoverRequest;
 use crate::decide::operation::switchover::failover;
 use crate::decide::operation::{rebuild, restore, scale};
-use crate::decide::stop_record::ClusterStopRecord;
 use crate::decide::volumes::removed_replicas::replicas_without_own_data;
 
 /// A command that begins an operation, with its arguments.

@@ -7,12 +7,14 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::model::journal_summary::RemovedReplicas;
+use crate::model::cluster::journal_summary::RemovedReplicas;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{StatefulSet, UpdateStrategy};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::task::Task;
+use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::goal::{Goal, GoalEffect};
 use crate::decide::operation::galera::recover::RecoverProcedure;
 use crate::decide::operation::operator::failover::operator_remark;
@@ -22,9 +24,7 @@ use crate::decide::operation::plan::memo::{Memo, VolumeReadResults};
 use crate::decide::operation::plan::{Plan, StartedStep, Step};
 use crate::decide::operation::rolling::termination;
 use crate::decide::operation::rolling::upgrade::Upgrade;
-use crate::decide::stop_record::ClusterStopRecord;
 use crate::decide::volumes::removed_replicas::record_removed_replicas;
-use crate::decide::wait_reason::WaitReason;
 
 /// The maximum number of finished operations in the history.
 pub const HISTORY_LIMIT: usize = 10;

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::member_lookup::responding_server;
-use crate::model::snapshot::Snapshot;
 
 use super::abort::{drop_unavailable_commands, plan_operation_abort};
 use super::journal::Operation;

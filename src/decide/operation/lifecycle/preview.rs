@@ -6,11 +6,11 @@ use jiff::Timestamp;
 
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::model::disruption::DisruptionBudget;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::disruption::DisruptionBudget;
+use crate::model::kubernetes::other_controllers::{Autoscaler, OtherControllers};
 use crate::model::names::{Ordinal, Target};
-use crate::model::other_controllers::{Autoscaler, OtherControllers};
-use crate::model::snapshot::Snapshot;
 
 use super::journal::{Journal, LockHolder, Operation};
 use super::task::Task;

@@ -2,9 +2,9 @@
 
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Target;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
 use super::journal::{LockHolder, Operation};
 use super::task::Task;

@@ -4,6 +4,7 @@ use std::ops::{Deref, DerefMut};
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::galera::stop_record::BootstrapNode;
 use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::galera::progress::BootstrapProgress;
 use crate::decide::operation::galera::recover::RecoverProcedure;
@@ -24,7 +25,6 @@ use crate::decide::operation::rolling::restart::RestartProcedure;
 use crate::decide::operation::rolling::upgrade::Upgrade;
 use crate::decide::operation::scale::ScaleProcedure;
 use crate::decide::operation::switchover::Switchover;
-use crate::decide::stop_record::BootstrapNode;
 
 /// The kind of an operation, with the state that only this kind needs. State that all kinds share
 /// is kept in `Memo`.

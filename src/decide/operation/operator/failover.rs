@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::decide::component::verify_member_synced;
+use crate::decide::evidence::witnesses::proof_of_life;
+use crate::decide::galera::component::verify_member_synced;
 use crate::decide::manager::{self, mariadb_object, max_scale};
 use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::action::Action;
@@ -22,22 +23,21 @@ use crate::decide::operation::primary_move::{ReplicationProgress, replication_pr
 use crate::decide::operation::procedure::Procedure;
 use crate::decide::operation::switchover::failover::{FailoverRequest, begin_failover};
 use crate::decide::operation::switchover::{Switchover, SwitchoverMethod};
-use crate::decide::primary_services::primary_services;
 use crate::decide::refusal::Refusal;
+use crate::decide::replication::primary_services::primary_services;
 use crate::decide::rules::operations::CHANGED_OUTSIDE;
 use crate::decide::rules::primary::{
     NO_PROMOTABLE_REPLICA, OPERATOR_CANNOT_SWITCH, PRIMARY_RESPONDS,
 };
-use crate::decide::witnesses::proof_of_life;
-use crate::model::fact::Why;
-use crate::model::galera::GaleraComponents;
-use crate::model::member_lookup::{member_pod, responding_server};
-use crate::model::names::Ordinal;
-use crate::model::operator::{ClusterMode, MariaDbObject};
-use crate::model::replication_source::{
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::member_lookup::{member_pod, responding_server};
+use crate::model::cluster::replication_source::{
     ReplicationSource, resolve_channel_source, upstream_channel,
 };
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::operator::{ClusterMode, MariaDbObject};
 
 /// How long a failover that the operator has begun may take before the plugin takes over.
 const OPERATOR_FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);

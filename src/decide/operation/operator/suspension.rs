@@ -3,7 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::component::verify_single_primary_component;
+use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::galera::component::verify_single_primary_component;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::goal::Goal;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
@@ -12,15 +14,13 @@ use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::decide::stop_record::ClusterStopRecord;
-use crate::decide::wait_reason::WaitReason;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::member_lookup::galera_state_of;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::galera::GaleraComponents;
-use crate::model::member_lookup::galera_state_of;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject, OperatorControls};
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
 use crate::decide::manager::mariadb_object;
 use crate::decide::operation::operator_settings::{

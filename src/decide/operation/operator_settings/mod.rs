@@ -12,7 +12,9 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use crate::decide::component::verify_single_primary_component;
+use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::galera::component::verify_single_primary_component;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
@@ -24,13 +26,11 @@ use crate::decide::recover::{RecoveryStrategy, are_all_members_synced, choose_re
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
 use crate::decide::rules::operations as rules;
-use crate::decide::stop_record::ClusterStopRecord;
-use crate::decide::wait_reason::WaitReason;
-use crate::model::bootstrap_switch::OPERATOR_BOOTSTRAP_FILE;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::galera::bootstrap_switch::OPERATOR_BOOTSTRAP_FILE;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject, OperatorControls};
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 use recovery_forecast::ensure_operator_recovery_is_lossless;
 
 use crate::decide::manager::mariadb_object;

@@ -3,15 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::decide::bootstrap_election::{
+use crate::decide::galera::bootstrap_election::{
     BootstrapEligibility, Election, ElectionOutcome, NoElectionReason, OperatorBootstrapChoice,
     elect_bootstrap_node,
 };
 use crate::decide::manager::mariadb_object;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::galera::position::GaleraPosition;
 use crate::model::names::Ordinal;
 use crate::model::operator::GaleraRecovery;
-use crate::model::position::GaleraPosition;
-use crate::model::snapshot::Snapshot;
 
 /// Why a recovery must not be left to mariadb-operator.
 #[derive(Debug, thiserror::Error)]

@@ -2,8 +2,8 @@ use uuid::Uuid;
 
 use super::recovery_forecast::has_highest_position;
 use super::*;
+use crate::model::galera::position::GaleraPosition;
 use crate::model::operator::GaleraRecovery;
-use crate::model::position::GaleraPosition;
 use crate::model::testing::{
     healthy_galera, operator_condition, operator_managed_replication, operator_view_mut,
 };

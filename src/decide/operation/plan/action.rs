@@ -9,13 +9,13 @@ use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::operation::plan::staged_restore::RestoreStep;
 use crate::model::backup::BackupFileInfo;
 use crate::model::kubernetes::RoleLabel;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::{Ordinal, Target};
 use crate::model::operator::OperatorControls;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::quantity::Quantity;
+use crate::model::storage::quantity::Quantity;
 
+use crate::decide::galera::stop_record::{BootstrapNode, ClusterStopRecord};
 use crate::decide::operation::plan::physical_restore::{PhysicalRestoreAction, RestoreVolumes};
-use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord};
 
 /// The move of the primary role from one server to another, in a switchover or a failover.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::model::backup::BackupFileInfo;
-use crate::model::disk::DataDirState;
+use crate::model::cluster::outside::ExternalMemberVolume;
 use crate::model::fact::{Fact, Why};
+use crate::model::galera::recovered::RecoveredPosition;
 use crate::model::names::Ordinal;
-use crate::model::outside::ExternalMemberVolume;
-use crate::model::recovered::RecoveredPosition;
+use crate::model::storage::disk::DataDirState;
 use crate::model::version::Version;
 
-use crate::decide::stop_record::StoppedGrastate;
+use crate::decide::galera::stop_record::StoppedGrastate;
 
 /// The results of one action. Each kind of action fills only the fields that apply to it.
 #[derive(Default)]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::decide::refusal::Refusal;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
 
 use super::memo::Memo;
 

@@ -9,14 +9,14 @@ use super::action_results::ActionResults;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::operation::plan::pod_termination::PodTermination;
-use crate::model::disk::{DataDirState, StateFile};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::galera::recovered::RecoveredPosition;
 use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorControls;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::recovered::RecoveredPosition;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::{DataDirState, StateFile};
 
 /// What an operation has to remember because it cannot be read from the cluster later. It is stored
 /// in the journal, and never includes a secret (safety E2).

@@ -15,10 +15,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::staged_restore::RestoreStep;
 use crate::decide::refusal::Refusal;
-use crate::model::ordinal_range::OrdinalRange;
+use crate::decide::refusal::loss_token::DataLossToken;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 
 use action::Action;
 use physical_restore::PhysicalRestoreAction;

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::decide::route::MemberTrafficEncryption;
+use crate::decide::backup::route::MemberTrafficEncryption;
 use crate::model::backup::BackupDescription;
 use crate::model::names::Ordinal;
 

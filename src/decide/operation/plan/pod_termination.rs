@@ -3,9 +3,9 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::exit::database_container;
+use crate::decide::evidence::exit::database_container;
+use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::kubernetes::{ContainerState, NodeReady, Pod};
-use crate::model::snapshot::{Member, Snapshot};
 
 /// The exit code of a killed process: 128 plus the number of SIGKILL.
 const SIGKILL_EXIT_CODE: i32 = 137;

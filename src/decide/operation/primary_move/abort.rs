@@ -4,9 +4,9 @@
 use crate::decide::operation::plan::StartedStep;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
-use crate::model::member_lookup::responding_server;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::{
     PrimaryMoveWaitReason, ReplicationProgress, is_writable_primary, record_new_primary_step,

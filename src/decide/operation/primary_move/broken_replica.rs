@@ -1,17 +1,17 @@
 //! Replicas that have stopped at an error. No operation waits for them, because the server does not
 //! start a thread again that an error has ended.
 
-use crate::decide::errant::transactions_missing_on_primary;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::operation::plan::{Decision, Step};
 use crate::decide::refusal::Refusal;
+use crate::decide::replication::errant::transactions_missing_on_primary;
 use crate::decide::rules::primary::REPLICATION_BROKEN;
-use crate::model::member_lookup::responding_server;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::upstream_channel;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::replica::ServerError;
-use crate::model::replication_source::upstream_channel;
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::replica::ServerError;
 
 use super::{PrimaryMoveWaitReason, WRITE_OUTAGE_TIMEOUT, has_connected_to_itself};
 

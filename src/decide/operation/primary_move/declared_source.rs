@@ -2,9 +2,9 @@
 //! pod, which is faster than waiting for a Service. When the primary is back in its own StatefulSet,
 //! they get the chart's source again.
 
+use crate::model::cluster::replication_source::service_for_host;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::replication_source::service_for_host;
-use crate::model::snapshot::Snapshot;
 
 /// The members whose pod template names a Service as their source, each with that host name. Empty if
 /// the template of `primary` names a source too, because it is then meant to be a replica.

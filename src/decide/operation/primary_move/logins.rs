@@ -4,10 +4,10 @@ use crate::decide::finding::NextCommand;
 use crate::decide::operation::plan::action::PrimaryMove;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::LOGIN_FAILS;
+use crate::model::cluster::replication_source::{service_for_host, upstream_channel};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::replica_login::LoginError;
-use crate::model::replication_source::{service_for_host, upstream_channel};
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::replica_login::LoginError;
 
 use super::replication_source_host_name;
 

@@ -22,17 +22,17 @@ mod wait;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::decide::primary_services::primary_services;
+use crate::decide::replication::primary_services::primary_services;
 
-use crate::model::gtid::{ErrantRange, Gtid};
-use crate::model::member_lookup::responding_server;
-use crate::model::names::Ordinal;
-use crate::model::replica::{IoThreadState, ReplicationChannel};
-use crate::model::replication_source::{
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::{
     ReplicationSource, resolve_channel_source, service_for_host,
 };
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::names::Ordinal;
+use crate::model::replication::gtid::{ErrantRange, Gtid};
+use crate::model::replication::replica::{IoThreadState, ReplicationChannel};
 
 use crate::decide::operation::checks::writable_replicas::is_competing_writer;
 use crate::decide::operation::plan::Step;

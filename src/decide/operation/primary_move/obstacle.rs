@@ -5,16 +5,16 @@ use std::collections::BTreeSet;
 
 use crate::decide::finding::NextCommand;
 use crate::decide::operation::checks::writable_replicas::is_competing_writer;
-use crate::decide::primary_services::primary_services;
+use crate::decide::replication::primary_services::primary_services;
+use crate::model::cluster::replication_source::{
+    ReplicationSource, resolve_channel_source, service_for_host, upstream_channel,
+};
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
 use crate::model::fact::Why;
 use crate::model::kubernetes::POD_NAME_LABEL;
 use crate::model::names::Ordinal;
-use crate::model::replication_source::{
-    ReplicationSource, resolve_channel_source, service_for_host, upstream_channel,
-};
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
 
 use super::responding_server;
 use super::unlogged::why_unlogged_transactions_are_missed;

@@ -2,9 +2,9 @@
 //! names another primary.
 
 use crate::decide::operation::checks::writable_replicas::starts_writable;
-use crate::decide::roles::restore_roles_arguments;
+use crate::decide::replication::roles::restore_roles_arguments;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::broken_replica::start_hook_warning;
 

@@ -4,13 +4,13 @@
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::primary_move::PrimaryMoveWaitReason;
-use crate::decide::primary_services::{
+use crate::decide::replication::primary_services::{
     ordinal_selected_by_service, primary_label, primary_services, role_label_of,
     services_in_snapshot, single_pod_services,
 };
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{LabelledRole, RoleLabel, Service};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 /// A change of a pod's role label.
 #[derive(Debug, PartialEq, Eq)]

@@ -1,11 +1,11 @@
 //! Whether a server can replicate from one that has transactions outside of its binary log.
 
-use crate::model::gtid::GtidList;
-use crate::model::member_lookup::responding_server;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::{position_after_relay_log, upstream_channel};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::replica::ReplicationChannel;
-use crate::model::replication_source::{position_after_relay_log, upstream_channel};
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::gtid::GtidList;
+use crate::model::replication::replica::ReplicationChannel;
 
 /// Why the server `ordinal` would miss transactions that `source` has, or is about to apply, and
 /// does not log. The result is a phrase to put after the name of the pod.

@@ -1,8 +1,8 @@
 //! What a move of the primary can be waiting for.
 
-use crate::decide::wait_reason::WaitReason;
+use crate::decide::evidence::wait_reason::WaitReason;
 use crate::model::fact::Why;
-use crate::model::gtid::ErrantRange;
+use crate::model::replication::gtid::ErrantRange;
 
 /// The reason why a switchover or failover, or its abort, must wait before its next step. This is
 /// not a failure: the decision is made again at the next observation of the cluster. The message is

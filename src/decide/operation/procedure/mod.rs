@@ -7,17 +7,17 @@ use jiff::Timestamp;
 
 use crate::decide::finding::NextCommand;
 use crate::decide::volumes::report::{PvcOperationOutcome, PvcOperationReport};
-use crate::model::disruption::DisruptionBudget;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::kubernetes::disruption::DisruptionBudget;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::plan::action::{Action, PrimaryMove};
 use super::plan::action_results::ActionResults;
 use super::plan::memo::Memo;
 use super::plan::{Decision, StartedStep, Step};
-use crate::decide::stop_record::ClusterStopRecord;
-use crate::decide::wait_reason::WaitReason;
+use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use undo::{plan_revert, scale_to_existing_pods_step};
 
 /// The decision logic of one kind of operation, such as a restart or a switchover. The implementing

@@ -3,13 +3,13 @@
 
 use uuid::Uuid;
 
-use crate::decide::component::verify_single_primary_component;
+use crate::decide::galera::component::verify_single_primary_component;
 use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
-use crate::model::galera::GaleraComponents;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::Pod;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
 use crate::decide::manager::is_mariadb_object_readable;
 use crate::decide::operation::checks::gates::wait_for_controller;

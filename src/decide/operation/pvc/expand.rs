@@ -21,12 +21,13 @@ use crate::decide::volumes::report::{
     ClaimChangeState, ClaimReport, PvcOperationOutcome, PvcOperationReport, format_volume_count,
     was_or_were,
 };
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
-use crate::model::quantity::Quantity;
-use crate::model::snapshot::Snapshot;
-use crate::model::volumes::PvcDetails;
+use crate::model::storage::quantity::Quantity;
+use crate::model::storage::volumes::PvcDetails;
 
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::manager::rollout::is_rolling_out;
 use crate::decide::manager::storage::operator_sets_volume_size;
 use crate::decide::operation::plan::action::Action;
@@ -35,7 +36,6 @@ use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
-use crate::decide::stop_record::ClusterStopRecord;
 use operator::OperatorResize;
 
 /// The time limit for expanding one PVC. Some storage systems copy the data.

@@ -8,8 +8,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::finding::NextCommand;
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::waiting::wait_decision;
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::volumes::{CHANGED_MEANWHILE, NO_DELETABLE_VOLUME};
 use crate::decide::volumes::prune::{
@@ -22,20 +22,20 @@ use crate::decide::volumes::report::{
     ClaimChangeState, ClaimReport, PvcOperationOutcome, PvcOperationReport, format_volume_count,
     was_or_were,
 };
-use crate::model::disk::DataDirState;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::other_controllers::OtherControllers;
 use crate::model::names::Ordinal;
-use crate::model::other_controllers::OtherControllers;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::DataDirState;
 
+use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
-use crate::decide::stop_record::ClusterStopRecord;
-use crate::decide::wait_reason::WaitReason;
 
 /// How long a PVC may take to disappear. One that no pod mounts is gone within a second.
 const PVC_DELETION_TIMEOUT: Duration = Duration::from_secs(30);

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::decide::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad};
-use crate::decide::exit::{ServerAvailability, database_container, server_availability};
+use crate::decide::evidence::exit::{ServerAvailability, database_container, server_availability};
 use crate::decide::operation::checks::gates::{
     reasons_against_stop, why_pod_would_not_be_recreated,
 };
@@ -12,11 +12,13 @@ use crate::decide::recover::find_server_down_proof;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::start::TRANSFER_REFUSED;
+use crate::model::cluster::galera::{
+    Component, GaleraComponents, UnconfirmedMemberKind, donor_ordinals,
+};
+use crate::model::cluster::member_lookup::galera_state_of;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::galera::{Component, GaleraComponents, UnconfirmedMemberKind, donor_ordinals};
-use crate::model::member_lookup::galera_state_of;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::LoggedFailureCause;
 
 /// The Galera component that keeps running while a member is rebuilt, and which of its members can

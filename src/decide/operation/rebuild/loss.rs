@@ -1,15 +1,15 @@
 //! The data that only the rebuilt Galera member has, as far as that is known.
 
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::refusal::Refusal;
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::rules::operations as rules;
-use crate::model::disk::StateFile;
-use crate::model::galera::GaleraComponents;
-use crate::model::member_lookup::galera_state_of;
-use crate::model::position::GaleraPosition;
-use crate::model::snapshot::Snapshot;
-use crate::model::wsrep::ClusterStatus;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::member_lookup::galera_state_of;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::galera::position::GaleraPosition;
+use crate::model::galera::wsrep::ClusterStatus;
+use crate::model::storage::disk::StateFile;
 
 use super::{GaleraRebuild, member_datadir_state};
 

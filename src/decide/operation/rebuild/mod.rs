@@ -20,22 +20,22 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::decide::can_stop::ToleratedLoad;
-use crate::decide::component::verify_member_synced;
+use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::galera::component::verify_member_synced;
 use crate::decide::helper::exclusive_mount_conflict;
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision,
 };
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::ONE_POD_ONLY;
-use crate::decide::wait_reason::WaitReason;
-use crate::model::disk::{DataDirState, StateFile, TransferSide};
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::galera::GaleraComponents;
-use crate::model::member_lookup::member_pod;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::{DataDirState, StateFile, TransferSide};
 
 use super::checks::gates::{check_external_changes, why_pod_would_not_be_recreated};
 use super::checks::member_volume;
@@ -45,7 +45,7 @@ use super::plan::begin_decision::BeginDecision;
 use super::plan::memo::Memo;
 use super::plan::{Decision, Plan, Step};
 use super::procedure::{OperationSummary, PreflightQuery, Procedure};
-use crate::decide::stop_record::ClusterStopRecord;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 
 pub use donor::{donors_using_sst_account, sst_login_refusal};
 

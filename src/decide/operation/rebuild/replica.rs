@@ -4,9 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::binary_log_setup::lacks_binary_log;
-use crate::decide::disputed_primary::ambiguous_primary_refusal;
-use crate::decide::errant::find_replication_primary;
+use crate::decide::backup::route::MemberTrafficEncryption;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::{
     MAX_LAG_SECONDS, POD_STARTUP_TIMEOUT, verify_lag_within,
@@ -32,17 +31,18 @@ use crate::decide::operation::rebuild::replica_checks::{
 };
 use crate::decide::operation::rolling::pod_labels::PodLabelsToRestore;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
-use crate::decide::route::MemberTrafficEncryption;
+use crate::decide::replication::binary_log_setup::lacks_binary_log;
+use crate::decide::replication::disputed_primary::ambiguous_primary_refusal;
+use crate::decide::replication::errant::find_replication_primary;
 use crate::decide::rules::operations::CHANGED_OUTSIDE;
 use crate::decide::rules::primary::CANNOT_REBUILD_REPLICA;
-use crate::decide::stop_record::ClusterStopRecord;
-use crate::model::fact::Why;
-use crate::model::member_lookup::{member_pod, responding_server};
-use crate::model::names::Ordinal;
-use crate::model::replication_source::{
+use crate::model::cluster::member_lookup::{member_pod, responding_server};
+use crate::model::cluster::replication_source::{
     ReplicationSource, resolve_channel_source, upstream_channel,
 };
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
 
 use super::{RebuildRequest, member_datadir_state};
 use crate::decide::operation::checks::member_volume;

@@ -1,11 +1,7 @@
 //! Checks whether a replica can be rebuilt, what that would lose, and which server is copied.
 
-use crate::decide::binary_log_setup::{commands_to_enable_binary_log, lacks_binary_log};
-use crate::decide::disputed_primary::{ambiguous_primary_refusal, make_read_only_command};
-use crate::decide::errant::find_replication_primary;
 use crate::decide::finding::NextCommand;
 use crate::decide::helper::exclusive_mount_conflict;
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::Plan;
 use crate::decide::operation::primary_move::{ReplicationProgress, replication_progress};
 use crate::decide::operation::rebuild::{
@@ -13,12 +9,20 @@ use crate::decide::operation::rebuild::{
 };
 use crate::decide::operation::scale::datadir_if_copyable;
 use crate::decide::refusal::Refusal;
+use crate::decide::refusal::loss_token::DataLossToken;
+use crate::decide::replication::binary_log_setup::{
+    commands_to_enable_binary_log, lacks_binary_log,
+};
+use crate::decide::replication::disputed_primary::{
+    ambiguous_primary_refusal, make_read_only_command,
+};
+use crate::decide::replication::errant::find_replication_primary;
 use crate::decide::rules::primary::{CANNOT_REBUILD_REPLICA, SERVER_DIVERGED, TARGET_WRITABLE};
 use crate::decide::rules::volumes as rules;
-use crate::model::member_lookup::{member_pod, responding_server};
+use crate::model::cluster::member_lookup::{member_pod, responding_server};
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
 
 /// Finds the primary whose data the rebuilt replica will get. Returns `None` for a Galera cluster,
 /// or if no server responds.

@@ -1,25 +1,25 @@
 use uuid::Uuid;
 
 use super::RebuildRequest;
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::waiting::MEMBER_JOIN_TIMEOUT;
 use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::testing::{self, NewOperation};
-use crate::model::disk::StateFile;
+use crate::decide::refusal::loss_token::DataLossToken;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
-use crate::model::grastate::Grastate;
+use crate::model::galera::grastate::Grastate;
+use crate::model::galera::wsrep::{ClusterStatus, LocalState};
 use crate::model::kubernetes::{NodeReady, PodManagement};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::StateFile;
 use crate::model::testing::{
     galera_state_mut, healthy_galera, healthy_replication, make_unresponsive, member_files_mut,
     noon, operator_managed_replication, operator_view_mut, partitioned_galera, recorded_galera,
     server_report_mut, split_brain_galera, zero_uuid_galera,
 };
-use crate::model::wsrep::{ClusterStatus, LocalState};
 
 fn rebuild_request(ordinal: u32) -> RebuildRequest {
     RebuildRequest {

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::{ActionResults, PreRestoreDump};
 use crate::decide::operation::plan::memo::Memo;
@@ -17,12 +18,11 @@ use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::undo::plan_revert;
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
 use crate::decide::restore::job::{RestoreInputs, RestoreJob, StagingObstacle};
-use crate::decide::stop_record::ClusterStopRecord;
 use crate::model::backup::{BackupFileInfo, join_database_names};
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::{RestoreRequest, describe_backup, server_to_load_into};
 

@@ -15,9 +15,9 @@ use crate::decide::rules::restore as rules;
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::failure::Failure;
 use crate::model::backup::BackupDescription;
-use crate::model::member_lookup::responding_server;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;
 
 use super::checks::standby::refuse_restore_into_standby;

@@ -4,6 +4,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::memo::Memo;
@@ -12,9 +13,8 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
-use crate::decide::stop_record::ClusterStopRecord;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::snapshot::Snapshot;
 
 use super::{RestoreRequest, describe_backup, server_to_load_into};
 

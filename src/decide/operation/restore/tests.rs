@@ -7,11 +7,11 @@ use crate::decide::operation::testing::{self, NewOperation};
 use crate::decide::restore::scope::RestoreSelection;
 use crate::decide::restore::tests::{ONE_TABLE_DUMP, build_situation};
 use crate::model::backup::{BackupCreationMethod, BackupDescription, Database};
-use crate::model::disk::DiskSpace;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::dump::inventory::ObjectKey;
 use crate::model::fact::Fact;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::DiskSpace;
 use crate::model::testing::{
     healthy_galera, healthy_replication, make_unresponsive, physical_backup_of_db_1,
     server_report_mut,

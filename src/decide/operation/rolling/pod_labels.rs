@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::errant::find_replication_primary;
 use crate::decide::operation::plan::waiting::wait_decision;
+use crate::decide::replication::errant::find_replication_primary;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{LabelledRole, Pod, RoleLabel};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::POD_STARTUP_TIMEOUT;

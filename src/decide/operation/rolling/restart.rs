@@ -5,19 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::exit::{ServerAvailability, server_availability};
+use crate::decide::evidence::exit::{ServerAvailability, server_availability};
 use crate::decide::manager::is_mariadb_object_unreadable;
 use crate::decide::manager::max_scale;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::model::disruption::DisruptionBudget;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
-use crate::model::member_lookup::responding_server;
+use crate::model::kubernetes::disruption::DisruptionBudget;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::pod_labels::PodLabelsToRestore;
 use super::restarted_primary::{
@@ -25,6 +25,8 @@ use super::restarted_primary::{
 };
 use super::restarted_replicas::{WritableReplicas, refuse_if_replica_is_broken};
 use super::termination::refuse_if_pod_was_killed;
+use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, POD_STARTUP_TIMEOUT, permanent_start_failure,
 };
@@ -38,8 +40,6 @@ use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
-use crate::decide::stop_record::ClusterStopRecord;
-use crate::decide::wait_reason::WaitReason;
 
 /// The state of a rolling restart, as the journal stores it. Holds only what cannot be read from
 /// the cluster later.

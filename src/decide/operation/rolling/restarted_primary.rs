@@ -1,13 +1,13 @@
 //! A primary that `restart` or `upgrade` replaces. Its configuration may start it read-only, and
 //! the operation then makes it writable again, however it ends (safety E5).
 
-use crate::decide::errant::find_replication_primary;
 use crate::decide::operation::plan::waiting::wait_decision;
-use crate::decide::roles::{replica_ahead_of_primary, restore_roles_arguments};
-use crate::model::member_lookup::responding_server;
+use crate::decide::replication::errant::find_replication_primary;
+use crate::decide::replication::roles::{replica_ahead_of_primary, restore_roles_arguments};
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{all_replicas_follow, replication_ring};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{all_replicas_follow, replication_ring};
 
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::{ExpectedTopology, POD_STARTUP_TIMEOUT};

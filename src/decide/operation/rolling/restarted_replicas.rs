@@ -15,9 +15,9 @@ use crate::decide::operation::primary_move::broken_replica::{
 };
 use crate::decide::operation::primary_move::why_cannot_attach;
 use crate::decide::refusal::Refusal;
-use crate::model::member_lookup::{member_pod, responding_server};
+use crate::model::cluster::member_lookup::{member_pod, responding_server};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 /// The replicas that accepted writes when the operation began. They are left writable after their
 /// restart, while all other replicas are made read-only.

@@ -15,9 +15,9 @@ use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::undo::{
     describe_ordinal_range, range_changes_to_revert, step_to_restore_retention_policy,
 };
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
 use super::health::ensure_members_healthy;
 use super::memo::ScaleProcedure;

@@ -2,7 +2,7 @@
 
 use crate::decide::operation::procedure::OperationSummary;
 use crate::decide::volumes::logs::can_compare_volumes;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
 
 use super::steps::{format_member_count, pods_with_kept_volumes};
 

@@ -9,27 +9,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use crate::decide::bootstrap_election::{
+use crate::decide::galera::bootstrap_election::{
     BootstrapEligibility, Disqualification, ElectionCandidate, ReportedPosition,
 };
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, PlanningBlocker};
 use crate::decide::recover::elect_among_stopped_members;
 use crate::decide::refusal::Refusal;
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::rules::volumes as rules;
-use crate::model::disk::DataDirState;
+use crate::model::cluster::galera::is_ist_possible;
+use crate::model::cluster::member_lookup::galera_state_of;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::galera::is_ist_possible;
+use crate::model::galera::position::GaleraPosition;
+use crate::model::galera::wsrep::WsrepStatus;
 use crate::model::kubernetes::Claim;
-use crate::model::member_lookup::galera_state_of;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::position::GaleraPosition;
-use crate::model::snapshot::Snapshot;
-use crate::model::wsrep::WsrepStatus;
+use crate::model::storage::disk::DataDirState;
 
 use super::memo::{ExistingVolumePolicy, ScaleProcedure, ScaleRequest};
 use super::steps::format_pod_names;

@@ -1,11 +1,11 @@
 //! Checks that all members are present and healthy.
 
-use crate::decide::component::verify_component_allowing_arbitrator;
-use crate::decide::wait_reason::WaitReason;
+use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::galera::component::verify_component_allowing_arbitrator;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
 use super::memo::ScaleProcedure;
 use super::seeding;

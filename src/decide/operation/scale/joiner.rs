@@ -5,16 +5,16 @@
 
 use uuid::Uuid;
 
-use crate::decide::component::verify_member_synced;
+use crate::decide::galera::component::verify_member_synced;
 use crate::decide::operation::checks::gates::should_delete_pod;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{StartedStep, Step};
-use crate::model::galera::GaleraComponents;
-use crate::model::member_lookup::galera_state_of;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::member_lookup::galera_state_of;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::galera::wsrep::LocalState;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
-use crate::model::wsrep::LocalState;
 
 use super::health::members_with_range;
 

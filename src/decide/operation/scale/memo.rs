@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::model::names::Ordinal;
 
 /// What the user requests with `scale`.

@@ -28,15 +28,15 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use uuid::Uuid;
 
+use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::refusal::{PreconditionFailure, Refusal};
-use crate::decide::wait_reason::WaitReason;
+use crate::model::cluster::member_lookup::galera_state_of;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::Why;
-use crate::model::member_lookup::galera_state_of;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::checks::gates::{
     check_external_changes, pod_outside_ordinal_range, require_complete_snapshot,
@@ -51,8 +51,8 @@ use super::plan::memo::Memo;
 use super::plan::{Decision, Plan, StartedStep, Step};
 use super::procedure::undo::scale_to_existing_pods_step;
 use super::procedure::{OperationSummary, Procedure};
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::manager::{is_operator_active, refusals};
-use crate::decide::stop_record::ClusterStopRecord;
 
 use health::{ensure_members_healthy, members_with_range};
 use steps::{format_member_count, unhealthy_cluster_refusal, with_pvc_retention_steps};

@@ -7,10 +7,10 @@ use crate::decide::manager::mariadb_object;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::{galera, kubernetes};
 use crate::decide::verdict::compute_verdict;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::transfer::ByteSize;
 use crate::model::kubernetes::{PodLayout, Probe, ProbeHandler, UpdateStrategy};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::transfer::ByteSize;
 
 /// The time, in seconds, that an SST may take under the probe settings which the plugin suggests to
 /// the user.

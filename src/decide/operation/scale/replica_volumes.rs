@@ -4,23 +4,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::manager::mariadb_object;
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, PlanningBlocker};
 use crate::decide::refusal::Refusal;
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::rules::volumes as rules;
 use crate::decide::volumes::logs::{BinlogHistory, IncomparableBinlog};
 use crate::decide::volumes::removed_replicas::{can_rely_on_record, redundant_leftovers};
-use crate::model::disk::DataDirState;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Claim;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
-use crate::model::volumes::StoredData;
+use crate::model::storage::disk::DataDirState;
+use crate::model::storage::volumes::StoredData;
 
 use super::galera_volumes;
 use super::memo::{ExistingVolumePolicy, ScaleProcedure, ScaleRequest};

@@ -11,13 +11,13 @@ use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::volumes::logs::BinlogHistory;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::Why;
-use crate::model::galera::GaleraComponents;
+use crate::model::galera::quorum::Quorum;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::quorum::Quorum;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::health::{ensure_members_healthy, member_count_with_replicas, members_with_range};
 use super::memo::ScaleProcedure;

@@ -1,19 +1,19 @@
 //! Adds members. A Galera cluster gets the next one when all are Synced with exactly each other.
 
-use crate::decide::component::verify_member_synced;
+use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::galera::component::verify_member_synced;
 use crate::decide::operation::checks::gates::why_pod_would_not_be_recreated;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision,
 };
 use crate::decide::operation::plan::{Decision, Plan, Step};
-use crate::decide::wait_reason::WaitReason;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::member_lookup::galera_state_of;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::galera::GaleraComponents;
-use crate::model::member_lookup::galera_state_of;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
 use super::galera_volumes::{self, StaleVolumePlan};
 use super::health::{ensure_members_healthy, member_count_with_replicas, members_with_range};

@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 
 use crate::decide::manager::operator_manages_replication_roles;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::upstream_channel;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::replication_source::upstream_channel;
-use crate::model::snapshot::Snapshot;
 
 /// The reason why a replica's data cannot be copied to seed a new replica. The message is printed
 /// after the name of the replica's pod.

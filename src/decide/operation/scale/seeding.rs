@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::decide::backup::route::MemberTrafficEncryption;
+use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, MAX_LAG_SECONDS, replica_lag_seconds, verify_lag_within,
 };
@@ -12,15 +14,13 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::scale::seed_donor::choose_seed_donor;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
-use crate::decide::route::MemberTrafficEncryption;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::STALE_VOLUME;
-use crate::decide::wait_reason::WaitReason;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::member_lookup::responding_server;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
 use super::memo::{ExistingVolumePolicy, ReplicaSeeding, ScaleProcedure, ScaleRequest};
 use super::replica_volumes::{self, ReplicaVolumePlan};

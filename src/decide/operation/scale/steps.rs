@@ -7,9 +7,9 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::galera::quorum::Quorum;
 use crate::model::names::Ordinal;
-use crate::model::quorum::Quorum;
-use crate::model::snapshot::Snapshot;
 
 pub fn unhealthy_cluster_refusal(
     snapshot: &Snapshot,

@@ -4,10 +4,10 @@
 use crate::decide::operation::checks::preflight::ORDINAL_LIMIT;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::set_role::is_meant_for_replicas;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::Topology;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::Topology;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
+use crate::model::kubernetes::set_role::is_meant_for_replicas;
 
 use super::replica_volumes;
 use super::steps::{format_member_count, pods_with_kept_volumes};

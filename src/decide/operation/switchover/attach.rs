@@ -8,13 +8,13 @@ use crate::decide::operation::primary_move::broken_replica::fatal_replication_er
 use crate::decide::operation::primary_move::{
     PrimaryMoveWaitReason, ReplicationProgress, replication_progress, why_cannot_attach,
 };
-use crate::decide::primary_services::single_pod_services;
+use crate::decide::replication::primary_services::single_pod_services;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::{ReplicationSource, resolve_channel_source};
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::writer_service::{selected_pod, writer_services};
 use crate::model::kubernetes::Service;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::replication_source::{ReplicationSource, resolve_channel_source};
-use crate::model::snapshot::Snapshot;
-use crate::model::writer_service::{selected_pod, writer_services};
 
 /// A server that responds but does not replicate from the primary.
 pub(super) struct UnattachedServer {

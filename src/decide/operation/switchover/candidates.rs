@@ -1,6 +1,5 @@
 //! Chooses the replica that becomes the primary in a planned switchover.
 
-use crate::decide::binary_log_setup::lacks_binary_log;
 use crate::decide::goal::Goal;
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::replica_lag_seconds;
@@ -10,11 +9,12 @@ use crate::decide::operation::primary_move::{
     replica_repair_commands, why_data_may_differ,
 };
 use crate::decide::refusal::{PreconditionFailure, Refusal};
+use crate::decide::replication::binary_log_setup::lacks_binary_log;
 use crate::decide::rules::primary::NO_PROMOTABLE_REPLICA;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::{SwitchoverRequest, promotion_refusal};
 

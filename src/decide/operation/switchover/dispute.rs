@@ -4,15 +4,15 @@
 //! The other servers become read-only, and the named one is promoted, which the journal records. No
 //! data is deleted: a server with transactions of its own stays apart until it is rebuilt.
 
-use crate::decide::disputed_primary::{choosable_primaries, servers_ahead_of};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::refusal::Refusal;
+use crate::decide::replication::disputed_primary::{choosable_primaries, servers_ahead_of};
 use crate::decide::rules::primary::{NO_PROMOTABLE_REPLICA, PRIMARY_MAY_RUN};
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::replication_ring;
 use crate::model::fact::Why;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::replication_ring;
 
 use super::roles::unwritable_primary_refusal;
 use super::{Switchover, SwitchoverMethod};

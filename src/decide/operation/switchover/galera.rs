@@ -7,15 +7,15 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::primary_move::routing;
-use crate::decide::primary_services::{primary_label, single_pod_services};
 use crate::decide::refusal::{PreconditionFailure, Refusal};
+use crate::decide::replication::primary_services::{primary_label, single_pod_services};
 use crate::decide::rules::operations::UNSUPPORTED_TOPOLOGY;
 use crate::decide::rules::primary::NO_PROMOTABLE_REPLICA;
 
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::POD_NAME_LABEL;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::{Switchover, SwitchoverMethod};
 

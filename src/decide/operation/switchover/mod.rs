@@ -24,17 +24,17 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::primary as rules;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::upstream_channel;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::Why;
-use crate::model::gtid::GtidList;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::replication_source::upstream_channel;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
+use crate::model::replication::gtid::GtidList;
 
 use super::primary_move::broken_replica::broken_replica_refusal;
 use super::primary_move::declared_source::declared_source_note;
@@ -42,7 +42,8 @@ use super::primary_move::{
     PrimaryMoveError, WRITE_OUTAGE_TIMEOUT, down_replicas_note, find_down_replicas,
     own_errant_transactions, restart_forecast_notes, routing,
 };
-use crate::decide::binary_log_setup::lacks_binary_log;
+use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::goal::Goal;
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::{ExpectedTopology, verify_still_primary};
@@ -52,8 +53,7 @@ use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
-use crate::decide::stop_record::ClusterStopRecord;
-use crate::decide::wait_reason::WaitReason;
+use crate::decide::replication::binary_log_setup::lacks_binary_log;
 use refusals::{no_primary_refusal, promotion_refusal};
 
 /// What the user requests with `switchover`.

@@ -15,9 +15,9 @@ use crate::decide::operation::switchover::refusals::primary_changed_by_other_cli
 use crate::decide::operation::switchover::{Switchover, topology_with_primary};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::OPERATOR_CANNOT_SWITCH;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject};
-use crate::model::snapshot::Snapshot;
 
 use crate::decide::manager::{mariadb_object, point_in_time_recovery_name, resets_binary_logs};
 use crate::decide::operation::checks::operator_primary::restore_semi_sync_timeout_step;

@@ -1,10 +1,10 @@
 //! The statement with which every switchover and failover ends: which server accepts writes.
 
-use crate::decide::exit::{ServerAvailability, server_availability};
-use crate::model::member_lookup::responding_server;
+use crate::decide::evidence::exit::{ServerAvailability, server_availability};
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::Topology;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::Topology;
 
 /// Returns a sentence that says which servers accept writes, without a final period. Returns `None`
 /// for a Galera cluster, where every member accepts writes.

@@ -1,14 +1,14 @@
 //! Refusals that all kinds of switchover and failover share.
 
-use crate::decide::disputed_primary::ambiguous_primary_refusal;
 use crate::decide::goal::Goal;
 use crate::decide::operation::primary_move::{PromotionObstacle, replica_repair_commands};
 use crate::decide::refusal::Refusal;
+use crate::decide::replication::disputed_primary::ambiguous_primary_refusal;
 use crate::decide::rules::operations::{CHANGED_OUTSIDE, UNSUPPORTED_TOPOLOGY};
 use crate::decide::rules::primary as rules;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
 
 /// The refusal that explains why `to` cannot become the primary.
 pub fn promotion_refusal(

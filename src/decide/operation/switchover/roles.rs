@@ -2,8 +2,6 @@
 //! Services for writers to it, and attaches the other servers. This restores the roles after
 //! restarts, which reset each server to its configuration.
 
-use crate::decide::binary_log_setup::{commands_to_enable_binary_log, lacks_binary_log};
-use crate::decide::errant::transactions_missing_on_primary;
 use crate::decide::manager;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
@@ -14,18 +12,22 @@ use crate::decide::operation::primary_move::routing::ensure_endpoints_updated;
 use crate::decide::operation::primary_move::{
     PrimaryMoveWaitReason, ReplicationProgress, WRITE_OUTAGE_TIMEOUT, replication_progress,
 };
-use crate::decide::primary_services::primary_services;
 use crate::decide::refusal::Refusal;
-use crate::decide::roles::replica_ahead_of_primary;
+use crate::decide::replication::binary_log_setup::{
+    commands_to_enable_binary_log, lacks_binary_log,
+};
+use crate::decide::replication::errant::transactions_missing_on_primary;
+use crate::decide::replication::primary_services::primary_services;
+use crate::decide::replication::roles::replica_ahead_of_primary;
 use crate::decide::rules::primary::{PRIMARY_UNWRITABLE, SERVER_DIVERGED};
-use crate::model::member_lookup::responding_server;
-use crate::model::names::Ordinal;
-use crate::model::replication_source::{
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::{
     ReplicationSource, resolve_channel_source, upstream_channel,
 };
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::Topology;
-use crate::model::writer_service::writer_services;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::Topology;
+use crate::model::cluster::writer_service::writer_services;
+use crate::model::names::Ordinal;
 
 use super::attach::{
     demotion_step, ensure_repointed_servers_replicate, find_unattached_servers,

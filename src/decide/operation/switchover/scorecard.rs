@@ -4,15 +4,15 @@ use crate::decide::operation::plan::ServerScorecard;
 use crate::decide::operation::primary_move::PromotionObstacle;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::PRIMARY_BUSY;
-use crate::model::activity::PrimaryClientActivity;
+use crate::model::cluster::activity::PrimaryClientActivity;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::upstream_channel;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
-use crate::model::gtid::GtidList;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::replica::ReplicationChannel;
-use crate::model::replication_source::upstream_channel;
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::gtid::GtidList;
+use crate::model::replication::replica::ReplicationChannel;
 
 use super::candidates::{find_candidate_promotion_obstacle, replicas_by_lag};
 use crate::decide::operation::switchover::failover::{

@@ -5,7 +5,7 @@ use crate::decide::operation::checks::operator_primary::{
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::testing::{NewOperation, begin_test_operation, try_begin_operation};
 use crate::model::fact::Fact;
-use crate::model::gitops::GitOpsOwner;
+use crate::model::kubernetes::gitops::GitOpsOwner;
 use crate::model::kubernetes::{EndpointSlice, POD_NAME_LABEL, Service};
 use crate::model::testing::{
     healthy_galera, healthy_replication, operator_condition, operator_managed_replication,
@@ -155,7 +155,7 @@ fn an_idle_operator_is_asked_to_move_the_primary() {
     server_report_mut(&mut snapshot, 1).read_only = false;
     for ordinal in [0, 2] {
         let source_host = old.source_host.replacen("db-0", "db-1", 1);
-        let channel = crate::model::replica::ReplicationChannel {
+        let channel = crate::model::replication::replica::ReplicationChannel {
             source_host,
             ..old.clone()
         };

@@ -6,10 +6,10 @@ mod storage;
 mod stored;
 mod unreadable_member;
 
-use crate::decide::loss_token::DataLossToken;
+use crate::decide::refusal::loss_token::DataLossToken;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 use crate::model::testing::{healthy_galera, healthy_replication, member_files_mut};
 
 use super::lifecycle::intent::Intent;
@@ -21,9 +21,9 @@ use super::rolling::upgrade::UpgradeRequest;
 use super::testing::{begin_test_operation, default_intent, try_begin_operation};
 use crate::decide::finding::NextCommand;
 use crate::decide::goal::Goal;
-use crate::model::disruption::DisruptionBudget;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::UpdateStrategy;
+use crate::model::kubernetes::disruption::DisruptionBudget;
 
 fn plan_with_ids(ids: &[&str]) -> Plan {
     let steps = ids

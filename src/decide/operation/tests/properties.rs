@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::goal::Goal;
 use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::decide_operation;
@@ -13,9 +14,8 @@ use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::testing::{NO_OTHER_CONTROLLERS, NewOperation, default_intent};
 use crate::decide::refusal::Refusal;
-use crate::decide::stop_record::ClusterStopRecord;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
 use crate::model::testing::noon;
 
 use super::simulated_cluster::{SimulatedGalera, simulated_state_uuid};

@@ -2,7 +2,7 @@
 
 use crate::decide::operation::testing::NewOperation;
 use crate::decide::refusal::Refusal;
-use crate::model::disk::ServerProcess;
+use crate::model::storage::disk::ServerProcess;
 use crate::model::testing::{
     galera_state_mut, member_files_mut, single_server_snapshot, split_brain_galera,
 };

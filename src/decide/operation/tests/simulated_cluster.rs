@@ -5,19 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
+use crate::decide::galera::stop_record::StoppedGrastate;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::stop_record::StoppedGrastate;
+use crate::model::cluster::server::GaleraState;
+use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::fact::{Fact, Why};
+use crate::model::galera::wsrep::WsrepStatus;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::server::GaleraState;
-use crate::model::snapshot::{Member, Snapshot};
 use crate::model::testing::{
     galera_server, galera_state_mut, healthy_galera, noon, running_pod, snapshot_from_servers,
     view_member,
 };
-use crate::model::wsrep::WsrepStatus;
 
 /// The contents of the API server and of the volumes. Equal values mean the same spec and the same
 /// bytes.

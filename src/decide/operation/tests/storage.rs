@@ -1,7 +1,7 @@
 //! Which operations a StatefulSet allows, depending on where its data is stored.
 
 use crate::decide::refusal::Refusal;
-use crate::model::folders::FolderContents;
+use crate::model::cluster::folders::FolderContents;
 use crate::model::kubernetes::VolumeSource;
 use crate::model::testing::{server_report_mut, single_server_snapshot};
 

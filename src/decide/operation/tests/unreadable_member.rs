@@ -5,21 +5,21 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use crate::decide::loss_token::DataLossToken;
+use crate::decide::galera::stop_record::BootstrapNode;
 use crate::decide::operation::galera::progress::BootstrapChoice;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::testing::NewOperation;
 use crate::decide::refusal::Refusal;
-use crate::decide::stop_record::BootstrapNode;
-use crate::model::disk::{DataDirState, ServerProcess, StateFile};
+use crate::decide::refusal::loss_token::DataLossToken;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
-use crate::model::grastate::Grastate;
+use crate::model::galera::grastate::Grastate;
+use crate::model::galera::position::GaleraPosition;
+use crate::model::galera::recovered::{RecoveredBy, RecoveredPosition};
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::position::GaleraPosition;
-use crate::model::recovered::{RecoveredBy, RecoveredPosition};
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::testing::healthy_galera;
 
 const STATE_UUID: Uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");

@@ -2,21 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use crate::decide::binary_log_setup::{commands_to_enable_binary_log, lacks_binary_log};
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
+use crate::decide::evidence::witnesses::proof_of_life;
 use crate::decide::finding::{Finding, NextCommand, Rule};
-use crate::decide::roles::restore_roles_arguments;
+use crate::decide::replication::binary_log_setup::{
+    commands_to_enable_binary_log, lacks_binary_log,
+};
+use crate::decide::replication::roles::restore_roles_arguments;
 use crate::decide::rules::replication as rule;
 use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::replication::gtids::transactions_lost_by_primary;
-use crate::decide::witnesses::proof_of_life;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::upstream_channel;
 use crate::model::kubernetes::Service;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::replication_source::upstream_channel;
 
-use crate::model::topology::{ReplicationPrimary, Topology};
-use crate::model::writer_service::{
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
+use crate::model::cluster::writer_service::{
     has_contradictory_selector, pod_named_by_selector, selector_for_pod, writer_services,
 };
 

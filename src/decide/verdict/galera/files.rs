@@ -6,15 +6,15 @@ use uuid::Uuid;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::galera as rule;
-use crate::model::disk::{DataDirState, ServerProcess, StateFile};
+use crate::model::galera::recovered::LastStartOutcome;
 use crate::model::kubernetes::PodManagement;
 use crate::model::names::Ordinal;
-use crate::model::recovered::LastStartOutcome;
+use crate::model::storage::disk::{DataDirState, ServerProcess, StateFile};
 
 use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
 use super::{has_primary_component, responding_members, unresponsive_members};
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
 
 pub(super) fn state_file_findings(context: &VerdictContext) -> Vec<Finding> {
     let mut findings = Vec::new();

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::galera as rule;
+use crate::model::cluster::server::{GaleraState, Server};
+use crate::model::galera::wsrep::LocalState;
 use crate::model::names::Ordinal;
-use crate::model::server::{GaleraState, Server};
-use crate::model::wsrep::LocalState;
 
 use super::{responding_members, with_member_evidence};
 use crate::decide::verdict::context::{VerdictContext, join_with_and};

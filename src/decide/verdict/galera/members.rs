@@ -5,20 +5,20 @@ use std::collections::BTreeSet;
 
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::galera as rule;
-use crate::model::disk::{DataDirState, ServerProcess, StateFile};
-use crate::model::galera::{UnconfirmedMemberKind, is_ist_possible};
-use crate::model::gvwstate::is_same_server;
+use crate::model::cluster::galera::{UnconfirmedMemberKind, is_ist_possible};
+use crate::model::cluster::server::GaleraState;
+use crate::model::galera::gvwstate::is_same_server;
+use crate::model::galera::position::GaleraPosition;
+use crate::model::galera::wsrep::{ClusterStatus, LocalState};
 use crate::model::names::Ordinal;
-use crate::model::position::GaleraPosition;
-use crate::model::server::GaleraState;
-use crate::model::wsrep::{ClusterStatus, LocalState};
+use crate::model::storage::disk::{DataDirState, ServerProcess, StateFile};
 
 use super::files::{format_seqno, is_past_first_start};
 use super::{
     cluster_status_name, has_primary_component, responding_members, unresponsive_members,
     with_member_evidence,
 };
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::verdict::context::{
     VerdictContext, describe_process, join_with_and, singular_or_plural,
 };

@@ -12,12 +12,12 @@ use std::collections::BTreeSet;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::galera as rule;
-use crate::model::galera::{Component, UnconfirmedMemberKind};
+use crate::model::cluster::galera::{Component, UnconfirmedMemberKind};
+use crate::model::cluster::server::{GaleraState, Server};
+use crate::model::galera::wsrep::{ClusterStatus, LocalState, WsrepStatus};
 use crate::model::names::Ordinal;
-use crate::model::server::{GaleraState, Server};
-use crate::model::wsrep::{ClusterStatus, LocalState, WsrepStatus};
 
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
 pub(super) fn galera_findings(context: &VerdictContext) -> Vec<Finding> {

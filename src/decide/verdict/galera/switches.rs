@@ -1,10 +1,10 @@
 //! Findings for settings that would bootstrap a second cluster.
 
-use crate::decide::bootstrap_switch::PodSwitches;
 use crate::decide::finding::{Finding, Rule};
+use crate::decide::galera::bootstrap_switch::PodSwitches;
 use crate::decide::rules::galera as rule;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
-use crate::model::bootstrap_switch::OPERATOR_BOOTSTRAP_FILE;
+use crate::model::galera::bootstrap_switch::OPERATOR_BOOTSTRAP_FILE;
 
 pub(super) fn bootstrap_switch_findings(context: &VerdictContext) -> Vec<Finding> {
     let layout = &context.snapshot.objects.stateful_set.pod_layout;

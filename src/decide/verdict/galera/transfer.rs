@@ -5,9 +5,9 @@ use crate::decide::finding::Finding;
 use crate::decide::rules::galera as rule;
 use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::kubernetes::{self, events};
+use crate::model::cluster::transfer::{ByteSize, StateTransfer};
 use crate::model::kubernetes::Probe;
 use crate::model::names::Ordinal;
-use crate::model::transfer::{ByteSize, StateTransfer};
 
 /// A failing probe that will restart the container of a joining member, and the time left until
 /// then.

@@ -12,7 +12,7 @@ use crate::decide::rules::kubernetes as rule;
 use crate::model::kubernetes::{Pod, PodManagement, StatefulSet, UpdateStrategy};
 use crate::model::names::Ordinal;
 
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
 pub(super) use pods::{container_age_secs, not_accepting_sql_finding};

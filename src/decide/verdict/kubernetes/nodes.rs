@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::decide::age::format_age;
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};

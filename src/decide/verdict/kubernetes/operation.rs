@@ -5,8 +5,8 @@ use crate::decide::finding::Finding;
 use crate::decide::goal::Goal;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
+use crate::model::cluster::journal_summary::UnfinishedOperation;
 use crate::model::fact::Why;
-use crate::model::journal_summary::UnfinishedOperation;
 
 /// Seconds without a heartbeat after which an operation was probably interrupted.
 const HEARTBEAT_TIMEOUT_SECS: i64 = 60;

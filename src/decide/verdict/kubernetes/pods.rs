@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use crate::decide::age::{format_age, format_seconds, seconds_since};
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::{VerdictContext, describe_process};

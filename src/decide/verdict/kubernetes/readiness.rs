@@ -1,6 +1,6 @@
 //! Pods whose readiness disagrees with the state of their server.
 
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};

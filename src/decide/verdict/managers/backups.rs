@@ -4,7 +4,7 @@ use crate::decide::age::format_age;
 use crate::decide::finding::Finding;
 use crate::decide::rules::backup as rule;
 use crate::decide::verdict::context::VerdictContext;
-use crate::model::manager::OperatorObjects;
+use crate::model::cluster::manager::OperatorObjects;
 use crate::model::operator::{MariaDbObject, OperatorBackup};
 
 use super::mariadb_ref;

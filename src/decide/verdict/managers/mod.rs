@@ -7,7 +7,7 @@ mod primary;
 
 use crate::decide::finding::{Finding, Severity};
 use crate::decide::rules::managers as rule;
-use crate::model::manager::OperatorObjects;
+use crate::model::cluster::manager::OperatorObjects;
 use crate::model::operator::{Condition, MariaDbObject};
 
 use crate::decide::verdict::context::VerdictContext;

@@ -4,10 +4,10 @@
 use crate::decide::finding::Finding;
 use crate::decide::rules::managers as rule;
 use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::kubernetes::{LabelledRole, RoleLabel};
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;
-use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::OperatorContext;
 

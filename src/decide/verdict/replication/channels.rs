@@ -1,13 +1,13 @@
 //! Replication: each channel of each replica.
 
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::replication as rule;
 use crate::decide::verdict::context::VerdictContext;
+use crate::model::cluster::replication_source::ReplicationSource;
+use crate::model::cluster::server::Server;
 use crate::model::names::Ordinal;
-use crate::model::replica::{IoThreadState, ReplicationChannel, ServerError};
-use crate::model::replication_source::ReplicationSource;
-use crate::model::server::Server;
+use crate::model::replication::replica::{IoThreadState, ReplicationChannel, ServerError};
 
 use super::ReplicationRoles;
 

@@ -1,13 +1,13 @@
 //! Replication: transactions that only one server has.
 
-use crate::decide::errant::transactions_missing_on_primary;
 use crate::decide::finding::Finding;
+use crate::decide::replication::errant::transactions_missing_on_primary;
 use crate::decide::rules::replication as rule;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
-use crate::model::gtid::ErrantRange;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::gtid::ErrantRange;
 
 use super::ReplicationRoles;
 

@@ -6,20 +6,24 @@ mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::disputed_primary::{ambiguous_primary_finding, make_read_only_command};
 use crate::decide::finding::{Finding, NextCommand, Rule};
-use crate::decide::roles::{replica_ahead_of_primary, restore_roles_arguments};
+use crate::decide::replication::disputed_primary::{
+    ambiguous_primary_finding, make_read_only_command,
+};
+use crate::decide::replication::roles::{replica_ahead_of_primary, restore_roles_arguments};
 use crate::decide::rules::replication as rule;
-use crate::model::names::Ordinal;
-use crate::model::replica::ReplicationChannel;
-use crate::model::replication_source::{
+use crate::model::cluster::replication_source::{
     ReplicationSource, external_replica_count, resolve_channel_source,
 };
-use crate::model::server::Server;
-use crate::model::topology::{PrimaryEvidence, ReplicationPrimary, Topology, replication_ring};
+use crate::model::cluster::server::Server;
+use crate::model::cluster::topology::{
+    PrimaryEvidence, ReplicationPrimary, Topology, replication_ring,
+};
+use crate::model::names::Ordinal;
+use crate::model::replication::replica::ReplicationChannel;
 
 use super::galera::check_mixed_versions;
-use crate::decide::exit::ServerAvailability;
+use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
 pub(super) fn replication_findings(context: &VerdictContext) -> Vec<Finding> {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::decide::finding::Finding;
 use crate::decide::rules::replication as rule;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
-use crate::model::writer_service::{has_contradictory_selector, writer_services};
+use crate::model::cluster::writer_service::{has_contradictory_selector, writer_services};
 
 use super::ReplicationRoles;
 

@@ -1,7 +1,7 @@
 use crate::decide::finding::NextCommand;
 use crate::decide::rules::sessions as rule;
 use crate::decide::verdict::{ClusterState, compute_verdict_ignoring_sessions};
-use crate::model::sessions::testing::*;
+use crate::model::cluster::sessions::testing::*;
 use crate::model::testing::{
     healthy_galera, healthy_replication, server_report_mut, single_server_snapshot,
 };

@@ -1,11 +1,11 @@
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::ClusterState;
-use crate::model::fact::SqlObstacle;
-use crate::model::journal_summary::{
+use crate::model::cluster::journal_summary::{
     ClientIdentity, JournalSummary, StopRecord, UnfinishedOperation,
 };
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::fact::SqlObstacle;
 use crate::model::kubernetes::VolumeSource;
-use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
     healthy_galera, healthy_replication, member_files_mut, server_report_mut,
     single_server_snapshot,
@@ -77,7 +77,7 @@ fn kill_server_process(snapshot: &mut Snapshot) {
     close_sql_socket(snapshot, 0);
     let files = member_files_mut(snapshot, 0);
     (files.process, files.has_server_exited) =
-        (crate::model::disk::ServerProcess::NotRunning, true);
+        (crate::model::storage::disk::ServerProcess::NotRunning, true);
 }
 
 fn unfinished_recovery(holder: Option<&str>) -> JournalSummary {

@@ -3,8 +3,8 @@
 use crate::decide::compute_verdict;
 use crate::decide::finding::NextCommand;
 use crate::decide::rules::kubernetes::SERVER_HANGS;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::SqlObstacle;
-use crate::model::snapshot::Snapshot;
 use crate::model::testing::{healthy_galera, healthy_replication, member_files_mut};
 
 use super::obstruct_sql;

@@ -1,10 +1,10 @@
 use crate::decide::rules::kubernetes as rule;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::kubernetes::{
     ContainerState, Event, NodeReady, Probe, ProbeHandler, UpdateStrategy,
 };
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
     galera_state_mut, healthy_galera, healthy_replication, member_files_mut, running_member,
     server_report_mut, single_server_snapshot, writable_server,
@@ -372,11 +372,11 @@ pub(super) fn kubernetes_cases() -> Vec<RuleCase> {
             base: healthy_galera,
             trigger: |snapshot| {
                 galera_state_mut(snapshot, 1).status.cluster_status =
-                    crate::model::wsrep::ClusterStatus::NonPrimary;
+                    crate::model::galera::wsrep::ClusterStatus::NonPrimary;
             },
             near_miss: |snapshot| {
                 galera_state_mut(snapshot, 1).status.local_state =
-                    crate::model::wsrep::LocalState::DonorDesynced;
+                    crate::model::galera::wsrep::LocalState::DonorDesynced;
             },
         },
         RuleCase {
@@ -672,7 +672,8 @@ fn a_container_that_runs_without_a_server_process_is_starting() {
     member_of(&mut snapshot, 0).server = Fact::Unknown(Why::NotRunning(
         "no mariadbd process runs in the container".to_owned(),
     ));
-    member_files_mut(&mut snapshot, 0).process = crate::model::disk::ServerProcess::NotRunning;
+    member_files_mut(&mut snapshot, 0).process =
+        crate::model::storage::disk::ServerProcess::NotRunning;
     container_of(&mut snapshot, 0).state = ContainerState::Running {
         since: Some(time_at(-5)),
     };
@@ -684,11 +685,12 @@ fn a_container_that_runs_without_a_server_process_is_starting() {
 fn a_process_stopped_by_a_signal_is_reported_even_after_a_timeout() {
     let mut snapshot = single_server_snapshot();
     member_of(&mut snapshot, 0).server = Fact::Unknown(timed_out());
-    member_files_mut(&mut snapshot, 0).process = crate::model::disk::ServerProcess::Running {
-        pid: 1,
-        proc_stat_state: 'T',
-        listening_ports: vec![3306],
-    };
+    member_files_mut(&mut snapshot, 0).process =
+        crate::model::storage::disk::ServerProcess::Running {
+            pid: 1,
+            proc_stat_state: 'T',
+            listening_ports: vec![3306],
+        };
     assert_eq!(warning_codes(&snapshot), ["MDB120", "MDB118"]);
 }
 

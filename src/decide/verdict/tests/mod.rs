@@ -20,10 +20,10 @@ use std::time::Duration;
 use crate::decide::compute_verdict;
 use crate::decide::finding::{Rule, Severity};
 use crate::decide::rules::all_rules;
+use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Pod};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::{Member, Snapshot};
 use crate::model::testing::noon;
 
 /// A base cluster, a change that triggers a rule, and a similar change that does not.

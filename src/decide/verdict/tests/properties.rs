@@ -5,9 +5,9 @@ use proptest::prelude::*;
 use crate::decide::verdict::ClusterState;
 use crate::decide::{missing_facts, verdict_exit_code};
 use crate::failure::Exit;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::kubernetes::ContainerState;
-use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
     healthy_galera, healthy_replication, make_unresponsive, partitioned_galera, recorded_galera,
     single_server_snapshot, split_brain_galera, zero_uuid_galera,

@@ -2,12 +2,12 @@ use crate::decide::rules::replication as rule;
 use crate::decide::verdict::ClusterState;
 use std::collections::BTreeMap;
 
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, SqlObstacle};
 use crate::model::kubernetes::{EndpointSlice, Service};
 use crate::model::names::Ordinal;
-use crate::model::replica::{IoThreadState, ServerError};
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::replica::{IoThreadState, ServerError};
 use crate::model::testing::{
     gtid_variables, healthy_replication, member_files_mut, point_writer_service_at,
     replica_left_behind, replicas_of_external_primary, ring_of_three_servers, running_channel_from,
@@ -391,7 +391,9 @@ fn add_service(snapshot: &mut Snapshot, name: &str, pods: &[&str]) {
 }
 
 /// The channel of db-2.
-fn last_replica_channel(snapshot: &mut Snapshot) -> &mut crate::model::replica::ReplicationChannel {
+fn last_replica_channel(
+    snapshot: &mut Snapshot,
+) -> &mut crate::model::replication::replica::ReplicationChannel {
     &mut server_report_mut(snapshot, 2).channels[0]
 }
 
@@ -409,7 +411,10 @@ fn set_sql_error(snapshot: &mut Snapshot, code: u32) {
     stop_sql_thread(last_replica_channel(snapshot), code);
 }
 
-fn stop_sql_thread(channel: &mut crate::model::replica::ReplicationChannel, code: u32) {
+fn stop_sql_thread(
+    channel: &mut crate::model::replication::replica::ReplicationChannel,
+    code: u32,
+) {
     channel.is_sql_thread_running = false;
     channel.sql_error = Some(ServerError {
         code,

@@ -1,12 +1,12 @@
 use crate::decide::rules::kubernetes as rule;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
+use crate::model::galera::wsrep::LocalState;
 use crate::model::kubernetes::{EndpointSlice, Service};
-use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
     galera_state_mut, healthy_galera, healthy_replication, partitioned_galera, server_report_mut,
     split_brain_galera,
 };
-use crate::model::wsrep::LocalState;
 
 use super::*;
 

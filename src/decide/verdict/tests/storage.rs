@@ -1,10 +1,10 @@
 //! Storage, and what could not be read.
 
 use crate::decide::rules::{storage as rule, unreadable};
-use crate::model::disk::DiskSpace;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::kubernetes::{Claim, ContainerState, VolumeSource};
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::DiskSpace;
 use crate::model::testing::{
     healthy_galera, member_files_mut, server_report_mut, single_server_snapshot,
 };

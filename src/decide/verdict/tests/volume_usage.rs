@@ -3,9 +3,9 @@
 use crate::decide::ClusterState;
 use crate::decide::finding::NextCommand;
 use crate::decide::rules::storage as rule;
-use crate::model::file_system::FileSystemUsage;
-use crate::model::folders::FolderContents;
+use crate::model::cluster::folders::FolderContents;
 use crate::model::kubernetes::{Mount, VolumeSource};
+use crate::model::storage::file_system::FileSystemUsage;
 use crate::model::testing::{healthy_replication, member_files_mut, server_report_mut};
 
 use super::*;

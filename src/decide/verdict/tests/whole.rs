@@ -3,8 +3,8 @@
 use crate::decide::verdict::ClusterState;
 use crate::decide::{missing_facts, verdict_exit_code};
 use crate::failure::Exit;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, SqlObstacle, Why};
-use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
     fixture, galera_from_statuses, healthy_galera, healthy_replication, recorded_galera,
     server_report_mut, single_server_snapshot,

@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::server::GtidVariables;
+use crate::model::cluster::server::GtidVariables;
 use crate::model::testing::{
     gtid_variables, healthy_replication, make_unresponsive, running_server_disk, server_report_mut,
     single_server_snapshot,

@@ -8,23 +8,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::SignedDuration;
 
 use crate::decide::data_volume::data_claim_template;
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::testing::NO_OTHER_CONTROLLERS;
 use crate::decide::refusal::Refusal;
-use crate::model::disk::{ServerProcess, StateFile};
+use crate::decide::refusal::loss_token::DataLossToken;
+use crate::model::cluster::manager::ClusterManager;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
-use crate::model::grastate::Grastate;
+use crate::model::galera::grastate::Grastate;
+use crate::model::kubernetes::other_controllers::{Autoscaler, OtherControllers};
 use crate::model::kubernetes::{Mount, VolumeSource};
-use crate::model::manager::ClusterManager;
 use crate::model::names::Ordinal;
-use crate::model::other_controllers::{Autoscaler, OtherControllers};
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::{ServerProcess, StateFile};
+use crate::model::storage::volumes::{PodsByPvc, PvcDetails, StorageClass};
 use crate::model::testing::{
     galera_state_mut, healthy_galera, healthy_operator_view, healthy_replication,
     make_unresponsive, noon, running_server_disk, server_report_mut, single_server_snapshot,
     split_brain_galera, test_stateful_set,
 };
-use crate::model::volumes::{PodsByPvc, PvcDetails, StorageClass};
 
 use super::expand::{ExpansionDecision, decide_expansion, has_file_system_grown};
 use super::list::{NamespaceVolumes, VolumePosition, VolumeVerdict, list_claims};
@@ -794,7 +794,7 @@ fn the_list_shows_what_is_known_of_each_pvc() {
         seqno: Some(1),
         safe_to_bootstrap: Some(false),
     };
-    let files = crate::model::disk::DataDirState {
+    let files = crate::model::storage::disk::DataDirState {
         grastate: StateFile::Parsed(state),
         process: ServerProcess::NotRunning,
         ..running_server_disk(None)

@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use uuid::Uuid;
 
-use crate::decide::loss_token::DataLossToken;
-use crate::model::disk::{DataDirState, ServerProcess, StateFile};
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::model::fact::{Fact, Why};
-use crate::model::grastate::Grastate;
-use crate::model::gvwstate::Gvwstate;
+use crate::model::galera::grastate::Grastate;
+use crate::model::galera::gvwstate::Gvwstate;
 use crate::model::names::Ordinal;
+use crate::model::storage::disk::{DataDirState, ServerProcess, StateFile};
+use crate::model::storage::volumes::PvcDetails;
 use crate::model::testing::running_server_disk;
-use crate::model::volumes::PvcDetails;
 
 use crate::decide::volumes::prune::{
     DataOnAllMembers, LeftoverDecision, LeftoverVolumes, decide_leftover,

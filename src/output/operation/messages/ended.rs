@@ -11,8 +11,8 @@ use crate::decide::operation::procedure::OperationSummary;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::failure::Exit;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 
 use super::{OperationMessages, OperationOutput, OperationReport};
 

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::stage::TestStage;
 use crate::status::galera::force_primary_component;
 
-#[path = "../../../contract/reduce.rs"]
+#[path = "../../../interface/contract/reduce.rs"]
 mod reduce;
 
 /// For one step: Galera takes 6 s to notice a network partition, and two members that join one
@@ -31,7 +31,7 @@ pub fn replication(stage: &TestStage) -> Result<()> {
 
 fn keeps(stage: &TestStage, name: &str) -> Result<()> {
     let file = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../contract")
+        .join("../interface/contract")
         .join(name);
     let text =
         fs::read_to_string(&file).with_context(|| format!("{} cannot be read", file.display()))?;

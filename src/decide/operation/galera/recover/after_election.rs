@@ -1,9 +1,9 @@
 //! The steps of a recovery once the bootstrap node is elected, or chosen by the user.
 
-use crate::decide::bootstrap_election::{
+use crate::decide::galera::bootstrap_election::{
     BootstrapEligibility, Election, ElectionCandidate, ElectionOutcome,
 };
-use crate::decide::loss_token::DataLossToken;
+use crate::decide::galera::stop_record::BootstrapNode;
 use crate::decide::operation::galera::bootstrap_sequence::{
     bootstrap_sequence_steps, cleanup_steps,
 };
@@ -17,11 +17,11 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::recover::{plan_grastate_changes, possibly_diverged_members};
-use crate::decide::stop_record::BootstrapNode;
+use crate::decide::refusal::loss_token::DataLossToken;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
 use super::compare_with_external_members;
 use super::refusals::election_impossible_refusal;

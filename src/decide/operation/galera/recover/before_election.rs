@@ -16,11 +16,11 @@ use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::recover::{RecoveryStrategy, choose_recovery_strategy};
 use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::galera::GaleraComponents;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

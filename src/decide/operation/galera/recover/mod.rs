@@ -15,20 +15,22 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::bootstrap_election::outside::{BootstrapNodeState, LastPrimaryComponent};
-use crate::decide::bootstrap_election::{Election, elect_from_files};
+use crate::decide::galera::bootstrap_election::outside::{
+    BootstrapNodeState, LastPrimaryComponent,
+};
+use crate::decide::galera::bootstrap_election::{Election, elect_from_files};
 use crate::decide::manager::declared_member_count;
 use crate::decide::operation::galera::scaled_to_zero::pvcs_outside_range;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::recover::{
     RecoveryStrategy, are_all_members_synced, choose_recovery_strategy, plan_grastate_changes,
 };
-use crate::model::disk::DataDirState;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::grastate::Grastate;
+use crate::model::galera::grastate::Grastate;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::DataDirState;
 
 use self::after_election::steps_after_election;
 use self::before_election::decide_before_election;
@@ -43,6 +45,7 @@ use super::outside_members::ExternalMembersComparison;
 use super::progress::{BootstrapProgress, RecoveryProgress};
 use super::recovery_obstacles::refuse_unsafe_recovery;
 use super::{hold_traffic, outside_members, scaled_to_zero};
+use crate::decide::galera::stop_record::{BootstrapNode, ClusterStopRecord};
 use crate::decide::operation::galera::init_containers;
 use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::action::Action;
@@ -51,7 +54,6 @@ use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
-use crate::decide::stop_record::{BootstrapNode, ClusterStopRecord};
 
 pub fn begin_recovery(
     request: &RecoveryRequest,

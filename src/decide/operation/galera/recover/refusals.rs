@@ -1,7 +1,7 @@
 //! The refusals of a recovery that cannot begin, or cannot elect a member.
 
-use crate::decide::bootstrap_election::outside::ExternalMemberConflict;
-use crate::decide::bootstrap_election::{
+use crate::decide::galera::bootstrap_election::outside::ExternalMemberConflict;
+use crate::decide::galera::bootstrap_election::{
     BootstrapEligibility, Disqualification, Election, ElectionCandidate, NoElectionReason,
     ReportedPosition,
 };
@@ -10,8 +10,8 @@ use crate::decide::operation::galera::progress::RecoveryProgress;
 use crate::decide::recover::RecoveryStrategy;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use std::collections::BTreeSet;
 
 /// Whether no data directory has a Galera state file: the servers replicated in another way, or not

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::bootstrap_election::outside::is_in_primary_component;
-use crate::decide::component::verify_component_allowing_external_members;
 use crate::decide::data_volume::member_count_from_claims;
+use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::galera::bootstrap_election::outside::is_in_primary_component;
+use crate::decide::galera::component::verify_component_allowing_external_members;
 use crate::decide::operation::galera::chosen_bootstrap_node::RecoveryRequest;
-use crate::decide::wait_reason::WaitReason;
-use crate::model::galera::GaleraComponents;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::outside::{MembersOutsideStatefulSet, OtherStatefulSet};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::{Ordinal, Target};
-use crate::model::outside::{MembersOutsideStatefulSet, OtherStatefulSet};
-use crate::model::snapshot::Snapshot;
 
 /// The recovery of the cluster from the members of one StatefulSet.
 #[derive(Clone, Debug)]

@@ -1,8 +1,8 @@
 use super::*;
 use crate::decide::operation::galera::outside_members::external_members_in_last_view;
 use crate::model::fact::Fact;
+use crate::model::galera::wsrep::ViewMember;
 use crate::model::testing::{galera_state_mut, healthy_galera};
-use crate::model::wsrep::ViewMember;
 
 fn refusal_code(change: impl Fn(&mut Snapshot)) -> Option<&'static str> {
     let mut snapshot = healthy_galera();

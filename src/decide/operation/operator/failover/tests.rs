@@ -4,10 +4,10 @@ use crate::decide::operation::operator_settings::RESUME_OPERATOR_STEP_ID;
 use crate::decide::operation::testing::{
     NewOperation, begin_test_operation, default_intent, try_begin_operation,
 };
+use crate::model::cluster::manager::ClusterManager;
 use crate::model::fact::Fact;
-use crate::model::manager::ClusterManager;
 use crate::model::operator::OperatorControls;
-use crate::model::operator_version::OperatorDeployment;
+use crate::model::operator::operator_version::OperatorDeployment;
 use crate::model::testing::{
     make_unresponsive, noon, operator_managed_galera, operator_managed_replication,
     operator_view_mut, point_writer_service_at, running_channel_from, server_report_mut,

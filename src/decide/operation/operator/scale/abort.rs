@@ -12,10 +12,10 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::operator::MariaDbObject;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
 use super::{
     OPERATOR_BUSY_TIMEOUT, OperatorScale, cancel_scale_step, checks, delete_backup_claim_step,

@@ -3,6 +3,7 @@
 //! directory, or on the data of an earlier replica.
 
 use crate::decide::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad};
+use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::manager::conditions::describe_condition;
 use crate::decide::manager::replica_backup::{
     missing_backup_template_refusal, scale_out_backup, scale_out_backup_claim,
@@ -13,13 +14,12 @@ use crate::decide::operation::checks::gates::reasons_against_stop;
 use crate::decide::operation::scale::steps::format_pod_names;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::decide::wait_reason::WaitReason;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::Why;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::operator::MariaDbObject;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::OperatorScale;
 

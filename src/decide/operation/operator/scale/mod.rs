@@ -17,6 +17,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::manager;
 use crate::decide::manager::conditions::{operator_busy_reasons, scale_blockers};
 use crate::decide::manager::replica_backup::{
@@ -42,13 +44,11 @@ use crate::decide::operation::scale::completion;
 use crate::decide::operation::scale::steps::{format_member_count, format_pod_names};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::decide::stop_record::ClusterStopRecord;
-use crate::decide::wait_reason::WaitReason;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::operator::MariaDbObject;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
 /// How long to wait while mariadb-operator is busy, for example with a rollout or a switchover, or
 /// has not processed the latest spec yet.

@@ -29,12 +29,12 @@ use crate::decide::operation::scale::{
 };
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::member_lookup::member_pod;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject};
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 
 use super::{busy_operator_refusal, checks, decide_against_scale};
 

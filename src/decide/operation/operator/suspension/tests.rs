@@ -1,6 +1,6 @@
 use super::*;
+use crate::model::cluster::manager::{ClusterManager, OperatorObjects};
 use crate::model::fact::Fact;
-use crate::model::manager::{ClusterManager, OperatorObjects};
 use crate::model::operator::{Condition, MaintenanceMode};
 use crate::model::testing::{
     galera_state_mut, healthy_galera, healthy_operator_view, make_unresponsive, noon,
@@ -68,8 +68,10 @@ fn an_operator_that_considers_a_running_cluster_lost_stays_suspended_until_all_a
 
     let mut joining = suspended_galera_cluster(Some(false));
     let status = &mut galera_state_mut(&mut joining, 1).status;
-    (status.local_state, status.state_comment) =
-        (crate::model::wsrep::LocalState::Joined, "Joined".to_owned());
+    (status.local_state, status.state_comment) = (
+        crate::model::galera::wsrep::LocalState::Joined,
+        "Joined".to_owned(),
+    );
     let refusal = refusal_of_unsuspend(&joining).expect("a refusal");
     assert!(
         refusal.summary.contains("considers db lost") && refusal.evidence == ["db-1 is Joined"],

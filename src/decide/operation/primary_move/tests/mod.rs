@@ -4,9 +4,9 @@ mod variants;
 
 use super::*;
 use crate::decide::operation::plan::StartedStep;
+use crate::model::cluster::server::ReplicaHost;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{POD_NAME_LABEL, Service};
-use crate::model::server::ReplicaHost;
 use crate::model::testing::{healthy_replication, make_unresponsive, noon, server_report_mut};
 
 /// db-0 is the primary, and a Service selects only this pod.

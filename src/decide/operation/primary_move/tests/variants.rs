@@ -5,9 +5,9 @@ use super::{cluster_with_primary_service, move_to_db1, remaining_step_ids};
 use crate::decide::operation::primary_move::routing::{RoleLabelChange, pending_label_changes};
 use crate::decide::operation::primary_move::*;
 use crate::decide::operation::scale::datadir_if_copyable;
-use crate::model::binary_log::BinlogStart;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{POD_INDEX_LABEL, POD_NAME_LABEL, RoleLabel};
+use crate::model::replication::binary_log::BinlogStart;
 use crate::model::testing::server_report_mut;
 
 fn cluster_with_selector(key: &str, value: &str) -> Snapshot {

@@ -12,8 +12,8 @@ use crate::decide::operation::operator_settings::wait_for_operator_object;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Step};
-use crate::model::quantity::Quantity;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::storage::quantity::Quantity;
 
 use super::claim_template_size_below;
 

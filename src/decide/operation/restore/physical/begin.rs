@@ -3,25 +3,25 @@
 use uuid::Uuid;
 
 use crate::decide::backup::logs::ReplayStartPoint;
+use crate::decide::backup::route::MemberTrafficEncryption;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::manager;
 use crate::decide::operation::checks::standby::refuse_restore_into_standby;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
-use crate::decide::route::MemberTrafficEncryption;
 use crate::decide::rules::restore as rules;
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
-use crate::decide::stop_record::ClusterStopRecord;
 use crate::model::backup::{BackupCreationMethod, BackupDescription};
+use crate::model::cluster::folders::is_same_path;
+use crate::model::cluster::galera::{GaleraComponents, UnconfirmedMemberKind};
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::{SqlObstacle, Why};
-use crate::model::folders::is_same_path;
-use crate::model::galera::{GaleraComponents, UnconfirmedMemberKind};
 use crate::model::kubernetes::NodeReady;
-use crate::model::member_lookup::responding_server;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
 use crate::model::version::Version;
 
 use super::obstacle::PhysicalRestoreObstacle;

@@ -22,12 +22,13 @@ use crate::decide::finding::NextCommand;
 use crate::decide::manager;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::rules::backup::ARCHIVE_AHEAD;
-use crate::model::disk::{DataDirState, StateFile};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::{DataDirState, StateFile};
 
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::goal::Goal;
 use crate::decide::operation::checks::gates::should_delete_pod;
 use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
@@ -41,7 +42,6 @@ use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
-use crate::decide::stop_record::ClusterStopRecord;
 
 use crate::decide::operation::plan::physical_restore::{
     PhysicalRestoreAction, RestorePoint, RestoreVolumes,

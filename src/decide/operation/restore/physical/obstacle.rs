@@ -1,8 +1,8 @@
 //! What can prevent a physical restore.
 
 use crate::decide::backup::logs::BinlogReplayError;
+use crate::model::cluster::folders::{DataNotOnOnePvc, FolderContents};
 use crate::model::fact::Why;
-use crate::model::folders::{DataNotOnOnePvc, FolderContents};
 use crate::model::version::Version;
 
 /// Why the files of a cluster cannot be replaced by those of a backup.

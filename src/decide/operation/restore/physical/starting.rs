@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::decide::galera::stop_record::BootstrapNode;
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, make_writable_step, verify_replicas_follow,
 };
@@ -22,14 +23,13 @@ use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision
 use crate::decide::operation::plan::{Decision, Step};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::CHANGED_OUTSIDE;
-use crate::decide::stop_record::BootstrapNode;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::Why;
-use crate::model::member_lookup::responding_server;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::replica::ReplicationChannel;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
+use crate::model::replication::replica::ReplicationChannel;
 
 /// The id of the first step that starts servers on the new data.
 const START_SERVERS_STEP_ID: &str = "start on the new data";

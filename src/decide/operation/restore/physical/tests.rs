@@ -1,7 +1,7 @@
 use super::*;
 use crate::decide::refusal::Refusal;
+use crate::model::cluster::folders::FolderContents;
 use crate::model::fact::Fact;
-use crate::model::folders::FolderContents;
 use crate::model::testing::{
     fixture, galera_from_statuses, healthy_galera, healthy_replication, make_unresponsive, noon,
     operator_managed_replication, operator_view_mut, physical_backup_of_db_1, server_report_mut,

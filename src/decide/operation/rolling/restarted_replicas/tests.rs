@@ -1,5 +1,5 @@
 use super::*;
-use crate::decide::wait_reason::WaitReason;
+use crate::decide::evidence::wait_reason::WaitReason;
 use crate::model::testing::{healthy_replication, member_files_mut, server_report_mut};
 
 const TOPOLOGY: ExpectedTopology = ExpectedTopology::Replication {

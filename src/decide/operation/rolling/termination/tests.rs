@@ -12,10 +12,10 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::pod_termination::PodTermination;
 use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
 use crate::model::kubernetes::{ContainerState, ContainerTermination, NodeReady, Pod};
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::testing::{healthy_galera, noon};
 
 /// The time `seconds` after the deletion of the pod was requested.

@@ -21,11 +21,11 @@ use crate::decide::manager::is_mariadb_object_unreadable;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::member_lookup::responding_server;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 use crate::model::version::{Version, version_from_image_tag};
 
 use super::pod_labels::PodLabelsToRestore;
@@ -34,6 +34,7 @@ use super::restarted_primary::{
 };
 use super::restarted_replicas::WritableReplicas;
 use super::termination::refuse_if_pod_was_killed;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::decide::operation::checks::gates::{refuse_if_bootstrapped_alone, wait_for_controller};
 use crate::decide::operation::operator_settings::{
@@ -46,12 +47,11 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::primary_move::WRITE_OUTAGE_TIMEOUT;
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
-use crate::decide::stop_record::ClusterStopRecord;
 
+use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::manager::rollout::{
     RolloutSettings, ensure_partition_is_respected, unapplied_rollout_change,
 };
-use crate::decide::wait_reason::WaitReason;
 use planner::UpgradePlanner;
 use pods::{
     has_newest_pod_template, outdated_pods, pods_failing_to_start, pods_with_new_image,

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::binary_log_setup::lacks_binary_log;
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, POD_STARTUP_TIMEOUT, permanent_start_failure,
@@ -16,10 +15,11 @@ use crate::decide::operation::primary_move::PrimaryMoveError;
 use crate::decide::operation::primary_move::PromotionObstacle;
 use crate::decide::operation::rolling::restarted_replicas::refuse_if_replica_is_broken;
 use crate::decide::refusal::Refusal;
+use crate::decide::replication::binary_log_setup::lacks_binary_log;
 use crate::decide::rules::operations as rules;
-use crate::model::member_lookup::responding_server;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;
 
 use super::Upgrade;

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::decide::data_volume::node_holding_data;
-use crate::decide::exit::database_container;
+use crate::decide::evidence::exit::database_container;
 use crate::decide::finding::Severity;
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::verdict::compute_verdict_ignoring_sessions;
-use crate::model::galera::GaleraComponents;
+use crate::model::cluster::galera::GaleraComponents;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::external_replica_count;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::Pod;
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::replication_source::external_replica_count;
-use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;
 
 use super::{Upgrade, stages, versions};

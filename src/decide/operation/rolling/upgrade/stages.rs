@@ -2,9 +2,9 @@
 //! The StatefulSet of the primary comes last, because a replica must not be older than its primary
 //! (safety D3).
 
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::kubernetes::StatefulSet;
-use crate::model::snapshot::Snapshot;
-use crate::model::topology::{ReplicationPrimary, Topology};
 
 use super::pods::{has_newest_pod_template, runs_image};
 use super::{Upgrade, UpgradeRequest};

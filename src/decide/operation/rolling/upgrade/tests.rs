@@ -11,11 +11,11 @@ use crate::decide::operation::plan::Decision;
 use crate::decide::operation::plan::action_results::ImageTestResult;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::procedure::Procedure;
+use crate::model::cluster::manager::ClusterManager;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
 use crate::model::kubernetes::UpdateStrategy;
-use crate::model::manager::ClusterManager;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
     healthy_galera, healthy_operator_view, healthy_replication, noon, server_report_mut,
 };

@@ -2,9 +2,9 @@
 
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::model::member_lookup::responding_server;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;
 
 use super::Upgrade;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::disk::{ServerProcess, StateFile};
+use crate::model::storage::disk::{ServerProcess, StateFile};
 use crate::model::testing::running_server_disk;
 
 #[test]

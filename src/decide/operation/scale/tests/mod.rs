@@ -18,17 +18,17 @@ use crate::decide::operation::plan::StartedStep;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::scale::ExistingVolumePolicy;
 use crate::decide::operation::testing::{self, NewOperation};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
+use crate::model::galera::quorum::Quorum;
+use crate::model::galera::wsrep::LocalState;
 use crate::model::kubernetes::Claim;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::quorum::Quorum;
-use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
     galera_state_mut, healthy_galera, healthy_replication, noon, partitioned_galera, running_pod,
     server_report_mut, single_server_snapshot, zero_uuid_galera,
 };
-use crate::model::wsrep::LocalState;
 
 fn scale_to(replicas: u32) -> Intent {
     Intent::Scale(ScaleRequest {
@@ -474,7 +474,7 @@ fn members_come_one_by_one() {
     let data_dir = Fact::Unknown(Why::NotRunning("no pod".to_owned()));
     snapshot.members.insert(
         Ordinal::new(3),
-        crate::model::snapshot::Member {
+        crate::model::cluster::snapshot::Member {
             pod: None,
             server,
             data_dir,

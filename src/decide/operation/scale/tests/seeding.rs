@@ -11,9 +11,9 @@ use crate::decide::operation::scale::claim_manifest::{
     CREATED_BY_ANNOTATION, build_claim_manifest,
 };
 use crate::decide::operation::scale::seeding::delete_unused_claims_steps;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::ordinal_range::OrdinalRange;
-use crate::model::snapshot::Snapshot;
 use crate::model::testing::{healthy_replication, server_report_mut};
 
 fn stateful_set_json() -> Value {

@@ -6,7 +6,6 @@ use super::{
     aborting_after, claims_mut, next_plan, scale_to, scale_to_five_with, step_ids, try_begin_scale,
     with_leftover_volumes,
 };
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::decide_operation;
 use crate::decide::operation::lifecycle::abort::drop_unavailable_commands;
 use crate::decide::operation::lifecycle::journal::Operation;
@@ -18,15 +17,16 @@ use crate::decide::operation::scale::galera_volumes::{
     RunningGaleraMembers, VolumeComparison, compare_volume, delete_claim_step,
 };
 use crate::decide::recover::elect_among_stopped_members;
-use crate::model::disk::{DataDirState, StateFile};
+use crate::decide::refusal::loss_token::DataLossToken;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
-use crate::model::grastate::Grastate;
-use crate::model::gvwstate::Gvwstate;
+use crate::model::galera::grastate::Grastate;
+use crate::model::galera::gvwstate::Gvwstate;
+use crate::model::galera::position::GaleraPosition;
+use crate::model::galera::recovered::{RecoveredBy, RecoveredPosition};
 use crate::model::kubernetes::Mount;
 use crate::model::names::Ordinal;
-use crate::model::position::GaleraPosition;
-use crate::model::recovered::{RecoveredBy, RecoveredPosition};
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::{DataDirState, StateFile};
 use crate::model::testing::{galera_state_mut, healthy_galera, noon, running_server_disk};
 
 #[test]

@@ -1,11 +1,11 @@
 //! Compares what a failover would lose now with what the user has accepted.
 
 use super::election::incomparable_replicas;
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::plan::action::PrimaryMove;
-use crate::model::gtid::ErrantRange;
+use crate::decide::refusal::loss_token::DataLossToken;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::gtid::ErrantRange;
 
 /// The token for transactions that the replica `pod` has received, and the new primary lacks.
 pub(super) fn range_token(pod: &str, gtids: &ErrantRange) -> DataLossToken {

@@ -2,23 +2,23 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::disputed_primary::make_read_only_command;
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::primary_move::{
     own_errant_transactions, replication_source_host_name, why_cannot_replicate_from,
     why_data_may_differ,
 };
 use crate::decide::refusal::Refusal;
+use crate::decide::refusal::loss_token::DataLossToken;
+use crate::decide::replication::disputed_primary::make_read_only_command;
 use crate::decide::rules::primary as rules;
-use crate::model::gtid::{ErrantRange, Gtid, GtidList, GtidState};
-use crate::model::member_lookup::responding_server;
-use crate::model::names::Ordinal;
-use crate::model::replication_source::{
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::{
     ReplicationSource, position_after_relay_log, received_gtid_position, resolve_channel_source,
     service_for_host, upstream_channel,
 };
-use crate::model::server::Server;
-use crate::model::snapshot::Snapshot;
+use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::names::Ordinal;
+use crate::model::replication::gtid::{ErrantRange, Gtid, GtidList, GtidState};
 
 use super::accepted_losses::range_token;
 use super::fencing::must_be_fenced;

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use crate::decide::exit::{ServerAvailability, database_container, server_availability};
+use crate::decide::evidence::exit::{ServerAvailability, database_container, server_availability};
 use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::recover::find_server_down_proof;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary as rules;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::upstream_channel;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::{ContainerState, Node, NodeReady, OUT_OF_SERVICE_TAINT};
-use crate::model::member_lookup::responding_server;
 use crate::model::names::Ordinal;
-use crate::model::replica::{IoThreadState, ReplicationChannel, ServerError};
-use crate::model::replication_source::upstream_channel;
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::replica::{IoThreadState, ReplicationChannel, ServerError};
 
 /// Refuses a promotion if the old primary may still be running on its pod's node. `next_command` is
 /// the command to suggest for retrying.

@@ -1,14 +1,14 @@
 //! Tells a primary that hangs from one that works, and that only the plugin cannot query.
 
+use crate::decide::evidence::witnesses::proof_of_life;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::PRIMARY_NOT_PROVEN_DOWN;
-use crate::decide::witnesses::proof_of_life;
-use crate::model::gtid::GtidList;
+use crate::model::cluster::sessions::MemberSessions;
+use crate::model::cluster::sessions::waits::{LONG_COMMIT_WAIT, WaitCause};
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::testimony::SignOfLife;
 use crate::model::names::Ordinal;
-use crate::model::sessions::MemberSessions;
-use crate::model::sessions::waits::{LONG_COMMIT_WAIT, WaitCause};
-use crate::model::snapshot::Snapshot;
-use crate::model::testimony::SignOfLife;
+use crate::model::replication::gtid::GtidList;
 
 /// Why a primary that cannot be queried may be working. `None` if its failure is confirmed.
 pub(super) fn why_primary_may_work(snapshot: &Snapshot, from: Ordinal) -> Option<String> {

@@ -16,10 +16,10 @@ mod tests;
 
 use std::time::Duration;
 
-use crate::decide::exit::{ServerAvailability, server_availability};
+use crate::decide::evidence::exit::{ServerAvailability, server_availability};
+use crate::decide::evidence::witnesses::proof_of_life;
 use crate::decide::finding::{NextCommand, Rule};
 use crate::decide::goal::Goal;
-use crate::decide::loss_token::DataLossToken;
 use crate::decide::operation::checks::expected_topology::permanent_start_failure;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
@@ -29,19 +29,19 @@ use crate::decide::operation::primary_move::{
     PrimaryMoveError, PrimaryMoveWaitReason, WRITE_OUTAGE_TIMEOUT,
 };
 use crate::decide::refusal::Refusal;
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::rules::operations::UNSUPPORTED_TOPOLOGY;
 use crate::decide::rules::primary::{NO_PROMOTABLE_REPLICA, PRIMARY_RESPONDS, PROMOTION_MAY_LOSE};
-use crate::decide::witnesses::proof_of_life;
-use crate::model::fact::{SqlObstacle, Why};
-use crate::model::member_lookup::responding_server;
-use crate::model::names::Ordinal;
-use crate::model::replica::IoThreadState;
-use crate::model::replication_source::{
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::{
     position_after_relay_log, service_for_host, upstream_channel,
 };
-use crate::model::snapshot::Snapshot;
-use crate::model::testimony::SignOfLife;
-use crate::model::topology::{ReplicationPrimary, Topology};
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::testimony::SignOfLife;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
+use crate::model::fact::{SqlObstacle, Why};
+use crate::model::names::Ordinal;
+use crate::model::replication::replica::IoThreadState;
 
 use super::{
     FailedPrimary, Switchover, SwitchoverMethod, SwitchoverRequest, attach, no_primary_refusal,

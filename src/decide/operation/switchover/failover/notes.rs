@@ -7,11 +7,11 @@ use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::plan::action::PrimaryMove;
 use crate::decide::operation::primary_move::{own_errant_transactions, why_cannot_replicate_from};
 use crate::decide::operation::switchover::{FailedPrimary, Switchover};
-use crate::model::gtid::GtidList;
-use crate::model::member_lookup::responding_server;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::replication_source::upstream_channel;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::replication_source::upstream_channel;
-use crate::model::snapshot::Snapshot;
+use crate::model::replication::gtid::GtidList;
 
 use super::InterruptedOperation;
 use super::election::writable_replicas;

@@ -2,12 +2,12 @@
 
 use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::plan::action::PrimaryMove;
-use crate::decide::primary_services::services_in_snapshot;
-use crate::model::activity::ReplicatedEvents;
+use crate::decide::replication::primary_services::services_in_snapshot;
+use crate::model::cluster::activity::ReplicatedEvents;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::writer_service::is_set_of_primary;
 use crate::model::fact::Fact;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::Snapshot;
-use crate::model::writer_service::is_set_of_primary;
 
 const MAX_LISTED_EVENTS: usize = 5;
 

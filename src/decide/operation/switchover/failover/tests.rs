@@ -1,12 +1,12 @@
 use super::*;
-use crate::model::activity::ReplicatedEvents;
-use crate::model::binary_log::BinlogStart;
+use crate::model::cluster::activity::ReplicatedEvents;
+use crate::model::cluster::sessions::ServerSessions;
+use crate::model::cluster::sessions::testing::{INSERT, running};
+use crate::model::cluster::testimony::Testimony;
 use crate::model::fact::Fact;
 use crate::model::kubernetes::{ContainerState, NodeReady};
-use crate::model::replica::ServerError;
-use crate::model::sessions::ServerSessions;
-use crate::model::sessions::testing::{INSERT, running};
-use crate::model::testimony::Testimony;
+use crate::model::replication::binary_log::BinlogStart;
+use crate::model::replication::replica::ServerError;
 use crate::model::testing::{
     healthy_replication, make_unresponsive, member_files_mut, server_report_mut,
 };

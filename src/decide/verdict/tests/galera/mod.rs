@@ -1,21 +1,21 @@
 use crate::decide::rules::galera as rule;
 use crate::decide::verdict::ClusterState;
-use crate::model::bootstrap_switch::ScriptedBootstrap;
-use crate::model::disk::{ServerProcess, SstProcess, StateFile, TransferSide};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, SqlObstacle, Why};
-use crate::model::grastate::Grastate;
+use crate::model::galera::bootstrap_switch::ScriptedBootstrap;
+use crate::model::galera::grastate::Grastate;
+use crate::model::galera::position::GaleraPosition;
+use crate::model::galera::recovered::LastStartOutcome;
+use crate::model::galera::wsrep::{ClusterStatus, LocalState};
 use crate::model::kubernetes::{ContainerState, Event, PodManagement, Probe, ProbeHandler};
 use crate::model::kubernetes::{Mount, VolumeSource};
 use crate::model::names::Ordinal;
-use crate::model::position::GaleraPosition;
-use crate::model::recovered::LastStartOutcome;
-use crate::model::snapshot::Snapshot;
+use crate::model::storage::disk::{ServerProcess, SstProcess, StateFile, TransferSide};
 use crate::model::testing::{
     fixture, galera_from_statuses, galera_state_mut, healthy_galera, healthy_replication,
     member_files_mut, partitioned_galera, recorded_galera, server_report_mut,
     single_server_snapshot, split_brain_galera, zero_uuid_galera,
 };
-use crate::model::wsrep::{ClusterStatus, LocalState};
 
 use super::*;
 

@@ -2,17 +2,17 @@ mod cases;
 
 pub(super) use cases::manager_cases;
 
+use crate::model::cluster::manager::ClusterManager;
+use crate::model::galera::wsrep::ClusterStatus;
 use crate::model::kubernetes::{Claim, RoleLabel, Service, UpdateStrategy};
-use crate::model::manager::ClusterManager;
+use crate::model::operator::operator_version::OperatorDeployment;
 use crate::model::operator::{
     BackupKind, BackupRun, BackupRunState, ClusterMode, Condition, OperatorBackup,
 };
-use crate::model::operator_version::OperatorDeployment;
 use crate::model::testing::{
     galera_state_mut, healthy_galera, healthy_operator_view, healthy_replication,
     managing_operator_mut, member_files_mut, operator_view_mut, server_report_mut,
 };
-use crate::model::wsrep::ClusterStatus;
 
 use super::*;
 
@@ -343,11 +343,12 @@ fn a_certificate_in_a_container_is_reported_by_its_own_validity() {
     let codes_for = |starts: i64, ends: i64| {
         let mut snapshot = healthy_galera();
         let path = "/etc/mysql/tls/server.pem".to_owned();
-        member_files_mut(&mut snapshot, 1).certificate = Some(crate::model::disk::Certificate {
-            path,
-            not_before: time_at(starts),
-            not_after: time_at(ends),
-        });
+        member_files_mut(&mut snapshot, 1).certificate =
+            Some(crate::model::storage::disk::Certificate {
+                path,
+                not_before: time_at(starts),
+                not_after: time_at(ends),
+            });
         warning_codes(&snapshot)
     };
 

@@ -1,0 +1,134 @@
+//! Changes the settings of a running server.
+
+use std::time::Duration;
+
+pub use crate::api::sql::connection::SqlConnection;
+use crate::api::writes::ChangeFailure;
+use crate::api::{Api, PodRef};
+
+use super::events::disable_events;
+use crate::carry_out::in_pod::{build_sql_script, run_script};
+
+/// The time limit for `mariadb-upgrade`, which checks every table.
+const UPGRADE_TIMEOUT: Duration = Duration::from_secs(1800);
+/// Sets a short lock wait timeout for `SET GLOBAL read_only`. While that statement waits for a
+/// client's `LOCK TABLES`, it blocks all other writes. The timeout (error 1205) is shorter than
+/// this program's own, so the statement cannot take effect after the program has given up.
+pub const SHORT_LOCK_WAIT_SQL: &str = "SET SESSION lock_wait_timeout = 3";
+/// How long `SET GLOBAL read_only` may still take effect after its response was lost.
+pub const MAX_READ_ONLY_DELAY: Duration = Duration::from_secs(3);
+/// The time limit for a connection and a few statements.
+const STATEMENTS_TIMEOUT: Duration = Duration::from_secs(20);
+
+const ER_WRONG_ARGUMENTS: u32 = 1210;
+
+const UPGRADE_SCRIPT: &str = include_str!("convert.sh");
+
+/// Runs `mariadb-upgrade` in the database container of `pod`. It can be repeated without harm.
+pub async fn run_mariadb_upgrade(
+    api: &Api,
+    pod: &PodRef,
+    datadir: &str,
+) -> Result<(), ChangeFailure> {
+    let script = build_sql_script(api, pod, &[("home", datadir)], &[UPGRADE_SCRIPT], "convert");
+    let result = run_script(api, pod, script.as_bytes(), UPGRADE_TIMEOUT).await;
+    result
+        .map(drop)
+        .map_err(|error| error.into_change_failure(&format!("mariadb-upgrade in {}", pod.name)))
+}
+
+pub async fn make_writable(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure> {
+    execute_idempotent(api, pod, &["SET GLOBAL read_only = OFF"]).await
+}
+
+pub async fn reset_binary_log(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure> {
+    execute_idempotent(api, pod, &["RESET MASTER"]).await
+}
+
+/// Sets `pc.weight` of the Galera member in `pod`.
+pub async fn set_galera_weight(api: &Api, pod: &PodRef, weight: u32) -> Result<(), ChangeFailure> {
+    let by_options = format!("SET GLOBAL wsrep_provider_options = 'pc.weight={weight}'");
+    match execute_idempotent(api, pod, &[by_options]).await {
+        // With the plugin wsrep-provider, each option is a variable of its own (seen on 11.8).
+        Err(ChangeFailure::SqlError {
+            code: ER_WRONG_ARGUMENTS,
+            ..
+        }) => {
+            execute_idempotent(
+                api,
+                pod,
+                &[format!("SET GLOBAL wsrep_provider_pc_weight = {weight}")],
+            )
+            .await
+        }
+        result => result,
+    }
+}
+
+/// Sets how long the server of `pod` waits for the acknowledgement of a semi-sync replica.
+pub async fn set_semi_sync_timeout(
+    api: &Api,
+    pod: &PodRef,
+    milliseconds: u64,
+) -> Result<(), ChangeFailure> {
+    execute_idempotent(
+        api,
+        pod,
+        &[&format!(
+            "SET GLOBAL rpl_semi_sync_master_timeout = {milliseconds}"
+        )],
+    )
+    .await
+}
+
+/// Makes a former primary read-only, and disables its scheduled events.
+pub async fn demote_server(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure> {
+    with_statements_timeout(async {
+        let mut connection = SqlConnection::open(api, pod).await?;
+        connection.execute(SHORT_LOCK_WAIT_SQL).await?;
+        connection.execute("SET GLOBAL read_only = ON").await?;
+        disable_events(&mut connection).await;
+        connection.close();
+        Ok(())
+    })
+    .await
+}
+
+pub async fn make_read_only(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure> {
+    execute_idempotent(
+        api,
+        pod,
+        &[SHORT_LOCK_WAIT_SQL, "SET GLOBAL read_only = ON"],
+    )
+    .await
+}
+
+/// Runs statements that can be repeated without harm, up to the first that fails.
+pub async fn execute_idempotent(
+    api: &Api,
+    pod: &PodRef,
+    statements: &[impl AsRef<str>],
+) -> Result<(), ChangeFailure> {
+    with_statements_timeout(async {
+        let mut connection = SqlConnection::open(api, pod).await?;
+        for statement in statements {
+            connection.execute(statement.as_ref()).await?;
+        }
+        connection.close();
+        Ok(())
+    })
+    .await
+}
+
+/// Runs a few SQL statements with a time limit. After a timeout, their outcome is unknown.
+pub async fn with_statements_timeout(
+    work: impl Future<Output = Result<(), ChangeFailure>>,
+) -> Result<(), ChangeFailure> {
+    match tokio::time::timeout(STATEMENTS_TIMEOUT, work).await {
+        Ok(result) => result,
+        Err(_) => Err(ChangeFailure::OutcomeUnknown(format!(
+            "no response within {} s",
+            STATEMENTS_TIMEOUT.as_secs()
+        ))),
+    }
+}

@@ -1,0 +1,6 @@
+//! How far a check can be relied on.
+
+pub mod exit;
+pub mod stability;
+pub mod wait_reason;
+pub mod witnesses;

@@ -1,0 +1,7 @@
+//! Decisions about Galera that findings and operations share.
+
+pub mod bootstrap_election;
+pub mod bootstrap_switch;
+pub mod component;
+pub mod grastate_report;
+pub mod stop_record;

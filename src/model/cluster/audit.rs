@@ -1,0 +1,80 @@
+//! What `doctor` reads in addition to a snapshot.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use crate::model::fact::Fact;
+use crate::model::kubernetes::Node;
+use crate::model::kubernetes::disruption::DisruptionBudget;
+use crate::model::kubernetes::other_controllers::OtherControllers;
+use crate::model::names::Ordinal;
+use crate::model::schedule::BackupCronJob;
+
+/// The configuration of one cluster, as far as a snapshot does not contain it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct AuditFacts {
+    /// The definition of each StatefulSet of the cluster, by name.
+    pub definitions: Fact<BTreeMap<String, SetDefinition>>,
+    /// The memory limit of each server that has one, in bytes. It is read from the pod, because a
+    /// `LimitRange` does not show in the template.
+    pub memory_limits: Fact<BTreeMap<Ordinal, u64>>,
+    pub budgets: Fact<Vec<DisruptionBudget>>,
+    /// All nodes, also those without a member.
+    pub nodes: Fact<Vec<Node>>,
+    pub backup_cron_jobs: Fact<Vec<BackupCronJob>>,
+    /// The global variables of each server that responds.
+    pub variables: BTreeMap<Ordinal, Fact<GlobalVariables>>,
+    /// The tables that are not InnoDB tables with a primary key. They are read only for Galera.
+    pub unusual_tables: Fact<UnusualTables>,
+}
+
+/// How a StatefulSet defines its pods, and what may change that definition.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SetDefinition {
+    /// `spec.template`, as the API server returned it.
+    pub pod_template: Value,
+    pub controllers: OtherControllers,
+}
+
+/// The rows of `SHOW GLOBAL VARIABLES`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GlobalVariables(pub BTreeMap<String, String>);
+
+impl GlobalVariables {
+    /// The value of a variable, or `None` if this version of the server lacks it.
+    #[must_use]
+    pub fn text(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    #[must_use]
+    pub fn number(&self, name: &str) -> Option<u64> {
+        self.text(name)?.parse().ok()
+    }
+}
+
+/// The tables of one member that are outside InnoDB, or have no primary key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnusualTables {
+    pub member: Ordinal,
+    pub tables: Vec<UnusualTable>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnusualTable {
+    pub database: String,
+    pub name: String,
+    pub engine: String,
+    /// A unique key of `NOT NULL` columns counts as a primary key, as it does for the server.
+    pub lacks_primary_key: bool,
+}
+
+/// The container of this name in a pod or a pod template, or `null`.
+#[must_use]
+pub fn container_named<'a>(pod: &'a Value, name: &str) -> &'a Value {
+    let mut containers = pod["spec"]["containers"].as_array().into_iter().flatten();
+    containers
+        .find(|container| container["name"] == name)
+        .unwrap_or(&Value::Null)
+}

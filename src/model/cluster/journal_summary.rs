@@ -1,0 +1,94 @@
+//! The part of the journal that `status` reads: an unfinished operation, a stop, the last backup.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::model::backup::LastBackup;
+use crate::model::replication::gtid::GtidList;
+
+/// The label, as `(key, value)`, on every ConfigMap that holds an operation journal.
+pub const JOURNAL_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "kubectl-mariadb");
+
+/// The part of a cluster's journal that `status` reads.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct JournalSummary {
+    #[serde(rename = "unfinished")]
+    pub unfinished_operation: Option<UnfinishedOperation>,
+    /// When and by whom the cluster was stopped with the `stop` command. `None` if it was not.
+    #[serde(rename = "stopped")]
+    pub stop_record: Option<StopRecord>,
+    /// The last backup that this program made of the cluster. It may be from an earlier StatefulSet
+    /// of the same name.
+    #[serde(rename = "backup")]
+    pub last_backup: Option<LastBackup>,
+}
+
+impl JournalSummary {
+    /// Adds what the journal of a peer StatefulSet says about the whole cluster.
+    #[must_use]
+    pub fn join_peer(self, peer: Self) -> Self {
+        let backups = self.last_backup.into_iter().chain(peer.last_backup);
+        Self {
+            unfinished_operation: self.unfinished_operation.or(peer.unfinished_operation),
+            stop_record: self.stop_record,
+            last_backup: backups.max_by_key(|backup| backup.as_of),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct UnfinishedOperation {
+    /// The operation's name in the journal, such as `stop` or `recover`.
+    #[serde(rename = "goal")]
+    pub name: String,
+    #[serde(rename = "started")]
+    pub started_at: Timestamp,
+    /// The last heartbeat of the client that runs the operation, by that client's clock.
+    #[serde(rename = "renewed")]
+    pub last_heartbeat_at: Timestamp,
+    /// The client that runs the operation, if any.
+    #[serde(rename = "holder")]
+    pub executing_client: Option<ClientIdentity>,
+}
+
+/// Identifies a client of this program, as `user@host`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClientIdentity {
+    #[serde(rename = "who")]
+    pub user_at_host: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StopRecord {
+    #[serde(rename = "at")]
+    pub stopped_at: Timestamp,
+    #[serde(rename = "by")]
+    pub stopped_by: String,
+}
+
+/// The volumes of replicas that had no data of their own when `scale` removed them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RemovedReplicas {
+    /// The generation of the StatefulSet afterwards. While it lasts, no pod has used the volumes.
+    pub generation: i64,
+    /// The primary's position when the pods were gone. They have replicated nothing beyond it.
+    pub position: GtidList,
+    pub pvc_uids: Vec<String>,
+}
+
+/// What the journal of one StatefulSet records about its peers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RecordedPeers {
+    /// The peers of an unfinished operation or of a promotion. Both interrupt replication, so the
+    /// servers may not show that they belong together.
+    pub names: BTreeSet<String>,
+    /// When the journal's last promotion began.
+    pub promoted_at: Option<Timestamp>,
+}

@@ -1,0 +1,22 @@
+//! The snapshot of a cluster, and what follows from all its members together.
+
+pub mod activity;
+pub mod audit;
+pub mod folders;
+pub mod galera;
+pub mod journal_summary;
+pub mod manager;
+pub mod member_lookup;
+pub mod outside;
+pub mod peer_sets;
+pub mod replication_source;
+pub mod server;
+pub mod sessions;
+pub mod snapshot;
+pub mod testimony;
+pub mod topology;
+pub mod transfer;
+pub mod uncreated_cluster;
+pub mod volume_contents;
+pub mod writer_service;
+pub mod written_volumes;

@@ -1,0 +1,56 @@
+//! The script that replaces the data of a replica, on real files.
+#![cfg(target_os = "linux")]
+
+use std::fs;
+use std::process::Command;
+
+const SCRIPT: &str = concat!(
+    "sync() { :; }\n",
+    include_str!("../../src/decide/helper/folders.sh"),
+    include_str!("../../src/decide/helper/files.sh"),
+    include_str!("../../src/decide/helper/seed.sh")
+);
+
+#[test]
+fn a_copy_replaces_only_the_files_of_the_server() {
+    let foreign = [
+        ".user_scripts_initialized",
+        "server key.pem",
+        "keyfile.enc",
+        "search.index",
+        "certs/ca.pem",
+        "logs/audit.log",
+    ];
+    let old = [
+        "shop/db.opt",
+        "undo001",
+        "bin.index",
+        "bin.000007",
+        "bin.state",
+        "logs/relay.index",
+        "logs/relay.000002",
+        "master-second.info",
+        "relay-log.info",
+        "binlog-000001.ibb",
+    ];
+    let copy = [
+        ".kubectl-mariadb-copied",
+        ".kubectl-mariadb-seed/mysql/db.opt",
+    ];
+    let datadir = tempfile::tempdir().unwrap();
+    let path = |name: &str| datadir.path().join(name);
+    for name in foreign.iter().chain(&old).chain(&copy) {
+        fs::create_dir_all(path(name).parent().unwrap()).unwrap();
+        fs::write(path(name), "mark").unwrap();
+    }
+
+    let mut script = Command::new("sh");
+    script.args(["-c", SCRIPT, "sh"]).arg(datadir.path());
+    let output = script.args(["place", "mark"]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    let names = foreign.into_iter().chain(old).chain(copy);
+    let remaining: Vec<&str> = names.filter(|name| path(name).exists()).collect();
+    assert_eq!(remaining, foreign);
+    assert!(path("mysql/db.opt").exists());
+}

@@ -1,0 +1,8 @@
+//! The connection to the API server, and what is sent through it.
+
+pub mod connect;
+pub mod exec;
+pub mod objects;
+pub mod oidc;
+pub mod requests;
+pub mod session;

@@ -1,0 +1,9 @@
+//! What users and scripts rely on in all commands.
+
+pub mod complete;
+pub mod contract;
+pub mod manual;
+pub mod permissions;
+pub mod prompts;
+pub mod screens;
+pub mod words;
