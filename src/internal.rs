@@ -6,7 +6,7 @@ pub mod api {
     pub use crate::api::exec::{ExecOutcome, exec_command, exec_until_line};
     pub use crate::api::flags::ConnectionFlags;
     pub use crate::api::objects::{
-        ByNamespace, NamespaceScope, PodFilter, get_nodes, get_stateful_set, is_event_about_set,
+        ByNamespace, NamespaceScope, PodFilter, get_nodes, get_workload, is_event_about_set,
         list_claims, list_endpoint_slices, list_events, list_nodes, list_pods, list_services,
         list_stateful_sets,
     };
@@ -33,8 +33,8 @@ pub mod model {
     pub use crate::model::fact::{Fact, SqlObstacle, Why};
     pub use crate::model::galera::wsrep::{ClusterStatus, LocalState};
     pub use crate::model::kubernetes::{
-        ContainerState, ContainerTermination, NodeReady, Pod, PodManagement, StatefulSet,
-        UpdateStrategy, VolumeSource,
+        ContainerState, ContainerTermination, NodeReady, Pod, PodManagement, UpdateStrategy,
+        VolumeSource, Workload,
     };
     pub use crate::model::names::{Ordinal, Target};
     pub use crate::model::operator::{BackupKind, ClusterMode, OperatorApiGroup};

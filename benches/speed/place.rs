@@ -78,7 +78,7 @@ impl Place {
         let snapshot = observe_cluster(&api, &target, depth)
             .await
             .map_err(failed)?;
-        let layout = &snapshot.objects.stateful_set.pod_layout;
+        let layout = &snapshot.target_workload().pod_layout;
         let mut nodes: Vec<String> = snapshot
             .members
             .values()

@@ -21,9 +21,7 @@ impl MariaDbDeployment {
     /// Parses a Deployment; `None` if it does not run MariaDB.
     fn from_json(object: &Value) -> Option<Self> {
         // A Deployment has the same pod template as a StatefulSet, so the same detection works.
-        raw::RawStatefulSet::deserialize(object)
-            .ok()?
-            .into_model()?;
+        raw::RawWorkload::deserialize(object).ok()?.into_model()?;
 
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let volumes = object["spec"]["template"]["spec"]["volumes"]

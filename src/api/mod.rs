@@ -101,10 +101,10 @@ impl PodRef {
     /// The container that runs the server of the member with this ordinal.
     #[must_use]
     pub fn for_member(snapshot: &Snapshot, ordinal: Ordinal) -> Self {
-        let set = snapshot.stateful_set_of(ordinal);
+        let set = snapshot.workload_of(ordinal);
         Self {
             namespace: set.namespace.clone(),
-            name: ordinal.pod_name(&set.name),
+            name: ordinal.name(),
             container: set.pod_layout.server_container.clone(),
         }
     }

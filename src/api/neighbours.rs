@@ -10,14 +10,14 @@ use serde_json::Value;
 
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::outside::{
-    NamespaceObjects, NamespacePod, Workload, WorkloadRole, mentions_arbitrator,
+    NamespaceObjects, NamespacePod, NamespaceWorkload, WorkloadRole, mentions_arbitrator,
 };
 use crate::model::fact::{Fact, Why};
 use crate::model::galera::cluster_address::ClusterAddress;
 use crate::model::names::Target;
 
 use super::objects::{
-    NamespaceScope, get_stateful_set_json, list_claims, list_objects, list_request, list_services,
+    NamespaceScope, get_workload_json, list_claims, list_objects, list_request, list_services,
 };
 use super::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
 use super::{Api, raw};
@@ -53,7 +53,7 @@ pub async fn list_namespace_objects(
     let has_all_stateful_sets = sets.is_some();
     let sets = match sets {
         Some(sets) => sets,
-        None => vec![get_stateful_set_json(api, namespace, &target.name).await?],
+        None => vec![get_workload_json(api, namespace, &target.name).await?],
     };
     // A Deployment counts only as an arbitrator, and one that is not found counts as an unread
     // member.
@@ -119,7 +119,7 @@ fn incomplete_search_failure(why: &Why) -> Failure {
 }
 
 fn runs_mariadb(set: &Value) -> bool {
-    raw::RawStatefulSet::deserialize(set).is_ok_and(|set| set.into_model().is_some())
+    raw::RawWorkload::deserialize(set).is_ok_and(|set| set.into_model().is_some())
 }
 
 /// Reads the ConfigMaps that the pod templates of these StatefulSets refer to.
@@ -157,7 +157,7 @@ fn parse_workload(
     runs_mariadb: bool,
     namespace: &str,
     config_maps: &ConfigMapDataByName,
-) -> Option<Workload> {
+) -> Option<NamespaceWorkload> {
     let pod = object.pointer("/spec/template").unwrap_or(object);
     let pod_spec = &pod["spec"];
 
@@ -186,7 +186,7 @@ fn parse_workload(
     };
 
     let service_name = object.pointer("/spec/serviceName");
-    Some(Workload {
+    Some(NamespaceWorkload {
         name: string_or_empty(&object["metadata"]["name"]),
         role,
         service_name: string_or_empty(service_name.unwrap_or(&pod_spec["subdomain"])),

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::journal_summary::JOURNAL_LABEL;
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Pod, Service, StatefulSet};
+use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Pod, Service, Workload};
 use crate::model::names::Ordinal;
 use crate::model::operator::{
     BackupKind, BackupRun, MariaDbObject, OperatorApiGroup, OperatorBackup,
@@ -79,7 +79,7 @@ impl OwnedPod {
     /// Returns the pod and its ordinal if `set` owns it. Ownership is checked by uid, because a pod
     /// of that name may belong to an older StatefulSet, or have no owner.
     #[must_use]
-    pub fn into_member_of(self, set: &StatefulSet) -> Option<(Ordinal, Pod)> {
+    pub fn into_member_of(self, set: &Workload) -> Option<(Ordinal, Pod)> {
         let ordinal = Ordinal::from_pod_name(&set.name, &self.pod.name)?;
         (self.controller_uid.as_ref() == Some(&set.uid)).then_some((ordinal, self.pod))
     }
@@ -127,7 +127,7 @@ impl PodFilter<'_> {
             Self::Ordinals { set, ordinals } => {
                 let names: Vec<String> = ordinals
                     .clone()
-                    .map(|ordinal| Ordinal::new(ordinal).pod_name(set))
+                    .map(|ordinal| Ordinal::of(set, ordinal).name())
                     .collect();
                 format!("{POD_NAME_LABEL} in ({})", names.join(","))
             }
@@ -138,16 +138,12 @@ impl PodFilter<'_> {
 }
 
 /// Reads a StatefulSet. Fails with `NotFound` if it does not exist or does not run MariaDB.
-pub async fn get_stateful_set(
-    api: &Api,
-    namespace: &str,
-    name: &str,
-) -> Result<StatefulSet, Failure> {
+pub async fn get_workload(api: &Api, namespace: &str, name: &str) -> Result<Workload, Failure> {
     let api_request = ApiRequest {
         name: Some(name),
         ..stateful_set_request("get", NamespaceScope::Namespace(namespace))
     };
-    let found: raw::RawStatefulSet =
+    let found: raw::RawWorkload =
         api.get_object(&api_request)
             .await
             .map_err(|api_error| match api_error.kind {
@@ -167,7 +163,7 @@ pub async fn get_stateful_set(
 
 /// Reads the complete JSON of a StatefulSet, from which other objects such as helper pods are
 /// built.
-pub async fn get_stateful_set_json(
+pub async fn get_workload_json(
     api: &Api,
     namespace: &str,
     name: &str,
@@ -184,17 +180,17 @@ pub async fn list_stateful_sets(
     api: &Api,
     scope: NamespaceScope<'_>,
     selector: Option<&str>,
-) -> Result<Vec<StatefulSet>, Failure> {
+) -> Result<Vec<Workload>, Failure> {
     let params = ListParams {
         label_selector: selector.map(str::to_owned),
         ..ListParams::default()
     };
-    let found: Vec<raw::RawStatefulSet> =
+    let found: Vec<raw::RawWorkload> =
         list_objects(api, &stateful_set_request("list", scope), params).await?;
 
-    let mut sets: Vec<StatefulSet> = found
+    let mut sets: Vec<Workload> = found
         .into_iter()
-        .filter_map(raw::RawStatefulSet::into_model)
+        .filter_map(raw::RawWorkload::into_model)
         .collect();
     sets.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
     Ok(sets)
@@ -319,7 +315,7 @@ pub async fn list_events(api: &Api, scope: NamespaceScope<'_>) -> Fact<ByNamespa
 
 /// Whether an event is about the StatefulSet, one of its pods or one of its PVCs.
 #[must_use]
-pub fn is_event_about_set(event: &Event, set: &StatefulSet) -> bool {
+pub fn is_event_about_set(event: &Event, set: &Workload) -> bool {
     let name = event.involved_object.rsplit('/').next().unwrap_or_default();
     name == set.name
         || Ordinal::from_pod_name(&set.name, name).is_some()

@@ -93,7 +93,7 @@ impl NamedObject {
 }
 
 #[derive(Deserialize)]
-pub(super) struct RawStatefulSet {
+pub(super) struct RawWorkload {
     metadata: ObjectMetadata,
     spec: StatefulSetSpec,
     #[serde(default)]
@@ -156,9 +156,9 @@ struct StatefulSetStatus {
     update_revision: String,
 }
 
-impl RawStatefulSet {
+impl RawWorkload {
     /// Converts to the model type; `None` if the StatefulSet does not run MariaDB.
-    pub(super) fn into_model(self) -> Option<model::StatefulSet> {
+    pub(super) fn into_model(self) -> Option<model::Workload> {
         let Self {
             mut metadata,
             spec,
@@ -191,7 +191,7 @@ impl RawStatefulSet {
         };
         let is_parallel = spec.pod_management_policy == "Parallel";
 
-        Some(model::StatefulSet {
+        Some(model::Workload {
             owner: metadata.take_controller_reference(),
             name: metadata.name,
             namespace: metadata.namespace,
@@ -222,7 +222,6 @@ impl RawStatefulSet {
             selector: spec.selector.match_labels,
             claim_template_names,
             pod_layout,
-            is_peer: false,
         })
     }
 }

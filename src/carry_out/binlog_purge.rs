@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::helper::HelperRunner;
 use super::in_pod::{PodScriptError, build_plain_script, run_script};
-use crate::api::objects::get_stateful_set_json;
+use crate::api::objects::get_workload_json;
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
@@ -66,8 +66,8 @@ impl BinlogPurger<'_> {
 
     /// Builds a helper pod with the volumes of a member.
     pub async fn plan_helper(&self, ordinal: Ordinal, kind: HelperKind) -> Result<Helper, Why> {
-        let set = self.snapshot.stateful_set_of(ordinal);
-        let object = get_stateful_set_json(self.api, &self.snapshot.target.namespace, &set.name)
+        let set = self.snapshot.workload_of(ordinal);
+        let object = get_workload_json(self.api, &self.snapshot.target.namespace, &set.name)
             .await
             .map_err(|failure| Why::Failed(failure.message))?;
         let builder = HelperBuilder {

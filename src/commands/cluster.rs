@@ -3,9 +3,7 @@
 use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::deployments::explain_unsupported_deployment;
-use crate::api::objects::{
-    NamespaceScope, PodFilter, get_stateful_set, list_pods, list_stateful_sets,
-};
+use crate::api::objects::{NamespaceScope, PodFilter, get_workload, list_pods, list_stateful_sets};
 use crate::api::secret::with_password_from_secret;
 use crate::cli::CommandLine;
 use crate::failure::{Exit, Failure, FailureKind};
@@ -123,8 +121,8 @@ pub async fn resolve_pod_to_cluster(api: &Api, named: &TargetName) -> TargetName
         ordinals: ordinal.number()..ordinal.number().saturating_add(1),
     };
     let (namesake, owner, pods) = Box::pin(futures::future::join3(
-        get_stateful_set(api, namespace, name),
-        get_stateful_set(api, namespace, set),
+        get_workload(api, namespace, name),
+        get_workload(api, namespace, set),
         list_pods(api, NamespaceScope::Namespace(namespace), &only_pod),
     ))
     .await;

@@ -234,7 +234,7 @@ pub(super) async fn read_records(
     }
 
     let mut journals = Vec::new();
-    for set in snapshot.stateful_sets() {
+    for set in snapshot.workloads() {
         let stored = StoredJournal::read(api, &snapshot.target.sibling(&set.name)).await;
         match stored.map(|stored| stored.map(|it| it.journal)) {
             Ok(None) => {}

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 use crate::api::Api;
-use crate::api::objects::get_stateful_set;
+use crate::api::objects::get_workload;
 use crate::cli::CommandLine;
 use crate::cli::sessions::TopArgs;
 use crate::failure::{Exit, Failure, FailureKind};
@@ -142,7 +142,7 @@ struct SessionWatch {
 
 impl SessionWatch {
     async fn start(api: Api, name: &TargetName, options: ObserveOptions) -> Result<Self, Failure> {
-        let set = get_stateful_set(&api, api.namespace(), name.name()).await?;
+        let set = get_workload(&api, api.namespace(), name.name()).await?;
         let selection = Box::pin(WatchSelection::for_cluster_of(&api, &set, options)).await?;
         Ok(Self {
             cluster: ClusterWatch::start(&api, &selection, options, REFRESH_INTERVAL),

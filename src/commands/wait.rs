@@ -6,7 +6,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::objects::{NamespaceScope, get_stateful_set, list_stateful_sets};
+use crate::api::objects::{NamespaceScope, get_workload, list_stateful_sets};
 use crate::api::secret::with_password_from_secret;
 use crate::cli::{self, CommandLine};
 use crate::decide::finding::Severity;
@@ -15,7 +15,7 @@ use crate::decide::wait_condition::{ConditionWaiter, WaitProgress};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::peer_sets::without_declared_peers;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::observe::ObserveOptions;
 use crate::observe::watch::{ClusterWatch, ClustersView, WatchSelection};
 use crate::output::Printer;
@@ -156,10 +156,10 @@ async fn wait_until_conditions_met(
 }
 
 /// Finds the StatefulSet that is named, or the only one of the namespace.
-async fn find_stateful_set(api: &Api, args: &cli::WaitArgs) -> Result<StatefulSet, Failure> {
+async fn find_stateful_set(api: &Api, args: &cli::WaitArgs) -> Result<Workload, Failure> {
     let namespace = api.namespace();
     if let Some(target) = &args.target {
-        return get_stateful_set(api, namespace, target.name()).await;
+        return get_workload(api, namespace, target.name()).await;
     }
 
     let sets = list_stateful_sets(api, NamespaceScope::Namespace(namespace), None).await?;

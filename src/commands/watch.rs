@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::api::Password;
 use crate::api::connect::connect;
-use crate::api::objects::{NamespaceScope, get_stateful_set, list_stateful_sets};
+use crate::api::objects::{NamespaceScope, get_workload, list_stateful_sets};
 use crate::api::secret::with_password_from_secret;
 use crate::cli::global::OutputFormat;
 use crate::cli::{self, CommandLine};
@@ -203,7 +203,7 @@ async fn select_clusters_to_watch(
 ) -> Result<WatchSelection, Failure> {
     if let Some(target) = &args.target {
         let target = resolve_pod_to_cluster(api, target).await;
-        let set = get_stateful_set(api, api.namespace(), target.name()).await?;
+        let set = get_workload(api, api.namespace(), target.name()).await?;
         return WatchSelection::for_cluster_of(api, &set, observe_options).await;
     }
 

@@ -2,7 +2,7 @@
 
 use crate::model::cluster::folders::is_within_folder;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::{Claim, StatefulSet, VolumeSource};
+use crate::model::kubernetes::{Claim, VolumeSource, Workload};
 
 /// Returns the name of the node that holds the data of a PVC.
 ///
@@ -21,15 +21,14 @@ pub fn node_holding_data<'a>(snapshot: &Snapshot, claim: &'a Claim) -> Option<&'
 /// logs or backups.
 #[must_use]
 pub fn data_claim_template(snapshot: &Snapshot) -> Option<&str> {
-    find_claim_template(&snapshot.objects.stateful_set, data_volume_name(snapshot)?)
+    find_claim_template(snapshot.target_workload(), data_volume_name(snapshot)?)
 }
 
 /// The PVC that the pod template names for the data directory.
 #[must_use]
 pub fn data_claim_in_pod_template(snapshot: &Snapshot) -> Option<&str> {
     snapshot
-        .objects
-        .stateful_set
+        .target_workload()
         .pod_layout
         .shared_pvcs_by_volume
         .get(data_volume_name(snapshot)?)
@@ -40,7 +39,7 @@ pub fn data_claim_in_pod_template(snapshot: &Snapshot) -> Option<&str> {
 /// scaled to 0. `None` if the PVCs do not show it.
 #[must_use]
 pub fn member_count_from_claims(snapshot: &Snapshot) -> Option<u32> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let claims = snapshot.objects.claims.as_result().ok()?;
     let last = claims
         .iter()
@@ -59,7 +58,7 @@ pub fn member_count_from_claims(snapshot: &Snapshot) -> Option<u32> {
 /// The name of the PVC-backed volume that holds the data directory. If no member has reported the
 /// path of that directory, the first such volume that the database container mounts is assumed.
 pub fn data_volume_name(snapshot: &Snapshot) -> Option<&str> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let datadir = snapshot
         .members
         .values()
@@ -82,7 +81,7 @@ pub fn data_volume_name(snapshot: &Snapshot) -> Option<&str> {
     Some(&mount?.volume)
 }
 
-fn find_claim_template<'a>(set: &'a StatefulSet, volume: &str) -> Option<&'a str> {
+fn find_claim_template<'a>(set: &'a Workload, volume: &str) -> Option<&'a str> {
     set.claim_template_names
         .iter()
         .find(|template| *template == volume)

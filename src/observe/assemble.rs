@@ -7,15 +7,16 @@ use jiff::Timestamp;
 use crate::model::cluster::journal_summary::RecordedPeers;
 use crate::model::cluster::manager::ClusterManager;
 use crate::model::cluster::snapshot::{ClusterObjects, Member, Snapshot};
+use crate::model::cluster::workloads::Workloads;
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::{ContainerState, Pod, StatefulSet};
+use crate::model::kubernetes::{ContainerState, Pod, Workload};
 use crate::model::names::{Ordinal, Target};
 
 /// Builds a cluster's snapshot from its StatefulSet and pods, without querying any server. Each
 /// member's server state and files start as unknown. The reason is `NotRequested` if the database
 /// container is running, and otherwise says why it is not.
 #[must_use]
-pub fn initial_snapshot(set: StatefulSet, pods: Vec<Pod>, taken_at: Timestamp) -> Snapshot {
+pub fn initial_snapshot(set: Workload, pods: Vec<Pod>, taken_at: Timestamp) -> Snapshot {
     let mut by_ordinal: BTreeMap<Ordinal, Pod> = pods
         .into_iter()
         .filter_map(|pod| Some((Ordinal::from_pod_name(&set.name, &pod.name)?, pod)))
@@ -56,10 +57,9 @@ pub fn initial_snapshot(set: StatefulSet, pods: Vec<Pod>, taken_at: Timestamp) -
             journal_summary: Fact::Unknown(Why::NotRequested),
             last_promoted_member: None,
             last_scheduled_backup: None,
-            peer_sets: Vec::new(),
             removed_replicas: Vec::new(),
             recorded_peers: RecordedPeers::default(),
-            stateful_set: set,
+            workloads: Workloads::only(set),
         },
         members,
         last_start_outcomes: BTreeMap::new(),
@@ -71,9 +71,9 @@ pub fn initial_snapshot(set: StatefulSet, pods: Vec<Pod>, taken_at: Timestamp) -
     }
 }
 
-pub(super) fn initial_member(set: &StatefulSet, ordinal: Ordinal, pod: Option<Pod>) -> Member {
+pub(super) fn initial_member(set: &Workload, ordinal: Ordinal, pod: Option<Pod>) -> Member {
     let why = match &pod {
-        None => Why::NotRunning(format!("there is no pod {}", ordinal.pod_name(&set.name))),
+        None => Why::NotRunning(format!("there is no pod {}", ordinal.name())),
         Some(pod) => reason_not_running(set, pod).map_or(Why::NotRequested, Why::NotRunning),
     };
     Member {
@@ -84,7 +84,7 @@ pub(super) fn initial_member(set: &StatefulSet, ordinal: Ordinal, pod: Option<Po
 }
 
 /// Returns why a pod's database container is not running, or `None` if it is running.
-fn reason_not_running(set: &StatefulSet, pod: &Pod) -> Option<String> {
+fn reason_not_running(set: &Workload, pod: &Pod) -> Option<String> {
     if pod.node.is_none() {
         let why = pod
             .unscheduled_reason

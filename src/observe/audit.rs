@@ -18,7 +18,7 @@ use crate::model::cluster::audit::{
 use crate::model::cluster::member_lookup::{galera_state_of, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::{Node, POD_NAME_LABEL, StatefulSet};
+use crate::model::kubernetes::{Node, POD_NAME_LABEL, Workload};
 use crate::model::names::Ordinal;
 use crate::model::storage::quantity::Quantity;
 
@@ -102,14 +102,14 @@ async fn read_definitions(
     api: &Api,
     snapshot: &Snapshot,
 ) -> Result<BTreeMap<String, SetDefinition>, ChangeFailure> {
-    let sets = snapshot.stateful_sets();
+    let sets = snapshot.workloads();
     let definitions = try_join_all(sets.map(|set| read_definition(api, set))).await?;
     Ok(definitions.into_iter().collect())
 }
 
 async fn read_definition(
     api: &Api,
-    set: &StatefulSet,
+    set: &Workload,
 ) -> Result<(String, SetDefinition), ChangeFailure> {
     let object = read_object(api, ResourceKind::StatefulSets, &set.namespace, &set.name).await?;
     let definition = SetDefinition {

@@ -86,7 +86,7 @@ fn folders_to_search<'a>(
     let files = snapshot.members[&ordinal].data_dir.as_result();
     let datadir = files.ok().map(|files| files.datadir.as_str());
     let log_folder = basename.and_then(|path| Some(path.rsplit_once('/')?.0));
-    let mounts = snapshot.stateful_set_of(ordinal).pod_layout.mounts.iter();
+    let mounts = snapshot.layout_of(ordinal).mounts.iter();
     let volumes = mounts
         .filter(|mount| log_folder.is_none() && mount.source == VolumeSource::Claim)
         .map(|mount| mount.path.trim_end_matches('/'));

@@ -32,7 +32,7 @@ pub async fn add_bootstrap_node(
         return Ok(());
     };
 
-    let member = assemble::initial_member(&snapshot.objects.stateful_set, ordinal, Some(pod));
+    let member = assemble::initial_member(snapshot.target_workload(), ordinal, Some(pod));
     let mut single_member = Snapshot {
         members: [(ordinal, member)].into(),
         ..snapshot.clone()

@@ -28,8 +28,8 @@ pub async fn list_backup_cron_jobs(api: &Api, snapshot: &Snapshot) -> Fact<Vec<B
         .map(|service| service.name.clone());
     let sets = set_names(snapshot);
     let pods = snapshot
-        .stateful_sets()
-        .flat_map(|set| (set.desired_ordinals()).map(|ordinal| ordinal.pod_name(&set.name)));
+        .workloads()
+        .flat_map(|set| (set.desired_ordinals()).map(|ordinal| ordinal.name()));
     let names: Vec<String> = services.chain(pods).chain(sets.clone()).collect();
 
     let found = read_all_objects(api, ResourceKind::CronJobs, &snapshot.target.namespace)
@@ -86,10 +86,7 @@ impl ScheduleCronJobs {
 }
 
 fn set_names(snapshot: &Snapshot) -> Vec<String> {
-    snapshot
-        .stateful_sets()
-        .map(|set| set.name.clone())
-        .collect()
+    snapshot.workloads().map(|set| set.name.clone()).collect()
 }
 
 /// Whether `backup schedule` created the CronJob for one of `sets`. `None`: another tool created it.

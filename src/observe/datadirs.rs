@@ -49,7 +49,7 @@ pub async fn observe_datadirs(
     .await;
     let mut snapshot = snapshot?;
 
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let claims = claims.map(|mut found| {
         let mut claims = found.remove(&target.namespace).unwrap_or_default();
         claims.retain(|claim| set.ordinal_of_claim(&claim.name).is_some());
@@ -64,7 +64,7 @@ pub async fn observe_datadirs(
     let ordinals: BTreeSet<Ordinal> = claimed.chain(snapshot.members.keys().copied()).collect();
 
     for ordinal in fill_ordinal_gaps(&ordinals, set.start_ordinal) {
-        let why = Why::NotRunning(format!("there is no pod {}", ordinal.pod_name(&set.name)));
+        let why = Why::NotRunning(format!("there is no pod {}", ordinal.name()));
         let without_pod = Member {
             pod: None,
             server: Fact::Unknown(why.clone()),
@@ -85,7 +85,7 @@ fn fill_ordinal_gaps(ordinals: &BTreeSet<Ordinal>, start: u32) -> BTreeSet<Ordin
     };
     let gaps = (start..last.number())
         .take(MAX_INFERRED_MEMBERS)
-        .map(Ordinal::new);
+        .map(|number| last.with_number(number));
     gaps.chain(ordinals.iter().copied()).collect()
 }
 
@@ -97,7 +97,7 @@ pub async fn find_volume_nodes(
     ordinals: impl Iterator<Item = Ordinal>,
     limit: Duration,
 ) -> BTreeMap<String, Node> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let wanted: BTreeSet<String> = ordinals
         .flat_map(|ordinal| set.claim_names(ordinal))
         .collect();
@@ -152,7 +152,7 @@ pub async fn sample_crash_looping_members(
     window: Duration,
 ) {
     let deadline = Instant::now() + window;
-    let layout = &snapshot.objects.stateful_set.pod_layout;
+    let layout = &snapshot.target_workload().pod_layout;
     let script = probe_script_with_password(
         layout,
         ProbeMode::Once,
@@ -189,12 +189,9 @@ pub async fn sample_crash_looping_members(
         else {
             continue;
         };
-        let pods = owned_pods(
-            &snapshot.objects.stateful_set,
-            listed.into_values().flatten(),
-        );
+        let pods = owned_pods(snapshot.target_workload(), listed.into_values().flatten());
         let fresh_snapshot = assemble::initial_snapshot(
-            snapshot.objects.stateful_set.clone(),
+            snapshot.target_workload().clone(),
             pods,
             observe_options.clock.now(),
         );
@@ -233,7 +230,7 @@ pub async fn sample_crash_looping_members(
 /// Whether the member's database container has run before, but is stopped now.
 fn is_crash_looping(snapshot: &Snapshot, member: &Member) -> bool {
     let has_run = |pod: &Pod| {
-        let name = &snapshot.objects.stateful_set.pod_layout.server_container;
+        let name = &snapshot.target_workload().pod_layout.server_container;
         let database = pod
             .containers
             .iter()
@@ -255,8 +252,7 @@ fn database_container(snapshot: &Snapshot, ordinal: Ordinal) -> PodRef {
         namespace: snapshot.target.namespace.clone(),
         name: snapshot.pod_name(ordinal),
         container: snapshot
-            .objects
-            .stateful_set
+            .target_workload()
             .pod_layout
             .server_container
             .clone(),

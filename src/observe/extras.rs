@@ -14,7 +14,7 @@ use crate::api::objects::{
 use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::fact::Fact;
 use crate::model::kubernetes::{
-    Claim, EndpointSlice, Event, Node, POD_NAME_LABEL, Service, StatefulSet,
+    Claim, EndpointSlice, Event, Node, POD_NAME_LABEL, Service, Workload,
 };
 use crate::model::names::Ordinal;
 
@@ -74,11 +74,11 @@ impl OptionalObjects {
     /// Adds to a snapshot the objects that concern its StatefulSet.
     pub fn add_to_snapshot(&self, snapshot: &mut Snapshot) {
         let namespace = snapshot.target.namespace.clone();
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let pods: BTreeSet<String> = snapshot
             .members
             .keys()
-            .map(|ordinal| ordinal.pod_name(&set.name))
+            .map(|ordinal| ordinal.name())
             .collect();
         let mounted: BTreeSet<&String> = snapshot
             .members
@@ -156,7 +156,7 @@ fn ip_and_pod_name(member: &Member) -> Option<(&String, &String)> {
 /// Whether a Service may lead to the pods of the StatefulSet. That is true for its governing
 /// Service, for a Service that selects one of its pods by name, and for every ExternalName Service.
 /// It is also true if the two selectors have label keys in common and agree on all of them.
-fn is_service_for_set(service: &Service, set: &StatefulSet) -> bool {
+fn is_service_for_set(service: &Service, set: &Workload) -> bool {
     let agrees = |(key, value): (&String, &String)| {
         set.selector.get(key).map(|own_value| own_value == value)
     };

@@ -20,7 +20,7 @@ use crate::model::cluster::peer_sets::{SpecRelation, group_into_clusters, may_be
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::model::fact::Why;
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::names::Target;
 
 /// The maximum number of parallel execs.
@@ -170,13 +170,13 @@ async fn observe_matching_clusters(
         .iter()
         .map(|snapshot| snapshot.target.clone())
         .collect();
-    let selected: Vec<StatefulSet> = snapshots
+    let selected: Vec<Workload> = snapshots
         .iter()
         .filter(|snapshot| is_selected(snapshot))
-        .map(|snapshot| snapshot.objects.stateful_set.clone())
+        .map(|snapshot| snapshot.target_workload().clone())
         .collect();
     snapshots.retain(|snapshot| {
-        let is_related = |set| SpecRelation::between(set, &snapshot.objects.stateful_set).is_some();
+        let is_related = |set| SpecRelation::between(set, snapshot.target_workload()).is_some();
         is_selected(snapshot) || selected.iter().any(is_related)
     });
     let nodes: Vec<String> = if has_several {
@@ -236,7 +236,7 @@ async fn observe_matching_clusters(
             logs::add_failure_reasons(api, &mut snapshot, failed_runs, limit, permits).await;
             optional_objects.add_to_snapshot(&mut snapshot);
             snapshot.objects.nodes.clone_from(nodes);
-            snapshot.objects.manager = managers.manager_of(&snapshot.objects.stateful_set);
+            snapshot.objects.manager = managers.manager_of(snapshot.target_workload());
             if let Some(journals) = journals {
                 journals.add_to_snapshot(&mut snapshot);
             } else if may_have_removed_replicas(&snapshot) {

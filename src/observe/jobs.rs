@@ -33,8 +33,7 @@ pub async fn find_failing_jobs(
         return Vec::new();
     }
 
-    let pod_names =
-        (0..view.spec.replicas).map(|ordinal| Ordinal::new(ordinal).pod_name(&view.name));
+    let pod_names = (0..view.spec.replicas).map(|ordinal| Ordinal::of(&view.name, ordinal).name());
     let pod_jobs = pod_names.flat_map(|pod| [format!("{pod}-recovery"), format!("{pod}-pb-init")]);
     let jobs: Vec<String> = [format!("{}-init", view.name)]
         .into_iter()

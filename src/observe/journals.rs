@@ -13,8 +13,8 @@ use crate::model::cluster::journal_summary::JournalSummary;
 use crate::model::cluster::journal_summary::RecordedPeers;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::StatefulSet;
-use crate::model::names::Target;
+use crate::model::kubernetes::Workload;
+use crate::model::names::{Target, in_journal_of};
 
 /// The label with the name of a journal's StatefulSet.
 const SET_LABEL: &str = "kubectl-mariadb/set";
@@ -30,11 +30,11 @@ impl ListedJournals {
     /// Adds the cluster's journals to a snapshot. If a journal belongs to a deleted StatefulSet of
     /// the same name, only its last backup is used.
     pub fn add_to_snapshot(&self, snapshot: &mut Snapshot) {
-        if snapshot.objects.peer_sets.is_empty() {
+        if !snapshot.has_peers() {
             self.add_records_to_snapshot(snapshot);
         }
 
-        let summaries = snapshot.stateful_sets().map(|set| self.summary(set));
+        let summaries = snapshot.workloads().map(|set| self.summary(set));
         let summaries: Result<Vec<JournalSummary>, Why> = summaries.collect();
         let joined = summaries.map(|all| all.into_iter().reduce(JournalSummary::join_peer));
         snapshot.objects.journal_summary = joined.map(Option::unwrap_or_default).into();
@@ -42,13 +42,13 @@ impl ListedJournals {
 
     /// Adds the last promotion and the recorded peers to the snapshot of a single StatefulSet.
     pub fn add_records_to_snapshot(&self, snapshot: &mut Snapshot) {
-        let objects = &mut snapshot.objects;
-        objects.last_promoted_member = self.record(&objects.stateful_set, "primary");
-        objects.removed_replicas = Vec::from_iter(self.record(&objects.stateful_set, "removed"));
-        objects.recorded_peers = self.recorded_peers(&objects.stateful_set);
+        snapshot.objects.last_promoted_member = self.record(snapshot.target_workload(), "primary");
+        snapshot.objects.removed_replicas =
+            Vec::from_iter(self.record(snapshot.target_workload(), "removed"));
+        snapshot.objects.recorded_peers = self.recorded_peers(snapshot.target_workload());
     }
 
-    pub fn recorded_peers(&self, set: &StatefulSet) -> RecordedPeers {
+    pub fn recorded_peers(&self, set: &Workload) -> RecordedPeers {
         let has_key = |key| self.record::<IgnoredAny>(set, key).is_some();
         let names = self.record(set, "peers");
         RecordedPeers {
@@ -59,7 +59,7 @@ impl ListedJournals {
         }
     }
 
-    fn summary(&self, set: &StatefulSet) -> Result<JournalSummary, Why> {
+    fn summary(&self, set: &Workload) -> Result<JournalSummary, Why> {
         self.0.as_result().map_err(Clone::clone)?;
         self.find_config_map(set)
             .map_or(Ok(JournalSummary::default()), |config_map| {
@@ -68,14 +68,14 @@ impl ListedJournals {
     }
 
     /// The value of one key in the journal of `set`, if it can be parsed.
-    fn record<T: DeserializeOwned>(&self, set: &StatefulSet, key: &str) -> Option<T> {
+    fn record<T: DeserializeOwned>(&self, set: &Workload, key: &str) -> Option<T> {
         let config_map = self
             .find_config_map(set)
             .filter(|config_map| config_map["data"]["setUid"] == set.uid.as_str())?;
-        parse_journal_key(config_map, key).ok()?
+        in_journal_of(&set.name, || parse_journal_key(config_map, key)).ok()?
     }
 
-    fn find_config_map(&self, set: &StatefulSet) -> Option<&Value> {
+    fn find_config_map(&self, set: &Workload) -> Option<&Value> {
         self.0.as_result().ok()?.iter().find(|config_map| {
             config_map["metadata"]["namespace"] == set.namespace.as_str()
                 && config_map["metadata"]["labels"][SET_LABEL] == set.name.as_str()

@@ -64,7 +64,7 @@ pub fn last_failed_runs(snapshot: &Snapshot) -> Vec<FailedRun> {
 fn failed_containers(
     snapshot: &Snapshot,
 ) -> impl Iterator<Item = (Ordinal, &Pod, FailedContainer<'_>)> {
-    let database = &snapshot.objects.stateful_set.pod_layout.server_container;
+    let database = &snapshot.target_workload().pod_layout.server_container;
     snapshot.members.iter().filter_map(|(ordinal, member)| {
         let pod = member.pod.as_ref()?;
         Some((
@@ -247,7 +247,7 @@ async fn find_sst_login_rejection(
     limit: Duration,
     permits: Option<&Semaphore>,
 ) -> Option<(String, String)> {
-    let container = &snapshot.objects.stateful_set.pod_layout.server_container;
+    let container = &snapshot.target_workload().pod_layout.server_container;
     let part = since.map_or(LogPart::Latest, LogPart::Since);
     let donors = snapshot
         .members
@@ -286,7 +286,7 @@ fn parse_last_start_outcomes(
         return BTreeMap::new();
     }
 
-    let database = &snapshot.objects.stateful_set.pod_layout.server_container;
+    let database = &snapshot.target_workload().pod_layout.server_container;
     let is_stopped_server = |run_log: &&FailedRunLog| {
         run_log.container == *database
             && snapshot.members[&run_log.ordinal]

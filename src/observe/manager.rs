@@ -15,7 +15,7 @@ use crate::api::objects::{
 use crate::api::{Api, groups, versions};
 use crate::model::cluster::manager::ClusterManager;
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::{ControllerRef, StatefulSet};
+use crate::model::kubernetes::{ControllerRef, Workload};
 use crate::model::names::Target;
 use crate::model::operator::operator_version::OperatorDeployment;
 use crate::model::operator::{
@@ -47,7 +47,7 @@ impl MariaDbObjectRequest {
 /// StatefulSet's owner reference calls for them.
 pub async fn observe_manager(
     api: &Api,
-    set: &StatefulSet,
+    set: &Workload,
     lookup: MariaDbObjectRequest,
     limit: Duration,
 ) -> ClusterManager {
@@ -225,7 +225,7 @@ impl MariaDbListRequests {
 
 impl ObservedManagers {
     /// What manages one of the StatefulSets.
-    pub fn manager_of(&self, set: &StatefulSet) -> ClusterManager {
+    pub fn manager_of(&self, set: &Workload) -> ClusterManager {
         let view = match self
             .mariadb_objects_by_group
             .get(&ClusterManager::api_group_to_search(set))
@@ -290,7 +290,7 @@ impl ObservedManagers {
 
 /// The API groups of the operators that own these StatefulSets.
 pub fn owner_groups<'a>(
-    sets: impl IntoIterator<Item = &'a StatefulSet>,
+    sets: impl IntoIterator<Item = &'a Workload>,
 ) -> BTreeSet<OperatorApiGroup> {
     sets.into_iter()
         .filter_map(|set| {

@@ -12,7 +12,7 @@ use crate::api::secret::read_password;
 use crate::api::{Api, Password, PodRef};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::{Pod, PodLayout, StatefulSet};
+use crate::model::kubernetes::{Pod, PodLayout, Workload};
 use crate::model::names::Ordinal;
 
 use super::options::ObserveOptions;
@@ -22,11 +22,11 @@ use super::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
 /// kilobytes, and several megabytes with the most sessions that are read.
 const MAX_OUTPUT_BYTES: usize = 8 << 20;
 
-pub(super) fn is_owned_by(set: &StatefulSet, pod: &OwnedPod) -> bool {
+pub(super) fn is_owned_by(set: &Workload, pod: &OwnedPod) -> bool {
     pod.controller_uid.as_ref() == Some(&set.uid)
 }
 
-pub(super) fn owned_pods(set: &StatefulSet, pods: impl Iterator<Item = OwnedPod>) -> Vec<Pod> {
+pub(super) fn owned_pods(set: &Workload, pods: impl Iterator<Item = OwnedPod>) -> Vec<Pod> {
     pods.filter_map(|pod| pod.into_member_of(set))
         .map(|(_, pod)| pod)
         .collect()
@@ -55,7 +55,7 @@ pub(super) async fn observe_members(
         return Vec::new();
     }
 
-    let layout = &snapshot.objects.stateful_set.pod_layout;
+    let layout = &snapshot.target_workload().pod_layout;
     let checks = snapshot
         .members
         .iter()

@@ -39,7 +39,7 @@ mod witnesses;
 use futures::future::{join, join3, join5};
 
 use crate::api::Api;
-use crate::api::objects::{NamespaceScope, PodFilter, get_stateful_set, list_pods};
+use crate::api::objects::{NamespaceScope, PodFilter, get_workload, list_pods};
 use crate::decide::volumes::removed_replicas::may_have_removed_replicas;
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::manager::ClusterManager;
@@ -195,7 +195,7 @@ async fn observe_with_primary_record(
 ) -> Result<Snapshot, Failure> {
     let mut snapshot = observe_without_journal(api, target, extent, observe_options).await?;
     // The journals of a cluster with peers have been read already.
-    if snapshot.objects.peer_sets.is_empty()
+    if !snapshot.has_peers()
         && (needs_journal_to_find_primary(&snapshot) || may_have_removed_replicas(&snapshot))
     {
         let scope = NamespaceScope::Namespace(&target.namespace);
@@ -263,7 +263,7 @@ async fn observe_target(
     };
 
     let required = join(
-        get_stateful_set(api, &target.namespace, &target.name),
+        get_workload(api, &target.namespace, &target.name),
         list_pods(api, scope, &likely_pods),
     )
     .await;
@@ -308,14 +308,14 @@ async fn observe_target(
         extras::read_nodes(api, nodes, limit),
         Box::pin(manager::observe_manager(
             api,
-            &snapshot.objects.stateful_set,
+            snapshot.target_workload(),
             manager_lookup,
             limit,
         )),
         logs::read_failed_run_logs(api, &snapshot, limit, None),
         Box::pin(Neighbours::observe_related(
             api,
-            &snapshot.objects.stateful_set,
+            snapshot.target_workload(),
             extent,
             observe_options,
         )),
@@ -335,7 +335,7 @@ async fn observe_target(
     snapshot.objects.nodes = nodes;
     snapshot.objects.manager = manager;
 
-    let layout = &mut snapshot.objects.stateful_set.pod_layout;
+    let layout = &mut snapshot.target_workload_mut().pod_layout;
     if layout.pinned_node.is_none()
         && layout
             .mounts

@@ -106,7 +106,7 @@ async fn observe_other_stateful_set(
 
     let ordinals: Vec<Ordinal> = snapshot.members.keys().copied().collect();
     for ordinal in ordinals {
-        let name = bootstrap_pod_name(&target.name, ordinal);
+        let name = bootstrap_pod_name(ordinal);
         let is_listed = neighbours.pods.iter().any(|pod| pod.name == name);
         if is_listed || target.namespace != api.namespace() {
             add_bootstrap_node(api, &mut snapshot, ordinal, &name, observe_options).await?;

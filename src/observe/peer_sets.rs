@@ -12,7 +12,7 @@ use crate::model::cluster::peer_sets::{
 };
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::names::Target;
 
 /// The maximum number of StatefulSets that are queried only because they might be peers. Those
@@ -30,7 +30,7 @@ pub(super) enum Extent {
 #[derive(Default)]
 pub(super) struct Neighbours {
     observed: Vec<Snapshot>,
-    unobserved: Vec<StatefulSet>,
+    unobserved: Vec<Workload>,
     /// `None` if there are no neighbours.
     journals: Option<ListedJournals>,
     why_unlisted: Option<Why>,
@@ -40,7 +40,7 @@ impl Neighbours {
     /// Lists the neighbours of `own`, and observes those whose specs relate them to it.
     pub(super) async fn observe_related(
         api: &Api,
-        own: &StatefulSet,
+        own: &Workload,
         extent: Extent,
         observe_options: ObserveOptions,
     ) -> Result<Self, Failure> {
@@ -102,8 +102,8 @@ impl Neighbours {
         } else {
             0
         };
-        let is_recorded = |set: &StatefulSet| {
-            cluster.stateful_sets().any(|member| {
+        let is_recorded = |set: &Workload| {
+            cluster.workloads().any(|member| {
                 journals.recorded_peers(member).names.contains(&set.name)
                     || journals.recorded_peers(set).names.contains(&member.name)
             })
@@ -139,11 +139,11 @@ pub async fn observe_if_it_has_peers(
     }
 
     let cluster = Box::pin(super::observe_cluster(api, target, observe_options)).await?;
-    Ok(Some(cluster).filter(|cluster| !cluster.objects.peer_sets.is_empty()))
+    Ok(Some(cluster).filter(|cluster| cluster.has_peers()))
 }
 
 /// Lists the StatefulSets that could be peers of `own`.
-async fn list_neighbours(api: &Api, own: &StatefulSet) -> Result<Vec<StatefulSet>, Failure> {
+async fn list_neighbours(api: &Api, own: &Workload) -> Result<Vec<Workload>, Failure> {
     if !may_have_peers(own) {
         return Ok(Vec::new());
     }
@@ -154,7 +154,7 @@ async fn list_neighbours(api: &Api, own: &StatefulSet) -> Result<Vec<StatefulSet
 }
 
 /// Lists the MariaDB StatefulSets of a namespace. A user who may not list them sees none.
-async fn list_visible_sets(api: &Api, namespace: &str) -> Result<Vec<StatefulSet>, Failure> {
+async fn list_visible_sets(api: &Api, namespace: &str) -> Result<Vec<Workload>, Failure> {
     match list_stateful_sets(api, NamespaceScope::Namespace(namespace), None).await {
         Err(failure) if failure.kind == FailureKind::Forbidden => Ok(Vec::new()),
         listed => listed,
@@ -164,7 +164,7 @@ async fn list_visible_sets(api: &Api, namespace: &str) -> Result<Vec<StatefulSet
 /// Observes each StatefulSet by itself. One that was deleted since it was listed is left out.
 async fn observe_each(
     api: &Api,
-    sets: &[StatefulSet],
+    sets: &[Workload],
     observe_options: ObserveOptions,
 ) -> Result<Vec<Snapshot>, Failure> {
     let observations = sets.iter().map(async |set| {

@@ -28,10 +28,7 @@ impl RawObjects {
         let mut found = Self::default();
         let (namespace, objects) = (&snapshot.target.namespace, &snapshot.objects);
 
-        let sets = snapshot
-            .stateful_sets()
-            .map(|set| set.name.clone())
-            .collect();
+        let sets = snapshot.workloads().map(|set| set.name.clone()).collect();
         (found.get(
             api,
             namespace,

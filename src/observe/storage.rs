@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::api::Api;
-use crate::api::objects::get_stateful_set_json;
+use crate::api::objects::get_workload_json;
 use crate::api::volumes::{
     get_reclaim_policies, get_storage_class, list_pods_by_mounted_pvc, list_pvc_details,
 };
@@ -49,7 +49,7 @@ pub async fn add_storage_for_expansion(api: &Api, snapshot: &mut Snapshot) -> Re
         snapshot.storage.storage_classes.insert(name, class);
     }
 
-    let set = get_stateful_set_json(api, &snapshot.target.namespace, &snapshot.target.name).await?;
+    let set = get_workload_json(api, &snapshot.target.namespace, &snapshot.target.name).await?;
     let size = |template: &Value| {
         let size = template["spec"]["resources"]["requests"]["storage"].as_str()?;
         Some((
@@ -67,7 +67,7 @@ pub async fn add_storage_for_expansion(api: &Api, snapshot: &mut Snapshot) -> Re
 }
 
 fn stateful_set_pvcs(snapshot: &Snapshot, in_range: bool) -> impl Iterator<Item = &PvcDetails> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let claims = snapshot.storage.pvcs.as_result().into_iter().flatten();
     claims.filter(move |claim| {
         set.ordinal_of_claim(&claim.name)

@@ -100,7 +100,7 @@ impl CanStopCluster {
                 .iter()
                 .find(|pod| pod.ordinal == ordinal.number());
             CanStopPod {
-                name: ordinal.pod_name(&status.name),
+                name: ordinal.name(),
                 node: pod_status.and_then(|pod| pod.node.clone()),
                 role: pod_status.and_then(|pod| pod.role),
                 state: pod_status.map_or_else(|| "no pod".to_owned(), |pod| pod.state.clone()),

@@ -149,7 +149,7 @@ type Change<T> = fn(&mut T);
 #[test]
 fn each_topology_has_the_same_source() {
     let [primary, mut replicas] = split_into_sets(healthy_replication(), 1, "db-replica");
-    replicas.objects.stateful_set.service_name = "db".to_owned();
+    replicas.target_workload_mut().service_name = "db".to_owned();
     let two_sets = primary.join_peers(vec![replicas]);
 
     for (case, snapshot, expected) in [

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use kubectl_mariadb::failure::FailureKind;
 use kubectl_mariadb::internal::api::{
-    ByNamespace, NamespaceScope, PodFilter, get_nodes, get_stateful_set, is_event_about_set,
+    ByNamespace, NamespaceScope, PodFilter, get_nodes, get_workload, is_event_about_set,
     list_claims, list_endpoint_slices, list_events, list_nodes, list_pods, list_services,
     list_stateful_sets,
 };
 use kubectl_mariadb::internal::model::{
     ContainerState, ContainerTermination, Fact, NodeReady, Ordinal, Pod, PodManagement,
-    StatefulSet, UpdateStrategy, VolumeSource,
+    UpdateStrategy, VolumeSource, Workload,
 };
 use serde_json::{Value, json};
 
@@ -45,7 +45,7 @@ fn known<T: std::fmt::Debug>(fact: Fact<ByNamespace<T>>, namespace: &str) -> Vec
     }
 }
 
-async fn sets(fixture: &str) -> BTreeMap<String, StatefulSet> {
+async fn sets(fixture: &str) -> BTreeMap<String, Workload> {
     let server = with(&[fixture]).await;
     let found = list_stateful_sets(&server.connect().await, NamespaceScope::AllNamespaces, None)
         .await
@@ -195,9 +195,13 @@ async fn the_operators_sets_and_pods_are_understood() {
         .collect();
     assert_eq!(
         pods.keys().copied().collect::<Vec<_>>(),
-        [Ordinal::new(0), Ordinal::new(1), Ordinal::new(2)]
+        [
+            Ordinal::of("db", 0),
+            Ordinal::of("db", 1),
+            Ordinal::of("db", 2)
+        ]
     );
-    let pod = &pods[&Ordinal::new(0)];
+    let pod = &pods[&Ordinal::of("db", 0)];
     assert_eq!(
         (pod.phase.as_str(), pod.is_ready, pod.node.as_deref()),
         ("Running", true, Some("n3"))
@@ -249,10 +253,10 @@ async fn pods_in_trouble_keep_the_words_of_kubernetes_and_foreign_pods_are_left_
         .collect();
     assert_eq!(
         pods.keys().copied().collect::<Vec<_>>(),
-        [Ordinal::new(1), Ordinal::new(2)]
+        [Ordinal::of("db", 1), Ordinal::of("db", 2)]
     );
 
-    let crashing = &pods[&Ordinal::new(1)];
+    let crashing = &pods[&Ordinal::of("db", 1)];
     assert!(crashing.deletion_timestamp.is_some() && !crashing.is_ready);
     assert_eq!(
         (crashing.ip.as_deref(), crashing.claim_names.as_slice()),
@@ -281,7 +285,7 @@ async fn pods_in_trouble_keep_the_words_of_kubernetes_and_foreign_pods_are_left_
         matches!(&crashing.init_containers[0].state, ContainerState::Terminated(end) if end.exit_code == 0)
     );
 
-    let pending = &pods[&Ordinal::new(2)];
+    let pending = &pods[&Ordinal::of("db", 2)];
     assert_eq!(
         pending.unscheduled_reason.as_deref(),
         Some("Unschedulable: 0/3 nodes are available")
@@ -520,10 +524,10 @@ async fn a_set_by_name_is_found_missing_or_something_else() {
     .await;
     let api = server.connect().await;
     assert_eq!(
-        get_stateful_set(&api, "shop", "plain").await.unwrap().name,
+        get_workload(&api, "shop", "plain").await.unwrap().name,
         "plain"
     );
-    let missing = get_stateful_set(&api, "shop", "nothing").await.unwrap_err();
+    let missing = get_workload(&api, "shop", "nothing").await.unwrap_err();
     assert_eq!(
         (missing.kind, missing.message.as_str()),
         (
@@ -531,7 +535,7 @@ async fn a_set_by_name_is_found_missing_or_something_else() {
             "there is no StatefulSet nothing in namespace shop"
         )
     );
-    let other = get_stateful_set(&api, "shop", "cache").await.unwrap_err();
+    let other = get_workload(&api, "shop", "cache").await.unwrap_err();
     assert_eq!(
         (other.kind, other.message.as_str()),
         (
@@ -539,7 +543,7 @@ async fn a_set_by_name_is_found_missing_or_something_else() {
             "the StatefulSet cache in namespace shop does not run MariaDB"
         )
     );
-    let odd = get_stateful_set(&api, "shop", "../secrets/x")
+    let odd = get_workload(&api, "shop", "../secrets/x")
         .await
         .unwrap_err();
     assert_eq!(odd.kind, FailureKind::Usage);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use kubectl_mariadb::failure::{Exit, FailureKind};
 use kubectl_mariadb::internal::api::{
-    ExecOutcome, NamespaceScope, PodFilter, PodRef, exec_command, get_stateful_set, list_nodes,
+    ExecOutcome, NamespaceScope, PodFilter, PodRef, exec_command, get_workload, list_nodes,
     list_pods,
 };
 use kubectl_mariadb::internal::model::{Fact, Why};
@@ -22,7 +22,7 @@ async fn asked(
     let api = server
         .connect_with(|flags| flags.request_timeout = Some(Duration::from_millis(300)))
         .await;
-    let failure = get_stateful_set(&api, "shop", "db").await.unwrap_err();
+    let failure = get_workload(&api, "shop", "db").await.unwrap_err();
     (failure, server.log().len())
 }
 
@@ -105,7 +105,7 @@ async fn a_refused_connection_is_reported_at_once() {
     let api = server
         .connect_with(|flags| flags.server = Some("http://127.0.0.1:1".into()))
         .await;
-    let failure = get_stateful_set(&api, "shop", "db").await.unwrap_err();
+    let failure = get_workload(&api, "shop", "db").await.unwrap_err();
     assert_eq!(failure.kind, FailureKind::Unreachable);
     assert_eq!(
         failure.message,

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 use kubectl_mariadb::failure::Exit;
 use kubectl_mariadb::internal::api::{
-    ExecSession, NamespaceScope, PodRef, SCRIPT_LOADER_ARGV, get_stateful_set,
+    ExecSession, NamespaceScope, PodRef, SCRIPT_LOADER_ARGV, get_workload,
 };
 use kubectl_mariadb::internal::model::{
     ClusterStatus, Fact, LocalState, NodeReady, Ordinal, Server, Snapshot, SqlObstacle, Target, Why,
@@ -41,14 +41,14 @@ async fn look_at(world: &SharedWorld) -> Snapshot {
 }
 
 fn server(snapshot: &Snapshot, ordinal: u32) -> &Server {
-    snapshot.members[&Ordinal::new(ordinal)]
+    snapshot.members[&Ordinal::of("db", ordinal)]
         .server
         .as_result()
         .unwrap()
 }
 
 fn why(snapshot: &Snapshot, ordinal: u32) -> &Why {
-    snapshot.members[&Ordinal::new(ordinal)]
+    snapshot.members[&Ordinal::of("db", ordinal)]
         .server
         .as_result()
         .unwrap_err()
@@ -76,7 +76,7 @@ async fn a_healthy_galera_cluster_is_seen_whole() {
             (LocalState::Synced, 3)
         );
         assert!(
-            snapshot.members[&Ordinal::new(ordinal)]
+            snapshot.members[&Ordinal::of("db", ordinal)]
                 .data_dir
                 .as_result()
                 .is_ok()
@@ -166,7 +166,7 @@ async fn quorum_follows_kills_clean_stops_and_returns() {
     let files = look_at(&world)
         .await
         .members
-        .remove(&Ordinal::new(0))
+        .remove(&Ordinal::of("db", 0))
         .unwrap()
         .data_dir;
     let grastate = format!("{:?}", files.as_result().unwrap().grastate);
@@ -231,7 +231,7 @@ async fn replication_is_seen_with_threads_and_positions() {
     assert_eq!(channel.sql_error.as_ref().unwrap().code, 1062);
     assert_eq!(
         snapshot.ordinal_for_host(&channel.source_host),
-        Some(Ordinal::new(0))
+        Some(Ordinal::of("db", 0))
     );
 
     // A replica of a replica.
@@ -283,7 +283,7 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
     }
     let snapshot = look_at(&world).await;
     assert!(
-        snapshot.members[&Ordinal::new(0)]
+        snapshot.members[&Ordinal::of("db", 0)]
             .server
             .as_result()
             .is_ok()
@@ -322,7 +322,7 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
         why(&snapshot, 7)
     );
     assert!(
-        snapshot.members[&Ordinal::new(8)]
+        snapshot.members[&Ordinal::of("db", 8)]
             .server
             .as_result()
             .is_ok()
@@ -346,7 +346,7 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
         }
     ));
     assert!(
-        snapshot.members[&Ordinal::new(5)]
+        snapshot.members[&Ordinal::of("db", 5)]
             .data_dir
             .as_result()
             .is_ok()
@@ -461,10 +461,7 @@ async fn a_session_takes_every_sample_through_one_exec() {
     let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
     let server = world.serve().await;
     let api = server.connect().await;
-    let layout = get_stateful_set(&api, "shop", "db")
-        .await
-        .unwrap()
-        .pod_layout;
+    let layout = get_workload(&api, "shop", "db").await.unwrap().pod_layout;
     let script = probe_script(&layout, ProbeMode::Session);
     let pod = PodRef {
         namespace: "shop".into(),

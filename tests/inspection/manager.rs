@@ -58,7 +58,7 @@ async fn an_operator_is_read_with_what_it_believes() {
     let view = operator.mariadb_object.as_result().unwrap();
     assert_eq!(
         (view.spec.mode, view.spec.primary_index),
-        (ClusterMode::Galera, Some(Ordinal::new(0)))
+        (ClusterMode::Galera, Some(Ordinal::of("db", 0)))
     );
     assert_eq!(view.spec.force_bootstrap_pod.as_deref(), Some("db-1"));
     assert_eq!(view.spec.min_cluster_size.as_deref(), Some("1"));
@@ -137,7 +137,7 @@ async fn older_groups_are_asked_only_where_the_owner_names_one() {
         assert_eq!(view.api_group, expected);
         assert_eq!(
             (view.spec.primary_index, view.spec.auto_failover),
-            (Some(Ordinal::new(2)), Some(false))
+            (Some(Ordinal::of("db", 2)), Some(false))
         );
         assert_eq!(view.spec.image.as_deref(), Some("mariadb:10.6"));
         assert_eq!(

@@ -6,7 +6,7 @@ mod terminal;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use kubectl_mariadb::internal::api::get_stateful_set;
+use kubectl_mariadb::internal::api::get_workload;
 use kubectl_mariadb::internal::model::{Fact, Ordinal, Snapshot, Target, Why};
 use kubectl_mariadb::internal::observe::{
     ClusterWatch, ClustersView, ObserveOptions, WatchSelection, observe_cluster,
@@ -32,7 +32,7 @@ fn galera() -> SharedWorld {
 
 async fn watch(server: &FakeApiServer, every: Duration) -> ClusterWatch {
     let api = server.connect().await;
-    let set = get_stateful_set(&api, "shop", "db").await.unwrap();
+    let set = get_workload(&api, "shop", "db").await.unwrap();
     ClusterWatch::start(
         &api,
         &WatchSelection::for_cluster_of(&api, &set, depth())
@@ -69,7 +69,7 @@ fn only(view: &ClustersView) -> &Snapshot {
 }
 
 fn committed(snapshot: &Snapshot, ordinal: u32) -> Option<u64> {
-    snapshot.members[&Ordinal::new(ordinal)]
+    snapshot.members[&Ordinal::of("db", ordinal)]
         .server
         .as_result()
         .ok()?
@@ -80,7 +80,7 @@ fn committed(snapshot: &Snapshot, ordinal: u32) -> Option<u64> {
 }
 
 fn why(snapshot: &Snapshot, ordinal: u32) -> Option<&Why> {
-    snapshot.members[&Ordinal::new(ordinal)]
+    snapshot.members[&Ordinal::of("db", ordinal)]
         .server
         .as_result()
         .err()
@@ -125,7 +125,7 @@ async fn every_kind_of_change_is_a_new_view() {
     .await;
     world.lock().cluster("db").member(2).pod = PodState::Running { ready: false };
     until(&mut watching, "a pod", |view| {
-        !only(view).members[&Ordinal::new(2)]
+        !only(view).members[&Ordinal::of("db", 2)]
             .pod
             .as_ref()
             .unwrap()
@@ -134,7 +134,7 @@ async fn every_kind_of_change_is_a_new_view() {
     .await;
     world.lock().cluster("db").partition = 2;
     until(&mut watching, "the set", |view| {
-        format!("{:?}", only(view).objects.stateful_set.update_strategy).contains('2')
+        format!("{:?}", only(view).target_workload().update_strategy).contains('2')
     })
     .await;
     world.lock().cluster("db").member(1).is_claim_deleted = true;
@@ -212,7 +212,7 @@ async fn a_version_that_was_forgotten_is_listed_anew() {
         world.cluster("db").member(2).pod = PodState::Running { ready: false };
     }
     until(&mut watching, "the pod", |view| {
-        !only(view).members[&Ordinal::new(2)]
+        !only(view).members[&Ordinal::of("db", 2)]
             .pod
             .as_ref()
             .unwrap()
@@ -237,7 +237,7 @@ async fn broken_connections_are_made_again() {
     let back = |view: &ClustersView| {
         let snapshot = only(view);
         committed(snapshot, 0) == Some(15)
-            && !snapshot.members[&Ordinal::new(2)]
+            && !snapshot.members[&Ordinal::of("db", 2)]
                 .pod
                 .as_ref()
                 .unwrap()

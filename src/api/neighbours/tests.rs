@@ -2,7 +2,7 @@ use serde_json::json;
 
 use super::*;
 
-fn workload_with(container: &Value, runs_mariadb: bool) -> Option<Workload> {
+fn workload_with(container: &Value, runs_mariadb: bool) -> Option<NamespaceWorkload> {
     let files = json!({"a.cnf": "gcomm://in-a", "b.cnf": "gcomm://in-b.$NS", "PEERS": "listed"});
     let config_maps = ConfigMapDataByName::from([("config".to_owned(), string_map(&files))]);
     let only_a = json!({"name": "config", "items": [{"key": "a.cnf", "path": "my.cnf"}]});

@@ -36,18 +36,18 @@ impl RawMariaDb {
         } = self;
         model::MariaDbObject {
             api_group,
-            name: metadata.name,
+            name: metadata.name.clone(),
             namespace: metadata.namespace,
             uid: metadata.uid,
             generation: metadata.generation,
             deletion_timestamp: metadata.deletion_timestamp,
-            spec: parse_spec(&spec),
-            status: parse_status(&status),
+            spec: parse_spec(&metadata.name, &spec),
+            status: parse_status(&metadata.name, &status),
         }
     }
 }
 
-fn parse_spec(spec: &Value) -> model::MariaDbSpec {
+fn parse_spec(name: &str, spec: &Value) -> model::MariaDbSpec {
     let is_on = |mode: &str| bool_at(spec, &format!("/{mode}/enabled")) == Some(true);
     let (mode, block) = if is_on("galera") {
         (model::ClusterMode::Galera, "/galera")
@@ -75,7 +75,7 @@ fn parse_spec(spec: &Value) -> model::MariaDbSpec {
         update_strategy: string_at(spec, "/updateStrategy/type"),
         partition: u32_at(spec, "/updateStrategy/rollingUpdate/partition"),
         mode,
-        primary_index: u32_at(block, "/primary/podIndex").map(Ordinal::new),
+        primary_index: u32_at(block, "/primary/podIndex").map(|number| Ordinal::of(name, number)),
         auto_failover: bool_at(block, "/primary/autoFailover")
             .or_else(|| bool_at(block, "/primary/automaticFailover")),
         recovery_enabled: bool_at(block, "/recovery/enabled"),
@@ -106,18 +106,20 @@ fn parse_maintenance(mode: &Value) -> Option<model::MaintenanceMode> {
     })
 }
 
-fn parse_status(status: &Value) -> model::MariaDbStatus {
+fn parse_status(name: &str, status: &Value) -> model::MariaDbStatus {
     let roles = status
         .pointer("/replication/roles")
         .or_else(|| status.pointer("/replicationStatus"));
     model::MariaDbStatus {
         conditions: parse_conditions(status),
         current_primary: string_at(status, "/currentPrimary"),
-        current_primary_index: u32_at(status, "/currentPrimaryPodIndex").map(Ordinal::new),
+        current_primary_index: u32_at(status, "/currentPrimaryPodIndex")
+            .map(|number| Ordinal::of(name, number)),
         primary_failing_since: timestamp_at(status, "/currentPrimaryFailingSince"),
         roles: parse_map(roles, |role| role.as_str().map(str::to_owned)),
         recovery: status.pointer("/galeraRecovery").map(parse_recovery),
-        scale_out_initial_index: u32_at(status, "/scaleOutInitialIndex").map(Ordinal::new),
+        scale_out_initial_index: u32_at(status, "/scaleOutInitialIndex")
+            .map(|number| Ordinal::of(name, number)),
         server_certificate_not_after: timestamp_at(status, "/tls/serverCert/notAfter"),
         last_archived_gtid: string_at(status, "/pointInTimeRecovery/lastArchivedGtid")
             .and_then(|gtid| gtid.parse().ok()),

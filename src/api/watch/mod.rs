@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::sync::Notify;
 
 use crate::model::fact::{Fact, WatchInterruption, Why};
-use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Service, StatefulSet};
+use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Service, Workload};
 use crate::model::operator::{MariaDbObject, OperatorApiGroup};
 use crate::process::Clock;
 
@@ -135,14 +135,14 @@ impl Watcher {
         scope: NamespaceScope<'_>,
         name: Option<&str>,
         label_selector: Option<&str>,
-    ) -> WatchHandle<StatefulSet> {
+    ) -> WatchHandle<Workload> {
         self.start_watch(WatchSpec {
             group: "/apis/apps/v1",
             resource: "statefulsets",
             namespace: scope.namespace().map(str::to_owned),
             label_selector: label_selector.map(str::to_owned),
             field_selector: name.map(|name| format!("metadata.name={name}")),
-            parse: |object| Ok(from_value::<raw::RawStatefulSet>(object)?.into_model()),
+            parse: |object| Ok(from_value::<raw::RawWorkload>(object)?.into_model()),
         })
     }
 

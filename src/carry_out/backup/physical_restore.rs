@@ -133,7 +133,7 @@ impl PhysicalRestoreStep<'_> {
             })?;
         self.executor
             .prepare_helpers(
-                &self.snapshot.objects.stateful_set,
+                self.snapshot.target_workload(),
                 std::slice::from_ref(&helper),
                 self.dry_run,
             )
@@ -403,7 +403,7 @@ impl PhysicalRestoreStep<'_> {
     /// because the cluster snapshot may be minutes old.
     async fn ensure_still_stopped(&self) -> Result<(), RestoreHelperError> {
         self.ensure_no_other_pod_mounts_data().await?;
-        let stateful_set = &self.snapshot.objects.stateful_set;
+        let stateful_set = self.snapshot.target_workload();
         let current = read_object(
             self.executor.api,
             ResourceKind::StatefulSets,
@@ -422,7 +422,7 @@ impl PhysicalRestoreStep<'_> {
     /// Fails if a pod that does not belong to the StatefulSet mounts a data PVC. Such a pod may be
     /// running a server on the data; the bootstrap pod of an abandoned recovery is an example.
     async fn ensure_no_other_pod_mounts_data(&self) -> Result<(), ChangeFailure> {
-        let stateful_set = &self.snapshot.objects.stateful_set;
+        let stateful_set = self.snapshot.target_workload();
         let is_data_volume = |volume: &Value| {
             self.volumes
                 .data_pvc_names
@@ -496,7 +496,7 @@ impl PhysicalRestoreStep<'_> {
         let pods = self
             .executor
             .prepare_helpers(
-                &self.snapshot.objects.stateful_set,
+                self.snapshot.target_workload(),
                 std::slice::from_ref(helper),
                 self.dry_run,
             )
@@ -514,7 +514,7 @@ impl PhysicalRestoreStep<'_> {
     fn build_datadir_archive_helper_pod(&self, ordinal: Ordinal) -> Result<Helper, ChangeFailure> {
         let template = self
             .executor
-            .helper_builder(&self.snapshot.objects.stateful_set);
+            .helper_builder(self.snapshot.target_workload());
         let claim = self.volumes.old_data_pvc_name(ordinal);
         template
             .datadir_archive_helper(
@@ -529,7 +529,7 @@ impl PhysicalRestoreStep<'_> {
     fn build_staging_helper_pod(&self, backup_pvc: Option<&str>) -> Result<Helper, ChangeFailure> {
         let volume = TemporaryServerVolume::ExistingClaim(self.volumes.staging_pvc_name());
         self.executor
-            .helper_builder(&self.snapshot.objects.stateful_set)
+            .helper_builder(self.snapshot.target_workload())
             .temporary_server_helper(STAGING_JOB_SUFFIX, &volume, backup_pvc, None)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))
     }

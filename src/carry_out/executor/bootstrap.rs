@@ -7,7 +7,7 @@ use crate::decide::helper::bootstrap_pod;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::helper::server_option::ServerOption;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::names::Ordinal;
 
 use super::StepExecutor;
@@ -26,7 +26,7 @@ pub(super) struct BootstrapPodRequest {
 impl StepExecutor<'_> {
     pub(super) async fn create_bootstrap_pod(
         &self,
-        set: &StatefulSet,
+        set: &Workload,
         request: BootstrapPodRequest,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
@@ -37,7 +37,7 @@ impl StepExecutor<'_> {
         } = request;
         let pod = match bootstrap_pod::build_bootstrap_pod_with_host_name(
             set,
-            &self.stateful_set_json["spec"]["template"],
+            &self.workload_json["spec"]["template"],
             (ordinal, host_name_ordinal),
             should_keep_clients_away,
             ServerOption::Bootstrap,
@@ -50,7 +50,7 @@ impl StepExecutor<'_> {
 
         match create_object(self.api, ResourceKind::Pods, &set.namespace, &pod, dry_run).await {
             Err(ChangeFailure::AlreadyExists) => {
-                let name = bootstrap_pod_name(&set.name, ordinal);
+                let name = bootstrap_pod_name(ordinal);
                 let found =
                     read_object(self.api, ResourceKind::Pods, &set.namespace, &name).await?;
                 let is_ours = found["metadata"]["labels"][bootstrap_pod::BOOTSTRAP_POD_LABEL]
@@ -74,7 +74,7 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         ordinal: Ordinal,
     ) -> Result<(), ChangeFailure> {
-        let name = bootstrap_pod_name(&snapshot.target.name, ordinal);
+        let name = bootstrap_pod_name(ordinal);
         let member = snapshot.members.get(&ordinal);
         let pod = member
             .and_then(|member| member.pod.as_ref())

@@ -26,7 +26,7 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::memo::OriginalSpecDetails;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::{Pod, StatefulSet};
+use crate::model::kubernetes::{Pod, Workload};
 use crate::model::names::Ordinal;
 use crate::process::Clock;
 
@@ -47,7 +47,7 @@ pub struct StepExecutor<'a> {
     /// The pause between two polls of a helper pod's status.
     pub poll_interval: Duration,
     /// The StatefulSet as the API server returned it: pods are created from its template.
-    pub stateful_set_json: &'a Value,
+    pub workload_json: &'a Value,
     /// How the StatefulSet's spec was written when the operation began, such as which optional
     /// fields it omitted.
     pub original_spec: OriginalSpecDetails,
@@ -67,7 +67,7 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         dry_run: bool,
     ) -> Result<ActionResults, ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
 
         match action {
             Action::SetOrdinalRange { from, to } => {
@@ -499,10 +499,10 @@ impl StepExecutor<'_> {
         run_mariadb_upgrade(self.api, &PodRef::for_member(snapshot, ordinal), datadir).await
     }
 
-    pub(super) fn helper_builder<'a>(&'a self, set: &'a StatefulSet) -> HelperBuilder<'a> {
+    pub(super) fn helper_builder<'a>(&'a self, set: &'a Workload) -> HelperBuilder<'a> {
         HelperBuilder {
             set,
-            pod_template: &self.stateful_set_json["spec"]["template"],
+            pod_template: &self.workload_json["spec"]["template"],
         }
     }
 
@@ -510,7 +510,7 @@ impl StepExecutor<'_> {
     /// them. A dry run only validates the helpers, and returns `None`.
     pub(super) async fn prepare_helpers<'a>(
         &'a self,
-        set: &'a StatefulSet,
+        set: &'a Workload,
         helpers: &[Helper],
         dry_run: bool,
     ) -> Result<Option<HelperRunner<'a>>, ChangeFailure> {

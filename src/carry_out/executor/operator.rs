@@ -9,7 +9,7 @@ use crate::api::writes::{ChangeFailure, ResourceKind, patch_mariadb_status, read
 use crate::carry_out::executor::spec;
 use crate::decide::manager::mariadb_object;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::names::Ordinal;
 use crate::model::storage::quantity::Quantity;
 
@@ -73,15 +73,14 @@ impl StepExecutor<'_> {
         let change = |spec: &mut Value| spec::raise_operator_storage_size(spec, size);
         self.edit_mariadb_spec(snapshot, change, dry_run).await?;
         if !dry_run {
-            self.wait_until_recreated(&snapshot.objects.stateful_set)
-                .await;
+            self.wait_until_recreated(snapshot.target_workload()).await;
         }
         Ok(())
     }
 
     /// Waits until another StatefulSet has replaced `set`, because the cluster cannot be observed
     /// in between. After a timeout, the next check shows what the operator is waiting for.
-    async fn wait_until_recreated(&self, set: &StatefulSet) {
+    async fn wait_until_recreated(&self, set: &Workload) {
         let started_at = Instant::now();
         while started_at.elapsed() < RECREATION_TIMEOUT {
             let kind = ResourceKind::StatefulSets;

@@ -155,12 +155,7 @@ impl StepExecutor<'_> {
             &snapshot.pod_name(ordinal),
         )
         .await?;
-        if current.is_parked(
-            &snapshot
-                .stateful_set_of(ordinal)
-                .pod_layout
-                .server_container,
-        ) {
+        if current.is_parked(&snapshot.layout_of(ordinal).server_container) {
             Ok(())
         } else {
             Err(ChangeFailure::Conflict)

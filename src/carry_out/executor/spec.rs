@@ -51,8 +51,8 @@ pub fn set_ordinal_range(
     to: OrdinalRange,
 ) -> SpecEditResult {
     set_field(spec, "replicas", json!(to.replicas))?;
-    match to.start {
-        start if start == from.start => Ok(()),
+    match to.start() {
+        start if start == from.start() => Ok(()),
         0 if original_spec.omits_ordinals => {
             remove_field(spec, "", "ordinals");
             Ok(())

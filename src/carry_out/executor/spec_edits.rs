@@ -6,7 +6,7 @@ use crate::api::writes::{ChangeFailure, ObservedSpecVersion, ResourceKind, edit_
 use crate::carry_out::executor::spec::{self, SpecEditResult};
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::operator::OperatorControls;
 
@@ -15,21 +15,14 @@ use super::StepExecutor;
 impl StepExecutor<'_> {
     pub(super) async fn set_ordinal_range(
         &self,
-        set: &StatefulSet,
+        set: &Workload,
         to: OrdinalRange,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let stored = self
-            .edit_stateful_set(
+            .edit_workload(
                 set,
-                |spec| {
-                    spec::set_ordinal_range(
-                        spec,
-                        &self.original_spec,
-                        OrdinalRange::from_stateful_set(set),
-                        to,
-                    )
-                },
+                |spec| spec::set_ordinal_range(spec, &self.original_spec, set.ordinal_range(), to),
                 dry_run,
             )
             .await?;
@@ -37,7 +30,7 @@ impl StepExecutor<'_> {
         // API servers before 1.27 ignore the field without an error (safety B6). No pod exists yet
         // when `ordinals.start` changes.
         let start = stored["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
-        if start == u64::from(to.start) {
+        if start == u64::from(to.start()) {
             Ok(())
         } else {
             Err(ChangeFailure::Rejected(
@@ -49,13 +42,13 @@ impl StepExecutor<'_> {
     /// Sets whether the StatefulSet deletes the PVCs of the pods that a scale-down removes.
     pub(super) async fn set_scale_down_pvc_policy(
         &self,
-        set: &StatefulSet,
+        set: &Workload,
         deletes_pvcs: bool,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let path = "persistentVolumeClaimRetentionPolicy/whenScaled";
         let value = json!(if deletes_pvcs { "Delete" } else { "Retain" });
-        self.edit_stateful_set(set, |spec| spec::set_field(spec, path, value), dry_run)
+        self.edit_workload(set, |spec| spec::set_field(spec, path, value), dry_run)
             .await
             .map(drop)
     }
@@ -74,12 +67,12 @@ impl StepExecutor<'_> {
             return self.edit_mariadb_spec(snapshot, change, dry_run).await;
         }
 
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let server = &set.pod_layout.server_container;
         let change = |spec: &mut Value| {
             spec::set_stateful_set_rollout(spec, server, &self.original_spec, from, to)
         };
-        self.edit_stateful_set(set, change, dry_run).await.map(drop)
+        self.edit_workload(set, change, dry_run).await.map(drop)
     }
 
     pub(super) async fn set_operator_controls(
@@ -107,9 +100,9 @@ impl StepExecutor<'_> {
 
     /// Changes the spec of the StatefulSet. Fails if the current spec is no longer the one in
     /// `set`.
-    async fn edit_stateful_set(
+    async fn edit_workload(
         &self,
-        set: &StatefulSet,
+        set: &Workload,
         change: impl FnOnce(&mut Value) -> SpecEditResult,
         dry_run: bool,
     ) -> Result<Value, ChangeFailure> {

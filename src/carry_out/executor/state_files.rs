@@ -8,7 +8,7 @@ use crate::decide::helper::{GrastateChange, Helper, HelperKind};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::galera::recovered::RecoveredPosition;
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::names::Ordinal;
 use crate::model::storage::disk::{DataDirState, StateFile};
 
@@ -29,7 +29,7 @@ impl StepExecutor<'_> {
         ordinals: &[Ordinal],
         dry_run: bool,
     ) -> Result<StateFileResults, ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let template = self.helper_builder(set);
         let helpers: Result<Vec<Helper>, _> = ordinals
             .iter()
@@ -61,7 +61,7 @@ impl StepExecutor<'_> {
                 Fact::Unknown(why) => {
                     results
                         .unread_pods_and_reasons
-                        .insert(ordinal, (ordinal.pod_name(&set.name), why));
+                        .insert(ordinal, (ordinal.name(), why));
                 }
             }
         }
@@ -83,10 +83,7 @@ impl StepExecutor<'_> {
             )));
         }
 
-        shutdown_states(
-            &snapshot.objects.stateful_set,
-            &state_files.states_by_member,
-        )
+        shutdown_states(&state_files.states_by_member)
     }
 
     pub(super) async fn recover_positions(
@@ -95,7 +92,7 @@ impl StepExecutor<'_> {
         datadirs: &BTreeMap<Ordinal, String>,
         dry_run: bool,
     ) -> Result<BTreeMap<Ordinal, RecoveredPosition>, ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let template = self.helper_builder(set);
         let helper = |(ordinal, datadir): (&Ordinal, &String)| {
             template.volume_helper(*ordinal, HelperKind::RecoverPosition, None, Some(datadir))
@@ -114,7 +111,7 @@ impl StepExecutor<'_> {
 
     pub(super) async fn write_grastate(
         &self,
-        set: &StatefulSet,
+        set: &Workload,
         ordinal: Ordinal,
         datadir: &str,
         change: &GrastateChange,
@@ -133,16 +130,13 @@ impl StepExecutor<'_> {
 
         let result = runner.write_grastate(&helper, change).await;
         result.map_err(|error| {
-            runner.build_change_failure(format!(
-                "grastate.dat of {}: {error}",
-                ordinal.pod_name(&set.name)
-            ))
+            runner.build_change_failure(format!("grastate.dat of {}: {error}", ordinal.name()))
         })
     }
 
     pub(super) async fn write_gvwstate(
         &self,
-        set: &StatefulSet,
+        set: &Workload,
         bootstrap_node: BootstrapNode,
         datadir: &str,
         dry_run: bool,
@@ -164,10 +158,7 @@ impl StepExecutor<'_> {
 
         let result = runner.write_gvwstate(&helper).await;
         result.map_err(|error| {
-            runner.build_change_failure(format!(
-                "gvwstate.dat of {}: {error}",
-                ordinal.pod_name(&set.name)
-            ))
+            runner.build_change_failure(format!("gvwstate.dat of {}: {error}", ordinal.name()))
         })
     }
 
@@ -178,7 +169,7 @@ impl StepExecutor<'_> {
         datadir: &str,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let helper = self
             .helper_builder(set)
             .reset_position_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir)
@@ -194,17 +185,13 @@ impl StepExecutor<'_> {
             .write_grastate(&helper, &GrastateChange::reset())
             .await;
         result.map_err(|error| {
-            runner.build_change_failure(format!(
-                "grastate.dat of {}: {error}",
-                ordinal.pod_name(&set.name)
-            ))
+            runner.build_change_failure(format!("grastate.dat of {}: {error}", ordinal.name()))
         })
     }
 }
 
 /// Derives from each member's Galera state files how its server was shut down.
 fn shutdown_states(
-    set: &StatefulSet,
     files: &BTreeMap<Ordinal, DataDirState>,
 ) -> Result<BTreeMap<Ordinal, StoppedGrastate>, ChangeFailure> {
     let shutdown_state = |(ordinal, disk): (&Ordinal, &DataDirState)| match &disk.grastate {
@@ -214,7 +201,7 @@ fn shutdown_states(
         )),
         _ => Err(ChangeFailure::Rejected(format!(
             "{} has no readable grastate.dat in {}",
-            ordinal.pod_name(&set.name),
+            ordinal.name(),
             disk.datadir
         ))),
     };

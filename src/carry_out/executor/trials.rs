@@ -5,7 +5,7 @@ use crate::api::writes::ChangeFailure;
 use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::plan::action_results::ImageTestResult;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::{NodeReady, Pod, StatefulSet};
+use crate::model::kubernetes::{NodeReady, Pod, Workload};
 use crate::model::names::Ordinal;
 
 use super::{StepExecutor, scheduled_pod};
@@ -22,7 +22,7 @@ impl StepExecutor<'_> {
         reads: &[Ordinal],
         dry_run: bool,
     ) -> Result<Option<BootstrapTestResult>, ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         // It mounts no data, so it may run elsewhere.
         let pod = scheduled_pod(snapshot, ordinal).filter(|pod| is_on_ready_node(snapshot, pod));
         let trial_helper = match self
@@ -67,7 +67,7 @@ impl StepExecutor<'_> {
     /// only asks the API server whether it would accept the pod.
     pub(super) async fn probe_image_version(
         &self,
-        set: &StatefulSet,
+        set: &Workload,
         image: &str,
         provider: Option<&str>,
         dry_run: bool,

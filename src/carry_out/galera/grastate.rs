@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::api::Api;
-use crate::api::objects::get_stateful_set_json;
+use crate::api::objects::get_workload_json;
 use crate::decide::galera::bootstrap_election::outside::compare_external_members_with_elected_node;
 use crate::decide::galera::bootstrap_election::{
     ElectionOutcome, NoElectionReason, elect_bootstrap_node, election_exit_code,
@@ -133,7 +133,7 @@ pub async fn elect_within_stateful_set(
         return Ok(report);
     }
 
-    let set = get_stateful_set_json(api, &target.namespace, &target.name).await?;
+    let set = get_workload_json(api, &target.namespace, &target.name).await?;
     let pod_template = &set["spec"]["template"];
     if ordinals_needing_helper(&report.snapshot).next().is_some() {
         let limit = options.observe_options.pod_timeout;
@@ -147,7 +147,7 @@ pub async fn elect_within_stateful_set(
         let plan = plan_file_reading_helpers(
             &report.snapshot,
             HelperBuilder {
-                set: &report.snapshot.objects.stateful_set,
+                set: report.snapshot.target_workload(),
                 pod_template,
             },
             &volume_homes,
@@ -183,7 +183,7 @@ pub async fn elect_within_stateful_set(
         let plan = plan_position_recovery_helpers(
             &report.snapshot,
             HelperBuilder {
-                set: &report.snapshot.objects.stateful_set,
+                set: report.snapshot.target_workload(),
                 pod_template,
             },
             &to_recover,

@@ -31,8 +31,7 @@ pub async fn sst_account_refusal(
         let pod = snapshot.pod_name(donor);
         let script = script.as_bytes();
         let container = snapshot
-            .objects
-            .stateful_set
+            .target_workload()
             .pod_layout
             .server_container
             .clone();

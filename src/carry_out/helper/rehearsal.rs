@@ -59,11 +59,7 @@ impl HelperRunner<'_> {
         Box::pin(rehearsing)
             .await
             .unwrap_or_else(|error| RehearsalReport {
-                image: snapshot
-                    .stateful_set_of(request.ordinal)
-                    .pod_layout
-                    .image
-                    .clone(),
+                image: snapshot.layout_of(request.ordinal).image.clone(),
                 version: None,
                 outcome: RehearsalOutcome::Inconclusive(Why::from(error).to_string()),
             })
@@ -76,7 +72,7 @@ impl HelperRunner<'_> {
         member: &PodRef,
         run_id: &str,
     ) -> Result<Rehearsal, ChangeFailure> {
-        let set = snapshot.stateful_set_of(request.ordinal);
+        let set = snapshot.workload_of(request.ordinal);
         let reading = read_object(
             self.api,
             ResourceKind::StatefulSets,

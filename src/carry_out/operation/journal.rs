@@ -20,7 +20,7 @@ use crate::decide::operation::lifecycle::stored_form;
 use crate::failure::{Failure, FailureKind};
 use crate::model::backup::LastBackup;
 use crate::model::cluster::journal_summary::JOURNAL_LABEL as LABEL;
-use crate::model::names::Target;
+use crate::model::names::{Target, in_journal_of};
 use crate::process::Clock;
 
 const JOURNAL_DATA_KEYS: [&str; 3] = ["current", "stopped", "history"];
@@ -306,29 +306,18 @@ impl<'a> JournalHandle<'a> {
     async fn write_config_map(&self, journal: &Journal) -> Result<Value, ChangeFailure> {
         let namespace = self.target.namespace.as_str();
         let name = journal_name(&self.target.name);
-        let text = |value: Result<String, serde_json::Error>| {
-            value.map_err(|problem| ChangeFailure::Rejected(problem.to_string()))
-        };
-        let part_or_null = |present: bool,
-                            value: Result<String, serde_json::Error>|
-         -> Result<Value, ChangeFailure> {
-            Ok(if present {
-                json!(text(value)?)
-            } else {
-                Value::Null
-            })
-        };
-
-        let current = serde_json::to_value(&journal.current_operation)
-            .map(|current| stored_form::to_stored_form(current).to_string());
-        let mut data = json!({
-            "format": FORMAT_VERSION.to_string(),
-            "setUid": journal.stateful_set_uid,
-            "current": part_or_null(journal.current_operation.is_some(), current)?,
-            "stopped": part_or_null(journal.stop_record.is_some(), serde_json::to_string(&journal.stop_record))?,
-            "history": part_or_null(!journal.history.is_empty(), serde_json::to_string(&journal.history))?,
-            "primary": journal.last_promotion_target.map(|ordinal| json!(ordinal).to_string()),
-        });
+        let mut data = in_journal_of(&self.target.name, || {
+            let current = journal.current_operation.as_ref().map(serde_json::to_value);
+            serde_json::Result::Ok(json!({
+                "format": FORMAT_VERSION.to_string(),
+                "setUid": journal.stateful_set_uid,
+                "current": current.transpose()?.map(|it| stored_form::to_stored_form(it).to_string()),
+                "stopped": journal.stop_record.as_ref().map(serde_json::to_string).transpose()?,
+                "history": (!journal.history.is_empty()).then(|| serde_json::to_string(&journal.history)).transpose()?,
+                "primary": journal.last_promotion_target.map(|ordinal| json!(ordinal).to_string()),
+            }))
+        })
+        .map_err(|problem| ChangeFailure::Rejected(problem.to_string()))?;
         if !journal.peer_set_names.is_empty() || !self.journal.peer_set_names.is_empty() {
             data["peers"] = json!(json!(journal.peer_set_names).to_string());
         }
@@ -427,7 +416,7 @@ impl StoredJournal {
         .await
         {
             Ok(config_map) => Ok(Some(Self {
-                journal: parse_journal(&config_map),
+                journal: parse_journal(&config_map, target),
                 config_map,
             })),
             Err(ChangeFailure::NotFound) => Ok(None),
@@ -536,7 +525,7 @@ async fn load_journal(
             let resource_version = config_map["metadata"]["resourceVersion"]
                 .as_str()
                 .map(str::to_owned);
-            Ok((resource_version, parse_journal(&config_map)?))
+            Ok((resource_version, parse_journal(&config_map, target)?))
         }
         Err(ChangeFailure::NotFound) => Ok((None, Journal::default())),
         Err(cause) => Err(cause),
@@ -544,8 +533,11 @@ async fn load_journal(
 }
 
 /// Parses the journal in a ConfigMap.
-pub fn parse_journal(config_map: &Value) -> Result<Journal, JournalParseError> {
-    let data = &config_map["data"];
+fn parse_journal(config_map: &Value, target: &Target) -> Result<Journal, JournalParseError> {
+    in_journal_of(&target.name, || parse_journal_data(&config_map["data"]))
+}
+
+fn parse_journal_data(data: &Value) -> Result<Journal, JournalParseError> {
     if let Some(format) = data["format"].as_str().filter(|format| {
         !format
             .parse()
@@ -636,8 +628,8 @@ pub async fn list_operation_journals(
             namespace: namespace.to_owned(),
             name: set.to_owned(),
         };
-        let journal =
-            parse_journal(&config_map).map_err(|error| journal_failure(error.into(), &target))?;
+        let journal = parse_journal(&config_map, &target)
+            .map_err(|error| journal_failure(error.into(), &target))?;
         if journal.current_operation.is_some()
             || journal.stop_record.is_some()
             || !journal.history.is_empty()

@@ -47,7 +47,7 @@ pub struct OperationRunner<'a> {
     pub target: &'a Target,
     pub observe_options: ObserveOptions,
     pub pace: Pace,
-    pub stateful_set_json: &'a Value,
+    pub workload_json: &'a Value,
     /// How many times Ctrl-C or SIGTERM was received.
     pub interrupt_count: &'a Cell<u32>,
     /// The deadline of the whole command. `None`: there is no time limit.
@@ -87,7 +87,7 @@ pub async fn take_cluster_snapshot(
             api,
             &mut snapshot,
             ordinal,
-            &bootstrap_pod_name(&target.name, ordinal),
+            &bootstrap_pod_name(ordinal),
             observe_options,
         )
         .await?;

@@ -13,7 +13,7 @@ use crate::decide::operation::lifecycle::journal::{Operation, Outcome};
 use crate::decide::operation::lifecycle::resumption::unfinished_operation_refusal;
 use crate::decide::refusal::Refusal;
 use crate::failure::{Failure, FailureKind};
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::names::Target;
 
 use super::journal::JournalHandle;
@@ -31,7 +31,7 @@ pub enum ReplaceableOperation {
 /// A journal cannot be read.
 pub async fn refuse_if_peer_is_locked(
     own_journal: &JournalHandle<'_>,
-    peers: &[StatefulSet],
+    peers: &[Workload],
     intent: &Intent,
     replaceable: ReplaceableOperation,
 ) -> Result<Option<Refusal>, Failure> {
@@ -87,7 +87,7 @@ pub async fn start_stateful_set(api: &Api, set: &Target, replicas: u32) -> Resul
 /// A journal cannot be read.
 pub async fn find_peer_operation(
     own_journal: &JournalHandle<'_>,
-    peers: &[StatefulSet],
+    peers: &[Workload],
 ) -> Result<Option<(String, Operation)>, Failure> {
     for peer in peers {
         let target = Target {

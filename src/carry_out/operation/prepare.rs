@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use crate::api::disruption::list_disruption_budgets;
-use crate::api::objects::{NamespaceScope, get_stateful_set_json, list_nodes};
+use crate::api::objects::{NamespaceScope, get_workload_json, list_nodes};
 use crate::api::other_writers::find_other_controllers;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
@@ -30,7 +30,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::activity::PrimaryClientActivity;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::names::{Ordinal, Target};
 use crate::observe::activity::{read_activity, read_replicated_events};
 use crate::observe::{ObserveOptions, add_binlog_starts, unknown_on_timeout};
@@ -58,10 +58,10 @@ pub struct OperationPreparer<'a> {
 
 /// Reads the complete JSON of the cluster's StatefulSet. Fails if it does not exist or does not run
 /// MariaDB.
-pub async fn read_stateful_set_json(api: &Api, target: &Target) -> Result<Value, Failure> {
+pub async fn read_workload_json(api: &Api, target: &Target) -> Result<Value, Failure> {
     // The specific request first: its errors are clearer.
-    crate::api::objects::get_stateful_set(api, &target.namespace, &target.name).await?;
-    get_stateful_set_json(api, &target.namespace, &target.name).await
+    crate::api::objects::get_workload(api, &target.namespace, &target.name).await?;
+    get_workload_json(api, &target.namespace, &target.name).await
 }
 
 impl OperationPreparer<'_> {
@@ -107,7 +107,7 @@ impl OperationPreparer<'_> {
 
         let mut snapshot =
             take_snapshot_for_goal(goal, self.api, self.target, self.observe_options, None).await?;
-        let peers = &snapshot.objects.peer_sets;
+        let peers = snapshot.peer_workloads();
         let peer_lock =
             refuse_if_peer_is_locked(handle, peers, self.intent, ReplaceableOperation::Keep);
         if let Some(refusal) = Box::pin(peer_lock).await? {
@@ -255,14 +255,14 @@ impl OperationPreparer<'_> {
     /// the step has no dry run.
     pub async fn dry_run_steps(
         &self,
-        stateful_set_json: &Value,
+        workload_json: &Value,
         ready: &PreparedOperation,
     ) -> Vec<Option<Result<(), ChangeFailure>>> {
         let executor = StepExecutor {
             api: self.api,
             clock: self.observe_options.clock,
             poll_interval: self.pace.check,
-            stateful_set_json,
+            workload_json,
             original_spec: ready.memo.original_spec_details.clone(),
             can_skip_helper_removal_wait: false,
             operation_details: None,
@@ -301,7 +301,7 @@ impl OperationPreparer<'_> {
 pub async fn acquire_lock(
     handle: &mut JournalHandle<'_>,
     set: &Value,
-    peers: &[StatefulSet],
+    peers: &[Workload],
     operation: &Operation,
 ) -> Result<(), JournalWriteError> {
     let uid = set["metadata"]["uid"].as_str().unwrap_or_default();

@@ -245,7 +245,7 @@ impl OperationRunner<'_> {
             api: self.api,
             clock: self.observe_options.clock,
             poll_interval: self.pace.check,
-            stateful_set_json: self.stateful_set_json,
+            workload_json: self.workload_json,
             original_spec: original_spec_form,
             can_skip_helper_removal_wait: bootstraps,
             operation_details: handle
@@ -297,8 +297,7 @@ impl OperationRunner<'_> {
         match step.action {
             Action::PauseForDataCheck { ordinal } => {
                 let container = snapshot
-                    .objects
-                    .stateful_set
+                    .target_workload()
                     .pod_layout
                     .server_container
                     .clone();

@@ -66,8 +66,7 @@ impl StepExecutor<'_> {
         }
 
         let flushes = snapshot
-            .objects
-            .stateful_set
+            .target_workload()
             .desired_ordinals()
             .map(|ordinal| self.keep_flushing_logs(PodRef::for_member(snapshot, ordinal)));
         let flushes = join_all(flushes);

@@ -56,10 +56,10 @@ impl StepExecutor<'_> {
         mark: &str,
         dry_run: bool,
     ) -> Result<BTreeMap<String, String>, ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let namespace = &set.namespace;
-        let model_templates = || snapshot.stateful_set_of(like).server_claim_templates();
-        let pod = ordinal.pod_name(&set.name);
+        let model_templates = || snapshot.workload_of(like).server_claim_templates();
+        let pod = ordinal.name();
         let mut created_uids = BTreeMap::new();
         for template in set.server_claim_templates() {
             // A peer StatefulSet may have other names for its templates.
@@ -69,11 +69,11 @@ impl StepExecutor<'_> {
                 self.api,
                 ResourceKind::Claims,
                 namespace,
-                &format!("{model_template}-{}", like.pod_name(&set.name)),
+                &format!("{model_template}-{}", like.name()),
             )
             .await?;
             let new_claim =
-                build_claim_manifest(self.stateful_set_json, template, &pod, &model_claim, mark)
+                build_claim_manifest(self.workload_json, template, &pod, &model_claim, mark)
                     .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
             let name = format!("{template}-{pod}");
             let stored = match create_object(
@@ -125,7 +125,7 @@ impl StepExecutor<'_> {
         datadir: &str,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let seed_donor = self.seed_donor(snapshot, donor, datadir)?;
         let helper = self
             .helper_builder(set)
@@ -147,7 +147,7 @@ impl StepExecutor<'_> {
         (datadir, operation_id): (&str, &str),
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let seed_donor = self.seed_donor(snapshot, donor, datadir)?;
         let task = ReseedTask::Copy {
             operation_id,
@@ -200,7 +200,7 @@ impl StepExecutor<'_> {
         helper: &Helper,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let Some(runner) = self
             .prepare_helpers(set, std::slice::from_ref(helper), dry_run)
             .await?
@@ -225,7 +225,7 @@ impl StepExecutor<'_> {
                     seed_donor.send_data(receiver_pod, &set.namespace, master_info.as_ref())
                 })
                 .await,
-            &helper.ordinal.pod_name(&set.name),
+            &helper.ordinal.name(),
         )
     }
 
@@ -239,7 +239,7 @@ impl StepExecutor<'_> {
         mark: Option<&str>,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let task = mark.map_or(ReseedTask::Discard, |operation_id| ReseedTask::Install {
             operation_id,
         });
@@ -261,7 +261,7 @@ impl StepExecutor<'_> {
         let log = runner
             .run_to_completion(&helper, |_| std::future::ready(Ok(())))
             .await;
-        ensure_log_confirms_copy(log, &ordinal.pod_name(&set.name))
+        ensure_log_confirms_copy(log, &ordinal.name())
     }
 }
 

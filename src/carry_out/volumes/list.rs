@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::api::Api;
 use crate::api::deployments::{MariaDbDeployment, list_mariadb_deployments};
-use crate::api::objects::{ByNamespace, NamespaceScope, get_stateful_set_json};
+use crate::api::objects::{ByNamespace, NamespaceScope, get_workload_json};
 use crate::api::volumes::{
     get_reclaim_policies, list_pvc_details_by_namespace, list_pvc_mounts_by_namespace,
     list_reclaim_policies, list_stateful_set_names,
@@ -82,14 +82,11 @@ impl VolumeLister<'_> {
                     continue;
                 }
 
-                let set = get_stateful_set_json(
-                    self.api,
-                    &cluster.target.namespace,
-                    &cluster.target.name,
-                )
-                .await?;
+                let set =
+                    get_workload_json(self.api, &cluster.target.namespace, &cluster.target.name)
+                        .await?;
                 let template = HelperBuilder {
-                    set: &cluster.objects.stateful_set,
+                    set: cluster.target_workload(),
                     pod_template: &set["spec"]["template"],
                 };
                 let plan = plan_volume_inspections(self.api, cluster, template, &ordinals).await;

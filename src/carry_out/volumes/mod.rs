@@ -31,7 +31,7 @@ impl StepExecutor<'_> {
         ordinals: &[Ordinal],
         dry_run: bool,
     ) -> Result<ActionResults, ChangeFailure> {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let plan =
             plan_volume_inspections(self.api, snapshot, self.helper_builder(set), ordinals).await;
         let runner = match self.prepare_helpers(set, &plan.helpers, dry_run).await {

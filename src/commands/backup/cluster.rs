@@ -6,11 +6,11 @@ use serde_json::Value;
 
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::objects::get_stateful_set;
+use crate::api::objects::get_workload;
 use crate::api::secret::with_password_from_secret;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
 use crate::carry_out::operation::journal::record_backup;
-use crate::carry_out::operation::prepare::read_stateful_set_json;
+use crate::carry_out::operation::prepare::read_workload_json;
 use crate::cli::CommandLine;
 use crate::cli::backup::HelperPodArgs;
 use crate::commands::cluster::select_target_to_change;
@@ -22,8 +22,8 @@ use crate::failure::{Failure, FailureKind};
 use crate::model::backup::place::BackupLocation;
 use crate::model::backup::{BackupDescription, LastBackup};
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::{Pod, StatefulSet};
-use crate::model::names::{Ordinal, Target};
+use crate::model::kubernetes::{Pod, Workload};
+use crate::model::names::Target;
 use crate::model::target_name::TargetName;
 use crate::observe::{self, ObserveOptions};
 use crate::process::Process;
@@ -53,9 +53,9 @@ pub(in crate::commands) struct ClusterHandle<'a> {
     pub api: Api,
     pub target: Target,
     pub process: &'a Process,
-    stateful_set: StatefulSet,
+    stateful_set: Workload,
     /// The complete StatefulSet, as the API server returned it.
-    stateful_set_json: Value,
+    workload_json: Value,
 }
 
 impl<'a> ClusterHandle<'a> {
@@ -71,7 +71,7 @@ impl<'a> ClusterHandle<'a> {
         let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
 
         let target = match (requested_name, origin_name) {
-            (None, Some(name)) if get_stateful_set(&api, api.namespace(), name).await.is_ok() => {
+            (None, Some(name)) if get_workload(&api, api.namespace(), name).await.is_ok() => {
                 Target {
                     namespace: api.namespace().to_owned(),
                     name: name.to_owned(),
@@ -90,21 +90,21 @@ impl<'a> ClusterHandle<'a> {
         target: Target,
         process: &'a Process,
     ) -> Result<Self, Failure> {
-        let stateful_set = get_stateful_set(&api, &target.namespace, &target.name).await?;
-        let stateful_set_json = read_stateful_set_json(&api, &target).await?;
+        let stateful_set = get_workload(&api, &target.namespace, &target.name).await?;
+        let workload_json = read_workload_json(&api, &target).await?;
         Ok(Self {
             api,
             target,
             process,
             stateful_set,
-            stateful_set_json,
+            workload_json,
         })
     }
 
     fn helper_builder(&self) -> HelperBuilder<'_> {
         HelperBuilder {
             set: &self.stateful_set,
-            pod_template: &self.stateful_set_json["spec"]["template"],
+            pod_template: &self.workload_json["spec"]["template"],
         }
     }
 
@@ -163,7 +163,7 @@ impl<'a> ClusterHandle<'a> {
     /// data. The PVC itself is read, because it may have been expanded beyond the size in the claim
     /// template.
     async fn data_pvc_spec(&self) -> Option<Value> {
-        let templates = self.stateful_set_json["spec"]["volumeClaimTemplates"]
+        let templates = self.workload_json["spec"]["volumeClaimTemplates"]
             .as_array()
             .into_iter()
             .flatten();
@@ -178,7 +178,7 @@ impl<'a> ClusterHandle<'a> {
             .cloned();
         for name in self
             .stateful_set
-            .claim_names(Ordinal::new(self.stateful_set.start_ordinal))
+            .claim_names(self.stateful_set.first_ordinal())
             .chain(named_claims)
         {
             let claim = read_object(

@@ -8,7 +8,7 @@ use crate::api::secret::with_password_from_secret;
 use crate::api::writes::{ResourceKind, read_object};
 use crate::carry_out::backup::job::{JobClient, JobError};
 use crate::carry_out::backup::schedule::ScheduleObjects;
-use crate::carry_out::operation::prepare::read_stateful_set_json;
+use crate::carry_out::operation::prepare::read_workload_json;
 use crate::cli::CommandLine;
 use crate::cli::backup::{ScheduleArgs, ScheduleSettings, ScheduledMethod, Scheduler};
 use crate::cli::write::DryRun;
@@ -204,7 +204,7 @@ async fn plan_schedule(
             .find_object(ResourceKind::Claims, name)
             .await;
         let exists = found.map_err(JobError::from)?.is_some();
-        pvc_manifest = plan_pvc(&request.storage, &snapshot.objects.stateful_set, exists)?;
+        pvc_manifest = plan_pvc(&request.storage, snapshot.target_workload(), exists)?;
         if let Some(claim) = pvc_manifest.clone().filter(|_| !exists) {
             changes.insert(0, ScheduleObjectChange::Create(claim));
         }
@@ -241,10 +241,10 @@ async fn build_schedule_manifests(
             Ok(operator_manifests(request, target, &mariadb)?)
         }
         (Some(Scheduler::Cronjob), _) | (None, None) => {
-            let stateful_set_json = read_stateful_set_json(api, target).await?;
+            let workload_json = read_workload_json(api, target).await?;
             let template = HelperBuilder {
-                set: &snapshot.objects.stateful_set,
-                pod_template: &stateful_set_json["spec"]["template"],
+                set: snapshot.target_workload(),
+                pod_template: &workload_json["spec"]["template"],
             };
             Ok(cron_job_manifests(request, snapshot, template)?)
         }

@@ -8,9 +8,7 @@ use crate::api::Api;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::operation::journal::JournalHandle;
 use crate::carry_out::operation::peer_sets::{ReplaceableOperation, refuse_if_peer_is_locked};
-use crate::carry_out::operation::prepare::{
-    OperationPreparer, acquire_lock, read_stateful_set_json,
-};
+use crate::carry_out::operation::prepare::{OperationPreparer, acquire_lock, read_workload_json};
 use crate::cli::CommandLine;
 use crate::cli::galera::{BootstrapArgs, BootstrapFlags, RecoverArgs};
 use crate::cli::operation::{
@@ -477,7 +475,7 @@ pub async fn begin_operation(
     let mut validation_count = 0;
     let prepare_and_validate = async {
         loop {
-            let set_json = read_stateful_set_json(api, target).await?;
+            let set_json = read_workload_json(api, target).await?;
             let mut handle = JournalHandle::read(
                 api,
                 target,
@@ -559,7 +557,7 @@ pub async fn begin_operation(
         return Ok(output);
     }
 
-    let peers = prepared.snapshot.objects.peer_sets.clone();
+    let peers = prepared.snapshot.peer_workloads().to_vec();
     let operation = prepared.into_operation(context.own_lock_identity.clone(), clock.now());
     if let Err(why) = acquire_lock(&mut held, &set_json, &peers, &operation).await {
         return messages.lock_not_acquired_output(why);

@@ -191,7 +191,7 @@ pub async fn run_confirmed_operation(
     context: &mut OperationContext<'_>,
     api: &Api,
     messages: &OperationMessages<'_>,
-    stateful_set_json: &Value,
+    workload_json: &Value,
     handle: &mut JournalHandle<'_>,
 ) -> Result<OperationOutput, Failure> {
     let runner = OperationRunner {
@@ -199,7 +199,7 @@ pub async fn run_confirmed_operation(
         target: messages.target,
         observe_options: context.observe_options,
         pace: context.process.pace,
-        stateful_set_json,
+        workload_json,
         interrupt_count: context.interrupt_count,
         deadline: context.deadline,
         step_counter: Cell::new(StepCounter::after(context.last_step_number)),

@@ -10,11 +10,11 @@ mod stages;
 
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::objects::get_stateful_set;
+use crate::api::objects::get_workload;
 use crate::api::other_writers::find_other_controllers;
 use crate::carry_out::operation::journal::{JournalHandle, list_operation_journals};
 use crate::carry_out::operation::prepare::{
-    missing_information_failure, read_stateful_set_json, wait_for_stale_heartbeat,
+    missing_information_failure, read_workload_json, wait_for_stale_heartbeat,
 };
 use crate::carry_out::operation::take_snapshot_for_goal;
 use crate::cli::CommandLine;
@@ -98,7 +98,7 @@ async fn resume_operation(
 ) -> Result<OperationOutput, Failure> {
     let clock = context.process.clock;
     let pace = context.process.pace;
-    let set_json = read_stateful_set_json(api, target).await?;
+    let set_json = read_workload_json(api, target).await?;
     let mut handle = JournalHandle::read(
         api,
         target,
@@ -113,7 +113,7 @@ async fn resume_operation(
         if !should_abort
             && is_same_set
             && handle.journal.is_upgrade_paused_at_partition(
-                &get_stateful_set(api, &target.namespace, &target.name).await?,
+                &get_workload(api, &target.namespace, &target.name).await?,
             )
         {
             // The upgrade is complete up to its partition. The rest of the rollout is a new

@@ -75,7 +75,7 @@ pub(super) async fn change_pvcs_of_cluster(
     let cluster = run_until_interrupted(context.process.signals, Box::pin(observing)).await?;
     let peers = cluster
         .into_iter()
-        .flat_map(|cluster| cluster.objects.peer_sets);
+        .flat_map(|cluster| cluster.peer_workloads().to_vec());
 
     let mut output = Box::pin(begin_operation(context, api, target, intent, false)).await?;
     for peer in peers.filter(|peer| peer.replicas > 0) {

@@ -79,7 +79,7 @@ fn may_replicate(snapshot: &Snapshot, topology: &Topology, ordinal: Ordinal) -> 
         Topology::Galera => match server {
             Some(server) => server.galera.is_none(),
             None => {
-                let set = snapshot.stateful_set_of(ordinal);
+                let set = snapshot.workload_of(ordinal);
                 let siblings = snapshot.members.keys().filter(|it| set.owns_member(**it));
                 let mut servers = siblings.filter_map(|it| responding_server(snapshot, *it));
                 servers.any(|server| server.galera.is_none())

@@ -29,7 +29,9 @@ const MAX_RECEIVE_QUEUE_UNDER_LOAD: u64 = 64;
 
 /// A fake ordinal for the quorum calculation. It carries the combined votes of all members that
 /// could not be queried.
-const ORDINAL_FOR_UNQUERIED_MEMBERS: Ordinal = Ordinal::new(u32::MAX);
+fn stand_in_for_unqueried_members() -> Ordinal {
+    Ordinal::of("", u32::MAX)
+}
 
 pub(super) fn add_galera_stop_reasons(context: &StopContext, decision: &mut StopDecision) {
     let primaries: Vec<&Component> = context.components.primary_components().collect();
@@ -225,7 +227,7 @@ fn check_quorum(
         ));
     }
 
-    lost_members.insert(ORDINAL_FOR_UNQUERIED_MEMBERS);
+    lost_members.insert(stand_in_for_unqueried_members());
     if context.scope.shutdown_mode == MemberShutdownMode::Graceful
         || quorum.survives_loss(lost_members)
     {

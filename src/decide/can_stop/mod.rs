@@ -17,7 +17,7 @@ use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::cluster::topology::Topology;
 use crate::model::fact::Fact;
 use crate::model::kubernetes::disruption::{DisruptionBudget, LocalVolume};
-use crate::model::kubernetes::{Pod, StatefulSet, UpdateStrategy};
+use crate::model::kubernetes::{Pod, UpdateStrategy, Workload};
 use crate::model::names::Ordinal;
 
 use super::evidence::exit::{ServerAvailability, server_availability};
@@ -342,11 +342,11 @@ impl<'a> StopContext<'a> {
 /// Returns a reason against stopping a pod if the StatefulSet controller may delete pods itself, as
 /// in a rolling update. It could then take down a second member at the same time.
 fn check_rollout(snapshot: &Snapshot) -> Option<StopReason> {
-    let mut sets = snapshot.stateful_sets();
+    let mut sets = snapshot.workloads();
     sets.find_map(|set| check_rollout_of_set(snapshot, set))
 }
 
-fn check_rollout_of_set(snapshot: &Snapshot, set: &StatefulSet) -> Option<StopReason> {
+fn check_rollout_of_set(snapshot: &Snapshot, set: &Workload) -> Option<StopReason> {
     if set.deletion_timestamp.is_some() {
         return Some(StopReason::blocker("the StatefulSet is being deleted"));
     }
@@ -467,7 +467,7 @@ fn check_pvc_being_deleted(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Stop
 /// cluster at its next start.
 fn check_bootstrap_settings(snapshot: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
     let files = snapshot.members.get(&ordinal)?.data_dir.as_result().ok();
-    let layout = &snapshot.stateful_set_of(ordinal).pod_layout;
+    let layout = snapshot.layout_of(ordinal);
     let switch = files
         .into_iter()
         .flat_map(|disk| PodSwitches::new(layout, disk).lasting)

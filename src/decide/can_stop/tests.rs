@@ -210,12 +210,12 @@ fn storage_rollouts_and_budgets_can_forbid_a_stop() {
     let cases: [(Change, &str); 4] = [
         (
             |snapshot| {
-                snapshot.objects.stateful_set.pod_layout.mounts[0].source = VolumeSource::EmptyDir;
+                snapshot.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::EmptyDir;
             },
             "on volume data (emptyDir), which is deleted together with the pod",
         ),
         (
-            |snapshot| snapshot.objects.stateful_set.pod_layout.mounts.clear(),
+            |snapshot| snapshot.target_workload_mut().pod_layout.mounts.clear(),
             "on no volume",
         ),
         (
@@ -228,7 +228,7 @@ fn storage_rollouts_and_budgets_can_forbid_a_stop() {
             "its PVC data-db-1 is being deleted",
         ),
         (
-            |snapshot| snapshot.objects.stateful_set.update_revision = "db-new".into(),
+            |snapshot| snapshot.target_workload_mut().update_revision = "db-new".into(),
             "a rollout is in progress",
         ),
     ];

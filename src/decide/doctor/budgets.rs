@@ -8,7 +8,7 @@ use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::topology::Topology;
 use crate::model::fact::Why;
 use crate::model::kubernetes::disruption::DisruptionBudget;
-use crate::model::kubernetes::{POD_NAME_LABEL, StatefulSet};
+use crate::model::kubernetes::{POD_NAME_LABEL, Workload};
 
 use super::CheckOutcome;
 use super::context::{AuditContext, required};
@@ -17,7 +17,7 @@ use super::fix::{AuditFinding, KnownChart, KnownRelease, patch_command};
 /// A pod of the cluster, and the budgets that cover it.
 struct Coverage<'a> {
     pod: &'a str,
-    set: &'a StatefulSet,
+    set: &'a Workload,
     budgets: Vec<&'a DisruptionBudget>,
 }
 
@@ -33,7 +33,7 @@ pub(super) fn check_budgets(context: &AuditContext) -> Result<CheckOutcome, Why>
                 .filter(|it| it.covered_pods.contains(pod));
             Some(Coverage {
                 pod,
-                set: snapshot.stateful_set_of(ordinal),
+                set: snapshot.workload_of(ordinal),
                 budgets: budgets.collect(),
             })
         })
@@ -79,7 +79,7 @@ fn overlap_finding(coverage: &[Coverage]) -> Option<AuditFinding> {
 /// The finding if `budget` allows no eviction at all, or too many.
 fn unsuitable_budget_finding<'a>(
     context: &AuditContext<'a>,
-    set: &'a StatefulSet,
+    set: &'a Workload,
     budget: &DisruptionBudget,
 ) -> Option<AuditFinding> {
     let (name, allowed) = (&budget.name, budget.disruptions_allowed);
@@ -149,10 +149,7 @@ fn uncovered_pods_finding<'a>(
 
 const ALLOW_ONE: &str = "Allow one eviction at a time";
 
-fn bitnami_release<'a>(
-    context: &AuditContext<'a>,
-    set: &'a StatefulSet,
-) -> Option<KnownRelease<'a>> {
+fn bitnami_release<'a>(context: &AuditContext<'a>, set: &'a Workload) -> Option<KnownRelease<'a>> {
     KnownRelease::of_set(context, set).filter(|it| it.chart != KnownChart::CloudPiratesGalera)
 }
 

@@ -7,7 +7,7 @@ use crate::model::cluster::audit::{AuditFacts, GlobalVariables, SetDefinition, c
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::names::Ordinal;
 
 pub(super) const MIB: u64 = 1 << 20;
@@ -45,13 +45,13 @@ impl<'a> AuditContext<'a> {
         }
     }
 
-    pub fn definition(&self, set: &StatefulSet) -> Result<&'a SetDefinition, Why> {
+    pub fn definition(&self, set: &Workload) -> Result<&'a SetDefinition, Why> {
         let definition = required(&self.facts.definitions)?.get(&set.name);
         definition.ok_or(Why::NotRequested)
     }
 
     /// The server's container in the pod template of `set`.
-    pub fn server_container(&self, set: &StatefulSet) -> Result<&'a Value, Why> {
+    pub fn server_container(&self, set: &Workload) -> Result<&'a Value, Why> {
         let template = &self.definition(set)?.pod_template;
         Ok(container_named(template, &set.pod_layout.server_container))
     }

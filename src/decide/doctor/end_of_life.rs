@@ -62,7 +62,7 @@ pub(super) fn check_end_of_life(context: &AuditContext) -> Result<CheckOutcome, 
 
     let source = format!("version of {}", snapshot.pod_name(oldest));
     let finding = Finding::new(rule, summary).with_evidence(source, version);
-    let repository = image_repository(&snapshot.stateful_set_of(oldest).pod_layout.image);
+    let repository = image_repository(&snapshot.layout_of(oldest).image);
     let upgrade = successor.map(|((major, minor), _)| {
         let name = context.cluster_name();
         NextCommand::plugin(&format!(

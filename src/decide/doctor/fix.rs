@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::manager::{grace_period_field, mariadb_object};
 use crate::model::kubernetes::gitops::GitOpsOwner;
-use crate::model::kubernetes::{ChartKind, StatefulSet};
+use crate::model::kubernetes::{ChartKind, Workload};
 use crate::model::names::Ordinal;
 
 use super::context::AuditContext;
@@ -82,7 +82,7 @@ pub(super) struct KnownRelease<'a> {
 }
 
 impl<'a> KnownRelease<'a> {
-    pub fn of_set(context: &AuditContext<'a>, set: &'a StatefulSet) -> Option<Self> {
+    pub fn of_set(context: &AuditContext<'a>, set: &'a Workload) -> Option<Self> {
         let controllers = &context.definition(set).ok()?.controllers;
         let layout = &set.pod_layout;
         let chart = match layout.chart.as_ref().map(|chart| chart.kind) {
@@ -129,7 +129,7 @@ pub(super) struct PodChange {
 /// would revert, or that replaces pods although `upgrade` would refuse to.
 pub(super) fn fix_by_pod_change<'a>(
     context: &AuditContext<'a>,
-    set: &'a StatefulSet,
+    set: &'a Workload,
     finding: Finding,
     change: PodChange,
 ) -> AuditFinding {
@@ -180,7 +180,7 @@ pub(super) fn fix_by_pod_change<'a>(
 
 /// The patch holds all pods back by its partition. `upgrade` then replaces them with its checks,
 /// where Kubernetes would rely on readiness alone.
-fn commands_to_roll_out(set: &StatefulSet, mut patch: Value) -> Vec<NextCommand> {
+fn commands_to_roll_out(set: &Workload, mut patch: Value) -> Vec<NextCommand> {
     patch["spec"]["updateStrategy"] = json!({"rollingUpdate": {"partition": set.replicas}});
     vec![
         patch_command("statefulset", &set.name, "strategic", &patch),
@@ -198,7 +198,7 @@ pub(super) fn patch_command(kind: &str, name: &str, format: &str, patch: &Value)
 /// Fixes `finding` by server options, each written as `NAME=VALUE`, for the servers of `set`.
 pub(super) fn fix_by_options<'a>(
     context: &AuditContext<'a>,
-    set: &'a StatefulSet,
+    set: &'a Workload,
     finding: Finding,
     action: &str,
     options: Vec<String>,

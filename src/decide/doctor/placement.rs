@@ -10,7 +10,7 @@ use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::topology::Topology;
 use crate::model::fact::Why;
-use crate::model::kubernetes::{Node, StatefulSet, ZONE_LABEL};
+use crate::model::kubernetes::{Node, Workload, ZONE_LABEL};
 use crate::model::names::Ordinal;
 
 use super::CheckOutcome;
@@ -123,7 +123,7 @@ fn fix_by_spreading(
     let mut movable = members.iter().copied();
     let mover = movable.rfind(|member| Some(*member) != context.primary());
     let mover = mover.unwrap_or(members[0]);
-    let set = snapshot.stateful_set_of(mover);
+    let set = snapshot.workload_of(mover);
 
     if let Some(node) = &set.pod_layout.pinned_node {
         let fix = format!(
@@ -163,7 +163,7 @@ fn fix_by_spreading(
 /// The spread constraints of `set`, with one for each of `keys`. `None` if it has them already.
 fn constraints_with<'a>(
     context: &AuditContext,
-    set: &StatefulSet,
+    set: &Workload,
     keys: impl Iterator<Item = &'a str>,
 ) -> Result<Option<Vec<Value>>, Why> {
     let spec = &context.definition(set)?.pod_template["spec"];
@@ -172,7 +172,7 @@ fn constraints_with<'a>(
 
     // The members of all StatefulSets count.
     let mut labels = set.selector.clone();
-    for other in context.snapshot.stateful_sets() {
+    for other in context.snapshot.workloads() {
         labels.retain(|key, value| other.pod_layout.pod_labels.get(key) == Some(value));
     }
     let added: Vec<Value> = keys

@@ -12,7 +12,7 @@ use crate::model::cluster::audit::GlobalVariables;
 use crate::model::cluster::member_lookup::{member_pod, responding_server};
 use crate::model::cluster::transfer::ByteSize;
 use crate::model::fact::Why;
-use crate::model::kubernetes::{Probe, ProbeHandler, StatefulSet};
+use crate::model::kubernetes::{Probe, ProbeHandler, Workload};
 use crate::model::names::Ordinal;
 
 use super::CheckOutcome;
@@ -31,10 +31,7 @@ pub(super) const EXEC_THE_SERVER: &str =
     "In the start script, put `exec` in front of the command that starts the server.";
 
 /// The buffer pool size of each server of `set`.
-fn buffer_pools(
-    variables: &[(Ordinal, &GlobalVariables)],
-    set: &StatefulSet,
-) -> Vec<(Ordinal, u64)> {
+fn buffer_pools(variables: &[(Ordinal, &GlobalVariables)], set: &Workload) -> Vec<(Ordinal, u64)> {
     let own = variables
         .iter()
         .filter(|(ordinal, _)| set.owns_member(*ordinal));
@@ -48,7 +45,7 @@ pub(super) fn check_memory(context: &AuditContext) -> Result<CheckOutcome, Why> 
     let memory_needed = |pool: u64| pool + pool / 10 + BASE_MEMORY_BYTES;
 
     let mut findings = Vec::new();
-    for set in context.snapshot.stateful_sets() {
+    for set in context.snapshot.workloads() {
         let too_low: Vec<(Ordinal, u64, u64)> = buffer_pools(&variables, set)
             .into_iter()
             .filter_map(|(ordinal, pool)| Some((ordinal, pool, *limits.get(&ordinal)?)))
@@ -83,11 +80,7 @@ pub(super) fn check_memory(context: &AuditContext) -> Result<CheckOutcome, Why> 
     Ok(CheckOutcome::from_findings(findings, note))
 }
 
-fn raise_memory_limit(
-    context: &AuditContext,
-    set: &StatefulSet,
-    pool: u64,
-) -> Result<PodChange, Why> {
+fn raise_memory_limit(context: &AuditContext, set: &Workload, pool: u64) -> Result<PodChange, Why> {
     let mebibytes = (pool + pool / 4 + 2 * BASE_MEMORY_BYTES).div_ceil(MIB);
     let limit = format!("{}Mi", mebibytes.next_multiple_of(128));
     let resources = json!({"limits": {"memory": limit}});
@@ -106,7 +99,7 @@ fn raise_memory_limit(
 
 pub(super) fn check_shutdown(context: &AuditContext) -> Result<CheckOutcome, Why> {
     let variables = context.variables()?;
-    let findings = context.snapshot.stateful_sets().filter_map(|set| {
+    let findings = context.snapshot.workloads().filter_map(|set| {
         ignored_sigterm_finding(context, set)
             .or_else(|| short_grace_finding(context, set, &buffer_pools(&variables, set)))
     });
@@ -115,7 +108,7 @@ pub(super) fn check_shutdown(context: &AuditContext) -> Result<CheckOutcome, Why
     Ok(CheckOutcome::from_findings(findings, note))
 }
 
-fn ignored_sigterm_finding(context: &AuditContext, set: &StatefulSet) -> Option<AuditFinding> {
+fn ignored_sigterm_finding(context: &AuditContext, set: &Workload) -> Option<AuditFinding> {
     let is_killed = |ordinal: &Ordinal| {
         let member = context.snapshot.members.get(ordinal);
         let files = member.and_then(|member| member.data_dir.as_result().ok());
@@ -142,7 +135,7 @@ fn ignored_sigterm_finding(context: &AuditContext, set: &StatefulSet) -> Option<
 
 fn short_grace_finding<'a>(
     context: &AuditContext<'a>,
-    set: &'a StatefulSet,
+    set: &'a Workload,
     pools: &[(Ordinal, u64)],
 ) -> Option<AuditFinding> {
     let pool = pools.iter().map(|(_, pool)| *pool).max()?;
@@ -179,7 +172,7 @@ pub(super) fn check_probes(context: &AuditContext) -> Result<CheckOutcome, Why> 
     let needed = BASE_SST_SECONDS + data_bytes.unwrap_or(0) / SST_BYTES_PER_SECOND;
 
     let mut findings = Vec::new();
-    for set in context.snapshot.stateful_sets() {
+    for set in context.snapshot.workloads() {
         let Some((kind, probe)) = probe_that_limits_sst(&set.pod_layout) else {
             continue;
         };
@@ -250,11 +243,7 @@ fn requires_connection(
 }
 
 /// A startup probe that allows hours. `probe` is the one that limits a start now.
-fn extend_startup<'a>(
-    context: &AuditContext<'a>,
-    set: &'a StatefulSet,
-    probe: &Probe,
-) -> PodChange {
+fn extend_startup<'a>(context: &AuditContext<'a>, set: &'a Workload, probe: &Probe) -> PodChange {
     let period = probe.period_seconds.max(1);
     let failures = SUGGESTED_SST_TIME_LIMIT_SECONDS.div_ceil(period);
     let threshold = json!({"failureThreshold": failures});

@@ -88,7 +88,7 @@ pub(super) fn check_recovery(context: &AuditContext) -> Result<CheckOutcome, Why
         undecided => return Err(why_undecided(undecided)),
     };
 
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let template = &context.definition(set)?.pod_template;
     let template_error = match prepared.future_bootstrap_pod_action() {
         Some(Action::CreateBootstrapPod { ordinal, .. }) => {
@@ -118,7 +118,7 @@ pub(super) fn check_upgrade(context: &AuditContext) -> Result<CheckOutcome, Why>
 
     // Each StatefulSet is upgraded by an operation of its own.
     let stages = std::iter::once(snapshot.clone()).chain(snapshot.with_each_peer_as_target());
-    for stage in stages.filter(|stage| stage.objects.stateful_set.replicas > 0) {
+    for stage in stages.filter(|stage| stage.target_workload().replicas > 0) {
         match preview(context, &intent, stage)? {
             OperationPreview::ReadyToConfirm(_) => {}
             // The command would wait, for example for a replica that lags for a moment.
@@ -155,7 +155,7 @@ fn preview(
         return Err(context.why_no_server());
     }
 
-    let definition = context.definition(&snapshot.objects.stateful_set)?;
+    let definition = context.definition(snapshot.target_workload())?;
     let controllers = OtherControllers {
         is_gitops_paused: true,
         ..definition.controllers.clone()
@@ -200,10 +200,7 @@ fn with_crashed_servers(
             files.process = ServerProcess::NotRunning;
         }
 
-        let server_container = &snapshot
-            .stateful_set_of(ordinal)
-            .pod_layout
-            .server_container;
+        let server_container = &snapshot.layout_of(ordinal).server_container;
         if let Some(pod) = &mut member.pod {
             pod.is_ready = false;
             let mut containers = pod.containers.iter_mut();

@@ -85,7 +85,7 @@ pub(super) fn check_binlog_expiry(context: &AuditContext) -> Result<CheckOutcome
     );
     let commands = set_global_commands(context, &servers, &option);
     let action = format!("Delete logs after {SUGGESTED_BINLOG_DAYS} days, now and after a restart");
-    let set = context.snapshot.stateful_set_of(*first);
+    let set = context.snapshot.workload_of(*first);
     let finding = fix_by_options(context, set, finding, &action, vec![option]);
     Ok(CheckOutcome::Found(vec![finding.with_commands(commands)]))
 }
@@ -152,7 +152,7 @@ fn difference_finding(
         name => name,
     };
     let options = vec![format!("{option}={value}")];
-    let set = context.snapshot.stateful_set_of(*deviating.first()?);
+    let set = context.snapshot.workload_of(*deviating.first()?);
     let finding = fix_by_options(context, set, finding, "Give all the same value", options);
     Some(finding.with_commands(commands.into_iter().flatten()))
 }

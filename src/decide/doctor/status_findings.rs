@@ -45,7 +45,12 @@ fn add_fix(context: &AuditContext, original: &Finding) -> AuditFinding {
     let servers: Vec<Ordinal> = pods
         .filter_map(|pod| snapshot.ordinal_of_pod(pod))
         .collect();
-    let set = snapshot.stateful_set_of(servers.first().copied().unwrap_or(Ordinal::new(0)));
+    let set = snapshot.workload_of(
+        servers
+            .first()
+            .copied()
+            .unwrap_or(snapshot.ordinal_range().first),
+    );
     let is_operated = mariadb_object(snapshot).is_some();
     let by_options = |finding, action, options: &[&str]| {
         let options = options.iter().map(ToString::to_string).collect();
@@ -54,7 +59,7 @@ fn add_fix(context: &AuditContext, original: &Finding) -> AuditFinding {
 
     match *original.rule {
         galera::EVEN_SIZE => {
-            let target = &snapshot.objects.stateful_set;
+            let target = snapshot.target_workload();
             let scale = format!("scale {} --replicas {}", target.name, target.replicas + 1);
             AuditFinding::new(finding, "Add a member.").with_commands([NextCommand::plugin(&scale)])
         }

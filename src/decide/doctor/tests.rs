@@ -46,7 +46,7 @@ impl Cluster {
         let variables = Fact::Known(GlobalVariables(variables.into()));
         let ordinals = || snapshot.members.keys().copied();
         let definitions = snapshot
-            .stateful_sets()
+            .workloads()
             .map(|set| (set.name.clone(), definition()));
         let budget = DisruptionBudget {
             name: "db".to_owned(),
@@ -119,7 +119,10 @@ impl Cluster {
     }
 
     fn set_liveness_probe(&mut self, command: &str, initial_delay_seconds: u32) {
-        self.snapshot.objects.stateful_set.pod_layout.liveness_probe = Some(Probe {
+        self.snapshot
+            .target_workload_mut()
+            .pod_layout
+            .liveness_probe = Some(Probe {
             initial_delay_seconds,
             period_seconds: 10,
             failure_threshold: 3,
@@ -259,8 +262,7 @@ fn pod_cases() -> Vec<Case> {
             |it| {
                 member_files_mut(&mut it.snapshot, 0).is_killed_on_pod_stop = true;
                 it.snapshot
-                    .objects
-                    .stateful_set
+                    .target_workload_mut()
                     .pod_layout
                     .has_pre_stop_hook = true;
             },
@@ -397,9 +399,9 @@ fn rehearsal_cases() -> Vec<Case> {
         (
             &rules::UPGRADE_REFUSED,
             Cluster::galera,
-            |it| it.snapshot.objects.stateful_set.update_strategy = UpdateStrategy::OnDelete,
+            |it| it.snapshot.target_workload_mut().update_strategy = UpdateStrategy::OnDelete,
             |it| {
-                it.snapshot.objects.stateful_set.update_strategy =
+                it.snapshot.target_workload_mut().update_strategy =
                     UpdateStrategy::RollingUpdate { partition: 3 }
             },
         ),
@@ -458,7 +460,7 @@ fn each_stateful_set_of_a_cluster_must_be_upgradable() {
         Ok(CheckOutcome::Passed(_))
     ));
 
-    cluster.snapshot.objects.peer_sets[0].update_strategy = UpdateStrategy::OnDelete;
+    cluster.snapshot.peer_workloads_mut()[0].update_strategy = UpdateStrategy::OnDelete;
     assert!(cluster.find(&rules::UPGRADE_REFUSED).is_some());
 }
 
@@ -534,8 +536,7 @@ fn no_patch_is_suggested_that_is_unsafe_or_would_be_reverted() {
         |it| it.controllers().gitops_owner = Some(GitOpsOwner::Argo("shop".into())),
         |it| {
             it.snapshot
-                .objects
-                .stateful_set
+                .target_workload_mut()
                 .pod_layout
                 .bootstrap_settings = vec!["args: --wsrep-new-cluster".into()];
         },
@@ -555,7 +556,7 @@ fn no_patch_is_suggested_that_is_unsafe_or_would_be_reverted() {
 fn the_operator_gets_a_patch_of_its_object() {
     let mut cluster = Cluster::new(operator_managed_galera());
     cluster.limit_memory(1024);
-    let set = &mut cluster.snapshot.objects.stateful_set;
+    let set = cluster.snapshot.target_workload_mut();
     set.update_strategy = UpdateStrategy::OnDelete;
     set.pod_layout.image = "mariadb:10.11".to_owned();
 
@@ -573,7 +574,7 @@ fn a_known_chart_gets_values_that_keep_its_other_resources() {
     let mut cluster = Cluster::replication();
     cluster.limit_memory(1024);
     cluster.controllers().helm_release = Some("shop".to_owned());
-    let layout = &mut cluster.snapshot.objects.stateful_set.pod_layout;
+    let layout = &mut cluster.snapshot.target_workload_mut().pod_layout;
     layout.chart = Some(Chart {
         kind: ChartKind::Bitnami,
         version: None,

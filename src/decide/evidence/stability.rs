@@ -50,7 +50,7 @@ impl SnapshotComparison {
 #[must_use]
 pub fn compare_snapshots(first: &Snapshot, second: &Snapshot) -> SnapshotComparison {
     let mut changes = Vec::new();
-    if first.objects.stateful_set.uid != second.objects.stateful_set.uid {
+    if first.target_workload().uid != second.target_workload().uid {
         return SnapshotComparison {
             changes: vec!["the StatefulSet was replaced by another one".to_owned()],
             ..SnapshotComparison::default()

@@ -238,8 +238,7 @@ impl HelperBuilder<'_> {
         spec["containers"] = json!([container]);
         spec["volumes"] = json!(volumes);
 
-        let mut helper =
-            self.helper_from_spec(Ordinal::new(self.set.start_ordinal), kind, &image, &spec);
+        let mut helper = self.helper_from_spec(self.set.first_ordinal(), kind, &image, &spec);
         helper.name = format!("{}-{name_suffix}", helper.name);
         helper.job_manifest["metadata"]["name"] = json!(helper.name);
         Ok(helper)

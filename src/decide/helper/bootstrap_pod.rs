@@ -6,14 +6,14 @@ use serde_json::{Value, json};
 use crate::decide::helper::PodTemplateError;
 use crate::decide::helper::server_option::{ServerOption, inject_server_option};
 use crate::decide::helper::variables::set_pod_name_variables;
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::names::Ordinal;
 
 /// Returns the name of the temporary pod that bootstraps the cluster from the volume of `ordinal`.
 /// The name is chosen so that no StatefulSet adopts the pod.
 #[must_use]
-pub fn bootstrap_pod_name(set_name: &str, ordinal: Ordinal) -> String {
-    format!("{}-bootstrap", ordinal.pod_name(set_name))
+pub fn bootstrap_pod_name(ordinal: Ordinal) -> String {
+    format!("{}-bootstrap", ordinal.name())
 }
 
 /// A readiness gate that is never satisfied, so the pod is never Ready. Only Services that publish
@@ -28,7 +28,7 @@ pub const BOOTSTRAP_POD_LABEL: &str = "kubectl-mariadb/bootstrap";
 /// members find it. No StatefulSet adopts it, and its containers are not restarted. If
 /// `holds_traffic` is set, it never becomes Ready. `server_option` is passed to its server.
 pub fn build_bootstrap_pod(
-    set: &StatefulSet,
+    set: &Workload,
     template: &Value,
     ordinal: Ordinal,
     holds_traffic: bool,
@@ -47,13 +47,13 @@ pub fn build_bootstrap_pod(
 /// under the host name and labels of the member `host`. See [`build_bootstrap_pod`] for the other
 /// parameters.
 pub fn build_bootstrap_pod_with_host_name(
-    set: &StatefulSet,
+    set: &Workload,
     template: &Value,
     (ordinal, host): (Ordinal, Ordinal),
     holds_traffic: bool,
     server_option: ServerOption,
 ) -> Result<Value, PodTemplateError> {
-    let host_name = host.pod_name(&set.name);
+    let host_name = host.name();
     let mut labels = template["metadata"]["labels"].clone();
     if !labels.is_object() {
         return Err(PodTemplateError::NoLabels);
@@ -71,11 +71,7 @@ pub fn build_bootstrap_pod_with_host_name(
     spec["restartPolicy"] = json!("Never");
     spec["hostname"] = json!(host_name);
     spec["subdomain"] = json!(set.service_name);
-    spec["volumes"] = json!(bootstrap_pod_volumes(
-        set,
-        &spec,
-        &ordinal.pod_name(&set.name)
-    ));
+    spec["volumes"] = json!(bootstrap_pod_volumes(set, &spec, &ordinal.name()));
     if holds_traffic {
         let gates = spec["readinessGates"]
             .as_array()
@@ -103,13 +99,13 @@ pub fn build_bootstrap_pod_with_host_name(
     Ok(json!({
         "apiVersion": "v1", "kind": "Pod",
         "metadata": {
-            "name": bootstrap_pod_name(&set.name, ordinal), "labels": labels, "annotations": annotations, "ownerReferences": [owner],
+            "name": bootstrap_pod_name(ordinal), "labels": labels, "annotations": annotations, "ownerReferences": [owner],
         },
         "spec": spec,
     }))
 }
 
-fn bootstrap_pod_volumes(set: &StatefulSet, spec: &Value, pod_name: &str) -> Vec<Value> {
+fn bootstrap_pod_volumes(set: &Workload, spec: &Value, pod_name: &str) -> Vec<Value> {
     let claims = set.claim_template_names.iter();
     let claims =
         claims.map(|template| json!({"name": template, "persistentVolumeClaim": {"claimName": format!("{template}-{pod_name}")}}));

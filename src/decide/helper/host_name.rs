@@ -14,7 +14,7 @@ impl Helper {
     #[must_use]
     pub fn with_host_name_of_first_pod(&self, snapshot: &Snapshot) -> Option<Self> {
         // `ordinals.start` may be shifted by an earlier bootstrap of the same recovery.
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let claims = snapshot.objects.claims.as_result().into_iter().flatten();
         let first: Ordinal = claims
             .filter_map(|claim| set.ordinal_of_claim(&claim.name))
@@ -23,8 +23,8 @@ impl Helper {
             return None;
         }
 
-        let own_name = self.ordinal.pod_name(&set.name);
-        let first_name = first.pod_name(&set.name);
+        let own_name = self.ordinal.name();
+        let first_name = first.name();
         let mut renamed = self.clone();
         let spec = &mut renamed.job_manifest["spec"]["template"]["spec"];
         spec["hostname"] = json!(first_name);

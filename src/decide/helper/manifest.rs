@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::model::galera::grastate::Grastate;
-use crate::model::kubernetes::{ControllerRef, Pod, StatefulSet};
+use crate::model::kubernetes::{ControllerRef, Pod, Workload};
 use crate::model::names::Ordinal;
 
 use super::containers::{container_with_small_limits, wsrep_recover_container};
@@ -71,7 +71,7 @@ pub(super) fn helper_job(name: &str, kind: HelperKind, spec: &Value) -> Value {
 /// Builds helper pods from the pod template of a StatefulSet.
 #[derive(Clone, Copy, Debug)]
 pub struct HelperBuilder<'a> {
-    pub set: &'a StatefulSet,
+    pub set: &'a Workload,
     /// The StatefulSet's `spec.template`, as the API server returned it.
     pub pod_template: &'a Value,
 }
@@ -186,7 +186,7 @@ impl HelperBuilder<'_> {
     ) -> Result<Helper, PodTemplateError> {
         let database = self.database_container()?;
         let kind = HelperKind::CheckImage;
-        let ordinal = Ordinal::new(self.set.start_ordinal);
+        let ordinal = self.set.first_ordinal();
         let mut container = container_with_small_limits(
             database,
             image,
@@ -342,7 +342,7 @@ impl HelperBuilder<'_> {
         init_containers: &[Value],
     ) -> Result<Helper, PodTemplateError> {
         let database = self.database_container()?;
-        let member_pod_name = ordinal.pod_name(&self.set.name);
+        let member_pod_name = ordinal.name();
         if kind == HelperKind::RecoverPosition {
             set_pod_name_variables(&mut container, &member_pod_name);
         } else {
@@ -522,7 +522,7 @@ impl HelperBuilder<'_> {
     fn member_volumes(&self, ordinal: Ordinal, kind: HelperKind) -> Vec<Value> {
         let read_only = kind == HelperKind::Inspect;
         let from_claim_templates = self.set.claim_template_names.iter().map(|template| {
-            let claim = format!("{template}-{}", ordinal.pod_name(&self.set.name));
+            let claim = format!("{template}-{}", ordinal.name());
             json!({"name": template, "persistentVolumeClaim": {"claimName": claim, "readOnly": read_only}})
         });
 
@@ -690,7 +690,7 @@ pub(super) fn is_claim_volume(volume: &Value) -> bool {
 fn helper_name(set: &str, ordinal: Ordinal, kind: HelperKind) -> String {
     format!(
         "{}-{}",
-        ordinal.pod_name(truncate_stateful_set_name(set)),
+        Ordinal::of(truncate_stateful_set_name(set), ordinal.number()).name(),
         kind.name()
     )
 }

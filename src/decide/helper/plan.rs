@@ -120,10 +120,7 @@ pub fn exclusive_mount_conflict(snapshot: &Snapshot, ordinal: Ordinal) -> Option
         return None;
     }
 
-    let own_claims: Vec<String> = snapshot
-        .stateful_set_of(ordinal)
-        .claim_names(ordinal)
-        .collect();
+    let own_claims: Vec<String> = snapshot.claim_names(ordinal).collect();
     let mut claims = snapshot.objects.claims.as_result().ok()?.iter();
     let claim =
         claims.find(|claim| own_claims.contains(&claim.name) && claim.is_read_write_once_pod())?;
@@ -155,7 +152,7 @@ fn why_helper_cannot_run(
     }
 
     let claims = snapshot.objects.claims.as_result().ok()?;
-    for name in snapshot.stateful_set_of(ordinal).claim_names(ordinal) {
+    for name in snapshot.claim_names(ordinal) {
         match claims.iter().find(|claim| claim.name == name) {
             None => return Some(format!("there is no PVC {name}")),
             Some(claim) if claim.phase != "Bound" => {

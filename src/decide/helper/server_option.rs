@@ -8,7 +8,7 @@
 use serde_json::{Value, json};
 
 use super::{BootstrapTestResult, PodTemplateError};
-use crate::model::kubernetes::{ControllerRef, StatefulSet};
+use crate::model::kubernetes::{ControllerRef, Workload};
 
 use super::variables::push_item;
 
@@ -65,7 +65,7 @@ const ARGUMENT_FORWARDING_PROGRAMS: [&str; 5] = [
 /// # Errors
 /// If the option cannot reach the server.
 pub fn inject_server_option(
-    set: &StatefulSet,
+    set: &Workload,
     annotations: &mut Value,
     spec: &mut Value,
     option: ServerOption,

@@ -45,8 +45,8 @@ pub fn standalone_storage_helpers(
 
         Helper {
             job_manifest: helper_job(&name, kind, &spec),
-            name,
-            ordinal: Ordinal::new(0),
+            ordinal: Ordinal::of(&name, 0),
+name,
             kind,
             pvc_names_and_writability: vec![(claim.to_owned(), is_writable)],
             required_node: None,

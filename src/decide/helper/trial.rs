@@ -83,7 +83,7 @@ impl HelperBuilder<'_> {
             .ok_or_else(|| PodTemplateError::MissingContainer(name.to_owned()))?;
         let image = self.member_image(&database, pod);
         let data = data_volume_name(&database, datadir).cloned();
-        let member_pod_name = ordinal.pod_name(&self.set.name);
+        let member_pod_name = ordinal.name();
 
         let mut init_containers = self.required_init_containers(&database, data.as_ref());
         for container in &mut init_containers {

@@ -104,7 +104,7 @@ pub fn failover_refusal(snapshot: &Snapshot) -> Option<Refusal> {
 pub fn restart_refusal(snapshot: &Snapshot, pods: &[Ordinal]) -> Option<Refusal> {
     let max_scale = MaxScale::of_cluster(snapshot).filter(MaxScale::is_for_replication)?;
     let primary = max_scale.mariadb.status.current_primary_index?;
-    let mut members = snapshot.objects.stateful_set.desired_ordinals();
+    let mut members = snapshot.target_workload().desired_ordinals();
     let successor = members.find(|member| *member != primary && pods.contains(&primary))?;
 
     let name = &snapshot.target.name;

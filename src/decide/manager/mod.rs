@@ -126,8 +126,7 @@ pub fn is_mariadb_object_readable(snapshot: &Snapshot) -> bool {
 /// Whether an operator owns the StatefulSet, and its object cannot be read now.
 pub fn is_mariadb_object_unreadable(snapshot: &Snapshot) -> bool {
     snapshot
-        .objects
-        .stateful_set
+        .target_workload()
         .owner
         .as_ref()
         .is_some_and(|owner| owner.operator_api_group().is_some())

@@ -76,7 +76,7 @@ pub fn operator_rebuild_refusal(
     let (summary, because) = if is_rolling_out(snapshot) {
         let revision = format!(
             "status.updateRevision: {}",
-            snapshot.objects.stateful_set.update_revision
+            snapshot.target_workload().update_revision
         );
         (
             format!(

@@ -39,7 +39,7 @@ pub fn operator_scale_refusal(snapshot: &Snapshot, replicas: u32) -> Option<Refu
 pub fn owner_refusal(goal: Goal, snapshot: &Snapshot) -> Option<Refusal> {
     let name = &snapshot.target.name;
     let verb = goal.command_name();
-    let owner = snapshot.objects.stateful_set.owner.as_ref()?;
+    let owner = snapshot.target_workload().owner.as_ref()?;
     let kind = &owner.kind;
     let owner = &owner.name;
     let because = format!("ownerReferences of the StatefulSet: {kind} {owner}");
@@ -76,7 +76,7 @@ pub fn owner_refusal(goal: Goal, snapshot: &Snapshot) -> Option<Refusal> {
 /// Refuses to expand volumes whose size may be set by an owner of the StatefulSet other than
 /// mariadb-operator.
 pub fn volume_expansion_refusal(snapshot: &Snapshot) -> Option<Refusal> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let name = &snapshot.target.name;
     if owning_operator(snapshot).is_some() {
         return None;
@@ -104,7 +104,7 @@ pub fn volume_prune_refusal(snapshot: &Snapshot) -> Result<Option<Refusal>, Why>
     };
 
     let name = &snapshot.target.name;
-    let replicas = snapshot.objects.stateful_set.replicas;
+    let replicas = snapshot.target_workload().replicas;
     let desired = operator
         .mariadb_object
         .as_result()

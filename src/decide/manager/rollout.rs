@@ -20,7 +20,7 @@ impl RolloutSettings {
     /// is `OnDelete`, which has no partition.
     #[must_use]
     pub fn from_snapshot(snapshot: &Snapshot) -> Option<Self> {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         if let Some(view) = mariadb_object(snapshot) {
             let image = view
                 .spec
@@ -97,7 +97,7 @@ pub fn operator_restarts_outdated_pods(view: &MariaDbObject) -> bool {
 pub fn unapplied_rollout_change(snapshot: &Snapshot) -> Option<String> {
     let view = mariadb_object(snapshot)?;
     let desired = RolloutSettings::from_snapshot(snapshot)?;
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let is_partition_applied = match (&desired.operator_update_strategy, set.update_strategy) {
         (Some(strategy), UpdateStrategy::RollingUpdate { partition }) => {
             strategy == PARTITION_AWARE_UPDATE_STRATEGY && partition == desired.partition
@@ -121,7 +121,7 @@ pub fn unapplied_rollout_change(snapshot: &Snapshot) -> Option<String> {
 /// # Errors
 /// If Kubernetes or the operator would ignore a partition, or would replace several pods at once.
 pub fn ensure_partition_is_respected(snapshot: &Snapshot) -> Result<RolloutSettings, Refusal> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let name = &set.name;
     if let Some(view) = mariadb_object(snapshot)
         && let Some(refusal) = operator_rollout_refusal(snapshot, view)
@@ -212,7 +212,7 @@ fn operator_rollout_refusal(snapshot: &Snapshot, view: &MariaDbObject) -> Option
 fn pods_of_target(snapshot: &Snapshot) -> impl DoubleEndedIterator<Item = &Pod> {
     let members = snapshot.members.iter();
     members
-        .filter(|(ordinal, _)| ordinal.peer_set().is_none())
+        .filter(|(ordinal, _)| ordinal.belongs_to(&snapshot.target.name))
         .filter_map(|(_, member)| member.pod.as_ref())
 }
 
@@ -220,7 +220,7 @@ fn pods_of_target(snapshot: &Snapshot) -> impl DoubleEndedIterator<Item = &Pod> 
 /// `OnDelete`, the revisions of the pods are compared, because `status.currentRevision` of the
 /// StatefulSet is then not updated.
 pub fn is_rolling_out(snapshot: &Snapshot) -> bool {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     if set.update_strategy == UpdateStrategy::OnDelete {
         return pods_of_target(snapshot)
             .filter_map(|pod| pod.revision.as_ref())

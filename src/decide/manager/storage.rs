@@ -39,7 +39,7 @@ pub fn operator_resize_obstacles(snapshot: &Snapshot) -> Vec<String> {
         ));
     }
 
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let unready = set
         .desired_ordinals()
         .filter(|ordinal| !member_pod(snapshot, *ordinal).is_some_and(|pod| pod.is_ready));

@@ -190,7 +190,7 @@ fn has_code_in(codes: &'static [&'static str]) -> impl Fn(&Finding) -> bool {
 /// Chooses the recovery for a cluster that still has a primary component. Only the members that are
 /// not Synced in it need attention.
 fn strategy_with_primary_component(snapshot: &Snapshot, findings: &[Finding]) -> RecoveryStrategy {
-    let wanted = snapshot.objects.stateful_set.desired_ordinals();
+    let wanted = snapshot.target_workload().desired_ordinals();
     let not_synced: Vec<(Ordinal, String)> = wanted
         .filter(|ordinal| !is_synced(snapshot, *ordinal))
         .map(|ordinal| (ordinal, snapshot.pod_name(ordinal)))
@@ -246,7 +246,7 @@ fn strategy_with_primary_component(snapshot: &Snapshot, findings: &[Finding]) ->
 #[must_use]
 pub fn are_all_members_synced(snapshot: &Snapshot) -> bool {
     let groups = GaleraComponents::from_snapshot(snapshot);
-    let mut wanted = snapshot.objects.stateful_set.desired_ordinals();
+    let mut wanted = snapshot.target_workload().desired_ordinals();
     match groups.primary_components().collect::<Vec<_>>()[..] {
         [only] => !only.state_uuid.is_nil() && wanted.all(|ordinal| is_synced(snapshot, ordinal)),
         _ => false,
@@ -326,7 +326,7 @@ fn is_waiting_for_lower_ordinal(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     let pod_of = |ordinal: &Ordinal| snapshot.members.get(ordinal)?.pod.as_ref();
     let mut lower = snapshot.members.keys().filter(|other| **other < ordinal);
 
-    snapshot.objects.stateful_set.pod_management == PodManagement::OrderedReady
+    snapshot.workload_of(ordinal).pod_management == PodManagement::OrderedReady
         && pod_of(&ordinal).is_none()
         && lower.any(|other| pod_of(other).is_some_and(|pod| !pod.is_ready))
 }
@@ -344,7 +344,7 @@ fn strategy_without_quorum(
         .members
         .keys()
         .copied()
-        .chain(snapshot.objects.stateful_set.desired_ordinals())
+        .chain(snapshot.target_workload().desired_ordinals())
         .filter(|ordinal| !component.ordinals.contains(ordinal))
         .collect();
     let dead: BTreeSet<Ordinal> = missing
@@ -356,7 +356,7 @@ fn strategy_without_quorum(
     // The only member has no others to wait for.
     let is_alone = component.ordinals.len() == 1
         && component.unconfirmed_members.is_empty()
-        && snapshot.objects.stateful_set.replicas == 1;
+        && snapshot.target_workload().replicas == 1;
     if groups.components.len() == 1
         && dead.len() == missing.len()
         && (!missing.is_empty() || is_alone)

@@ -652,7 +652,7 @@ fn a_cluster_that_recovers_during_the_stop_continues_to_run() {
     let stopped_range = recovery.original_ordinal_range.with_replicas(0);
     recovery.expected_ordinal_ranges.push(stopped_range);
     let mut stopped = snapshot.clone();
-    stopped.objects.stateful_set.replicas = 0;
+    stopped.target_workload_mut().replicas = 0;
     assert_eq!(
         next_steps(&stopped, &recovery),
         [("let every pod run".to_owned(), true)]

@@ -21,7 +21,7 @@ pub fn lacks_binary_log(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
 /// is not Ready, and a start script may wait for the first pod.
 #[must_use]
 pub fn commands_to_enable_binary_log(snapshot: &Snapshot, primary: Ordinal) -> Vec<NextCommand> {
-    let set = snapshot.stateful_set_of(primary);
+    let set = snapshot.workload_of(primary);
     let name = &set.name;
     let is_down = |ordinal: &Ordinal| responding_server(snapshot, *ordinal).is_none();
     let is_outdated = member_pod(snapshot, primary)

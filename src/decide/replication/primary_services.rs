@@ -94,7 +94,7 @@ pub fn services_in_snapshot(snapshot: &Snapshot) -> impl Iterator<Item = &Servic
 pub fn ordinal_selected_by_service(snapshot: &Snapshot, service: &Service) -> Option<Ordinal> {
     pod_named_by_selector(snapshot, service).filter(|_| {
         service.selector.contains_key(POD_NAME_LABEL)
-            || !snapshot.objects.peer_sets.is_empty()
+            || snapshot.has_peers()
             || is_service_of_cluster(snapshot, service)
     })
 }
@@ -113,7 +113,7 @@ fn selected_primary_label(snapshot: &Snapshot, service: &Service) -> Option<Role
 /// Whether a Service is known to belong to this StatefulSet. A pod index or role label in its
 /// selector is not enough, because other clusters in the namespace use the same ones.
 fn is_service_of_cluster(snapshot: &Snapshot, service: &Service) -> bool {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let has_endpoint = snapshot
         .objects
         .endpoint_slices
@@ -129,8 +129,8 @@ fn is_service_of_cluster(snapshot: &Snapshot, service: &Service) -> bool {
 /// Whether `label` marks the primary and the plugin may move it to another pod. It may not if
 /// mariadb-operator manages the labels.
 fn is_movable_primary_label(snapshot: &Snapshot, label: &RoleLabel) -> bool {
-    let has_peers = !snapshot.objects.peer_sets.is_empty();
-    let identifies_set = snapshot.stateful_sets().any(|set| {
+    let has_peers = snapshot.has_peers();
+    let identifies_set = snapshot.workloads().any(|set| {
         set.selector.contains_key(&label.key)
             || (has_peers && set.pod_layout.pod_labels.contains_key(&label.key))
     });

@@ -253,7 +253,7 @@ fn backup_script_env_variables(
     server_container: &Value,
     folder: &str,
 ) -> Vec<Value> {
-    let stateful_set = &snapshot.objects.stateful_set;
+    let stateful_set = snapshot.target_workload();
     let retention = match request.retention {
         Retention::Count(count) => ("KEEP_COUNT", count.to_string()),
         Retention::MaxAgeSeconds(seconds) => ("KEEP_SECONDS", seconds.to_string()),

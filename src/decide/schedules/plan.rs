@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::operator::changes_immutable_field;
 use super::request::{NewPvcSpec, ScheduleError, ScheduleName, ScheduleRequest, ScheduleStorage};
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::names::Target;
 use crate::model::schedule::cron::Cron;
 use crate::model::schedule::{CLUSTER_LABEL, SCHEDULE_LABEL};
@@ -156,7 +156,7 @@ pub fn backup_pvc_manifest(namespace: &str, name: &str, new_pvc: &NewPvcSpec) ->
 /// If the PVC holds a server's data, or does not exist and no size is given.
 pub fn plan_pvc(
     storage: &ScheduleStorage,
-    stateful_set: &StatefulSet,
+    stateful_set: &Workload,
     exists: bool,
 ) -> Result<Option<Value>, ScheduleError> {
     let ScheduleStorage::Pvc { name, new_pvc, .. } = storage else {

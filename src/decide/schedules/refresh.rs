@@ -11,7 +11,7 @@ use super::request::{ScheduleError, ScheduleName};
 use crate::decide::helper::variables::array_items;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::writer_service::{selected_pod, writer_services};
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::schedule::{BackupCronJob, SCRIPT_DIGEST_ANNOTATION};
 use crate::model::sql::session::SESSION_SETUP_SQL;
 
@@ -36,7 +36,7 @@ impl OutdatedSchedule {
     pub fn find(job: &BackupCronJob, snapshot: &Snapshot) -> Option<Self> {
         let installed = job.installed.as_ref().filter(|_| !job.is_suspended)?;
         let set = snapshot
-            .stateful_sets()
+            .workloads()
             .find(|set| set.name == installed.cluster)?;
 
         let can_compare_servers =
@@ -143,7 +143,7 @@ pub(super) fn refresh_cron_job(
     }
 
     let container = &mut job["template"]["spec"]["containers"][0];
-    container["image"] = json!(snapshot.objects.stateful_set.pod_layout.image);
+    container["image"] = json!(snapshot.target_workload().pod_layout.image);
 
     let mut renewed = server_variables(snapshot)?;
     renewed.push(("SESSION_SETUP", SESSION_SETUP_SQL.to_owned()));
@@ -173,7 +173,7 @@ fn script_digest() -> String {
 /// The environment variables by which `backup.sh` finds the servers.
 pub fn server_variables(snapshot: &Snapshot) -> Result<Vec<(&'static str, String)>, ScheduleError> {
     let mut sets = Vec::new();
-    for set in snapshot.stateful_sets() {
+    for set in snapshot.workloads() {
         let service = find_service_name(snapshot, set)?;
         sets.push(format!(
             "{}:{service}:{}:{}",
@@ -197,7 +197,7 @@ pub fn server_variables(snapshot: &Snapshot) -> Result<Vec<(&'static str, String
 /// selects it will do.
 fn find_service_name(
     snapshot: &Snapshot,
-    stateful_set: &StatefulSet,
+    stateful_set: &Workload,
 ) -> Result<String, ScheduleError> {
     let Ok(services) = snapshot.objects.services.as_result() else {
         return Ok(stateful_set.service_name.clone());

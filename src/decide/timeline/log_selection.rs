@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::kubernetes::{Container, ContainerState, Pod, StatefulSet};
+use crate::model::kubernetes::{Container, ContainerState, Pod, Workload};
 use crate::model::text_log::{LogKind, LogSource};
 
 /// Which containers of a pod are read.
@@ -111,7 +111,7 @@ impl LogSelection {
         let ContainerChoice::Named(container) = &self.containers else {
             return Ok(());
         };
-        let layouts = snapshot.stateful_sets().map(|set| &set.pod_layout);
+        let layouts = snapshot.workloads().map(|set| &set.pod_layout);
         let declared = layouts.flat_map(|it| it.other_images.keys().chain([&it.server_container]));
         let pods = snapshot.members.values().filter_map(|it| it.pod.as_ref());
         let injected = pods.flat_map(|pod| pod.init_containers.iter().chain(&pod.containers));
@@ -127,7 +127,7 @@ impl LogSelection {
 
     /// The selected logs of a pod of `set`.
     #[must_use]
-    pub fn logs_of_member(&self, set: &StatefulSet, pod: &Pod) -> Vec<SelectedLog> {
+    pub fn logs_of_member(&self, set: &Workload, pod: &Pod) -> Vec<SelectedLog> {
         if !self.pods.is_empty() && !self.pods.contains(&pod.name) {
             return Vec::new();
         }

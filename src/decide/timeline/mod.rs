@@ -172,8 +172,8 @@ impl<'a> TimelineBuilder<'a> {
     pub fn finish(self, journals: &[(String, Journal)], since: Option<Timestamp>) -> Vec<Incident> {
         let mut incidents: Vec<Incident> = self.incidents.0.into_iter().flatten().collect();
         incidents.extend(kubernetes::find_incidents(self.snapshot, &incidents));
-        for (set, journal) in journals {
-            incidents.extend(operations::from_journal(set, journal));
+        for (_, journal) in journals {
+            incidents.extend(operations::from_journal(journal));
         }
 
         let ends_in_period = |incident: &Incident| {

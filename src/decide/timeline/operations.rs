@@ -10,8 +10,8 @@ use crate::model::kubernetes::Event;
 use crate::model::start_failure::redact_log_line;
 use crate::model::text_log::LogLine;
 
-/// The operations in the journal of the StatefulSet `set`.
-pub(super) fn from_journal(set: &str, journal: &Journal) -> Vec<Incident> {
+/// The operations in a journal.
+pub(super) fn from_journal(journal: &Journal) -> Vec<Incident> {
     let finished = journal.history.iter().map(|past| {
         let outcome = past.outcome.describe(past.was_given_up);
         let text = format!(
@@ -43,7 +43,7 @@ pub(super) fn from_journal(set: &str, journal: &Journal) -> Vec<Incident> {
 
     let promotion = journal.last_promotion_target.zip(journal.last_promotion_at);
     let promotion = promotion.map(|(member, at)| {
-        let text = format!("promotion of {} began", member.pod_name(set));
+        let text = format!("promotion of {} began", member.name());
         Incident::new(at, IncidentKind::Primary, Severity::Info, text)
     });
     finished.chain(unfinished).chain(promotion).collect()
@@ -86,7 +86,7 @@ pub(super) fn from_operator_event(
 pub(super) fn from_operator_line(snapshot: &Snapshot, line: &LogLine) -> Option<Incident> {
     let (at, text) = (line.at, line.text.as_str());
     // An earlier cluster may have had the same name.
-    if Some(at) < snapshot.objects.stateful_set.created_at {
+    if Some(at) < snapshot.created_at() {
         return None;
     }
 

@@ -193,10 +193,8 @@ pub(super) fn network_blocking_setting(
         .filter(|_| {
             !context
                 .snapshot
-                .objects
-                .stateful_set
-                .pod_layout
-                .has_sql_proxy
+                .workloads()
+                .any(|it| it.pod_layout.has_sql_proxy)
         })
 }
 

@@ -101,7 +101,7 @@ fn verdict_with(
     findings.extend(services::service_findings(&context));
     findings.extend(storage::storage_findings(&context));
     findings.extend(volume_usage::volume_usage_findings(&context));
-    let sets = snapshot.stateful_sets();
+    let sets = snapshot.workloads();
     findings.extend(sets.filter_map(|set| retention::check_claim_retention(&context, set)));
     findings.extend(managers::manager_findings(&context));
     findings.extend(unreadable::read_failure_findings(&context));

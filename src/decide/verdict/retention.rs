@@ -2,17 +2,14 @@
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::storage as rule;
-use crate::model::kubernetes::{Claim, StatefulSet};
+use crate::model::kubernetes::{Claim, Workload};
 use crate::model::operator::MariaDbObject;
 
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
 
 /// Returns a finding if the PVCs are about to be deleted together with the StatefulSet or its
 /// owner. It includes the commands that can still save them.
-pub(super) fn check_claim_retention(
-    context: &VerdictContext,
-    set: &StatefulSet,
-) -> Option<Finding> {
+pub(super) fn check_claim_retention(context: &VerdictContext, set: &Workload) -> Option<Finding> {
     let manager = &context.snapshot.objects.manager;
     let owner = manager
         .operator()

@@ -20,7 +20,7 @@ impl ClaimTemplate {
     #[must_use]
     pub fn for_data_directory(snapshot: &Snapshot) -> Option<Self> {
         let name = data_claim_template(snapshot)?.to_owned();
-        let templates = &snapshot.objects.stateful_set.claim_template_names;
+        let templates = &snapshot.target_workload().claim_template_names;
         let index = templates.iter().position(|template| *template == name)?;
         Some(Self { index, name })
     }

@@ -37,10 +37,10 @@ fn member_data_claims<'a>(
     volumes: &'a [PvcDetails],
     template: &str,
 ) -> Vec<(Ordinal, String, Option<&'a PvcDetails>)> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     set.desired_ordinals()
         .map(|ordinal| {
-            let name = format!("{template}-{}", ordinal.pod_name(&set.name));
+            let name = format!("{template}-{}", ordinal.name());
             let found = volumes.iter().find(|volume| volume.name == name);
             (ordinal, name, found)
         })
@@ -156,7 +156,7 @@ fn no_claim_template_refusal(snapshot: &Snapshot, size: &Quantity) -> Refusal {
 
 /// Refuses if the StatefulSet is being deleted, or if its owner sets the size.
 fn stateful_set_refusal(snapshot: &Snapshot) -> Option<Refusal> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let name = &set.name;
     if set.deletion_timestamp.is_some() {
         return Some(Refusal::new(

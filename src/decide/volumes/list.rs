@@ -8,7 +8,7 @@ use crate::decide::data_volume::{data_claim_template, data_volume_name};
 use crate::failure::Exit;
 use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::storage::disk::DataDirState;
 use crate::model::storage::quantity::Quantity;
 use crate::model::storage::volumes::{PodsByPvc, PvcDetails, StoredData};
@@ -77,10 +77,10 @@ pub enum VolumeVerdict {
 /// recognised by their names and labels.
 #[must_use]
 pub fn list_claims(observed: &NamespaceVolumes<'_>, only_cluster: Option<&str>) -> Vec<ClaimEntry> {
-    let sets: Vec<&StatefulSet> = observed
+    let sets: Vec<&Workload> = observed
         .cluster_snapshots
         .iter()
-        .map(|cluster| &cluster.objects.stateful_set)
+        .map(|cluster| cluster.target_workload())
         .collect();
     let all_set_names = observed.stateful_set_names.as_result().ok();
     let assessments: BTreeMap<&str, LeftoverAssessment> = observed
@@ -199,11 +199,10 @@ fn build_claim_entry(
         .clone()
         .map(|mounts| mounts.get(&volume.name).cloned().unwrap_or_default());
     let member = cluster.and_then(|cluster| cluster.members.get(&ownership.ordinal));
-    let replicas = cluster.map_or(0, |cluster| cluster.objects.stateful_set.replicas);
+    let replicas = cluster.map_or(0, |cluster| cluster.target_workload().replicas);
     let is_desired = cluster.is_some_and(|cluster| {
         cluster
-            .objects
-            .stateful_set
+            .target_workload()
             .includes_ordinal(ownership.ordinal)
     });
 
@@ -265,7 +264,7 @@ fn build_claim_entry(
     let reclaim_policy = volume.reclaim_policy(observed.reclaim_policies);
     let files = observed
         .leftover_data_dirs_by_pod
-        .get(&ownership.ordinal.pod_name(&ownership.stateful_set))
+        .get(&ownership.ordinal.name())
         .or(member.map(|member| &member.data_dir));
     let used_bytes = match files {
         _ if !holds_data => Fact::Unknown(Why::Failed(

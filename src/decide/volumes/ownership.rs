@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::names::Ordinal;
 use crate::model::storage::volumes::PvcDetails;
 
@@ -45,7 +45,7 @@ const COMMON_DATA_TEMPLATE_NAMES: [&str; 6] =
 #[must_use]
 pub fn find_claim_ownership(
     claim: &PvcDetails,
-    mariadb_sets: &[&StatefulSet],
+    mariadb_sets: &[&Workload],
     all_set_names: Option<&BTreeSet<String>>,
 ) -> Option<ClaimOwnership> {
     if let Some(found) = mariadb_sets
@@ -68,7 +68,7 @@ pub fn find_claim_ownership(
             .filter(|set| !set.is_empty())?;
         Some(ClaimOwnership {
             stateful_set: set.to_owned(),
-            ordinal: Ordinal::new(number),
+            ordinal: Ordinal::of(set, number),
             evidence,
         })
     };
@@ -98,7 +98,7 @@ pub fn find_claim_ownership(
         .filter(|found| !all_set_names.contains(&found.stateful_set))
 }
 
-fn match_pod_template(claim: &PvcDetails, set: &StatefulSet) -> Option<ClaimOwnership> {
+fn match_pod_template(claim: &PvcDetails, set: &Workload) -> Option<ClaimOwnership> {
     let (volume, _) = set
         .pod_layout
         .shared_pvcs_by_volume
@@ -106,14 +106,14 @@ fn match_pod_template(claim: &PvcDetails, set: &StatefulSet) -> Option<ClaimOwne
         .find(|(_, name)| **name == claim.name)?;
     Some(ClaimOwnership {
         stateful_set: set.name.clone(),
-        ordinal: Ordinal::new(set.start_ordinal),
+        ordinal: set.first_ordinal(),
         evidence: OwnershipEvidence::PodTemplate(volume.clone()),
     })
 }
 
-fn match_claim_template(claim: &PvcDetails, set: &StatefulSet) -> Option<ClaimOwnership> {
+fn match_claim_template(claim: &PvcDetails, set: &Workload) -> Option<ClaimOwnership> {
     let ordinal = set.ordinal_of_claim(&claim.name)?;
-    let suffix = format!("-{}", ordinal.pod_name(&set.name));
+    let suffix = format!("-{}", ordinal.name());
     let template = claim.name.strip_suffix(&suffix)?.to_owned();
     Some(ClaimOwnership {
         stateful_set: set.name.clone(),

@@ -110,7 +110,7 @@ pub fn find_leftovers(
     volumes: &[PvcDetails],
     mounts: &Fact<PodsByPvc>,
 ) -> Vec<LeftoverVolumes> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let data_prefix = data_claim_template(snapshot).map(|template| format!("{template}-"));
 
     let mut found: BTreeMap<Ordinal, Vec<PvcDetails>> = BTreeMap::new();
@@ -168,7 +168,7 @@ pub fn find_leftovers(
 /// # Errors
 /// If the settings of mariadb-operator are unknown.
 pub fn stateful_set_refusal(snapshot: &Snapshot) -> Result<Option<Refusal>, Why> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let name = &set.name;
     if set.deletion_timestamp.is_some() {
         return Ok(Some(Refusal::new(

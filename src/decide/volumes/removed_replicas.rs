@@ -47,7 +47,7 @@ pub fn record_removed_replicas(
     let pvc_uids: Vec<String> = removed.map(|(_, claim)| claim.uid.clone()).collect();
 
     (!pvc_uids.is_empty()).then_some(RemovedReplicas {
-        generation: snapshot.objects.stateful_set.generation,
+        generation: snapshot.target_workload().generation,
         position: primary_server(snapshot)?.gtid_variables.applied_position(),
         pvc_uids,
     })
@@ -59,7 +59,7 @@ pub fn record_removed_replicas(
 pub fn redundant_leftovers(snapshot: &Snapshot) -> BTreeSet<Ordinal> {
     let mut records = snapshot.objects.removed_replicas.iter();
     let record = records.find(|record| {
-        record.generation == snapshot.objects.stateful_set.generation
+        record.generation == snapshot.target_workload().generation
             && leftover_claims(snapshot).any(|(_, claim)| record.pvc_uids.contains(&claim.uid))
     });
     let Some(record) = record.filter(|record| members_have_position(snapshot, record)) else {
@@ -124,7 +124,7 @@ fn primary_server(snapshot: &Snapshot) -> Option<&Server> {
 }
 
 fn leftover_claims(snapshot: &Snapshot) -> impl Iterator<Item = (Ordinal, &Claim)> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let claims = snapshot.objects.claims.as_result().into_iter().flatten();
     claims
         .filter_map(|claim| Some((set.ordinal_of_claim(&claim.name)?, claim)))

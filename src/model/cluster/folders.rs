@@ -210,7 +210,7 @@ impl Snapshot {
     /// server's files, such as dumps. The position of a server says nothing about their contents.
     #[must_use]
     pub fn claims_with_other_files(&self, ordinal: Ordinal) -> Vec<String> {
-        let set = self.stateful_set_of(ordinal);
+        let set = self.workload_of(ordinal);
         let servers = self
             .members
             .values()
@@ -239,8 +239,7 @@ impl Snapshot {
 
     fn guess_data_folder(&self, ordinal: Ordinal) -> ServerFolder {
         let mount = self
-            .stateful_set_of(ordinal)
-            .pod_layout
+            .layout_of(ordinal)
             .mounts
             .iter()
             .find(|mount| mount.source != VolumeSource::Other);
@@ -264,7 +263,7 @@ impl Snapshot {
         path: &str,
         observed_path: Option<&str>,
     ) -> Option<&Mount> {
-        let mut mounts = self.stateful_set_of(ordinal).pod_layout.mounts.iter();
+        let mut mounts = self.layout_of(ordinal).mounts.iter();
         match observed_path {
             Some("/") => None,
             Some(observed_path) => mounts.find(|mount| mount.path == observed_path),
@@ -275,7 +274,7 @@ impl Snapshot {
     }
 
     pub fn storage_medium(&self, ordinal: Ordinal, mount: Option<&Mount>) -> StorageMedium {
-        let set = &self.stateful_set_of(ordinal);
+        let set = &self.workload_of(ordinal);
         let Some(mount) = mount else {
             return StorageMedium::ContainerLayer;
         };
@@ -286,7 +285,7 @@ impl Snapshot {
                 mount
                     .shared_pvc_name
                     .clone()
-                    .unwrap_or_else(|| format!("{volume}-{}", ordinal.pod_name(&set.name))),
+                    .unwrap_or_else(|| format!("{volume}-{}", ordinal.name())),
             ),
             VolumeSource::HostPath(path) => StorageMedium::HostPath {
                 path: path.clone(),

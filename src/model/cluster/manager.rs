@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::operator::operator_version::{self, OperatorDeployment};
 use crate::model::operator::{MariaDbObject, OperatorApiGroup, OperatorBackup, OperatorVersion};
 
@@ -58,7 +58,7 @@ impl ClusterManager {
     /// `found` is the `MariaDB` object of the same name, or `Known(None)` if there is none. Look it
     /// up in the API group [`Self::api_group_to_search`].
     #[must_use]
-    pub fn detect(set: &StatefulSet, found: Fact<Option<MariaDbObject>>) -> Self {
+    pub fn detect(set: &Workload, found: Fact<Option<MariaDbObject>>) -> Self {
         let owner = set.owner.as_ref().and_then(|owner| {
             owner
                 .operator_api_group()
@@ -101,7 +101,7 @@ impl ClusterManager {
     /// The API group in which to look for the `MariaDB` object of `set`. This is the group of the
     /// StatefulSet's owner, or `k8s.mariadb.com` if no operator owns it.
     #[must_use]
-    pub fn api_group_to_search(set: &StatefulSet) -> OperatorApiGroup {
+    pub fn api_group_to_search(set: &Workload) -> OperatorApiGroup {
         set.owner
             .as_ref()
             .and_then(crate::model::kubernetes::ControllerRef::operator_api_group)

@@ -18,5 +18,6 @@ pub mod topology;
 pub mod transfer;
 pub mod uncreated_cluster;
 pub mod volume_contents;
+pub mod workloads;
 pub mod writer_service;
 pub mod written_volumes;

@@ -54,8 +54,7 @@ impl OtherStatefulSet {
     #[must_use]
     pub fn has_pods(&self) -> bool {
         let mut members = self.snapshot.members.values();
-        self.snapshot.objects.stateful_set.replicas > 0
-            || members.any(|member| member.pod.is_some())
+        self.snapshot.target_workload().replicas > 0 || members.any(|member| member.pod.is_some())
     }
 }
 
@@ -107,7 +106,7 @@ pub enum ExternalMemberVolume {
 /// The objects of a namespace that a host name may refer to.
 #[derive(Clone, Debug)]
 pub struct NamespaceObjects {
-    pub workloads: Vec<Workload>,
+    pub workloads: Vec<NamespaceWorkload>,
     /// Whether `workloads` includes every StatefulSet of the namespace. `false` if they could not
     /// be listed.
     pub has_all_stateful_sets: bool,
@@ -120,7 +119,7 @@ pub struct NamespaceObjects {
 
 /// A StatefulSet, a Deployment, or a pod without a controller.
 #[derive(Clone, Debug)]
-pub struct Workload {
+pub struct NamespaceWorkload {
     pub name: String,
     pub role: WorkloadRole,
     /// `spec.serviceName` of a StatefulSet, `spec.subdomain` of a pod.
@@ -239,12 +238,17 @@ impl NamespaceObjects {
         links
     }
 
-    fn server_stateful_sets(&self) -> impl Iterator<Item = &Workload> {
+    fn server_stateful_sets(&self) -> impl Iterator<Item = &NamespaceWorkload> {
         let workloads = self.workloads.iter();
         workloads.filter(|workload| workload.role == WorkloadRole::DatabaseServers)
     }
 
-    fn owner_of_host(&self, host: &str, home: &Target, home_workload: &Workload) -> HostOwner {
+    fn owner_of_host(
+        &self,
+        host: &str,
+        home: &Target,
+        home_workload: &NamespaceWorkload,
+    ) -> HostOwner {
         let is_ip = host.contains(':') || host.chars().all(|c| c.is_ascii_digit() || c == '.');
         let owner = if host == "localhost" || host == "::1" || host.starts_with("127.") {
             HostOwner::StatefulSets(Vec::new())
@@ -277,7 +281,12 @@ impl NamespaceObjects {
     /// Finds the workload that a DNS name refers to. Cluster DNS names have the form
     /// `SERVICE[.NAMESPACE]` or `POD[.SERVICE[.NAMESPACE]]`, optionally followed by `.svc` and the
     /// cluster's domain.
-    fn owner_of_name(&self, host: &str, home: &Target, home_workload: &Workload) -> HostOwner {
+    fn owner_of_name(
+        &self,
+        host: &str,
+        home: &Target,
+        home_workload: &NamespaceWorkload,
+    ) -> HostOwner {
         let labels: Vec<&str> = host
             .split('.')
             .take_while(|label| *label != "svc")
@@ -341,7 +350,7 @@ impl NamespaceObjects {
     fn owner_of_matching_workloads(
         &self,
         home: &Target,
-        is_match: impl Fn(&Workload) -> bool,
+        is_match: impl Fn(&NamespaceWorkload) -> bool,
     ) -> HostOwner {
         let sets: Vec<Target> = self
             .server_stateful_sets()

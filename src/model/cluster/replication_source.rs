@@ -260,8 +260,8 @@ impl HostResolution {
         }
 
         // The pod of the primary may be missing, and so be no endpoint.
-        if let Some(ordinal) = pod_named_by_selector(snapshot, service)
-            .filter(|_| !snapshot.objects.peer_sets.is_empty())
+        if let Some(ordinal) =
+            pod_named_by_selector(snapshot, service).filter(|_| snapshot.has_peers())
         {
             return Self::Pods {
                 pods: BTreeSet::from([ordinal]),

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 
 use super::journal_summary::RecordedPeers;
 use super::journal_summary::{JournalSummary, RemovedReplicas};
@@ -12,11 +11,12 @@ use super::outside::MembersOutsideStatefulSet;
 use super::replication_source::ip_in_dns_name;
 use super::server::Server;
 use super::testimony::Testimony;
+use super::workloads::Workloads;
 use crate::model::backup::{BackupCreationMethod, LastBackup};
 use crate::model::fact::{Fact, Why};
 use crate::model::galera::recovered::LastStartOutcome;
 use crate::model::kubernetes::{
-    Claim, EndpointSlice, Event, Node, NodeReady, Pod, PodLayout, Service, StatefulSet,
+    Claim, EndpointSlice, Event, Node, NodeReady, Pod, Service, Workload,
 };
 use crate::model::names::{Ordinal, Target};
 use crate::model::operator::BackupKind;
@@ -25,11 +25,9 @@ use crate::model::storage::disk::DataDirState;
 use crate::model::storage::volumes::StorageDetails;
 
 /// The observed state of one cluster at one time: its Kubernetes objects, servers and data
-/// directories. A cluster may have several StatefulSets: the target, and its peers. Test fixtures, bundles and replays store this value.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+/// directories. A cluster may have several StatefulSets: the target, and its peers.
+#[derive(Clone, Debug, PartialEq)]
 pub struct Snapshot {
-    #[serde(rename = "taken")]
     pub taken_at: Timestamp,
     pub target: Target,
     pub objects: ClusterObjects,
@@ -38,47 +36,32 @@ pub struct Snapshot {
     pub members: BTreeMap<Ordinal, Member>,
     /// How the latest run of each crash-looping Galera member ended, according to its log. This is
     /// read only while a primary component exists, and may be missing.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[serde(rename = "lastStarts")]
     pub last_start_outcomes: BTreeMap<Ordinal, Fact<Option<LastStartOutcome>>>,
     /// The containers that keep exiting, with the reasons from their logs. Empty if the logs were
     /// not read.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(rename = "failedStarts")]
     pub failing_containers: Vec<FailingContainer>,
     /// What other members see of servers that could not be queried, by the uid of the pod.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub testimonies: BTreeMap<String, Fact<Testimony>>,
     /// Why the StatefulSets of the namespace could not be listed. The cluster may then have peers
     /// that this snapshot lacks.
-    #[serde(skip)]
     pub why_peers_unknown: Option<Why>,
     /// Details of the PVCs. Only operations on PVCs read them.
-    #[serde(skip)]
     pub storage: Box<StorageDetails>,
     /// The Galera members that are not pods of the StatefulSet. They are looked up only by commands
     /// that may bootstrap the cluster, and only if no member is Primary.
-    #[serde(skip)]
     pub members_outside_stateful_set: Box<MembersOutsideStatefulSet>,
 }
 
 /// The Kubernetes objects of a cluster. All except the StatefulSet are optional, and unknown if the
 /// permission to read them is missing.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq)]
 pub struct ClusterObjects {
-    /// The target StatefulSet.
-    pub stateful_set: StatefulSet,
-    /// The other StatefulSets of the cluster, by name.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub peer_sets: Vec<StatefulSet>,
+    pub workloads: Workloads,
     /// What the target's journal records about its peers. It is read only if the namespace has
     /// other MariaDB StatefulSets.
-    #[serde(skip)]
     pub recorded_peers: RecordedPeers,
     /// What the journals record about the last scale-in of each StatefulSet. They are read only if
     /// PVCs are left over.
-    #[serde(skip)]
     pub removed_replicas: Vec<RemovedReplicas>,
     pub claims: Fact<Vec<Claim>>,
     pub services: Fact<Vec<Service>>,
@@ -87,37 +70,21 @@ pub struct ClusterObjects {
     pub events: Fact<Vec<Event>>,
     pub manager: ClusterManager,
     /// What the journal records about this program's operations on the cluster.
-    #[serde(default = "not_asked", skip_serializing_if = "is_not_asked")]
-    #[serde(rename = "undertaking")]
     pub journal_summary: Fact<JournalSummary>,
     /// The server that this program promoted last, according to the operation journal. `None` if
     /// the journal has no promotion, or was not read.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "recordedPrimary")]
     pub last_promoted_member: Option<Ordinal>,
     /// The newest successful backup made by a CronJob of `backup schedule`. It is looked up only
     /// when `status` checks a single cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "scheduledBackup")]
     pub last_scheduled_backup: Option<Box<LastBackup>>,
 }
 
-const fn not_asked() -> Fact<JournalSummary> {
-    Fact::Unknown(Why::NotRequested)
-}
-
-fn is_not_asked(summary: &Fact<JournalSummary>) -> bool {
-    *summary == not_asked()
-}
-
 /// One member of a cluster: its pod, what its server reported, and the state of its data directory.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Member {
     /// The member's pod, or `None` if no pod has its ordinal.
     pub pod: Option<Pod>,
     pub server: Fact<Server>,
-    #[serde(rename = "files")]
     pub data_dir: Fact<DataDirState>,
 }
 
@@ -173,7 +140,7 @@ impl Snapshot {
     pub fn is_about_replaced_object(&self, event: &Event) -> bool {
         let mut pods = self.members.values().filter_map(|it| it.pod.as_ref());
         let mut claims = self.objects.claims.as_result().into_iter().flatten();
-        let mut sets = self.stateful_sets();
+        let mut sets = self.workloads();
         let current_uid = match event.involved_object.split_once('/') {
             Some(("Pod", name)) => pods.find(|it| it.name == name).map(|it| &it.uid),
             Some(("PersistentVolumeClaim", name)) => {
@@ -189,52 +156,30 @@ impl Snapshot {
     /// The pod name of an ordinal.
     #[must_use]
     pub fn pod_name(&self, ordinal: Ordinal) -> String {
-        ordinal.pod_name(&self.target.name)
-    }
-
-    /// All StatefulSets of the cluster, the target first.
-    pub fn stateful_sets(&self) -> impl Iterator<Item = &StatefulSet> + Clone {
-        std::iter::once(&self.objects.stateful_set).chain(&self.objects.peer_sets)
-    }
-
-    /// The StatefulSet that a member belongs to.
-    #[must_use]
-    pub fn stateful_set_of(&self, ordinal: Ordinal) -> &StatefulSet {
-        self.stateful_sets()
-            .find(|set| set.owns_member(ordinal))
-            .unwrap_or(&self.objects.stateful_set)
+        ordinal.name()
     }
 
     /// The member that a pod name stands for, whether that pod exists or not.
     #[must_use]
     pub fn ordinal_of_pod(&self, pod: &str) -> Option<Ordinal> {
-        self.stateful_sets().find_map(|set| set.ordinal_of_pod(pod))
-    }
-
-    /// The layout of the StatefulSet that the pod of this name belongs to.
-    #[must_use]
-    pub fn layout_of_pod(&self, pod: &str) -> &PodLayout {
-        let owner = self
-            .stateful_sets()
-            .find(|set| set.ordinal_of_pod(pod).is_some());
-        &owner.unwrap_or(&self.objects.stateful_set).pod_layout
+        self.workloads().find_map(|set| set.ordinal_of_pod(pod))
     }
 
     /// The members that the StatefulSets should run now, with or without a pod.
     pub fn desired_ordinals(&self) -> impl Iterator<Item = Ordinal> {
-        self.stateful_sets().flat_map(StatefulSet::desired_ordinals)
+        self.workloads().flat_map(Workload::desired_ordinals)
     }
 
     /// Whether the member's StatefulSet should run a pod for it.
     #[must_use]
     pub fn is_desired(&self, ordinal: Ordinal) -> bool {
-        self.stateful_set_of(ordinal).includes_ordinal(ordinal)
+        self.workload_of(ordinal).includes_ordinal(ordinal)
     }
 
     /// The sum of `spec.replicas` of all StatefulSets of the cluster.
     #[must_use]
     pub fn desired_member_count(&self) -> u32 {
-        self.stateful_sets()
+        self.workloads()
             .fold(0, |count, set| count.saturating_add(set.replicas))
     }
 
@@ -247,7 +192,7 @@ impl Snapshot {
         let mut labels = host.split('.');
         let pod = labels.next().and_then(|name| self.ordinal_of_pod(name));
         let is_in_this_set = labels.next().is_none_or(|service| {
-            pod.is_some_and(|pod| service == self.stateful_set_of(pod).service_name)
+            pod.is_some_and(|pod| service == self.workload_of(pod).service_name)
         }) && labels
             .next()
             .is_none_or(|namespace| namespace == self.target.namespace)
@@ -296,8 +241,8 @@ impl Snapshot {
     pub fn is_scaled_to_zero(&self) -> bool {
         let has_no_pods = self.members.values().all(|member| member.pod.is_none());
         let stays_empty =
-            |set: &StatefulSet| set.replicas == 0 && set.observed_generation >= set.generation;
-        has_no_pods && self.stateful_sets().all(stays_empty)
+            |set: &Workload| set.replicas == 0 && set.observed_generation >= set.generation;
+        has_no_pods && self.workloads().all(stays_empty)
     }
 
     /// The members that the StatefulSets should run now: of each, the ordinals `[start_ordinal,
@@ -312,7 +257,7 @@ impl Snapshot {
     /// The members that the target StatefulSet should run now, without those of its peers.
     pub fn expected_members_of_target(&self) -> impl Iterator<Item = (Ordinal, &Member)> {
         self.expected_members()
-            .filter(|(ordinal, _)| ordinal.peer_set().is_none())
+            .filter(|(ordinal, _)| ordinal.belongs_to(&self.target.name))
     }
 }
 

@@ -164,8 +164,13 @@ fn is_configured_for_galera(snapshot: &Snapshot) -> bool {
         .mariadb_object()
         .map(|view| view.spec.mode == ClusterMode::Galera);
     nothing_known
-        && operator_says_galera
-            .unwrap_or(!objects.stateful_set.pod_layout.galera_indicators.is_empty())
+        && operator_says_galera.unwrap_or(
+            !snapshot
+                .target_workload()
+                .pod_layout
+                .galera_indicators
+                .is_empty(),
+        )
 }
 
 /// Whether the member's data directory has a `grastate.dat`. This shows that its server ran with

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::snapshot::Snapshot;
 use crate::model::kubernetes::set_role::is_meant_for_replicas;
-use crate::model::kubernetes::{POD_INDEX_LABEL, POD_NAME_LABEL, Service, StatefulSet};
+use crate::model::kubernetes::{POD_INDEX_LABEL, POD_NAME_LABEL, Service, Workload};
 use crate::model::names::Ordinal;
 
 /// Words in a Service's name or selector that indicate the writable server.
@@ -73,11 +73,11 @@ pub fn pod_named_by_selector(snapshot: &Snapshot, service: &Service) -> Option<O
     }
 
     let index = service.selector.get(POD_INDEX_LABEL);
-    if snapshot.objects.peer_sets.is_empty() {
-        return index?.parse().ok().map(Ordinal::new);
+    if !snapshot.has_peers() {
+        return Some(Ordinal::of(&snapshot.target.name, index?.parse().ok()?));
     }
 
-    let mut selected_sets = snapshot.stateful_sets().filter(|set| {
+    let mut selected_sets = snapshot.workloads().filter(|set| {
         let mut selector = service.selector.iter();
         selector.all(|(key, value)| {
             key == POD_INDEX_LABEL || set.pod_layout.pod_labels.get(key) == Some(value)
@@ -95,10 +95,10 @@ pub fn pod_named_by_selector(snapshot: &Snapshot, service: &Service) -> Option<O
 
 /// Whether a StatefulSet is for the primary alone, and the replicas have another one.
 #[must_use]
-pub fn is_set_of_primary(snapshot: &Snapshot, set: &StatefulSet) -> bool {
+pub fn is_set_of_primary(snapshot: &Snapshot, set: &Workload) -> bool {
     set.replicas <= 1
         && !is_meant_for_replicas(set)
-        && snapshot.stateful_sets().any(is_meant_for_replicas)
+        && snapshot.workloads().any(is_meant_for_replicas)
 }
 
 /// Whether a Service selects the name of one pod and a label of another StatefulSet, and so no pod
@@ -130,7 +130,7 @@ pub fn selector_for_pod(
     }
 
     let had_name = changed.selector.remove(POD_NAME_LABEL).is_some();
-    let keeps_name = had_name && !is_set_of_primary(snapshot, snapshot.stateful_set_of(target));
+    let keeps_name = had_name && !is_set_of_primary(snapshot, snapshot.workload_of(target));
     if keeps_name || pod_named_by_selector(snapshot, &changed) != Some(target) {
         let name = snapshot.pod_name(target);
         changed.selector.insert(POD_NAME_LABEL.to_owned(), name);
@@ -144,10 +144,10 @@ fn with_template_labels(
     selector: &BTreeMap<String, String>,
     target: Ordinal,
 ) -> BTreeMap<String, String> {
-    let own_labels = &snapshot.stateful_set_of(target).pod_layout.pod_labels;
+    let own_labels = &snapshot.layout_of(target).pod_labels;
     let adapt = |(key, value): (&String, &String)| {
         let is_template_label = snapshot
-            .stateful_sets()
+            .workloads()
             .any(|set| set.pod_layout.pod_labels.get(key) == Some(value));
         let value = if is_template_label {
             own_labels.get(key)?

@@ -90,7 +90,7 @@ impl Snapshot {
         ordinal: Ordinal,
         datadir: &str,
     ) -> Vec<(FolderContents, String)> {
-        let set = self.stateful_set_of(ordinal);
+        let set = self.workload_of(ordinal);
         let siblings = self.members.keys().filter(|it| set.owns_member(**it));
         let Some(server) = std::iter::once(&ordinal)
             .chain(siblings)

@@ -9,54 +9,39 @@ use serde::{Deserialize, Serialize};
 /// the StatefulSet from creating a replacement.
 pub const BLOCK_REPLACEMENT_FINALIZER: &str = "kubectl-mariadb/parked";
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pod {
     pub name: String,
     pub uid: String,
-    #[serde(rename = "created")]
     pub created_at: Timestamp,
     /// For a pod that is being deleted: when its grace period ends.
-    #[serde(rename = "deletion")]
     pub deletion_timestamp: Option<Timestamp>,
     /// Whether the pod has [`BLOCK_REPLACEMENT_FINALIZER`], which keeps the StatefulSet from
     /// replacing it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[serde(rename = "parked")]
     pub has_replacement_blocking_finalizer: bool,
     /// The grace period of the pod's pending deletion (`deletionGracePeriodSeconds`).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "deletionGrace")]
     pub deletion_grace_seconds: Option<u32>,
     /// `terminationGracePeriodSeconds`: how long its containers may take to stop.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "grace")]
     pub termination_grace_seconds: Option<u32>,
     pub node: Option<String>,
     pub ip: Option<String>,
     pub phase: String,
     /// The pod's `Ready` condition is true.
-    #[serde(rename = "ready")]
     pub is_ready: bool,
     /// Why the pod is not scheduled, as `reason: message` from its `PodScheduled` condition.
-    #[serde(rename = "unscheduled")]
     pub unscheduled_reason: Option<String>,
     /// The pod's `status.reason` and `status.message`, such as `Evicted: The node was low on
     /// resource: …`.
-    #[serde(rename = "reason")]
     pub status_reason: Option<String>,
     /// The value of the label `controller-revision-hash`.
     pub revision: Option<String>,
     /// The label that names the server's role. It is only a hint, and may be wrong.
-    #[serde(rename = "role")]
     pub role_label: Option<RoleLabel>,
     /// The pod's labels, except those that the StatefulSet controller sets.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
     pub containers: Vec<Container>,
     pub init_containers: Vec<Container>,
     /// The names of the PVCs that the pod mounts.
-    #[serde(rename = "claims")]
     pub claim_names: Vec<String>,
 }
 
@@ -149,22 +134,17 @@ impl RoleLabel {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Container {
     pub name: String,
     pub image: String,
     pub image_id: String,
-    #[serde(rename = "ready")]
     pub is_ready: bool,
     /// The container's startup probe has succeeded, or it has none. `None` if the node did not
     /// report this.
-    #[serde(rename = "started")]
     pub has_started: Option<bool>,
-    #[serde(rename = "restarts")]
     pub restart_count: u32,
     pub state: ContainerState,
-    #[serde(rename = "lastEnd")]
     pub last_termination: Option<ContainerTermination>,
 }
 
@@ -192,8 +172,7 @@ impl Container {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ContainerState {
     Waiting {
         reason: String,

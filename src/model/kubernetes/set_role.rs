@@ -1,6 +1,6 @@
 //! What the name and the spec of a StatefulSet say about the role of its servers.
 
-use super::StatefulSet;
+use super::Workload;
 
 pub const REPLICA_WORDS: [&str; 10] = [
     "secondary",
@@ -16,7 +16,7 @@ pub const REPLICA_WORDS: [&str; 10] = [
 ];
 
 /// Whether the template of `replicas` names a pod of `source`, or a Service of the same name.
-pub fn declares_source(replicas: &StatefulSet, source: &StatefulSet) -> bool {
+pub fn declares_source(replicas: &Workload, source: &Workload) -> bool {
     let Some(host) = &replicas.pod_layout.declared_source_host else {
         return false;
     };
@@ -35,7 +35,7 @@ pub fn declares_source(replicas: &StatefulSet, source: &StatefulSet) -> bool {
 
 /// Whether a StatefulSet's spec or name says that it is for replicas.
 #[must_use]
-pub fn is_meant_for_replicas(set: &StatefulSet) -> bool {
+pub fn is_meant_for_replicas(set: &Workload) -> bool {
     let source_host = set.pod_layout.declared_source_host.as_ref();
     (source_host.is_some() && !declares_source(set, set))
         || set

@@ -17,7 +17,7 @@ fn a_pod_name_gives_its_ordinal_only_in_the_form_the_controller_writes() {
     ] {
         assert_eq!(Ordinal::from_pod_name("db", other), None, "{other}");
     }
-    assert_eq!(Ordinal::new(3).pod_name("a-b"), "a-b-3");
+    assert_eq!(Ordinal::of("a-b", 3).name(), "a-b-3");
     assert_eq!(
         (
             stateful_set_of_pod("a-b-3"),
@@ -30,11 +30,15 @@ fn a_pod_name_gives_its_ordinal_only_in_the_form_the_controller_writes() {
 
 #[test]
 fn members_of_peer_sets_are_stored_by_pod_name() {
-    let members = [Ordinal::new(2), Ordinal::in_peer_set("db-secondary", 0)];
+    let members = [Ordinal::new(2), Ordinal::of("db-secondary", 0)];
     let by_member = std::collections::BTreeMap::from(members.map(|member| (member, member)));
 
-    let stored = serde_json::to_string(&by_member).unwrap();
+    let stored = in_journal_of("db", || serde_json::to_string(&by_member)).unwrap();
     assert_eq!(stored, r#"{"2":2,"db-secondary-0":"db-secondary-0"}"#);
-    assert_eq!(by_member, serde_json::from_str(&stored).unwrap());
+    assert_eq!(
+        by_member,
+        in_journal_of("db", || serde_json::from_str(&stored)).unwrap()
+    );
+    assert!(serde_json::from_str::<Ordinal>("2").is_err());
     assert!(serde_json::from_str::<Ordinal>(r#""db-secondary""#).is_err());
 }

@@ -24,6 +24,7 @@ use super::kubernetes::{EndpointSlice, POD_NAME_LABEL, Service};
 use super::names::{Ordinal, Target};
 use super::replication::replica::{IoThreadState, ReplicationChannel};
 use super::storage::disk::{DataDirState, DiskSpace, ServerProcess, StateFile};
+use crate::model::cluster::workloads::Workloads;
 use jiff::Timestamp;
 
 pub(crate) use objects::{bound_claim, healthy_operator_view, running_pod, test_stateful_set};
@@ -230,10 +231,7 @@ pub(crate) fn point_writer_service_at(snapshot: &mut Snapshot, ordinal: Option<u
     if let Some(ordinal) = ordinal {
         services.push(Service {
             name: "db-primary".to_owned(),
-            selector: BTreeMap::from([(
-                POD_NAME_LABEL.to_owned(),
-                Ordinal::new(ordinal).pod_name(TEST_SET_NAME),
-            )]),
+            selector: BTreeMap::from([(POD_NAME_LABEL.to_owned(), Ordinal::new(ordinal).name())]),
             ..Service::default()
         });
     }
@@ -288,15 +286,15 @@ pub(crate) fn split_into_sets(mut own: Snapshot, first_moved: u32, name: &str) -
     let mut other = own.clone();
     other.members.clear();
     for (number, mut member) in (0..).zip(moved.into_values()) {
-        member.pod.as_mut().unwrap().name = Ordinal::new(number).pod_name(name);
+        member.pod.as_mut().unwrap().name = Ordinal::new(number).name();
         other.members.insert(Ordinal::new(number), member);
     }
 
     name.clone_into(&mut other.target.name);
-    let set = &mut other.objects.stateful_set;
+    let set = other.target_workload_mut();
     (set.name, set.service_name) = (name.to_owned(), name.to_owned());
     set.replicas -= first_moved;
-    own.objects.stateful_set.replicas = first_moved;
+    own.target_workload_mut().replicas = first_moved;
     [own, other]
 }
 
@@ -313,8 +311,7 @@ pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -
         .map(|(ordinal, server)| (Ordinal::new(ordinal), running_member(ordinal, server)))
         .collect();
     let replicas = u32::try_from(members.len()).unwrap();
-    let pods =
-        || (0..replicas).map(|ordinal| (Ordinal::new(ordinal).pod_name(TEST_SET_NAME), true));
+    let pods = || (0..replicas).map(|ordinal| (Ordinal::new(ordinal).name(), true));
 
     Snapshot {
         taken_at: noon(),
@@ -323,7 +320,7 @@ pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -
             name: TEST_SET_NAME.to_owned(),
         },
         objects: ClusterObjects {
-            stateful_set: test_stateful_set(replicas),
+            workloads: Workloads::only(test_stateful_set(replicas)),
             claims: Fact::Known((0..replicas).map(bound_claim).collect()),
             services: Fact::Known(vec![Service {
                 name: TEST_SET_NAME.to_owned(),
@@ -343,7 +340,7 @@ pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -
             journal_summary: Fact::Known(JournalSummary::default()),
             last_promoted_member: None,
             last_scheduled_backup: None,
-            peer_sets: Vec::new(),
+
             removed_replicas: Vec::new(),
             recorded_peers: RecordedPeers::default(),
         },
@@ -415,7 +412,7 @@ pub(crate) fn view_member(ordinal: u32, status: &WsrepStatus) -> Option<ViewMemb
     Some(ViewMember {
         uuid: status.gcomm_uuid?,
         cluster_uuid: status.cluster_state_uuid,
-        name: Ordinal::new(ordinal).pod_name(TEST_SET_NAME),
+        name: Ordinal::new(ordinal).name(),
         address: format!("{}:3306", pod_ip(ordinal)),
     })
 }
@@ -432,7 +429,7 @@ pub(crate) fn galera_server(
             status,
             last_primary_view_members,
             cluster_name: "shop".to_owned(),
-            node_name: Ordinal::new(ordinal).pod_name(TEST_SET_NAME),
+            node_name: Ordinal::new(ordinal).name(),
             provider_options: parse_provider_options(&recorded["wsrep_provider_options"]),
             desync: false,
             sst_method: "mariabackup".to_owned(),
@@ -449,7 +446,7 @@ pub(crate) fn writable_server(ordinal: u32) -> Server {
         version: "10.11.19-MariaDB-deb12-log".parse().unwrap(),
         uptime: Duration::from_secs(86_400),
         server_id: 10 + ordinal,
-        hostname: Ordinal::new(ordinal).pod_name(TEST_SET_NAME),
+        hostname: Ordinal::new(ordinal).name(),
         read_only: false,
         binlog: Binlog {
             start: None,
@@ -498,7 +495,7 @@ pub(crate) fn running_channel_from(source: u32, position: &str) -> ReplicationCh
         name: String::new(),
         source_host: format!(
             "{}.{TEST_SET_NAME}.shop.svc.cluster.local",
-            Ordinal::new(source).pod_name(TEST_SET_NAME)
+            Ordinal::new(source).name()
         ),
         source_port: 3306,
         source_server_id: 10 + source,
@@ -601,5 +598,12 @@ pub(crate) fn physical_backup_of_db_1() -> backups::BackupDescription {
         }),
         gtid: Some("0-100-7".to_owned()),
         ..backups::BackupDescription::new(backups::BackupCreationMethod::Physical, noon(), dump)
+    }
+}
+
+impl Ordinal {
+    /// A member of the StatefulSet that most tests have.
+    pub(crate) fn new(number: u32) -> Self {
+        Self::of(TEST_SET_NAME, number)
     }
 }

@@ -8,7 +8,7 @@ use super::{TEST_SET_NAME, noon};
 use crate::model::galera::bootstrap_switch::StartScripts;
 use crate::model::kubernetes::{
     Claim, Container, ContainerState, Mount, Node, NodeReady, OmittedSpecFields, Pod, PodLayout,
-    PodManagement, StatefulSet, UpdateStrategy, VolumeSource,
+    PodManagement, UpdateStrategy, VolumeSource, Workload,
 };
 use crate::model::names::Ordinal;
 use crate::model::operator::{
@@ -17,7 +17,7 @@ use crate::model::operator::{
 
 pub(crate) fn running_pod(ordinal: u32) -> Pod {
     Pod {
-        name: Ordinal::new(ordinal).pod_name(TEST_SET_NAME),
+        name: Ordinal::new(ordinal).name(),
         uid: Uuid::from_u128(u128::from(ordinal) + 1).to_string(),
         created_at: noon(),
         deletion_timestamp: None,
@@ -50,8 +50,8 @@ pub(crate) fn running_pod(ordinal: u32) -> Pod {
     }
 }
 
-pub(crate) fn test_stateful_set(replicas: u32) -> StatefulSet {
-    StatefulSet {
+pub(crate) fn test_stateful_set(replicas: u32) -> Workload {
+    Workload {
         name: TEST_SET_NAME.to_owned(),
         namespace: "shop".to_owned(),
         uid: Uuid::from_u128(1000).to_string(),
@@ -70,7 +70,6 @@ pub(crate) fn test_stateful_set(replicas: u32) -> StatefulSet {
         pod_management: PodManagement::OrderedReady,
         deletes_claims_when_scaled: false,
         deletes_claims_when_deleted: false,
-        is_peer: false,
         service_name: TEST_SET_NAME.to_owned(),
         selector: app_labels(),
         claim_template_names: vec!["data".to_owned()],
@@ -149,12 +148,12 @@ pub(crate) fn healthy_operator_view() -> MariaDbObject {
                 condition("Ready", "StatefulSetReady", "Running"),
                 condition("Updated", "Updated", "Updated"),
             ],
-            current_primary: Some(Ordinal::new(0).pod_name(TEST_SET_NAME)),
+            current_primary: Some(Ordinal::new(0).name()),
             current_primary_index: Some(Ordinal::new(0)),
             roles: (0..3)
                 .map(|ordinal| {
                     (
-                        Ordinal::new(ordinal).pod_name(TEST_SET_NAME),
+                        Ordinal::new(ordinal).name(),
                         if ordinal == 0 { "Primary" } else { "Replica" }.to_owned(),
                     )
                 })

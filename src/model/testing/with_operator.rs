@@ -41,7 +41,7 @@ pub(crate) fn operator_managed_galera() -> Snapshot {
 fn managed_by(mut snapshot: Snapshot, view: MariaDbObject) -> Snapshot {
     let api_group = view.api_group;
     let name = view.name.clone();
-    snapshot.objects.stateful_set.owner = Some(ControllerRef {
+    snapshot.target_workload_mut().owner = Some(ControllerRef {
         api_version: "k8s.mariadb.com/v1alpha1".to_owned(),
         kind: "MariaDB".to_owned(),
         name: name.clone(),

@@ -10,7 +10,7 @@ use crate::decide::timeline::log_selection::{LogSelection, OperatorChoice, Selec
 use crate::failure::FailureKind;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 
 /// The interval at which new pods and restarted containers are found.
 const LISTING_INTERVAL: Duration = Duration::from_secs(1);
@@ -21,7 +21,7 @@ const OPERATOR_POD_SELECTOR: &str =
 
 pub(super) struct PodLister {
     api: Api,
-    sets: Vec<StatefulSet>,
+    sets: Vec<Workload>,
     selection: LogSelection,
 }
 
@@ -29,14 +29,14 @@ impl PodLister {
     pub(super) fn new(api: &Api, snapshot: &Snapshot, selection: LogSelection) -> Self {
         Self {
             api: api.clone(),
-            sets: snapshot.stateful_sets().cloned().collect(),
+            sets: snapshot.workloads().cloned().collect(),
             selection,
         }
     }
 
     pub(super) fn member_logs_in(&self, snapshot: &Snapshot) -> Vec<SelectedLog> {
         let logs = snapshot.members.iter().filter_map(|(ordinal, member)| {
-            let set = snapshot.stateful_set_of(*ordinal);
+            let set = snapshot.workload_of(*ordinal);
             Some(self.selection.logs_of_member(set, member.pod.as_ref()?))
         });
         logs.flatten().collect()
@@ -90,7 +90,7 @@ impl PodLister {
 
     /// Pods count by name and labels, so a StatefulSet that is deleted and created again is followed
     /// too.
-    async fn list_member_logs(&self, set: &StatefulSet) -> Vec<SelectedLog> {
+    async fn list_member_logs(&self, set: &Workload) -> Vec<SelectedLog> {
         let labels = set.selector.iter();
         let labels: Vec<String> = labels
             .map(|(key, value)| format!("{key}={value}"))

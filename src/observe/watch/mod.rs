@@ -23,7 +23,7 @@ use crate::model::cluster::peer_sets::{group_into_clusters, may_be_incomplete};
 use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::fact::{Fact, WatchInterruption, Why};
 use crate::model::kubernetes::{
-    Claim, ContainerState, ControllerRef, EndpointSlice, Event, Node, Service, StatefulSet,
+    Claim, ContainerState, ControllerRef, EndpointSlice, Event, Node, Service, Workload,
 };
 use crate::model::names::Target;
 use crate::model::operator::{MariaDbObject, OperatorApiGroup};
@@ -70,7 +70,7 @@ impl WatchSelection {
     /// The StatefulSet may have peers, and they cannot be read.
     pub async fn for_cluster_of(
         api: &Api,
-        set: &StatefulSet,
+        set: &Workload,
         observe_options: ObserveOptions,
     ) -> Result<Self, Failure> {
         let target = Target {
@@ -81,7 +81,10 @@ impl WatchSelection {
         Ok(
             match observe_if_it_has_peers(api, &target, observe_options).await? {
                 Some(cluster) => {
-                    let peers = cluster.objects.peer_sets.into_iter().map(|peer| peer.name);
+                    let peers = cluster
+                        .peer_workloads()
+                        .iter()
+                        .map(|peer| peer.name.clone());
                     let peers = peers.collect();
                     Self::WithPeers { target, peers }
                 }
@@ -111,8 +114,8 @@ impl WatchSelection {
             return Vec::from_iter(own.into_iter().next().map(|own| own.join_peers(peers)));
         }
 
-        let sets = snapshots.iter().map(|it| it.objects.stateful_set.clone());
-        let sets: Vec<StatefulSet> = sets.collect();
+        let sets = snapshots.iter().map(|it| it.target_workload().clone());
+        let sets: Vec<Workload> = sets.collect();
         let (possible_peers, mut clusters): (_, Vec<_>) = snapshots
             .into_iter()
             .partition(|snapshot| may_be_incomplete(snapshot, &sets));
@@ -215,7 +218,7 @@ struct ViewBuilder {
 }
 
 struct WatchedObjects {
-    sets: WatchHandle<StatefulSet>,
+    sets: WatchHandle<Workload>,
     pods: WatchHandle<OwnedPod>,
     claims: WatchHandle<Claim>,
     services: WatchHandle<Service>,
@@ -473,7 +476,7 @@ impl ViewBuilder {
             return Vec::new();
         };
 
-        let snapshot = |set: StatefulSet| {
+        let snapshot = |set: Workload| {
             let (own, others) = pods
                 .remove(&set.namespace)
                 .unwrap_or_default()
@@ -516,7 +519,7 @@ impl ViewBuilder {
 
         let mut active_keys = BTreeSet::new();
         for snapshot in clusters {
-            let layout = snapshot.objects.stateful_set.pod_layout.clone();
+            let layout = snapshot.target_workload().pod_layout.clone();
             for member in snapshot
                 .members
                 .values_mut()
@@ -593,7 +596,7 @@ impl ViewBuilder {
     /// Adds the `MariaDB` object of the operator that owns the StatefulSet. Backups are not
     /// watched: they do not change while a user watches a cluster.
     fn add_manager(&mut self, snapshot: &mut Snapshot) {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let Some(group) = set
             .owner
             .as_ref()

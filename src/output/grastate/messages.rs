@@ -350,8 +350,8 @@ pub(super) fn next_commands(report: &GrastateReport) -> Vec<NextCommand> {
         ElectionOutcome::Elected { .. } => {
             let objects = &report.snapshot.objects;
             let members = report.election.candidates.len().to_string();
-            let is_unsized =
-                objects.stateful_set.replicas == 0 && objects.manager.mariadb_object().is_none();
+            let is_unsized = report.snapshot.ordinal_range().replicas == 0
+                && objects.manager.mariadb_object().is_none();
             let recover = ["galera", "recover", name, "--replicas", &members];
             return vec![plugin_command(if is_unsized {
                 &recover
@@ -433,7 +433,7 @@ pub(super) fn election_caveats(report: &GrastateReport) -> Vec<&'static str> {
             .push("equal positions mean equal rows, unless pc.bootstrap or a forced bootstrap was used on more than one of them");
     }
 
-    if report.snapshot.objects.stateful_set.replicas == 0 {
+    if report.snapshot.ordinal_range().replicas == 0 {
         cautions.push("the StatefulSet is scaled to 0: members with a higher ordinal and a deleted PVC cannot be seen");
     }
 

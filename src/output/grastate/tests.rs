@@ -145,7 +145,7 @@ fn planned_helpers_are_in_the_document_and_their_question_says_what_they_do() {
 
     let mut questions = String::new();
     for kind in [HelperKind::Inspect, HelperKind::RecoverPosition] {
-        let set = &report.snapshot.objects.stateful_set;
+        let set = report.snapshot.target_workload();
         let pod = report.snapshot.members[&Ordinal::new(1)].pod.as_ref();
         let helper = HelperBuilder {
             set,

@@ -148,7 +148,7 @@ impl JournalStatus {
                 .map(|stopped| StopRecordStatus {
                     stopped_at: stopped.stopped_at,
                     stopped_by: stopped.stopped_by.clone(),
-                    last_stopped_pod: stopped.last_stopped_member.pod_name(&target.name),
+                    last_stopped_pod: stopped.last_stopped_member.name(),
                     last_stopped_pod_position: stopped
                         .grastates
                         .get(&stopped.last_stopped_member)

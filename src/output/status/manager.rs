@@ -142,7 +142,7 @@ pub struct BackupStatus {
 
 impl ManagerStatus {
     pub(super) fn new(snapshot: &Snapshot) -> Self {
-        let PodLayout { chart, .. } = &snapshot.objects.stateful_set.pod_layout;
+        let PodLayout { chart, .. } = &snapshot.target_workload().pod_layout;
         let manager = &snapshot.objects.manager;
         Self {
             kind: if matches!(manager, ClusterManager::Operator(_)) {

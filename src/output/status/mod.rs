@@ -322,10 +322,7 @@ impl ClusterStatusReport {
             headline: verdict.headline.clone(),
             exit_code: exit.code(),
             has_stateful_set: true,
-            stateful_sets: snapshot
-                .stateful_sets()
-                .map(|set| set.name.clone())
-                .collect(),
+            stateful_sets: snapshot.workloads().map(|set| set.name.clone()).collect(),
             replicas: snapshot.desired_member_count(),
             ready_replicas: count_ready_pods(snapshot),
             versions: versions.into_iter().map(ToString::to_string).collect(),

@@ -137,7 +137,7 @@ proptest! {
 fn commands_that_save_data_only_together_are_one_line() {
     let mut cases = case_snapshots().into_iter();
     let (_, mut snapshot) = cases.find(|(code, _)| *code == "MDB256").unwrap();
-    snapshot.objects.stateful_set.deletes_claims_when_scaled = true;
+    snapshot.target_workload_mut().deletes_claims_when_scaled = true;
 
     let screen = assert_screen_is_brief(&snapshot);
     let chain = r#""Retain"}}}' -n shop && kubectl scale statefulset/db --replicas=0"#;
@@ -395,7 +395,7 @@ fn a_user_without_the_permission_to_exec() {
 #[test]
 fn five_pods_with_long_names_fit() {
     let mut snapshot = healthy_replication();
-    let set = &mut snapshot.objects.stateful_set;
+    let set = snapshot.target_workload_mut();
     let name = "orders-mariadb-production";
     set.name = name.to_owned();
     set.service_name = name.to_owned();
@@ -409,7 +409,7 @@ fn five_pods_with_long_names_fit() {
     }
     for (ordinal, member) in &mut snapshot.members {
         let pod = member.pod.as_mut().unwrap();
-        pod.name = ordinal.pod_name(name);
+        pod.name = ordinal.name();
         pod.node = Some(format!("ip-10-0-{ordinal}-23.eu-west-1.compute.internal"));
         if let Fact::Known(server) = &mut member.server {
             server

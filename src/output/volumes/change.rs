@@ -77,7 +77,7 @@ pub struct ChangedVolume {
 }
 
 impl ChangedVolume {
-    fn new(target: &Target, item: &ClaimReport) -> Self {
+    fn new(item: &ClaimReport) -> Self {
         let (reclaim_policy, reclaim_policy_unknown_reason) = match &item.reclaim_policy {
             Fact::Known(policy) => (Some(policy.clone()), None),
             Fact::Unknown(why) => (None, super::unknown_reason_if_requested(why)),
@@ -86,7 +86,7 @@ impl ChangedVolume {
         Self {
             name: item.name.clone(),
             uid: item.uid.clone(),
-            pod: item.ordinal.pod_name(&target.name),
+            pod: item.ordinal.name(),
             result: pvc_result_name(item.state).to_owned(),
             reason: item.reason.clone(),
             data_loss_token: item.loss_token.as_ref().map(|loss| loss.0.clone()),
@@ -204,7 +204,7 @@ impl VolumeChange {
             volumes: report
                 .claim_reports
                 .iter()
-                .map(|item| ChangedVolume::new(target, item))
+                .map(ChangedVolume::new)
                 .collect(),
             notes: report.notes.clone(),
             next_commands: report

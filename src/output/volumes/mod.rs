@@ -163,7 +163,7 @@ impl VolumeStatus {
             name: pvc.name.clone(),
             uid: pvc.uid.clone(),
             cluster: ownership.stateful_set.clone(),
-            pod: ownership.ordinal.pod_name(&ownership.stateful_set),
+            pod: ownership.ordinal.name(),
             ordinal: ownership.ordinal.number(),
             ownership_evidence: by.to_owned(),
             mounted_by,

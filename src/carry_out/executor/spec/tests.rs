@@ -1,3 +1,4 @@
+use crate::model::names::Ordinal;
 use std::collections::BTreeSet;
 
 use super::*;
@@ -99,11 +100,11 @@ fn a_moved_range_and_its_revert_leave_the_spec_unchanged() {
             ..OriginalSpecDetails::default()
         };
         let all = OrdinalRange {
-            start: 0,
+            first: Ordinal::new(0),
             replicas: 3,
         };
         let above = OrdinalRange {
-            start: 2,
+            first: Ordinal::new(2),
             replicas: 1,
         };
         set_ordinal_range(&mut spec, &original_spec, all, above).unwrap();

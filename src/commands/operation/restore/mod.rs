@@ -110,7 +110,7 @@ async fn prepare_physical_restore(
 
     let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
     let cluster = observe_if_it_has_peers(&site.api, &site.target, observe_options).await?;
-    let peer_stateful_set = (cluster.iter().flat_map(Snapshot::stateful_sets))
+    let peer_stateful_set = (cluster.iter().flat_map(Snapshot::workloads))
         .find(|set| set.name != site.target.name && set.replicas > 0)
         .map(|set| set.name.clone());
 

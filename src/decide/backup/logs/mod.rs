@@ -276,7 +276,7 @@ impl<'a> BinlogSource<'a> {
             ordinal,
             pod,
             server,
-            cluster_created_at: snapshot.objects.stateful_set.created_at,
+            cluster_created_at: snapshot.created_at(),
             start_point,
         })
     }

@@ -166,7 +166,7 @@ fn elect_among(
     participants: &ElectionMemberStates<'_>,
     recovered: &BTreeMap<Ordinal, RecoveredPosition>,
 ) -> Election {
-    let layout = &snapshot.objects.stateful_set.pod_layout;
+    let layout = &snapshot.target_workload().pod_layout;
     let mut candidates: BTreeMap<Ordinal, ElectionCandidate> = participants
         .iter()
         .map(|(ordinal, participant)| {
@@ -224,8 +224,7 @@ fn were_killed_during_ddl(
             .is_ok_and(|disk| disk.gvwstate != StateFile::Absent)
     };
     let has_all_members = snapshot
-        .objects
-        .stateful_set
+        .target_workload()
         .desired_ordinals()
         .all(|ordinal| candidates.contains_key(&ordinal));
     has_all_members

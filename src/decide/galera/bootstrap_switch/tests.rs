@@ -16,7 +16,7 @@ fn count_switches(
     is_older_than_database: bool,
 ) -> (usize, usize) {
     let mut snapshot = healthy_galera();
-    let mut layout = snapshot.objects.stateful_set.pod_layout.clone();
+    let mut layout = snapshot.target_workload().pod_layout.clone();
     layout.start_scripts.inline_bootstrap = ScriptedBootstrap::from_script(script);
     layout.mounts = Vec::from_iter(volume.map(|source| Mount {
         path: "/etc/mysql/made".to_owned(),

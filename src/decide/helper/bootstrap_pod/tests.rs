@@ -2,13 +2,13 @@ use super::*;
 use crate::model::kubernetes::{Chart, ChartKind};
 use crate::model::testing::healthy_galera;
 
-fn galera_stateful_set() -> StatefulSet {
-    healthy_galera().objects.stateful_set
+fn galera_stateful_set() -> Workload {
+    healthy_galera().target_workload().clone()
 }
 
 /// The bootstrap pod for a template whose database container is `container`.
 fn pod_from_container(
-    set: &StatefulSet,
+    set: &Workload,
     ordinal: u32,
     container: Value,
 ) -> Result<Value, PodTemplateError> {

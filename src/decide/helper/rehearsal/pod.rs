@@ -137,12 +137,8 @@ impl HelperBuilder<'_> {
                 json!([{"weight": 100, "preference": term}]);
         }
 
-        let mut helper = self.helper_from_spec(
-            Ordinal::new(request.ordinal.number()),
-            HelperKind::RehearseStart,
-            image,
-            &spec,
-        );
+        let mut helper =
+            self.helper_from_spec(request.ordinal, HelperKind::RehearseStart, image, &spec);
         helper.name.extend(run_id.chars().take(4));
         helper.job_manifest["metadata"]["name"] = json!(helper.name);
         Ok(Rehearsal {

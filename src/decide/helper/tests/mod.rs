@@ -52,7 +52,7 @@ fn sample_pod_template() -> Value {
 
 fn build_helper(kind: HelperKind, ordinal: u32, snapshot: &Snapshot) -> Helper {
     let template = sample_pod_template();
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let pod = snapshot.members[&Ordinal::new(ordinal)].pod.as_ref();
     HelperBuilder {
         set,
@@ -197,8 +197,7 @@ fn no_helper_carries_a_token_that_the_template_mounts_itself() {
 fn recovery_may_write_to_the_data_and_not_to_a_volume_of_configuration() {
     let mut snapshot = healthy_galera();
     snapshot
-        .objects
-        .stateful_set
+        .target_workload_mut()
         .claim_template_names
         .push("galera".to_owned());
     let mut template = sample_pod_template();
@@ -208,7 +207,7 @@ fn recovery_may_write_to_the_data_and_not_to_a_volume_of_configuration() {
     mounts.push(json!({"name": "galera", "mountPath": "/etc/mysql/mariadb.conf.d"}));
 
     let helper = HelperBuilder {
-        set: &snapshot.objects.stateful_set,
+        set: snapshot.target_workload(),
         pod_template: &template,
     }
     .volume_helper(
@@ -241,7 +240,7 @@ fn no_selector_of_the_set_finds_a_helper_and_no_set_adopts_it() {
         let helper = build_helper(kind, 0, &snapshot);
         let metadata = &helper.job_manifest["spec"]["template"]["metadata"];
         let labels = metadata["labels"].as_object().unwrap();
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         assert!(
             set.selector
                 .iter()
@@ -365,7 +364,7 @@ fn data_without_a_claim_has_no_helper() {
         json!([{"name": "rendered", "mountPath": "/var/lib/mysql"}]);
 
     let refused = HelperBuilder {
-        set: &snapshot.objects.stateful_set,
+        set: snapshot.target_workload(),
         pod_template: &template,
     }
     .volume_helper(Ordinal::new(0), HelperKind::Inspect, None, None);
@@ -407,7 +406,7 @@ fn helpers_are_planned_only_for_unread_volumes_that_can_be_mounted() {
         plan_file_reading_helpers(
             snapshot,
             HelperBuilder {
-                set: &snapshot.objects.stateful_set,
+                set: snapshot.target_workload(),
                 pod_template: &template,
             },
             &BTreeMap::new(),
@@ -475,7 +474,7 @@ fn a_volume_that_only_one_pod_can_use_is_not_read_while_a_pod_uses_it() {
         ..unscheduled_pod
     });
 
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let plan = plan_file_reading_helpers(
         &snapshot,
         HelperBuilder {
@@ -519,7 +518,7 @@ fn no_helper_is_created_for_a_volume_on_a_node_that_does_not_respond() {
     let plan = plan_file_reading_helpers(
         &snapshot,
         HelperBuilder {
-            set: &snapshot.objects.stateful_set,
+            set: snapshot.target_workload(),
             pod_template: &template,
         },
         &claim_nodes,
@@ -548,7 +547,7 @@ fn no_position_is_recovered_beside_a_running_container() {
     let plan = plan_position_recovery_helpers(
         &snapshot,
         HelperBuilder {
-            set: &snapshot.objects.stateful_set,
+            set: snapshot.target_workload(),
             pod_template: &template,
         },
         &to_recover,
@@ -606,7 +605,7 @@ fn a_write_helper_mounts_only_the_data_directory() {
     };
     let template = sample_pod_template();
     let builder = HelperBuilder {
-        set: &snapshot.objects.stateful_set,
+        set: snapshot.target_workload(),
         pod_template: &template,
     };
     let helper = builder
@@ -767,7 +766,7 @@ fn the_init_container_of_the_operator_does_not_run_in_a_helper() {
     template["spec"]["initContainers"][0]["name"] = json!("init");
     let count_init_containers = |snapshot: &Snapshot| {
         let builder = HelperBuilder {
-            set: &snapshot.objects.stateful_set,
+            set: snapshot.target_workload(),
             pod_template: &template,
         };
         builder

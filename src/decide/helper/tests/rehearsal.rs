@@ -27,7 +27,7 @@ fn build_rehearsal() -> Rehearsal {
         new_image: Some("mariadb:11.8"),
     };
     HelperBuilder {
-        set: &snapshot.objects.stateful_set,
+        set: snapshot.target_workload(),
         pod_template: &template,
     }
     .rehearsal(&request, &ConfigMapData::new(), &[], "abcdef")

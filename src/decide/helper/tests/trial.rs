@@ -12,7 +12,7 @@ use crate::model::testing::healthy_galera;
 #[test]
 fn a_trial_start_has_the_start_program_and_nothing_that_it_could_harm() {
     let snapshot = healthy_galera();
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let mut template = sample_pod_template();
     let volumes = template["spec"]["volumes"].as_array_mut().unwrap();
     volumes.extend([
@@ -153,7 +153,7 @@ fn a_helper_finds_the_folder_that_a_variable_names() {
 
     for kind in [HelperKind::Inspect, HelperKind::RecoverPosition] {
         let helper = HelperBuilder {
-            set: &snapshot.objects.stateful_set,
+            set: snapshot.target_workload(),
             pod_template: &template,
         }
         .volume_helper(Ordinal::new(2), kind, None, Some("/var/lib/mysql"))

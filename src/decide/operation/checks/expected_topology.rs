@@ -374,7 +374,7 @@ fn single_member_restart_refusal(snapshot: &Snapshot, verb: &str) -> Refusal {
 
 /// The refusal to upgrade a Galera cluster of one member to `image`. `None` for any other cluster.
 pub fn refuse_single_member_upgrade(snapshot: &Snapshot, image: &str) -> Option<Refusal> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let name = &set.name;
     let container = &set.pod_layout.server_container;
 

@@ -137,7 +137,7 @@ pub fn deletion_grace_seconds(member: &Member) -> Option<u32> {
 /// pods: those whose server waits for other members, or is between two starts. Init containers may
 /// be changing the data, so they keep the pod's own period.
 pub fn pods_without_open_databases(snapshot: &Snapshot) -> impl Iterator<Item = &Pod> {
-    let container = &snapshot.objects.stateful_set.pod_layout.server_container;
+    let container = &snapshot.target_workload().pod_layout.server_container;
     snapshot.members.values().filter_map(move |member| {
         let pod = member.pod.as_ref()?;
         let is_between_starts = matches!(member.server, Fact::Unknown(Why::NotRunning(_)))
@@ -195,7 +195,7 @@ pub fn should_delete_pod(snapshot: &Snapshot, member: &Member) -> bool {
 /// Decides to wait if the StatefulSet controller has not processed the latest spec yet, because the
 /// current pods may not reflect that spec.
 pub fn wait_for_controller(snapshot: &Snapshot) -> Option<Decision> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     (set.observed_generation < set.generation).then(|| {
         wait_decision(
             "the StatefulSet controller has not seen the last change yet",
@@ -208,7 +208,8 @@ pub fn wait_for_controller(snapshot: &Snapshot) -> Option<Decision> {
 /// stop such a pod.
 pub fn pod_outside_ordinal_range(snapshot: &Snapshot, range: OrdinalRange) -> Option<&Pod> {
     let outside = snapshot.members.iter().filter(|(ordinal, _)| {
-        ordinal.peer_set().is_none() && !range.ordinals().any(|wanted| wanted == **ordinal)
+        ordinal.belongs_to(&snapshot.target.name)
+            && !range.ordinals().any(|wanted| wanted == **ordinal)
     });
     outside
         .filter_map(|(_, member)| member.pod.as_ref())
@@ -218,7 +219,7 @@ pub fn pod_outside_ordinal_range(snapshot: &Snapshot, range: OrdinalRange) -> Op
 /// Returns a refusal if another client has changed what the operation relies on. Returns a decision
 /// to wait if the StatefulSet controller has not processed the last change yet.
 pub fn check_external_changes(snapshot: &Snapshot, memo: &Memo) -> Option<Decision> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     if let Some(refusal) =
         refuse_if_ordinal_range_changed(snapshot, memo, RevertScaleAdvice::Suggested)
     {
@@ -265,7 +266,7 @@ pub fn refuse_if_ordinal_range_changed(
     memo: &Memo,
     scaling_back: RevertScaleAdvice,
 ) -> Option<Refusal> {
-    let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current_range = snapshot.ordinal_range();
     if memo.expected_ordinal_ranges.contains(&current_range) {
         return None;
     }
@@ -278,7 +279,8 @@ pub fn refuse_if_ordinal_range_changed(
     let describe = |range: OrdinalRange| {
         format!(
             "replicas {}, ordinals.start {}",
-            range.replicas, range.start
+            range.replicas,
+            range.start()
         )
     };
 
@@ -289,7 +291,7 @@ pub fn refuse_if_ordinal_range_changed(
     )
     .with_evidence([format!("this operation wrote: {}", describe(written_range)), format!("the StatefulSet has now: {}", describe(current_range))]);
 
-    let refusal = if current_range.start == written_range.start
+    let refusal = if current_range.start() == written_range.start()
         && scaling_back == RevertScaleAdvice::Suggested
     {
         refusal.suggest_kubectl(&format!(
@@ -305,7 +307,7 @@ pub fn refuse_if_ordinal_range_changed(
 /// The reason why Kubernetes would not recreate this member's pod, if any. With the `OrderedReady`
 /// policy, it creates no pod while a pod with a lower ordinal is not Ready (safety B1).
 pub fn why_pod_would_not_be_recreated(snapshot: &Snapshot, member: Ordinal) -> Option<String> {
-    let set = snapshot.stateful_set_of(member);
+    let set = snapshot.workload_of(member);
     let is_ready = |ordinal: &Ordinal| {
         let pod = snapshot
             .members

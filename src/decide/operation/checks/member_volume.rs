@@ -50,10 +50,7 @@ fn node_availability(snapshot: &Snapshot, name: &str) -> Result<NodeAvailability
 
 fn member_claims(snapshot: &Snapshot, ordinal: Ordinal) -> Result<Vec<&Claim>, Why> {
     let all_claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;
-    let names: Vec<String> = snapshot
-        .stateful_set_of(ordinal)
-        .claim_names(ordinal)
-        .collect();
+    let names: Vec<String> = snapshot.claim_names(ordinal).collect();
     Ok(all_claims
         .iter()
         .filter(|claim| names.contains(&claim.name))

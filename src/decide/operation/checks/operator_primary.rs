@@ -41,8 +41,7 @@ impl ExpectedTopology {
         mariadb_object(snapshot).filter(|_| primary == ordinal)?;
 
         let mut others: Vec<Ordinal> = snapshot
-            .objects
-            .stateful_set
+            .target_workload()
             .desired_ordinals()
             .filter(|other| *other != ordinal)
             .collect();
@@ -123,8 +122,7 @@ impl ExpectedTopology {
                 .is_some_and(|server| !server.read_only && !server.channels.is_empty())
         };
         let ordinal = snapshot
-            .objects
-            .stateful_set
+            .target_workload()
             .desired_ordinals()
             .find(|ordinal| {
                 is_primary_stable
@@ -170,7 +168,7 @@ pub fn restore_semi_sync_timeout_step(snapshot: &Snapshot) -> Option<Step> {
         return None;
     }
 
-    let ordinals = || snapshot.objects.stateful_set.desired_ordinals();
+    let ordinals = || snapshot.target_workload().desired_ordinals();
     let milliseconds = ordinals()
         .filter_map(|ordinal| semi_sync_timeout_to_lower(snapshot, ordinal))
         .max()?;

@@ -218,7 +218,7 @@ fn gitops_refusal(
 const UNPARTITIONED_ROLLING_UPDATE: UpdateStrategy = UpdateStrategy::RollingUpdate { partition: 0 };
 
 fn unfinished_rollout_refusal(request: &PreflightRequest, snapshot: &Snapshot) -> Refusal {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let name = &set.name;
     let verb = request.goal.command_name();
     let summary = format!(
@@ -280,7 +280,7 @@ fn refuse_unsuitable_stateful_set(
     snapshot: &Snapshot,
 ) -> Option<Refusal> {
     let goal = request.goal;
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let name = &set.name;
     let verb = goal.command_name();
 
@@ -334,7 +334,7 @@ fn refuse_unsuitable_stateful_set(
 /// Refuses if the storage is unsafe for the operation: the data would be deleted with its pod, a
 /// replacement pod might not find it, or a helper pod cannot read it.
 fn refuse_unsafe_storage(request: &PreflightRequest, snapshot: &Snapshot) -> Option<Refusal> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let name = &set.name;
     let verb = request.goal.command_name();
     let ordinals = || {
@@ -342,7 +342,7 @@ fn refuse_unsafe_storage(request: &PreflightRequest, snapshot: &Snapshot) -> Opt
             .members
             .keys()
             .copied()
-            .chain([Ordinal::new(set.start_ordinal)])
+            .chain([set.first_ordinal()])
     };
     if let Some((pod, folder)) = ordinals().find_map(|ordinal| {
         Some((
@@ -444,7 +444,7 @@ fn refuse_bootstrap_on_restart(request: &PreflightRequest, snapshot: &Snapshot) 
 /// and becomes NotReady, so an `OrderedReady` StatefulSet never recreates the stopped pod. If all
 /// members are killed, it is unknown which one has all the data.
 fn refuse_ungraceful_shutdown(request: &PreflightRequest, snapshot: &Snapshot) -> Option<Refusal> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let needs_graceful_shutdown = match request.goal {
         Goal::Stop => true,
         Goal::Restart | Goal::Upgrade | Goal::Rebuild => snapshot.desired_member_count() == 2,
@@ -506,8 +506,7 @@ pub fn refuse_pending_deletion_of_selected_pvcs(
     let claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;
     let selected_claims = claims.iter().filter(|claim| {
         snapshot
-            .objects
-            .stateful_set
+            .target_workload()
             .ordinal_with_data_in(claim)
             .is_some_and(&is_selected)
     });

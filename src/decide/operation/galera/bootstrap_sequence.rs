@@ -48,7 +48,7 @@ use crate::decide::operation::procedure::OperationSummary;
 /// exists.
 fn find_bootstrap_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
     let pod = snapshot.members.get(&ordinal)?.pod.as_ref()?;
-    (pod.name == bootstrap_pod_name(&snapshot.target.name, ordinal)).then_some(pod)
+    (pod.name == bootstrap_pod_name(ordinal)).then_some(pod)
 }
 
 /// Refuses or waits if the cluster was changed during a bootstrap, as [`check_external_changes`]
@@ -380,13 +380,13 @@ pub fn ordinals_joining_bootstrap_pod(
     let original = memo.original_ordinal_range;
     let next_ordinal = bootstrap_node.ordinal.number() + 1;
     let above = OrdinalRange {
-        start: next_ordinal,
-        replicas: (original.start + original.replicas).saturating_sub(next_ordinal),
+        first: original.first.with_number(next_ordinal),
+        replicas: (original.start() + original.replicas).saturating_sub(next_ordinal),
     };
 
-    let lowest = borrowed_host.map_or(original.start, |host| host.number() + 1);
+    let lowest = borrowed_host.map_or(original.start(), |host| host.number() + 1);
     let below = OrdinalRange {
-        start: lowest,
+        first: original.first.with_number(lowest),
         replicas: bootstrap_node.ordinal.number().saturating_sub(lowest),
     };
 
@@ -400,7 +400,7 @@ pub fn ordinals_joining_bootstrap_pod(
 /// Describes how the server container of the bootstrap pod exited, or returns `None` if it has not.
 /// Other containers are ignored: nothing restarts them in this pod, so they may exit at any time.
 fn describe_server_exit(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
-    let name = &snapshot.objects.stateful_set.pod_layout.server_container;
+    let name = &snapshot.target_workload().pod_layout.server_container;
     match &pod
         .containers
         .iter()
@@ -481,7 +481,7 @@ fn missing_dns_name_reason(
     let services = snapshot.objects.services.as_result().ok()?;
     let governing_service = services
         .iter()
-        .find(|service| service.name == snapshot.objects.stateful_set.service_name)?;
+        .find(|service| service.name == snapshot.target_workload().service_name)?;
     let pod = find_bootstrap_pod(snapshot, bootstrap_node.ordinal)?;
 
     let first_joiner_needs_ready_pod = current_range.replicas == 0
@@ -582,7 +582,7 @@ fn stop_second_cluster_step(
         format!("stop the second cluster in {pod}"),
         description,
         current_range,
-        current_range.with_replicas(first_stray.number() - current_range.start),
+        current_range.with_replicas(first_stray.number() - current_range.start()),
     );
     Some(Step {
         is_emergency: true,
@@ -633,7 +633,7 @@ pub fn bootstrap_sequence_steps(
     if current_range != idle_range {
         let description = format!(
             "set ordinals.start to {}, so that the StatefulSet leaves out {bootstrap_member}; no pod starts yet",
-            idle_range.start
+            idle_range.start()
         );
         steps.push(Step::change_ordinal_range(
             format!("set {bootstrap_member} apart"),
@@ -643,7 +643,7 @@ pub fn bootstrap_sequence_steps(
         ));
     }
 
-    let pod = bootstrap_pod_name(&snapshot.target.name, bootstrap_node.ordinal);
+    let pod = bootstrap_pod_name(bootstrap_node.ordinal);
     let blocks_service_traffic = progress.recovery.holds_traffic;
     let clients = if blocks_service_traffic {
         "no Service sends clients to it (--hold-traffic)"
@@ -698,7 +698,7 @@ fn steps_to_join_members(
     let mut joiner_count = joiner_count;
     while joiner_count < all_joiners.replicas {
         let from = all_joiners.with_replicas(joiner_count);
-        let next = Ordinal::new(from.start + joiner_count);
+        let next = from.nth(joiner_count);
         steps.extend(steps_to_discard_unreadable_data(snapshot, memo, next));
         let later_joiners = all_joiners
             .ordinals()
@@ -728,7 +728,7 @@ fn steps_to_join_members(
         });
     }
 
-    let pod = bootstrap_pod_name(&snapshot.target.name, bootstrap_node.ordinal);
+    let pod = bootstrap_pod_name(bootstrap_node.ordinal);
     let description =
         format!("shut {pod} down gracefully: the other members keep the cluster running");
     steps.push(Step::new(
@@ -809,7 +809,7 @@ fn steps_to_discard_unreadable_data(
 /// Otherwise it might join by IST and silently keep rows that no other member has. Returns `None`
 /// if its PVC was deleted, because the new one is empty.
 fn invalidate_data_step(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> Option<Step> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let pvc_names: Vec<String> = set.claim_names(ordinal).collect();
     if snapshot
         .objects
@@ -903,11 +903,12 @@ fn widen_by_one_ordinal(
     }
 
     let replicas = range.replicas + 1;
-    Some(if range.start > full.start {
-        let start = range.start - 1;
-        (Ordinal::new(start), OrdinalRange { start, replicas })
+    Some(if range.start() > full.start() {
+        let start = range.start() - 1;
+        let first = range.first.with_number(start);
+        (first, OrdinalRange { first, replicas })
     } else {
-        let next = Ordinal::new(range.start + range.replicas);
+        let next = range.nth(range.replicas);
         (next, range.with_replicas(replicas))
     })
 }
@@ -915,7 +916,7 @@ fn widen_by_one_ordinal(
 /// The last steps, once every member is running again.
 pub fn cleanup_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
     let mut steps = Vec::new();
-    if memo.was_pvc_retention_delete && !snapshot.objects.stateful_set.deletes_claims_when_scaled {
+    if memo.was_pvc_retention_delete && !snapshot.target_workload().deletes_claims_when_scaled {
         steps.push(Step::restore_pvc_retention_policy());
     }
     if !memo.is_stop_record_current {
@@ -945,7 +946,7 @@ pub fn second_cluster_refusal(snapshot: &Snapshot, step_id: &str) -> Refusal {
 pub fn running_cluster_summary(snapshot: &Snapshot) -> OperationSummary {
     let name = &snapshot.target.name;
     // A single member gets a new state UUID if its first start fails; see `single_member`.
-    if snapshot.objects.stateful_set.replicas == 1 {
+    if snapshot.target_workload().replicas == 1 {
         return OperationSummary::new(format!(
             "{name} is running: its member is Synced in a primary component."
         ));

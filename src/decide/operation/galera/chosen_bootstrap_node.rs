@@ -14,7 +14,6 @@ use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 
 use crate::decide::galera::stop_record::BootstrapNode;
@@ -48,7 +47,7 @@ impl RecoveryRequest {
     /// The command line for this request, including the accepted loss.
     pub fn command_line(&self, set_name: &str) -> String {
         let command = match &self.bootstrap_choice {
-            Some(choice) => format!("galera bootstrap {}", choice.ordinal.pod_name(set_name)),
+            Some(choice) => format!("galera bootstrap {}", choice.ordinal.name()),
             None => format!("galera recover {set_name}"),
         };
         let accepted_loss = self
@@ -248,7 +247,7 @@ pub fn command_accepting_unreadable_data_loss(
 /// The `--accept-data-loss` value for a member's unreadable data. The value contains the volume's
 /// name, so that it cannot apply to any other volume.
 fn loss_token_for_unreadable_data(snapshot: &Snapshot, ordinal: Ordinal) -> String {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let is_data_pvc = |claim: &String| {
         set.pod_layout
             .mounts
@@ -281,7 +280,8 @@ pub fn refuse_unusable_chosen_member(
     choice: &BootstrapChoice,
 ) -> Option<Refusal> {
     let pod = snapshot.pod_name(choice.ordinal);
-    if !OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set)
+    if !snapshot
+        .ordinal_range()
         .ordinals()
         .any(|ordinal| ordinal == choice.ordinal)
     {

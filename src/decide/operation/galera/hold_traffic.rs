@@ -21,7 +21,7 @@ use crate::decide::operation::plan::action::Action;
 /// # Errors
 /// If the Services could not be read.
 pub fn refuse_if_traffic_cannot_be_held(snapshot: &Snapshot) -> Result<Option<Refusal>, Why> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let services = snapshot
         .objects
         .services
@@ -78,11 +78,11 @@ pub fn pause_for_data_check_step(
     }
 
     let name = &snapshot.target.name;
-    let pod = bootstrap_pod_name(name, bootstrap_node);
+    let pod = bootstrap_pod_name(bootstrap_node);
     let description = format!(
         "stop here, with {pod} alone, until you run `kubectl mariadb operation resume {name}`; then the others join. Only the Service {} \
          leads to this pod: the members find each other by it",
-        snapshot.objects.stateful_set.service_name
+        snapshot.target_workload().service_name
     );
     Some(Step::new(
         "hold traffic",

@@ -47,7 +47,7 @@ pub fn handle_failed_startup_test(
 
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(elected);
-    let first_pod = snapshot.pod_name(Ordinal::new(memo.original_ordinal_range.start));
+    let first_pod = snapshot.pod_name(memo.original_ordinal_range.first);
     let replicas_flag = recovery
         .member_count_from_user
         .map(|members| format!(" --replicas {members}"));
@@ -74,7 +74,7 @@ pub fn handle_blocking_init_container(
     pod: &Pod,
 ) -> Option<Decision> {
     let container =
-        pod.blocking_init_container(&snapshot.objects.stateful_set.pod_layout.server_container)?;
+        pod.blocking_init_container(&snapshot.layout_of_pod(&pod.name).server_container)?;
     let is_overdue = matches!(
         container.state,
         ContainerState::Running { since: Some(since) } if since + INIT_CONTAINER_TIMEOUT < snapshot.taken_at
@@ -132,8 +132,8 @@ fn ordinal_to_borrow_host_name_from(
     recovery: &RecoveryProgress,
     elected: Ordinal,
 ) -> Option<Ordinal> {
-    let first_ordinal = Ordinal::new(memo.original_ordinal_range.start);
-    let name_selects_data = snapshot.objects.stateful_set.pod_layout.has_subpath_per_pod;
+    let first_ordinal = memo.original_ordinal_range.first;
+    let name_selects_data = snapshot.target_workload().pod_layout.has_subpath_per_pod;
 
     let is_possible = elected != first_ordinal
         && memo.original_ordinal_range.replicas >= 3

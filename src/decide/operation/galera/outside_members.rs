@@ -118,7 +118,7 @@ pub fn refuse_if_primary_may_exist_elsewhere(
         .map(|member| format!("member of the last primary component: {member}"));
     let advice = "If one of them runs, repair the network: the members then rejoin by \
                     themselves. Otherwise choose a member to bootstrap.";
-    let first_pod = snapshot.pod_name(Ordinal::new(memo.original_ordinal_range.start));
+    let first_pod = snapshot.pod_name(memo.original_ordinal_range.first);
     Some(
         Refusal::new(&rules::MEMBERS_ELSEWHERE, summary)
             .with_evidence(evidence.chain([advice.to_owned()]))
@@ -178,7 +178,7 @@ pub fn wait_for_other_stateful_set_to_stop(snapshot: &Snapshot) -> Option<Decisi
         .other_stateful_sets
         .iter();
     let stopping = sets
-        .filter(|set| set.snapshot.objects.stateful_set.replicas == 0)
+        .filter(|set| set.snapshot.target_workload().replicas == 0)
         .flat_map(|set| set.snapshot.members.values())
         .find_map(|member| {
             member
@@ -199,8 +199,8 @@ fn cluster_address_advice(name: &str, other: &OtherStatefulSet) -> String {
         return String::new();
     }
 
-    let set = &other.snapshot.objects.stateful_set;
-    let pod = other.snapshot.pod_name(Ordinal::new(set.start_ordinal));
+    let set = other.snapshot.target_workload();
+    let pod = other.snapshot.pod_name(set.first_ordinal());
     format!(
         " Before they start, make sure that wsrep_cluster_address of {name} contains {pod}.{}.{}: otherwise they do not find it.",
         set.service_name, set.namespace
@@ -503,7 +503,7 @@ pub fn recovery_arguments(snapshot: &Snapshot) -> String {
         return format!("operation resume {name}");
     }
 
-    let is_unsized = snapshot.objects.stateful_set.replicas == 0
+    let is_unsized = snapshot.target_workload().replicas == 0
         && manager::declared_member_count(snapshot).is_none();
     match member_count_from_claims(snapshot).filter(|_| is_unsized) {
         Some(members) => format!("galera recover {name} --replicas {members}"),

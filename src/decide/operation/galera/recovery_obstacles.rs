@@ -33,7 +33,7 @@ pub fn refuse_unsafe_recovery(
         .collect();
 
     refuse_image_older_than_data(snapshot, memo, &files).or_else(|| {
-        let has_pods = snapshot.objects.stateful_set.replicas > 0;
+        let has_pods = snapshot.target_workload().replicas > 0;
         refuse_if_primary_may_exist_elsewhere(snapshot, memo, recovery).filter(|_| has_pods)
     })
 }
@@ -43,7 +43,7 @@ fn refuse_image_older_than_data(
     memo: &Memo,
     files: &BTreeMap<Ordinal, &DataDirState>,
 ) -> Option<Refusal> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     // The tag of a custom image may be anything.
     let template_version =
         version_from_image_tag(&set.pod_layout.image).filter(|version| version.major >= 10)?;

@@ -30,7 +30,7 @@ pub fn begin_recovery_from_zero(
     snapshot: &Snapshot,
     stop_record: Option<&ClusterStopRecord>,
 ) -> Result<Option<BeginDecision<RecoveryProgress>>, Why> {
-    let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current_range = snapshot.ordinal_range();
     let operator_members = manager::declared_member_count(snapshot);
     let Some(members) = request.member_count_from_user else {
         return Ok(match operator_members {
@@ -217,11 +217,7 @@ fn unknown_member_count_refusal(
     let summary = format!("StatefulSet {name} is scaled to 0: its number of members is unknown");
     let refusal = Refusal::new(&SCALED_TO_ZERO, summary)
         .with_evidence([format!("spec.replicas of statefulset/{name}: 0")]);
-    if snapshot
-        .objects
-        .stateful_set
-        .claim_template_names
-        .is_empty()
+    if snapshot.target_workload().claim_template_names.is_empty()
         && member_count_from_claims(snapshot) == Some(1)
     {
         return refusal.suggest_kubectl(&format!("scale statefulset {name} --replicas=1"));
@@ -241,7 +237,7 @@ fn unknown_member_count_refusal(
 /// The number of members, judging by the highest ordinal that has a PVC, or 3 if no PVC is known.
 /// The number is only suggested to the user, who can give another one.
 fn member_count_from_pvcs(snapshot: &Snapshot) -> u32 {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let claims = snapshot.objects.claims.as_result().into_iter().flatten();
     let highest_ordinal = claims
         .filter_map(|claim| set.ordinal_with_data_in(claim))
@@ -256,7 +252,7 @@ fn member_count_from_pvcs(snapshot: &Snapshot) -> u32 {
 
 /// The PVCs of ordinals outside of `range`.
 pub fn pvcs_outside_range(snapshot: &Snapshot, range: OrdinalRange) -> Result<Vec<String>, Why> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let is_outside_range = |ordinal: Ordinal| !range.ordinals().any(|wanted| wanted == ordinal);
     let claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;
     let outside_claims = claims.iter().filter(|claim| {

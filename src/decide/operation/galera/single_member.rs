@@ -115,8 +115,7 @@ fn datadir_path(
     };
     let from_first_mount = || {
         snapshot
-            .objects
-            .stateful_set
+            .target_workload()
             .pod_layout
             .mounts
             .first()

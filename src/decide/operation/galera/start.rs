@@ -37,7 +37,7 @@ pub fn begin_start(
     stop_record: Option<&ClusterStopRecord>,
 ) -> Result<BeginDecision<StartProcedure>, Why> {
     let name = &snapshot.target.name;
-    let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current_range = snapshot.ordinal_range();
     let Some(stop_record) = stop_record else {
         return Ok(if current_range.replicas > 0 {
             BeginDecision::NothingToDo(format!(
@@ -59,13 +59,14 @@ pub fn begin_start(
             Refusal::new(&rules::CHANGED_OUTSIDE, summary)
                 .with_evidence([format!(
                     "the StatefulSet has now: replicas {}, ordinals.start {}",
-                    current_range.replicas, current_range.start
+                    current_range.replicas,
+                    current_range.start()
                 )])
                 .suggest_plugin_command(&format!("status {name}")),
         ));
     }
 
-    let image = &snapshot.objects.stateful_set.pod_layout.image;
+    let image = &snapshot.target_workload().pod_layout.image;
     if *image != stop_record.template_image {
         return Ok(BeginDecision::Refuse(changed_image_refusal(
             snapshot,
@@ -128,7 +129,7 @@ fn missing_stop_record_refusal(snapshot: &Snapshot) -> Refusal {
 /// or may be too new (safety D4, B8).
 fn changed_image_refusal(snapshot: &Snapshot, stop_record: &ClusterStopRecord) -> Refusal {
     let set_name = &snapshot.target.name;
-    let container = &snapshot.objects.stateful_set.pod_layout.server_container;
+    let container = &snapshot.target_workload().pod_layout.server_container;
     Refusal::new(
         &rules::IMAGE_CHANGED,
         format!("the image of {set_name} was changed while it was stopped"),
@@ -137,7 +138,7 @@ fn changed_image_refusal(snapshot: &Snapshot, stop_record: &ClusterStopRecord) -
         format!("image at the stop: {}", stop_record.template_image),
         format!(
             "image in the pod template now: {}",
-            snapshot.objects.stateful_set.pod_layout.image
+            snapshot.target_workload().pod_layout.image
         ),
     ])
     .suggest_kubectl(&format!(
@@ -155,7 +156,7 @@ pub struct StartProcedure {
 
 impl Procedure for StartProcedure {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-        let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+        let current_range = snapshot.ordinal_range();
         let progress = &self.progress;
         let bootstrap_node = BootstrapNode::require_stored(progress.bootstrap_node)?;
         if let Some(step_id) = &memo.split_brain_stop_step_id {

@@ -42,7 +42,7 @@ pub fn begin_stop(
     stop_record: Option<&ClusterStopRecord>,
 ) -> Result<BeginDecision<StopProcedure>, Why> {
     let name = &snapshot.target.name;
-    let range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let range = snapshot.ordinal_range();
     if range.replicas == 0 && snapshot.members.is_empty() {
         return Ok(BeginDecision::NothingToDo(match stop_record {
             Some(stop_record) => format!(
@@ -83,12 +83,12 @@ pub fn begin_stop(
         ))
     };
 
-    let state_uuid = galera_state_of(snapshot, range.ordinals().next().unwrap_or(Ordinal::new(0)))
-        .map(|galera| galera.status.cluster_state_uuid);
+    let state_uuid =
+        galera_state_of(snapshot, range.first).map(|galera| galera.status.cluster_state_uuid);
     let Some(state_uuid) = state_uuid.filter(|state_uuid| !state_uuid.is_nil()) else {
         return refuse_unhealthy(format!(
             "{} reports no state UUID",
-            snapshot.pod_name(Ordinal::new(range.start))
+            snapshot.pod_name(range.first)
         ));
     };
     if let Some(pod) = pod_outside_ordinal_range(snapshot, range) {
@@ -102,7 +102,7 @@ pub fn begin_stop(
     }
 
     let last_member = BootstrapNode {
-        ordinal: Ordinal::new(range.start),
+        ordinal: range.first,
         state_uuid,
     };
     let stop = StopProcedure {
@@ -158,8 +158,8 @@ pub struct StopProcedure {
 
 impl Procedure for StopProcedure {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-        let set = &snapshot.objects.stateful_set;
-        let current_range = OrdinalRange::from_stateful_set(set);
+        let set = snapshot.target_workload();
+        let current_range = set.ordinal_range();
         let last_member = BootstrapNode::require_stored(self.member_to_stop_last)?;
 
         if let Some(decision) = check_external_changes(snapshot, memo) {
@@ -279,7 +279,7 @@ impl Procedure for StopProcedure {
             return OperationSummary::new(format!("{name} is stopped."));
         };
 
-        let last_pod = stop_record.last_stopped_member.pod_name(name);
+        let last_pod = stop_record.last_stopped_member.name();
         let position = stop_record
             .grastates
             .get(&stop_record.last_stopped_member)
@@ -379,7 +379,7 @@ fn plan_remaining_steps(
             current_range.ordinals(),
         ));
     }
-    if snapshot.objects.stateful_set.deletes_claims_when_scaled {
+    if snapshot.target_workload().deletes_claims_when_scaled {
         steps.push(Step::set_pvc_retention_to_retain());
     }
 
@@ -389,7 +389,7 @@ fn plan_remaining_steps(
     }
 
     for remaining in (0..current_range.replicas).rev() {
-        let pod = snapshot.pod_name(Ordinal::new(current_range.start + remaining));
+        let pod = snapshot.pod_name(current_range.nth(remaining));
         let from = current_range.with_replicas(remaining + 1);
         let to = current_range.with_replicas(remaining);
         let step = if remaining > 0 {
@@ -410,11 +410,7 @@ fn plan_remaining_steps(
         };
         steps.extend([
             step,
-            read_state_files_step(
-                snapshot,
-                last_member,
-                Ordinal::new(current_range.start + remaining),
-            ),
+            read_state_files_step(snapshot, last_member, current_range.nth(remaining)),
         ]);
     }
 
@@ -478,7 +474,7 @@ fn build_stop_record(
         state_uuid: last_member.state_uuid,
         grastates: stop.stopped_grastates.clone(),
         pod_images: memo.original_images_by_pod.clone(),
-        template_image: snapshot.objects.stateful_set.pod_layout.image.clone(),
+        template_image: snapshot.target_workload().pod_layout.image.clone(),
         original_operator_settings: memo.original_operator_settings.clone(),
     }
 }

@@ -23,7 +23,7 @@ pub fn startup_test_step_if_required(
     ordinal: Ordinal,
     ordinals_to_read: impl Iterator<Item = Ordinal>,
 ) -> Option<Step> {
-    let is_required = snapshot.objects.stateful_set.pod_layout.chart.is_none();
+    let is_required = snapshot.target_workload().pod_layout.chart.is_none();
     is_required.then(|| startup_test_step(snapshot, memo, ordinal, ordinals_to_read))
 }
 
@@ -39,7 +39,7 @@ pub fn elected_member_startup_test_step(
     let is_required = progress.startup_test_result == Some(BootstrapTestResult::OptionRead)
         && progress.recovery.elected_member_startup_test.is_none()
         && progress.recovery.borrowed_host_name_ordinal.is_none()
-        && elected != Ordinal::new(memo.original_ordinal_range.start);
+        && elected != memo.original_ordinal_range.first;
 
     let pod = snapshot.pod_name(elected);
     is_required.then(|| {
@@ -57,7 +57,7 @@ fn startup_test_step(
     ordinal: Ordinal,
     ordinals_to_read: impl Iterator<Item = Ordinal>,
 ) -> Step {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let files = snapshot
         .members
         .get(&ordinal)

@@ -4,7 +4,6 @@ use crate::decide::finding::NextCommand;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::ordinal_range::OrdinalRange;
 
 use super::journal::Operation;
 use super::task::Task;
@@ -29,12 +28,7 @@ pub fn plan_operation_abort(snapshot: &Snapshot, operation: &Operation) -> Decis
     // Another client that has changed the range has taken over. A physical restore is the
     // exception: a new range does not bring replaced data back.
     let is_still_in_control = *goal == Goal::PhysicalRestore
-        || range_changes_to_revert(
-            memo,
-            started_steps,
-            OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set),
-        )
-        .is_some();
+        || range_changes_to_revert(memo, started_steps, snapshot.ordinal_range()).is_some();
     if !operation.can_abort() && is_still_in_control {
         return Decision::Refuse(irreversible_refusal(snapshot, operation));
     }

@@ -3,7 +3,6 @@
 
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::ordinal_range::OrdinalRange;
 
 use super::journal::Operation;
 use crate::decide::galera::stop_record::ClusterStopRecord;
@@ -65,8 +64,7 @@ impl Operation {
             .next()
             .is_some();
         let serves_as_before = (has_primary_component || is_plain_procedure)
-            && OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set)
-                == memo.original_ordinal_range
+            && snapshot.ordinal_range() == memo.original_ordinal_range
             && operator_settings::check_settings_unchanged(snapshot, memo).is_none();
 
         let should_close =

@@ -52,7 +52,7 @@ impl Operation {
 
     /// Whether the operation needs this pod to become Ready, and will not itself remove it.
     fn awaits_pod(&self, snapshot: &Snapshot, ordinal: Ordinal, pod: &Pod) -> bool {
-        let set = snapshot.stateful_set_of(ordinal);
+        let set = snapshot.workload_of(ordinal);
         let is_needed = match self.goal {
             // An abort replaces the pods that have the new image, and removes those that were added.
             Goal::Upgrade if self.is_aborting => {

@@ -14,7 +14,7 @@ use crate::model::cluster::topology::Topology;
 use crate::model::fact::Fact;
 use crate::model::galera::grastate::Grastate;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
-use crate::model::kubernetes::{Container, ContainerState, StatefulSet};
+use crate::model::kubernetes::{Container, ContainerState, Workload};
 use crate::model::names::Ordinal;
 
 use super::journal::{Journal, Operation};
@@ -114,21 +114,9 @@ pub fn commands_to_complete(
     set: &str,
     operation: &Operation,
 ) -> Vec<NextCommand> {
-    let mut own_view = snapshot.clone();
-    if let Some(peer) = snapshot
-        .objects
-        .peer_sets
-        .iter()
-        .find(|peer| peer.name == set)
-    {
-        let members = std::mem::take(&mut own_view.members).into_iter();
-        own_view.members = members
-            .map(|(ordinal, member)| (ordinal.retarget(&snapshot.target.name, set), member))
-            .collect();
-        own_view.target.name.clone_from(&peer.name);
-        own_view.objects.stateful_set = peer.clone();
-    }
-
+    let Some(own_view) = snapshot.targeting(set) else {
+        return Vec::new();
+    };
     let mut builder = ManualCommandList {
         snapshot: &own_view,
         commands: Vec::new(),
@@ -138,7 +126,7 @@ pub fn commands_to_complete(
 }
 
 fn describe_current_spec(snapshot: &Snapshot) -> Vec<String> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     vec![format!(
         "replicas {}, ordinals.start {}, whenScaled {}",
         set.replicas,
@@ -153,7 +141,7 @@ const fn when_scaled_policy(deletes_pvcs: bool) -> &'static str {
 
 /// Describes each field that the operation may have changed, with its original value.
 fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let original_range = operation.memo.original_ordinal_range;
     let describe_field = |name: &str, now: String, before: String| {
         if now == before {
@@ -171,7 +159,7 @@ fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
         describe_field(
             "ordinals.start",
             set.start_ordinal.to_string(),
-            original_range.start.to_string(),
+            original_range.start().to_string(),
         ),
         describe_field(
             "whenScaled",
@@ -258,17 +246,17 @@ fn describe_pod(snapshot: &Snapshot, ordinal: Ordinal, member: &Member) -> Strin
         return format!("{}: no pod", snapshot.pod_name(ordinal));
     };
 
-    let container = pod.containers.iter().find(|container| {
-        container.name == snapshot.objects.stateful_set.pod_layout.server_container
-    });
+    let container = pod
+        .containers
+        .iter()
+        .find(|container| container.name == snapshot.layout_of(ordinal).server_container);
     let status = match container.map(|container| &container.state) {
         Some(ContainerState::Running { .. }) => "running".to_owned(),
         Some(ContainerState::Terminated(end)) => format!("ended with exit code {}", end.exit_code),
         Some(ContainerState::Waiting { reason, .. }) => reason.clone(),
         Some(ContainerState::Unreported) | None => pod.phase.clone(),
     };
-    let blocking_init =
-        pod.blocking_init_container(&snapshot.objects.stateful_set.pod_layout.server_container);
+    let blocking_init = pod.blocking_init_container(&snapshot.layout_of(ordinal).server_container);
     let status = blocking_init.map_or(status, Container::describe_init_state);
 
     let galera = match &member.server {
@@ -314,10 +302,10 @@ impl ManualCommandList<'_> {
     }
 
     fn push_ordinal_range_patch(&mut self, to: OrdinalRange) {
-        let ordinals = if to.start == 0 {
+        let ordinals = if to.start() == 0 {
             json!(null)
         } else {
-            json!({"start": to.start})
+            json!({"start": to.start()})
         };
         self.push_spec_patch(&json!({"replicas": to.replicas, "ordinals": ordinals}));
     }
@@ -329,9 +317,9 @@ impl ManualCommandList<'_> {
         has_stop_record: bool,
     ) {
         let snapshot = self.snapshot;
-        let set = &self.snapshot.objects.stateful_set;
+        let set = self.snapshot.target_workload();
         let name = snapshot.target.name.as_str();
-        let mut current_range = OrdinalRange::from_stateful_set(set);
+        let mut current_range = set.ordinal_range();
         let original_range = operation.map_or_else(
             || range_of_pods_and_pvcs(set, snapshot),
             |operation| operation.memo.original_ordinal_range,
@@ -356,7 +344,7 @@ impl ManualCommandList<'_> {
                 .members
                 .get(&bootstrap_node.ordinal)
                 .and_then(|member| member.pod.as_ref())
-            && pod.name == bootstrap_pod_name(name, bootstrap_node.ordinal)
+            && pod.name == bootstrap_pod_name(bootstrap_node.ordinal)
         {
             let borrowed_host =
                 progress.and_then(|progress| progress.recovery.borrowed_host_name_ordinal);
@@ -394,8 +382,8 @@ impl ManualCommandList<'_> {
             {
                 self.push_kubectl_command(&["edit", "statefulset", name]);
             }
-            if current_range.replicas == 0 && current_range.start != original_range.start {
-                current_range.start = original_range.start;
+            if current_range.replicas == 0 && current_range.start() != original_range.start() {
+                current_range.first = original_range.first;
                 self.push_ordinal_range_patch(current_range);
             }
             let members = original_range.replicas.to_string();
@@ -449,7 +437,7 @@ impl ManualCommandList<'_> {
     /// than `replicas` and `ordinals.start`.
     fn push_commands_to_restore_settings(&mut self, operation: &Operation) {
         let snapshot = self.snapshot;
-        let set = &self.snapshot.objects.stateful_set;
+        let set = self.snapshot.target_workload();
         let name = snapshot.target.name.as_str();
 
         if let Some((_, to)) = operation
@@ -557,7 +545,7 @@ impl ManualCommandList<'_> {
 }
 
 /// The range of ordinals that have a pod or a PVC.
-fn range_of_pods_and_pvcs(set: &StatefulSet, snapshot: &Snapshot) -> OrdinalRange {
+fn range_of_pods_and_pvcs(set: &Workload, snapshot: &Snapshot) -> OrdinalRange {
     let claims = snapshot
         .objects
         .claims
@@ -571,7 +559,7 @@ fn range_of_pods_and_pvcs(set: &StatefulSet, snapshot: &Snapshot) -> OrdinalRang
         first.number().min(set.start_ordinal)
     });
     OrdinalRange {
-        start,
+        first: set.ordinal(start),
         replicas: ordinals
             .last()
             .map_or(set.replicas, |last| last.number() + 1 - start),

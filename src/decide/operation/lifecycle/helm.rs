@@ -23,7 +23,7 @@ pub(super) fn helm_values_remark(
         }
         Task::Switchover(_) => return Some(selector_remark(release)),
         _ => {
-            let layout = &snapshot.objects.stateful_set.pod_layout;
+            let layout = &snapshot.target_workload().pod_layout;
             let value = replicas_value(layout, task.desired_member_count()?);
             (value, "number of pods")
         }

@@ -116,9 +116,9 @@ impl Intent {
     pub fn command_line(&self, set_name: &str) -> String {
         let subject = match (self, self.target_ordinal()) {
             (Self::Restart(_), Some(ordinal)) => {
-                format!("{set_name} --pod {}", ordinal.pod_name(set_name))
+                format!("{set_name} --pod {}", ordinal.name())
             }
-            (_, Some(ordinal)) => ordinal.pod_name(set_name),
+            (_, Some(ordinal)) => ordinal.name(),
             (_, None) => set_name.to_owned(),
         };
 
@@ -180,9 +180,7 @@ impl Intent {
         {
             let mut newest_first = operation.started_steps.iter().rev();
             let added_member = newest_first.find_map(|step| match step.action {
-                Action::CreatePvcs { ordinal, .. } => {
-                    Some(ordinal.retarget(set, &snapshot.target.name))
-                }
+                Action::CreatePvcs { ordinal, .. } => Some(ordinal),
                 _ => None,
             });
             request.interrupted_operation = Some(failover::InterruptedOperation {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::cluster::journal_summary::RemovedReplicas;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::{StatefulSet, UpdateStrategy};
+use crate::model::kubernetes::{UpdateStrategy, Workload};
 use crate::model::names::Ordinal;
 
 use super::task::Task;
@@ -430,7 +430,7 @@ impl Journal {
     /// Whether the newest operation was an upgrade that ended at a partition, and the rollout is
     /// still held there.
     #[must_use]
-    pub fn is_upgrade_paused_at_partition(&self, set: &StatefulSet) -> bool {
+    pub fn is_upgrade_paused_at_partition(&self, set: &Workload) -> bool {
         let has_partition = matches!(set.update_strategy, UpdateStrategy::RollingUpdate { partition } if partition > 0);
         let last_upgrade = self
             .history
@@ -570,7 +570,7 @@ impl Operation {
     }
 
     fn record_result(&mut self, action: &Action, results: &ActionResults, snapshot: &Snapshot) {
-        let generation = snapshot.objects.stateful_set.generation;
+        let generation = snapshot.target_workload().generation;
         self.task.record_result(action, results, self.is_aborting);
         self.memo
             .volume_read_results

@@ -10,7 +10,7 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::disruption::DisruptionBudget;
 use crate::model::kubernetes::other_controllers::{Autoscaler, OtherControllers};
-use crate::model::names::{Ordinal, Target};
+use crate::model::names::Target;
 
 use super::journal::{Journal, LockHolder, Operation};
 use super::task::Task;
@@ -137,10 +137,10 @@ impl PreparedOperation {
     #[must_use]
     pub fn future_bootstrap_pod_action(&self) -> Option<Action> {
         // Before an election, any ordinal can be used for this check.
-        let ordinal = self.task.bootstrap_node().map_or(
-            Ordinal::new(self.memo.original_ordinal_range.start),
-            |node| node.ordinal,
-        );
+        let ordinal = self
+            .task
+            .bootstrap_node()
+            .map_or(self.memo.original_ordinal_range.first, |node| node.ordinal);
         let is_required = (self.goal == Goal::Stop || self.goal.elects_bootstrap_node())
             && self.memo.original_ordinal_range.replicas > 1;
 
@@ -223,8 +223,7 @@ pub fn concurrent_eviction_note(
     }
 
     let name = &snapshot.target.name;
-    let first_pod =
-        Ordinal::new(snapshot.objects.stateful_set.start_ordinal).pod_name(&snapshot.target.name);
+    let first_pod = snapshot.target_workload().first_ordinal().name();
     let budgets = match budgets {
         Fact::Known(budgets) => budgets,
         Fact::Unknown(why) => {

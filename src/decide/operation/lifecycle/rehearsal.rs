@@ -38,10 +38,10 @@ pub fn starts_to_rehearse<'a>(task: &'a Task, snapshot: &'a Snapshot) -> Vec<Reh
         })
     };
 
-    let first_and_last = snapshot.stateful_sets().flat_map(|set| {
+    let first_and_last = snapshot.workloads().flat_map(|set| {
         let mut requests = ordinals
             .iter()
-            .filter(|ordinal| snapshot.stateful_set_of(**ordinal).name == set.name)
+            .filter(|ordinal| snapshot.workload_of(**ordinal).name == set.name)
             .filter_map(request);
         [requests.next(), requests.next_back()]
     });
@@ -130,7 +130,7 @@ impl RehearsalReport {
     ) -> Option<(&'a Version, &'a Version)> {
         let running = &responding_server(snapshot, request.ordinal)?.version;
         let next = self.version.as_ref()?;
-        let revision = &snapshot.stateful_set_of(request.ordinal).update_revision;
+        let revision = &snapshot.workload_of(request.ordinal).update_revision;
         let is_in_rollout = request.pod.revision.as_ref() != Some(revision);
         (request.new_image.is_none() && !is_in_rollout && running != next)
             .then_some((running, next))

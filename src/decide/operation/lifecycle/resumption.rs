@@ -3,7 +3,6 @@
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Target;
 
 use super::journal::{LockHolder, Operation};
@@ -101,14 +100,12 @@ impl Operation {
         }
 
         let memo = &mut self.memo;
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let has_generation_changed = memo
             .volume_read_results
             .generation_when_read
             .is_some_and(|generation| generation != set.generation);
-        let has_range_changed = !memo
-            .expected_ordinal_ranges
-            .contains(&OrdinalRange::from_stateful_set(set));
+        let has_range_changed = !memo.expected_ordinal_ranges.contains(&set.ordinal_range());
         let is_recovery_before_bootstrap = self
             .task
             .bootstrap_progress()
@@ -129,21 +126,19 @@ impl Operation {
     /// continues from them. The user then confirms a new plan.
     fn adopt_external_changes(&mut self, snapshot: &Snapshot) {
         let memo = &mut self.memo;
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         if let Some(current_settings) = manager::operator_settings(snapshot)
             .filter(|current_settings| !memo.expected_operator_settings.contains(current_settings))
         {
             memo.expected_operator_settings = vec![current_settings];
         }
 
-        if !memo
-            .expected_ordinal_ranges
-            .contains(&OrdinalRange::from_stateful_set(set))
+        if !memo.expected_ordinal_ranges.contains(&set.ordinal_range())
             || memo.update_revision != set.update_revision
         {
             memo.update_revision.clone_from(&set.update_revision);
             memo.replicas_without_own_data.clear();
-            memo.expected_ordinal_ranges = vec![OrdinalRange::from_stateful_set(set)];
+            memo.expected_ordinal_ranges = vec![set.ordinal_range()];
             self.task.forget_state_files();
             memo.is_stop_record_current = false;
             if self.goal == Goal::Scale {

@@ -18,8 +18,6 @@ use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::member_lookup::galera_state_of;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::kubernetes::ordinal_range::OrdinalRange;
-use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject, OperatorControls};
 
 use crate::decide::manager::mariadb_object;
@@ -221,8 +219,8 @@ fn pending_change_notes(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<String
 
 /// Checks that every member is Synced in one primary component.
 fn ensure_all_synced(snapshot: &Snapshot) -> Result<(), WaitReason> {
-    let range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
-    let first = Ordinal::new(range.start);
+    let range = snapshot.ordinal_range();
+    let first = range.first;
     let state_uuid =
         galera_state_of(snapshot, first).map(|galera| galera.status.cluster_state_uuid);
     let state_uuid = state_uuid.ok_or_else(|| {
@@ -241,7 +239,7 @@ fn unsuspend_refusal(
     stop_record: Option<&ClusterStopRecord>,
 ) -> Option<Refusal> {
     let name = &snapshot.target.name;
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let refuse = |summary: String| Refusal::new(&rules::UNSAFE_TO_UNSUSPEND, summary);
 
     if stop_record.is_some() && set.replicas == 0 {

@@ -180,7 +180,7 @@ pub fn begin_operator_recovery(
     stop_record: Option<&ClusterStopRecord>,
 ) -> Option<BeginDecision<()>> {
     let view = mariadb_object(snapshot)?;
-    let replicas = snapshot.objects.stateful_set.replicas;
+    let replicas = snapshot.target_workload().replicas;
     let name = &snapshot.target.name;
     if stop_record.is_some() && replicas == 0 {
         let summary =
@@ -361,7 +361,7 @@ pub fn resume_operator_steps(
     if operator_considers_cluster_lost(view) {
         steps.extend([
             remove_forced_bootstrap_step(view, final_settings),
-            clear_safe_to_bootstrap_step(snapshot, Ordinal::new(range.start), String::new()),
+            clear_safe_to_bootstrap_step(snapshot, range.first, String::new()),
         ]);
     }
 
@@ -427,7 +427,7 @@ fn resume_operator_step(
     final_settings: &OperatorControls,
     range: OrdinalRange,
 ) -> Step {
-    let pod = snapshot.pod_name(Ordinal::new(range.start));
+    let pod = snapshot.pod_name(range.first);
     let force_bootstrap_pod = operator_considers_cluster_lost(view).then_some(pod);
     let description = match &force_bootstrap_pod {
         Some(pod) => format!(
@@ -473,7 +473,7 @@ fn remove_forced_bootstrap_step(view: &MariaDbObject, final_settings: OperatorCo
 /// The step that clears `safe_to_bootstrap: 1`, if the operator's agent has written it on the
 /// member of a forced bootstrap.
 fn clear_safe_to_bootstrap_if_set(snapshot: &Snapshot, range: OrdinalRange) -> Option<Step> {
-    let ordinal = Ordinal::new(range.start);
+    let ordinal = range.first;
     let disk = snapshot.members.get(&ordinal)?.data_dir.as_result().ok()?;
     // For a single member, `safe_to_bootstrap: 1` is correct.
     let is_wrongly_set =

@@ -13,7 +13,7 @@ fn a_plan_stays_confirmed_when_the_operator_declares_the_cluster_lost() {
     let mut snapshot = operator_managed_replication();
     operator_view_mut(&mut snapshot).spec.mode = ClusterMode::Galera;
     let original = OperatorControls::from_mariadb_object(operator_view_mut(&mut snapshot));
-    let range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let range = snapshot.ordinal_range();
     operator_view_mut(&mut snapshot).spec.is_suspended = true;
     let plan = |snapshot: &Snapshot| Plan {
         steps: resume_operator_steps(

@@ -683,7 +683,7 @@ impl Action {
     /// a network partition has just begun.
     #[must_use]
     pub const fn only_starts_members(&self) -> bool {
-        matches!(self, Self::SetOrdinalRange { from, to } if to.replicas > from.replicas && to.start <= from.start && to.end() >= from.end())
+        matches!(self, Self::SetOrdinalRange { from, to } if to.replicas > from.replicas && to.start() <= from.start() && to.end() >= from.end())
     }
 
     /// Whether this action is safe only after the other Galera members have joined the bootstrap

@@ -12,7 +12,7 @@ use crate::decide::operation::plan::pod_termination::PodTermination;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::galera::recovered::RecoveredPosition;
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorControls;
@@ -101,7 +101,7 @@ pub struct OriginalSpecDetails {
 
 impl OriginalSpecDetails {
     #[must_use]
-    pub fn from_stateful_set(set: &StatefulSet) -> Self {
+    pub fn from_workload(set: &Workload) -> Self {
         let containers_with_server_image = set
             .pod_layout
             .containers_with_server_image()
@@ -119,8 +119,8 @@ impl Memo {
     /// The initial state of a new operation: the cluster's current settings, and no results yet.
     #[must_use]
     pub fn new(snapshot: &Snapshot) -> Self {
-        let set = &snapshot.objects.stateful_set;
-        let original_ordinal_range = OrdinalRange::from_stateful_set(set);
+        let set = snapshot.target_workload();
+        let original_ordinal_range = set.ordinal_range();
 
         Self {
             original_ordinal_range,
@@ -134,7 +134,7 @@ impl Memo {
             update_revision: set.update_revision.clone(),
             volume_read_results: VolumeReadResults::default(),
             pod_terminations: BTreeMap::new(),
-            original_spec_details: OriginalSpecDetails::from_stateful_set(set),
+            original_spec_details: OriginalSpecDetails::from_workload(set),
             replicas_without_own_data: BTreeSet::new(),
             helm_release: None,
         }
@@ -143,7 +143,6 @@ impl Memo {
 
 /// Returns the image that each pod's database container is running, by pod name (safety B8).
 fn running_images_by_pod(snapshot: &Snapshot) -> BTreeMap<String, String> {
-    let container = &snapshot.objects.stateful_set.pod_layout.server_container;
     let pods = snapshot
         .members
         .values()
@@ -151,10 +150,10 @@ fn running_images_by_pod(snapshot: &Snapshot) -> BTreeMap<String, String> {
 
     pods.filter_map(|pod| {
         // A container that never ran has no image id.
-        let database_container = pod
-            .containers
-            .iter()
-            .find(|candidate| candidate.name == *container && !candidate.image_id.is_empty())?;
+        let database_container = pod.containers.iter().find(|candidate| {
+            candidate.name == snapshot.layout_of_pod(&pod.name).server_container
+                && !candidate.image_id.is_empty()
+        })?;
         Some((pod.name.clone(), database_container.image_id.clone()))
     })
     .collect()

@@ -64,11 +64,7 @@ impl RestoreVolumes {
     /// The name of the PVC that keeps a copy of a server's old data.
     #[must_use]
     pub fn old_data_pvc_name(&self, ordinal: Ordinal) -> String {
-        format!(
-            "{}-before-{}",
-            ordinal.pod_name(&self.stateful_set),
-            self.restore_id
-        )
+        format!("{}-before-{}", ordinal.name(), self.restore_id)
     }
 }
 

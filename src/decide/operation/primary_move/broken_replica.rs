@@ -31,7 +31,7 @@ pub fn fatal_replication_error(snapshot: &Snapshot, ordinal: Ordinal) -> Option<
 #[must_use]
 pub fn describe_broken_replica(snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
     let ServerError { code, text } = fatal_replication_error(snapshot, ordinal)?;
-    let layout = &snapshot.stateful_set_of(ordinal).pod_layout;
+    let layout = snapshot.layout_of(ordinal);
     let cause = match &layout.logged_sql_at_startup {
         _ if *code != ER_GTID_STRICT_OUT_OF_ORDER => String::new(),
         Some(statement) => format!(
@@ -71,7 +71,7 @@ pub fn broken_replica_refusal(
 /// on the first ordinal only, so there is no warning while that is the primary.
 #[must_use]
 pub fn start_hook_warning(snapshot: &Snapshot, primary: Ordinal) -> Option<String> {
-    let (first, statement) = snapshot.stateful_sets().find_map(|set| {
+    let (first, statement) = snapshot.workloads().find_map(|set| {
         let first = set.desired_ordinals().next().filter(|first| {
             *first != primary
                 && responding_server(snapshot, *first).is_none_or(|server| server.binlog.is_enabled)
@@ -95,7 +95,7 @@ pub fn discard_setup_statements_step(
     ordinal: Ordinal,
     primary: Ordinal,
 ) -> Option<Step> {
-    let layout = &snapshot.stateful_set_of(ordinal).pod_layout;
+    let layout = snapshot.layout_of(ordinal);
     let statement = layout.logged_sql_at_startup.as_ref()?;
     let has_own_transactions = fatal_replication_error(snapshot, ordinal)
         .is_some_and(|error| error.code == ER_GTID_STRICT_OUT_OF_ORDER)

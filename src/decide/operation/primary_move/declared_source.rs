@@ -11,7 +11,7 @@ use crate::model::names::Ordinal;
 #[must_use]
 pub fn declared_source_hosts(snapshot: &Snapshot, primary: Ordinal) -> Vec<(Ordinal, &str)> {
     let declared_host = |ordinal| {
-        let layout = &snapshot.stateful_set_of(ordinal).pod_layout;
+        let layout = snapshot.layout_of(ordinal);
         layout.declared_source_host.as_deref()
     };
     if declared_host(primary).is_some() {

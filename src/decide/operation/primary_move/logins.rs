@@ -46,7 +46,7 @@ pub fn pod_host_names(snapshot: &Snapshot, example_host: &str, source: Ordinal) 
         return Vec::new();
     };
 
-    let service = &snapshot.stateful_set_of(source).service_name;
+    let service = &snapshot.workload_of(source).service_name;
     let namespace = &snapshot.target.namespace;
     let short = format!("{}.{service}", snapshot.pod_name(source));
     let others = ["", ".svc", ".svc.cluster.local"]

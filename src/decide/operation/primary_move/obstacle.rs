@@ -65,12 +65,12 @@ pub fn replication_source_host_name(
     source: Ordinal,
 ) -> Option<String> {
     let pod = snapshot.pod_name(source);
-    let service = &snapshot.stateful_set_of(source).service_name;
+    let service = &snapshot.workload_of(source).service_name;
     let (first_label, domain) =
         example_host.split_at(example_host.find('.').unwrap_or(example_host.len()));
     let example_service = snapshot
         .ordinal_of_pod(first_label)
-        .map(|example| &snapshot.stateful_set_of(example).service_name);
+        .map(|example| &snapshot.workload_of(example).service_name);
     if example_service == Some(service) {
         return Some(pod + domain);
     }
@@ -435,7 +435,7 @@ fn why_source_is_unsupported(
     let follows_primary = service_for_host(snapshot, host).is_some_and(|service| {
         primary_services(snapshot, primary).is_ok_and(|names| names.contains(&service.name))
     });
-    let service = &snapshot.stateful_set_of(primary).service_name;
+    let service = &snapshot.workload_of(primary).service_name;
     (replication_source_host_name(snapshot, host, primary).is_none() && !follows_primary)
         .then(|| format!("replicates from {host}, and no headless Service {service} provides names of other servers for it"))
 }

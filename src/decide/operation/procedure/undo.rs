@@ -57,7 +57,7 @@ pub fn plan_galera_revert(
         return operator_settings::wait_for_operator_object();
     }
 
-    let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current_range = snapshot.ordinal_range();
     // If another client has changed the range, it is left as it is.
     let range_reversals =
         range_changes_to_revert(memo, started_steps, current_range).unwrap_or_default();
@@ -115,7 +115,7 @@ pub fn step_to_restore_retention_policy(
                 deletes_pvcs: false,
             }
     });
-    (was_changed && !snapshot.objects.stateful_set.deletes_claims_when_scaled)
+    (was_changed && !snapshot.target_workload().deletes_claims_when_scaled)
         .then(Step::restore_pvc_retention_policy)
 }
 
@@ -164,7 +164,8 @@ pub fn range_changes_to_revert(
 pub fn describe_ordinal_range(range: OrdinalRange) -> String {
     format!(
         "replicas {}, ordinals.start {}",
-        range.replicas, range.start
+        range.replicas,
+        range.start()
     )
 }
 
@@ -172,7 +173,7 @@ fn revert_range_step(snapshot: &Snapshot, from: OrdinalRange, to: OrdinalRange) 
     let description = if to.replicas == from.replicas + 1 {
         format!(
             "start {} again, and wait until it is Synced",
-            snapshot.pod_name(Ordinal::new(to.start + to.replicas - 1))
+            snapshot.pod_name(to.nth(to.replicas - 1))
         )
     } else {
         format!("set the StatefulSet back to {}", describe_ordinal_range(to))
@@ -194,7 +195,7 @@ pub fn scale_to_existing_pods_step(
     started_steps: &[StartedStep],
     fallback: Option<OrdinalRange>,
 ) -> Option<Step> {
-    let from = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let from = snapshot.ordinal_range();
     let to = ordinal_range_of_existing_pods(snapshot).or(fallback)?;
 
     // A pod that is missing for any reason other than a change by this operation must come back.
@@ -219,9 +220,9 @@ pub fn scale_to_existing_pods_step(
 /// The ordinal range that matches the existing pods. Returns `None` if the StatefulSet already has
 /// that range.
 pub fn ordinal_range_of_existing_pods(snapshot: &Snapshot) -> Option<OrdinalRange> {
-    let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current_range = snapshot.ordinal_range();
     let is_staying = |ordinal: &Ordinal, pod: &Pod| {
-        ordinal.number() >= current_range.start
+        ordinal.number() >= current_range.start()
             && pod.name == snapshot.pod_name(*ordinal)
             && pod.deletion_timestamp.is_none()
     };
@@ -232,7 +233,7 @@ pub fn ordinal_range_of_existing_pods(snapshot: &Snapshot) -> Option<OrdinalRang
             .is_some_and(|pod| is_staying(ordinal, pod))
     });
     let replicas = staying
-        .map(|(ordinal, _)| ordinal.number() - current_range.start + 1)
+        .map(|(ordinal, _)| ordinal.number() - current_range.start() + 1)
         .max()
         .unwrap_or(0);
 

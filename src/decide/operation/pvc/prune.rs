@@ -78,7 +78,7 @@ pub fn begin_prune(
     controllers: &OtherControllers,
     stop_record: Option<&ClusterStopRecord>,
 ) -> Result<BeginDecision<PruneProcedure>, Why> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     if let Some(refusal) =
         stateful_set_refusal(snapshot)?.or_else(|| autoscaler_refusal(&set.name, controllers))
     {
@@ -205,7 +205,7 @@ impl PruneProcedure {
         snapshot: &Snapshot,
         item: &ClaimReport,
     ) -> Result<(), PreconditionFailure> {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let (uid, generation) = &self.stateful_set_uid_and_generation;
         let refuse_changed = |reason: String| {
             let refusal = Refusal::new(

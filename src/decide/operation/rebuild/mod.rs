@@ -93,7 +93,7 @@ pub struct RebuildRequest {
 }
 
 pub fn not_a_member_refusal(request: &RebuildRequest, snapshot: &Snapshot) -> Option<Refusal> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     (!set.includes_ordinal(request.ordinal)).then(|| {
         let summary = format!(
             "{} is not a member of {}",
@@ -327,8 +327,7 @@ fn forecast_rebuild_steps(
                 .map(|disk| disk.datadir.clone());
             let first_mount_path = || {
                 snapshot
-                    .objects
-                    .stateful_set
+                    .target_workload()
                     .pod_layout
                     .mounts
                     .first()
@@ -558,7 +557,7 @@ fn member_datadir_state(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&DataDi
 }
 
 fn describe_access_modes(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<String> {
-    let claim_names: Vec<String> = snapshot.objects.stateful_set.claim_names(ordinal).collect();
+    let claim_names: Vec<String> = snapshot.claim_names(ordinal).collect();
     let claims = snapshot
         .objects
         .claims

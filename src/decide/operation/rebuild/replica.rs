@@ -447,9 +447,8 @@ pub fn has_plugin_finalizer(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
 
 /// Whether the plugin's finalizer keeps the Pod object, and the server in it has exited.
 fn is_pod_stopped_and_held(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
-    member_pod(snapshot, ordinal).is_some_and(|pod| {
-        pod.is_parked(&snapshot.objects.stateful_set.pod_layout.server_container)
-    })
+    member_pod(snapshot, ordinal)
+        .is_some_and(|pod| pod.is_parked(&snapshot.layout_of(ordinal).server_container))
 }
 
 fn copy_data_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild, donor: Ordinal) -> Step {

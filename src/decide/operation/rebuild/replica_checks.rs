@@ -135,7 +135,7 @@ pub fn missing_binary_log_refusal(
 pub fn lost_replication_account_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Refusal {
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(ordinal);
-    let claims: Vec<String> = snapshot.objects.stateful_set.claim_names(ordinal).collect();
+    let claims: Vec<String> = snapshot.claim_names(ordinal).collect();
     Refusal::new(&CANNOT_REBUILD_REPLICA, format!("the replication account is lost with the volume of {pod}, and no other replica has it"))
         .with_evidence(["the StatefulSet creates a new volume: set up replication there, then rebuild the replica on it".to_owned()])
         .suggest_kubectl(&format!("delete pvc {} --wait=false", claims.join(" ")))

@@ -247,7 +247,7 @@ fn a_crashing_server_that_cannot_be_asked_for_a_moment_is_waited_for() {
 fn a_member_that_would_get_no_new_pod_is_refused() {
     let unready = |pods: PodManagement| {
         let mut snapshot = with_inconsistent_member();
-        snapshot.objects.stateful_set.pod_management = pods;
+        snapshot.target_workload_mut().pod_management = pods;
         snapshot
             .members
             .get_mut(&Ordinal::new(1))
@@ -546,7 +546,7 @@ fn what_a_start_hook_writes_on_the_new_copy_is_examined_once() {
     operation.renewed().is_data_replaced = true;
     let done = Err("done".to_owned());
 
-    let layout = &mut snapshot.objects.stateful_set.pod_layout;
+    let layout = &mut snapshot.target_workload_mut().pod_layout;
     layout.logged_sql_at_startup = Some("GRANT".to_owned());
     assert_eq!(next_plan(&snapshot, &operation), done);
 

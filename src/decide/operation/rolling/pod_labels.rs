@@ -121,7 +121,7 @@ impl PodLabelsToRestore {
     /// The stored labels that a replacement pod does not have yet. A label that another client has
     /// already set on that pod is not included.
     fn missing_labels(&self, snapshot: &Snapshot, ordinal: Ordinal) -> LabelMap {
-        let template = &snapshot.stateful_set_of(ordinal).pod_layout.pod_labels;
+        let template = &snapshot.layout_of(ordinal).pod_labels;
         let stored_and_running = self
             .0
             .get(&ordinal)

@@ -106,7 +106,7 @@ pub fn begin_restart(
     requested_pod: Option<Ordinal>,
     snapshot: &Snapshot,
 ) -> Result<BeginDecision<RestartProcedure>, Why> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     if let Some(ordinal) = requested_pod.filter(|ordinal| !set.includes_ordinal(*ordinal)) {
         let summary = format!(
             "{} is not a pod of {}",
@@ -274,10 +274,7 @@ impl Procedure for RestartProcedure {
     ) -> OperationSummary {
         let pods = self.requested_pod.map_or_else(
             || {
-                let names: Vec<&str> = snapshot
-                    .stateful_sets()
-                    .map(|set| set.name.as_str())
-                    .collect();
+                let names: Vec<&str> = snapshot.workloads().map(|set| set.name.as_str()).collect();
                 format!("Every pod of {}", names.join(" and "))
             },
             |ordinal| snapshot.pod_name(ordinal),

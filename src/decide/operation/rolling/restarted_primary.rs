@@ -165,8 +165,8 @@ pub fn writable_standalone_ordinal(
     snapshot: &Snapshot,
     topology: ExpectedTopology,
 ) -> Option<Ordinal> {
-    let set = &snapshot.objects.stateful_set;
-    let ordinal = Ordinal::new(set.start_ordinal);
+    let set = snapshot.target_workload();
+    let ordinal = set.first_ordinal();
     let is_single = snapshot.desired_member_count() == 1
         && matches!(
             topology,
@@ -182,7 +182,7 @@ pub fn writable_standalone_ordinal(
 pub fn still_read_only_note(snapshot: &Snapshot, topology: ExpectedTopology) -> Option<String> {
     let ordinal = match topology {
         ExpectedTopology::Replication { primary, .. } => primary,
-        ExpectedTopology::SingleServer => Ordinal::new(snapshot.objects.stateful_set.start_ordinal),
+        ExpectedTopology::SingleServer => snapshot.target_workload().first_ordinal(),
         _ => return None,
     };
     responding_server(snapshot, ordinal).filter(|server| {

@@ -17,7 +17,6 @@ use crate::decide::operation::procedure::undo::{
 };
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
-use crate::model::names::Ordinal;
 
 use super::health::ensure_members_healthy;
 use super::memo::ScaleProcedure;
@@ -35,10 +34,9 @@ pub fn plan_scale_abort(
         return wait;
     }
 
-    let set = &snapshot.objects.stateful_set;
-    let range_changes =
-        range_changes_to_revert(memo, begun_steps, OrdinalRange::from_stateful_set(set));
-    let current = OrdinalRange::from_stateful_set(set);
+    let set = snapshot.target_workload();
+    let range_changes = range_changes_to_revert(memo, begun_steps, set.ordinal_range());
+    let current = set.ordinal_range();
     let state_uuid = scale.state_uuid;
 
     if range_changes.is_some()
@@ -108,7 +106,7 @@ fn wait_before_abort_step(
     begun_steps: &[StartedStep],
     range_changes: Option<&[(OrdinalRange, OrdinalRange)]>,
 ) -> Option<Decision> {
-    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current = snapshot.ordinal_range();
     // The retention policy is restored only when all these pods are gone: it would delete their
     // volumes (safety B2).
     if let Some(pod) = pod_outside_ordinal_range(snapshot, current) {
@@ -181,12 +179,12 @@ fn revert_range_step(
         };
         format!(
             "start {} again, and wait until it {until}",
-            snapshot.pod_name(Ordinal::new(to.start + to.replicas - 1))
+            snapshot.pod_name(to.nth(to.replicas - 1))
         )
     } else {
         format!(
             "stop {} again, and wait until the others agree that it has left",
-            snapshot.pod_name(Ordinal::new(to.end()))
+            snapshot.pod_name(to.next_above())
         )
     };
 
@@ -201,7 +199,7 @@ fn revert_range_step(
 /// This range is set after a timeout, so that the pod does not join hours later with no command
 /// watching it (safety B7).
 pub fn range_without_unscheduled_pod(snapshot: &Snapshot, memo: &Memo) -> Option<OrdinalRange> {
-    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current = snapshot.ordinal_range();
     let pod = snapshot
         .members
         .get(&scale_out::newest_added_ordinal(memo, current)?)?

@@ -8,7 +8,7 @@ use super::steps::{format_member_count, pods_with_kept_volumes};
 
 pub fn scale_completion_summary(snapshot: &Snapshot, is_galera: bool) -> OperationSummary {
     let name = &snapshot.target.name;
-    let replicas = snapshot.objects.stateful_set.replicas;
+    let replicas = snapshot.target_workload().replicas;
     let members = format_member_count(replicas);
     let synced = match (is_galera, replicas) {
         (true, 1) => ", and it is Synced",

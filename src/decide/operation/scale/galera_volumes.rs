@@ -189,7 +189,7 @@ fn find_preexisting_pvcs<'a>(
     scale: &ScaleProcedure,
     current: OrdinalRange,
 ) -> Result<BTreeMap<Ordinal, Vec<&'a Claim>>, Why> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let new_ordinals = current.end().max(scale.first_unreached_ordinal)
         ..current.with_replicas(scale.desired_replicas).end();
 
@@ -243,13 +243,7 @@ pub fn record_preexisting_pvcs(
         ));
     }
 
-    let expected_count = |ordinal: &Ordinal| {
-        snapshot
-            .objects
-            .stateful_set
-            .server_claim_names(*ordinal)
-            .count()
-    };
+    let expected_count = |ordinal: &Ordinal| snapshot.server_claim_names(*ordinal).count();
     if let Some((ordinal, existing_claims)) = stale_claims
         .iter()
         .find(|(ordinal, claims)| claims.len() < expected_count(ordinal))
@@ -289,11 +283,8 @@ impl ScaleProcedure {
         if self.existing_volume_policy == ExistingVolumePolicy::Refuse {
             return false;
         }
-        let Ok(stale_claims) = find_preexisting_pvcs(
-            snapshot,
-            self,
-            OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set),
-        ) else {
+        let Ok(stale_claims) = find_preexisting_pvcs(snapshot, self, snapshot.ordinal_range())
+        else {
             return false;
         };
 

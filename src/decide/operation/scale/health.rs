@@ -3,7 +3,7 @@
 use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::galera::component::verify_component_allowing_arbitrator;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 
@@ -15,15 +15,15 @@ pub(super) fn members_with_range(
     snapshot: &Snapshot,
     range: OrdinalRange,
 ) -> impl Iterator<Item = Ordinal> {
-    let peers = snapshot.objects.peer_sets.iter();
+    let peers = snapshot.peer_workloads().iter();
     range
         .ordinals()
-        .chain(peers.flat_map(StatefulSet::desired_ordinals))
+        .chain(peers.flat_map(Workload::desired_ordinals))
 }
 
 /// The number of members that the cluster has if the target StatefulSet has `replicas`.
 pub(super) fn member_count_with_replicas(snapshot: &Snapshot, replicas: u32) -> u32 {
-    snapshot.desired_member_count() - snapshot.objects.stateful_set.replicas + replicas
+    snapshot.desired_member_count() - snapshot.target_workload().replicas + replicas
 }
 
 /// Checks that exactly the members of `range` and of the peer StatefulSets form the cluster, apart
@@ -43,7 +43,7 @@ pub(super) fn ensure_members_healthy(
     if let Some(seeding) = scale
         .seeding
         .as_ref()
-        .filter(|_| range == OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set))
+        .filter(|_| range == snapshot.ordinal_range())
     {
         return seeding::ensure_new_replicas_caught_up(snapshot, seeding);
     }

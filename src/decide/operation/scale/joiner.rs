@@ -81,7 +81,7 @@ pub fn delete_joiner_pod_step(
     range: OrdinalRange,
     state_uuid: Uuid,
 ) -> Option<Step> {
-    let joiner = Ordinal::new(range.end());
+    let joiner = range.next_above();
     let member = snapshot.members.get(&joiner)?;
     let should_delete = should_delete_pod(snapshot, member)
         && verify_member_synced(snapshot, joiner, state_uuid).is_err();

@@ -36,7 +36,6 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::Why;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
-use crate::model::names::Ordinal;
 
 use super::checks::gates::{
     check_external_changes, pod_outside_ordinal_range, require_complete_snapshot,
@@ -66,7 +65,7 @@ pub(super) fn scale_request_refusal(
     request: &ScaleRequest,
     snapshot: &Snapshot,
 ) -> Option<Refusal> {
-    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current = snapshot.ordinal_range();
     refusals::operator_scale_refusal(snapshot, request.replicas)
         .or_else(|| replica_count_refusal(snapshot, current, request))
 }
@@ -75,7 +74,7 @@ pub(super) fn begin_scale(
     request: &ScaleRequest,
     snapshot: &Snapshot,
 ) -> Result<BeginDecision<ScaleProcedure>, Why> {
-    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current = snapshot.ordinal_range();
     if request.replicas == current.replicas {
         return Ok(BeginDecision::NothingToDo(format!(
             "{} has {} already: there is nothing to do",
@@ -206,7 +205,7 @@ fn replica_count_refusal(
 
 fn cluster_state_uuid(snapshot: &Snapshot, current: OrdinalRange) -> Result<Uuid, WaitReason> {
     let first = members_with_range(snapshot, current).next();
-    let first = first.unwrap_or(Ordinal::new(current.start));
+    let first = first.unwrap_or(current.first);
     let state_uuid =
         galera_state_of(snapshot, first).map(|galera| galera.status.cluster_state_uuid);
     state_uuid
@@ -303,8 +302,8 @@ impl Procedure for ScaleProcedure {
 }
 
 fn decide_scale(snapshot: &Snapshot, memo: &Memo, scale: &ScaleProcedure) -> Result<Decision, Why> {
-    let set = &snapshot.objects.stateful_set;
-    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let set = snapshot.target_workload();
+    let current = snapshot.ordinal_range();
 
     if let Some(stray) = &memo.split_brain_stop_step_id {
         return Ok(Decision::Refuse(second_cluster_refusal(snapshot, stray)));

@@ -42,7 +42,7 @@ pub fn probe_that_limits_sst(layout: &PodLayout) -> Option<(&'static str, &Probe
 /// The warning that a startup or liveness probe may kill a new member during its SST. It is only a
 /// warning, because the duration of the SST cannot be predicted.
 pub fn probe_timeout_warning(snapshot: &Snapshot) -> Option<String> {
-    let (kind, probe) = probe_that_limits_sst(&snapshot.objects.stateful_set.pod_layout)?;
+    let (kind, probe) = probe_that_limits_sst(&snapshot.target_workload().pod_layout)?;
 
     let members = snapshot.members.values();
     let size = members
@@ -52,7 +52,7 @@ pub fn probe_timeout_warning(snapshot: &Snapshot) -> Option<String> {
         let per_second = bytes.div_ceil(u64::from(probe.seconds_until_kill().max(1)));
         format!(", which requires up to {}/s", ByteSize(per_second))
     });
-    let outage = if snapshot.objects.stateful_set.replicas == 1 {
+    let outage = if snapshot.target_workload().replicas == 1 {
         " After each kill, the only member has no quorum until the new one has restarted."
     } else {
         ""
@@ -78,7 +78,7 @@ pub fn predict_probe_kill(snapshot: &Snapshot, joiner: Ordinal) -> Option<String
 /// Returns a refusal that ends the wait for `joiner` if a probe has killed it. `replicas` is the
 /// desired number of members.
 pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -> Option<Refusal> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let pod = snapshot.members.get(&joiner)?.pod.as_ref()?;
 
     // An event without a uid may be of an earlier pod, so the restart has to confirm it.

@@ -55,14 +55,14 @@ pub fn all_new_ordinals_have_pvcs(
     replicas: u32,
 ) -> Result<bool, Why> {
     let claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let has_volume = |name: String| {
         claims
             .iter()
             .any(|claim| claim.name == name && claim.volume_name.is_some())
     };
     Ok((current.end()..current.with_replicas(replicas).end())
-        .all(|ordinal| set.claim_names(Ordinal::new(ordinal)).all(has_volume)))
+        .all(|ordinal| set.claim_names(set.ordinal(ordinal)).all(has_volume)))
 }
 
 /// Refuses to reuse existing volumes for new replicas if their data cannot be compared with the
@@ -96,7 +96,7 @@ pub fn incomparable_volumes_refusal(
     let name = &snapshot.target.name;
     let pods = format_pod_names(
         snapshot,
-        (current.end()..current.with_replicas(request.replicas).end()).map(Ordinal::new),
+        (current.replicas..request.replicas).map(|index| current.nth(index)),
     );
     let summary = format!(
         "the volumes of {pods} cannot be checked, so no replica of {name} is started on them"
@@ -262,7 +262,7 @@ fn preexisting_pvcs_by_ordinal<'a>(
     scale: &ScaleProcedure,
     current: OrdinalRange,
 ) -> Result<BTreeMap<Ordinal, Vec<&'a Claim>>, Why> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let new_ordinals = current.end()..current.with_replicas(scale.desired_replicas).end();
 
     let mut by_ordinal: BTreeMap<Ordinal, Vec<&Claim>> = BTreeMap::new();
@@ -285,7 +285,7 @@ fn original_claim_uid<'a>(
     scale: &'a ScaleProcedure,
     ordinal: Ordinal,
 ) -> &'a str {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let first = scale
         .preexisting_pvc_uids_by_name
         .iter()

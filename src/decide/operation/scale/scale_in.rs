@@ -173,7 +173,7 @@ fn remove_member_step(
     current: OrdinalRange,
     remaining: u32,
 ) -> Step {
-    let pod = snapshot.pod_name(Ordinal::new(current.start + remaining));
+    let pod = snapshot.pod_name(current.nth(remaining));
     let until = if scale.state_uuid.is_some() {
         ", and wait until the others agree that it has left"
     } else {
@@ -267,7 +267,7 @@ fn incomparable_volumes_note(
     removed: &BTreeSet<Ordinal>,
     why: &str,
 ) -> String {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let name = &snapshot.target.name;
     let namespace = &snapshot.target.namespace;
     let claims: Vec<String> = removed
@@ -305,7 +305,7 @@ fn graceful_shutdown_warning(
 ) -> Option<String> {
     // The members of the peer StatefulSets stay.
     let mut members: Vec<Ordinal> = members_with_range(snapshot, current).collect();
-    members.sort_by_key(|ordinal| ordinal.peer_set().is_none());
+    members.sort_by_key(|ordinal| ordinal.belongs_to(&snapshot.target.name));
     let [last_member, leaving_member] = *members.first_chunk()?;
     let quorum_of_two = members
         .into_iter()

@@ -56,7 +56,7 @@ pub fn decide_scale_out(
     };
 
     for replicas in current.replicas..scale.desired_replicas {
-        let pod = snapshot.pod_name(Ordinal::new(current.start + replicas));
+        let pod = snapshot.pod_name(current.nth(replicas));
         let description = format!("start {pod}, and wait until it is Synced with the others");
         steps.push(Step::change_ordinal_range(
             format!("start {pod}"),
@@ -216,7 +216,7 @@ fn sst_note(snapshot: &Snapshot, scale: &ScaleProcedure, current: OrdinalRange) 
         .ordinals()
         .skip(current.replicas as usize);
     let has_stale_claim = |ordinal: &Ordinal| {
-        let mut claims = snapshot.objects.stateful_set.claim_names(*ordinal);
+        let mut claims = snapshot.claim_names(*ordinal);
         claims.any(|claim| scale.preexisting_pvc_uids_by_name.contains_key(&claim))
     };
     let without_volume: Vec<Ordinal> = new_ordinals

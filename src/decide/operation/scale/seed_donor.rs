@@ -72,10 +72,18 @@ pub fn choose_seed_donor(
 ) -> Result<(Ordinal, &str), NoSeedDonor> {
     let mut replicas: Vec<Ordinal> = snapshot
         .desired_ordinals()
-        .filter(|ordinal| ordinal.peer_set().is_some() || ordinal.number() < first_new_ordinal)
+        .filter(|ordinal| {
+            !ordinal.belongs_to(&snapshot.target.name) || ordinal.number() < first_new_ordinal
+        })
         .filter(|ordinal| formation.primary() != Some(*ordinal))
         .collect();
-    replicas.sort_by_key(|ordinal| (ordinal.peer_set(), Reverse(ordinal.number())));
+    replicas.sort_by_key(|ordinal| {
+        (
+            !ordinal.belongs_to(&snapshot.target.name),
+            ordinal.with_number(0),
+            Reverse(ordinal.number()),
+        )
+    });
 
     let mut pods_and_unfit_reasons = Vec::new();
     for ordinal in replicas {

@@ -36,10 +36,7 @@ pub fn prepare_seeding(
     let topology = match ExpectedTopology::from_snapshot(snapshot, "scale-out", &BTreeSet::new())? {
         // The replicas of this server were removed earlier, and are added again.
         ExpectedTopology::SingleServer => {
-            let primary = snapshot
-                .desired_ordinals()
-                .next()
-                .unwrap_or(Ordinal::new(current.start));
+            let primary = snapshot.desired_ordinals().next().unwrap_or(current.first);
             let server = responding_server(snapshot, primary)
                 .ok_or_else(|| Why::Failed("the only server does not respond".to_owned()))?;
             ExpectedTopology::Replication {
@@ -72,8 +69,7 @@ pub fn prepare_seeding(
         let refusal = if volumes_exist {
             refusal.suggest_plugin_command(&reuse_command)
         } else if snapshot
-            .objects
-            .stateful_set
+            .target_workload()
             .pod_layout
             .declared_source_host
             .is_some()
@@ -120,7 +116,8 @@ pub fn ensure_new_replicas_caught_up(
 
     let (old, new): (Vec<Ordinal>, Vec<Ordinal>) =
         snapshot.desired_ordinals().partition(|ordinal| {
-            ordinal.peer_set().is_some() || ordinal.number() < seeding.first_new_ordinal
+            !ordinal.belongs_to(&snapshot.target.name)
+                || ordinal.number() < seeding.first_new_ordinal
         });
     let allowed_lag = old
         .into_iter()
@@ -139,7 +136,7 @@ fn unbound_claims_refusal(
     replicas: u32,
     current: OrdinalRange,
 ) -> Result<Option<Refusal>, Why> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let name = &snapshot.target.name;
     let new_ordinals = current.end()..current.with_replicas(replicas).end();
     let claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;
@@ -185,7 +182,7 @@ pub fn decide_replica_scale_out(
     let mut used_donor = None;
     for replicas in current.replicas..scale.desired_replicas {
         let range = current.with_replicas(replicas);
-        if reused_ordinals.contains(&Ordinal::new(range.end())) {
+        if reused_ordinals.contains(&range.next_above()) {
             steps.push(start_new_replica_step(
                 snapshot,
                 seeding,
@@ -217,7 +214,7 @@ fn add_replica_steps(
     (donor, datadir): (Ordinal, &str),
     current: OrdinalRange,
 ) -> Result<Vec<Step>, Why> {
-    let ordinal = Ordinal::new(current.end());
+    let ordinal = current.next_above();
     let pod = snapshot.pod_name(ordinal);
     let source = snapshot.pod_name(donor);
 
@@ -230,8 +227,6 @@ fn add_replica_steps(
         })
     };
     let are_claims_created = snapshot
-        .objects
-        .stateful_set
         .server_claim_names(ordinal)
         .all(|name| is_created(&name));
 
@@ -275,7 +270,7 @@ fn start_new_replica_step(
     current: OrdinalRange,
     detail: &str,
 ) -> Step {
-    let pod = snapshot.pod_name(Ordinal::new(current.end()));
+    let pod = snapshot.pod_name(current.next_above());
     let primary = seeding.topology.primary().map_or_else(
         || "the primary".to_owned(),
         |primary| snapshot.pod_name(primary),
@@ -415,7 +410,7 @@ pub fn delete_unused_claims_steps(snapshot: &Snapshot, scale: &ScaleProcedure) -
         return Vec::new();
     };
 
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let never_started = |name: &str| {
         set.ordinal_of_claim(name).is_some_and(|ordinal| {
             ordinal.number() >= scale.first_unreached_ordinal && !set.includes_ordinal(ordinal)

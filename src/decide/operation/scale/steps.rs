@@ -31,7 +31,7 @@ pub fn with_pvc_retention_steps(snapshot: &Snapshot, memo: &Memo, steps: Vec<Ste
         return steps;
     }
 
-    let is_policy_delete = snapshot.objects.stateful_set.deletes_claims_when_scaled;
+    let is_policy_delete = snapshot.target_workload().deletes_claims_when_scaled;
     let mut all_steps = Vec::new();
     if is_policy_delete && !steps.is_empty() {
         all_steps.push(retain_volumes_step());
@@ -109,7 +109,7 @@ pub fn format_pod_names(
 /// The names of the pods outside the StatefulSet's ordinal range whose PVCs still exist.
 #[must_use]
 pub fn pods_with_kept_volumes(snapshot: &Snapshot) -> Vec<String> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let claims = snapshot
         .objects
         .claims

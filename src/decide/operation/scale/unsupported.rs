@@ -38,8 +38,8 @@ pub fn scale_to_zero_refusal(snapshot: &Snapshot) -> Refusal {
 /// Refuses to add a pod to a StatefulSet that is meant for the primary alone. The pod would start
 /// as a second primary, behind the same Service.
 pub fn second_primary_refusal(snapshot: &Snapshot, replicas: u32) -> Option<Refusal> {
-    let set = &snapshot.objects.stateful_set;
-    let mut peers = snapshot.objects.peer_sets.iter();
+    let set = snapshot.target_workload();
+    let mut peers = snapshot.peer_workloads().iter();
     let replica_set = peers.find(|peer| is_meant_for_replicas(peer))?;
     if set.replicas != 1
         || replicas <= 1
@@ -66,7 +66,7 @@ pub fn too_many_members_refusal(snapshot: &Snapshot, replicas: u32) -> Refusal {
     );
     Refusal::new(&rules::NOT_SCALABLE, summary).with_evidence([format!(
         "spec.ordinals.start: {}",
-        snapshot.objects.stateful_set.start_ordinal
+        snapshot.target_workload().start_ordinal
     )])
 }
 
@@ -81,7 +81,7 @@ pub fn already_below_target_refusal(snapshot: &Snapshot, replicas: u32) -> Refus
     Refusal::new(&rules::NO_SEED, summary)
         .with_evidence([format!(
             "spec.replicas: {}",
-            snapshot.objects.stateful_set.replicas
+            snapshot.target_workload().replicas
         )])
         .suggest_plugin_command(&format!("operation abort {name}"))
         .suggest_plugin_command(&format!("scale {name} --replicas {replicas}"))
@@ -108,7 +108,7 @@ pub fn unscalable_topology_refusal(
 
             // The server may have had replicas. They can be added again up to the highest ordinal
             // below which all volumes exist.
-            let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+            let current = snapshot.ordinal_range();
             let reusable_replicas = (current.replicas + 1..=replicas).rev().find(|replicas| {
                 replica_volumes::all_new_ordinals_have_pvcs(snapshot, current, *replicas)
                     == Ok(true)

@@ -115,8 +115,7 @@ fn why_not_eligible(
 /// restarts. It is not a refusal, because the script may run that statement only conditionally.
 fn promotion_on_restart_warning(snapshot: &Snapshot) -> Option<String> {
     let statement = snapshot
-        .objects
-        .stateful_set
+        .target_workload()
         .pod_layout
         .promotion_sql_at_startup
         .as_ref()?;

@@ -17,16 +17,17 @@ use crate::model::fact::Fact;
 use crate::model::galera::grastate::Grastate;
 use crate::model::galera::position::GaleraPosition;
 use crate::model::galera::recovered::{RecoveredBy, RecoveredPosition};
-use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::storage::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::testing::{healthy_galera, running_server_disk};
 
 const STATE_UUID: Uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
-const BOOTSTRAP_NODE: BootstrapNode = BootstrapNode {
-    ordinal: Ordinal::new(2),
-    state_uuid: STATE_UUID,
-};
+fn bootstrap_node() -> BootstrapNode {
+    BootstrapNode {
+        ordinal: Ordinal::new(2),
+        state_uuid: STATE_UUID,
+    }
+}
 
 /// A cluster whose members all shut down gracefully, with db-2 ahead of the others. `isolated` is
 /// the member with `safe_to_bootstrap: 1`.
@@ -51,11 +52,9 @@ fn stopped_cluster(seqnos: [u64; 3], isolated: usize) -> (Snapshot, NewOperation
     });
     recovery.volume_read_results.data_directories = files.collect::<BTreeMap<_, _>>();
 
-    snapshot.objects.stateful_set.replicas = 0;
-    recovery.expected_ordinal_ranges = vec![OrdinalRange::from_stateful_set(
-        &snapshot.objects.stateful_set,
-    )];
-    recovery.bootstrap().bootstrap_node = Some(BOOTSTRAP_NODE);
+    snapshot.target_workload_mut().replicas = 0;
+    recovery.expected_ordinal_ranges = vec![snapshot.ordinal_range()];
+    recovery.bootstrap().bootstrap_node = Some(bootstrap_node());
     snapshot.members.clear();
     (snapshot, recovery)
 }
@@ -98,7 +97,7 @@ fn reset_to_new_operation(snapshot: &Snapshot, recovery: &mut NewOperation, seqn
 
 fn accept_loss_of(recovery: &mut NewOperation, loss: &str) {
     recovery.bootstrap().recovery.bootstrap_choice = Some(BootstrapChoice {
-        ordinal: BOOTSTRAP_NODE.ordinal,
+        ordinal: bootstrap_node().ordinal,
         accepted_loss: Some(DataLossToken(loss.to_owned())),
     });
 }

@@ -112,7 +112,7 @@ fn a_healthy_cluster_stops_from_the_highest_ordinal_down() {
 fn a_range_that_another_client_wrote_ends_the_operation() {
     let mut snapshot = healthy_galera();
     let operation = begin_test_operation(&Intent::Stop, &snapshot);
-    snapshot.objects.stateful_set.replicas = 5;
+    snapshot.target_workload_mut().replicas = 5;
     let Ok(Decision::Refuse(refusal)) = operation.decide_next(&snapshot) else {
         panic!("it continues")
     };
@@ -132,11 +132,11 @@ fn the_matching_range_ends_at_the_highest_remaining_pod() {
     let mut snapshot = healthy_galera();
     assert_eq!(ordinal_range_of_existing_pods(&snapshot), None);
 
-    snapshot.objects.stateful_set.replicas = 2;
+    snapshot.target_workload_mut().replicas = 2;
     assert_eq!(
         ordinal_range_of_existing_pods(&snapshot),
         Some(OrdinalRange {
-            start: 0,
+            first: Ordinal::new(0),
             replicas: 3
         }),
         "db-2 is not stopped yet"
@@ -146,12 +146,12 @@ fn the_matching_range_ends_at_the_highest_remaining_pod() {
     assert_eq!(ordinal_range_of_existing_pods(&snapshot), None);
 
     // The lowest pod is missing while the others run. They must not be stopped.
-    snapshot.objects.stateful_set.replicas = 3;
+    snapshot.target_workload_mut().replicas = 3;
     snapshot.members.remove(&Ordinal::new(0));
     assert_eq!(
         ordinal_range_of_existing_pods(&snapshot),
         Some(OrdinalRange {
-            start: 0,
+            first: Ordinal::new(0),
             replicas: 2
         })
     );
@@ -162,8 +162,8 @@ fn the_matching_range_ends_at_the_highest_remaining_pod() {
 #[test]
 fn a_paused_rollout_prevents_a_recovery() {
     let mut snapshot = healthy_galera();
-    snapshot.objects.stateful_set.current_revision = "db-old".to_owned();
-    snapshot.objects.stateful_set.update_revision = "db-new".to_owned();
+    snapshot.target_workload_mut().current_revision = "db-old".to_owned();
+    snapshot.target_workload_mut().update_revision = "db-new".to_owned();
     for (ordinal, revision) in [(0, "db-old"), (1, "db-old"), (2, "db-new")] {
         snapshot
             .members
@@ -187,7 +187,7 @@ fn a_paused_rollout_prevents_a_recovery() {
         ),
         (UpdateStrategy::OnDelete, "delete pod db-0 db-1"),
     ] {
-        snapshot.objects.stateful_set.update_strategy = strategy;
+        snapshot.target_workload_mut().update_strategy = strategy;
         let refusal = refusal_for(&snapshot, Goal::Recover).unwrap();
         assert_eq!(refusal.rule.code, "MDB707");
         let NextCommand::Kubectl(words) = &refusal.suggested_commands[0] else {
@@ -202,7 +202,7 @@ fn a_paused_rollout_prevents_a_recovery() {
         );
     }
 
-    snapshot.objects.stateful_set.update_strategy = UpdateStrategy::RollingUpdate { partition: 0 };
+    snapshot.target_workload_mut().update_strategy = UpdateStrategy::RollingUpdate { partition: 0 };
     assert!(
         refusal_for(&snapshot, Goal::Recover).is_none(),
         "the user has released the newest one to all"

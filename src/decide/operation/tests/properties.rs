@@ -146,7 +146,12 @@ fn stop_record_of(
     cluster: &SimulatedGalera,
     last_stopped_member: Ordinal,
 ) -> ClusterStopRecord {
-    let template_image = cluster.snapshot().objects.stateful_set.pod_layout.image;
+    let template_image = cluster
+        .snapshot()
+        .target_workload()
+        .pod_layout
+        .image
+        .clone();
     ClusterStopRecord {
         stopped_at: noon(),
         stopped_by: "someone".to_owned(),
@@ -182,7 +187,7 @@ proptest! {
         second in any_kill_point(),
         ticks in prop::collection::vec(0..4usize, 1..5).prop_filter("time passes", |ticks| ticks.iter().any(|tick| *tick > 0)),
     ) {
-        let full = OrdinalRange { start, replicas };
+        let full = OrdinalRange { first: Ordinal::new(start), replicas };
         let last = Ordinal::new(start + last % replicas);
         let mut small = if stops { SimulatedGalera::new(full, deletes) } else { SimulatedGalera::stopped(full, last) };
         let (goal, stopped) = if stops { (Goal::Stop, None) } else { (Goal::Start, Some(stop_record_of(full, &small, last))) };

@@ -60,7 +60,7 @@ impl SimulatedGalera {
             .collect();
 
         let mut base_snapshot = snapshot_from_servers(
-            (0..range.start + range.replicas)
+            (0..range.start() + range.replicas)
                 .map(|ordinal| galera_server(ordinal, healthy_status(), Vec::new())),
         );
         let claims: Vec<_> = base_snapshot
@@ -69,7 +69,7 @@ impl SimulatedGalera {
             .as_result()
             .unwrap()
             .iter()
-            .skip(range.start as usize)
+            .skip(range.start() as usize)
             .cloned()
             .collect();
         base_snapshot.objects.claims = Fact::Known(claims);
@@ -267,8 +267,8 @@ impl SimulatedGalera {
 
     pub fn snapshot(&self) -> Snapshot {
         let mut snapshot = self.base_snapshot.clone();
-        let set = &mut snapshot.objects.stateful_set;
-        (set.start_ordinal, set.replicas) = (self.state.range.start, self.state.range.replicas);
+        let set = snapshot.target_workload_mut();
+        (set.start_ordinal, set.replicas) = (self.state.range.start(), self.state.range.replicas);
         (set.generation, set.observed_generation) = (self.generation, self.observed_generation);
         set.deletes_claims_when_scaled = self.state.deletes_pvcs;
 
@@ -308,7 +308,7 @@ impl SimulatedGalera {
     fn update_member_pod(&self, ordinal: Ordinal, member: &mut Member, is_running: bool) {
         let mut member_pod = running_pod(ordinal.number());
         if self.is_bootstrap_node(ordinal) {
-            member_pod.name = bootstrap_pod_name("db", ordinal);
+            member_pod.name = bootstrap_pod_name(ordinal);
         }
         member_pod.deletion_timestamp = self.stopping.contains(&ordinal).then(noon);
         member.pod = (is_running || self.is_bootstrap_node(ordinal)).then_some(member_pod);

@@ -19,13 +19,14 @@ fn no_pod_is_stopped_whose_data_would_be_deleted_with_it() {
     type Change = fn(&mut Snapshot);
     let changes: [(&str, Change); 4] = [
         ("mounted elsewhere", |snapshot| {
-            snapshot.objects.stateful_set.pod_layout.mounts[0].path = "/bitnami/mariadb".to_owned();
+            snapshot.target_workload_mut().pod_layout.mounts[0].path =
+                "/bitnami/mariadb".to_owned();
         }),
         ("emptyDir", |snapshot| {
-            snapshot.objects.stateful_set.pod_layout.mounts[0].source = VolumeSource::EmptyDir;
+            snapshot.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::EmptyDir;
         }),
         ("no volume", |snapshot| {
-            snapshot.objects.stateful_set.pod_layout.mounts.clear();
+            snapshot.target_workload_mut().pod_layout.mounts.clear();
         }),
         ("redo log", |snapshot| {
             let folders = [
@@ -74,7 +75,7 @@ fn no_pod_is_stopped_whose_data_would_be_deleted_with_it() {
 fn host_path_data_is_safe_only_if_the_pod_is_bound_to_its_node() {
     let on_node = |node: Option<&str>| {
         let mut snapshot = single_server_snapshot();
-        let layout = &mut snapshot.objects.stateful_set.pod_layout;
+        let layout = &mut snapshot.target_workload_mut().pod_layout;
         layout.mounts[0].source = VolumeSource::HostPath("/srv/mariadb".to_owned());
         layout.pinned_node = node.map(str::to_owned);
         snapshot

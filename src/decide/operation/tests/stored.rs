@@ -2,6 +2,7 @@ use serde_json::Value;
 
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::stored_form::{from_stored_form, to_stored_form};
+use crate::model::names::in_journal_of;
 
 const RELEASED_JOURNALS: [&str; 17] = [
     include_str!("../../../../tests/fixtures/journals/rebuild.json"),
@@ -44,15 +45,7 @@ fn a_journal_of_an_older_release_is_stored_again_without_loss() {
     for journal in RELEASED_JOURNALS {
         let map: Value = serde_json::from_str(journal).unwrap();
         let old: Value = serde_json::from_str(map["data"]["current"].as_str().unwrap()).unwrap();
-        let operation: Operation = serde_json::from_value(from_stored_form(old.clone())).unwrap();
-        assert_eq!(
-            first_lost_value(
-                &old,
-                &to_stored_form(serde_json::to_value(operation).unwrap()),
-                ""
-            ),
-            None
-        );
+        assert_eq!(first_lost_value(&old, &stored_again(&map, &old), ""), None);
     }
 }
 
@@ -64,8 +57,7 @@ fn the_memo_is_stored_with_exactly_the_fields_of_the_last_release() {
     for journal in &RELEASED_JOURNALS[7..] {
         let map: Value = serde_json::from_str(journal).unwrap();
         let old: Value = serde_json::from_str(map["data"]["current"].as_str().unwrap()).unwrap();
-        let operation: Operation = serde_json::from_value(from_stored_form(old.clone())).unwrap();
-        let new = to_stored_form(serde_json::to_value(operation).unwrap());
+        let new = stored_again(&map, &old);
 
         for pointer in ["", "/memo", "/memo/recovery"] {
             assert_eq!(
@@ -74,4 +66,13 @@ fn the_memo_is_stored_with_exactly_the_fields_of_the_last_release() {
             );
         }
     }
+}
+
+fn stored_again(config_map: &Value, stored: &Value) -> Value {
+    let owner = config_map["metadata"]["labels"]["kubectl-mariadb/set"].as_str();
+    in_journal_of(owner.unwrap(), || {
+        let operation: Operation =
+            serde_json::from_value(from_stored_form(stored.clone())).unwrap();
+        to_stored_form(serde_json::to_value(operation).unwrap())
+    })
 }

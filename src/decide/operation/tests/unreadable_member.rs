@@ -17,7 +17,6 @@ use crate::model::fact::{Fact, Why};
 use crate::model::galera::grastate::Grastate;
 use crate::model::galera::position::GaleraPosition;
 use crate::model::galera::recovered::{RecoveredBy, RecoveredPosition};
-use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::storage::disk::{DataDirState, ServerProcess, StateFile};
 use crate::model::testing::healthy_galera;
@@ -58,10 +57,8 @@ fn crashed_cluster(choice: Option<(u32, Option<&str>)>) -> (Snapshot, NewOperati
         Why::Failed("its helper pod did not start".to_owned()),
     )]);
 
-    snapshot.objects.stateful_set.replicas = 0;
-    recovery.expected_ordinal_ranges = vec![OrdinalRange::from_stateful_set(
-        &snapshot.objects.stateful_set,
-    )];
+    snapshot.target_workload_mut().replicas = 0;
+    recovery.expected_ordinal_ranges = vec![snapshot.ordinal_range()];
     snapshot.members.clear();
     (snapshot, recovery)
 }

@@ -22,7 +22,7 @@ fn the_patch_appends_options_and_keeps_the_name_of_the_old_binary_log() {
     assert_eq!(first_command(&snapshot), "edit statefulset db");
 
     server_report_mut(&mut snapshot, 0).binlog.basename = Some("/data/shop-bin".to_owned());
-    snapshot.objects.stateful_set.pod_layout.server_arguments = Some(ServerArguments {
+    snapshot.target_workload_mut().pod_layout.server_arguments = Some(ServerArguments {
         container_index: 1,
         is_empty: false,
     });

@@ -40,7 +40,7 @@ pub(super) fn commands_to_start_from_zero(context: &VerdictContext) -> Vec<NextC
 /// Returns the command that deletes the pods that remain after a scale to 0. With `OrderedReady`,
 /// the StatefulSet controller stops scaling down while pods are not Ready (safety B1).
 fn delete_stuck_pods_command(context: &VerdictContext) -> Option<NextCommand> {
-    let set = &context.snapshot.objects.stateful_set;
+    let set = context.snapshot.target_workload();
     let is_stuck = set.pod_management == PodManagement::OrderedReady
         && context.pods().filter(|(_, pod)| !pod.is_ready).count() > 1
         && !galera::has_primary_component(context);
@@ -87,7 +87,7 @@ fn can_continue_without(context: &VerdictContext, ordinal: Ordinal) -> bool {
                 .is_some_and(|disk| disk.starts_read_only != Some(false));
     }
 
-    let layout = &context.snapshot.stateful_set_of(ordinal).pod_layout;
+    let layout = context.snapshot.layout_of(ordinal);
     let joins_again = layout.bootstrap_settings.is_empty()
         && (context.data_dir_state(ordinal)).is_some_and(|disk| disk.bootstrap_settings.is_empty());
     let keeps_quorum = context.components.primary_components().any(|component| {

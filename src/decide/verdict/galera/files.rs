@@ -420,7 +420,7 @@ fn with_stop_commands(
     finding: Finding,
     pods_ahead: &[String],
 ) -> Finding {
-    let set = &context.snapshot.objects.stateful_set;
+    let set = context.snapshot.target_workload();
     let name = &context.snapshot.target.name;
     let is_operator_owned = context
         .snapshot

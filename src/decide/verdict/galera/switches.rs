@@ -7,7 +7,7 @@ use crate::decide::verdict::context::{VerdictContext, join_with_and};
 use crate::model::galera::bootstrap_switch::OPERATOR_BOOTSTRAP_FILE;
 
 pub(super) fn bootstrap_switch_findings(context: &VerdictContext) -> Vec<Finding> {
-    let layout = &context.snapshot.objects.stateful_set.pod_layout;
+    let layout = &context.snapshot.target_workload().pod_layout;
     let template = &layout.bootstrap_settings;
     let name = &context.snapshot.target.name;
 
@@ -27,8 +27,7 @@ pub(super) fn bootstrap_switch_findings(context: &VerdictContext) -> Vec<Finding
         let Some(disk) = context.data_dir_state(ordinal) else {
             continue;
         };
-        let mut switches =
-            PodSwitches::new(&context.snapshot.stateful_set_of(ordinal).pod_layout, disk);
+        let mut switches = PodSwitches::new(context.snapshot.layout_of(ordinal), disk);
         switches.lasting.retain(|switch| !is_expected(switch));
         lasting.push((pod.name.as_str(), switches.lasting));
         until_deleted.push((pod.name.as_str(), switches.until_pod_is_deleted));

@@ -120,7 +120,7 @@ fn check_probe_deadline(context: &VerdictContext, transfer: &StateTransfer) -> O
 /// Returns when the kubelet will restart the joiner's container, if one of its probes has been
 /// failing ever since the container started.
 fn probe_deadline<'a>(context: &VerdictContext<'a>, joiner: Ordinal) -> Option<ProbeDeadline<'a>> {
-    let layout = &context.snapshot.stateful_set_of(joiner).pod_layout;
+    let layout = context.snapshot.layout_of(joiner);
     let container = context.database_container(joiner)?;
     let container_age_secs =
         u64::try_from(kubernetes::container_age_secs(context, joiner)?).ok()?;

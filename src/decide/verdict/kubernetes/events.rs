@@ -5,7 +5,7 @@ use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
 use crate::model::kubernetes::{
-    Container, ContainerState, ContainerTermination, Event, Pod, StatefulSet,
+    Container, ContainerState, ContainerTermination, Event, Pod, Workload,
 };
 use crate::model::names::Ordinal;
 
@@ -13,7 +13,7 @@ use crate::model::names::Ordinal;
 const MAX_EVENT_AGE_SECS: i64 = 900;
 
 /// The StatefulSet as events refer to it: `StatefulSet/NAME`.
-pub(super) fn stateful_set_ref(set: &StatefulSet) -> String {
+pub(super) fn stateful_set_ref(set: &Workload) -> String {
     format!("StatefulSet/{}", set.name)
 }
 

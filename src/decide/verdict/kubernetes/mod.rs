@@ -9,7 +9,7 @@ mod readiness;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
-use crate::model::kubernetes::{Pod, PodManagement, StatefulSet, UpdateStrategy};
+use crate::model::kubernetes::{Pod, PodManagement, UpdateStrategy, Workload};
 use crate::model::names::Ordinal;
 
 use crate::decide::evidence::exit::ServerAvailability;
@@ -18,7 +18,7 @@ use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or
 pub(super) use pods::{container_age_secs, not_accepting_sql_finding};
 
 pub(super) fn kubernetes_findings(context: &VerdictContext) -> Vec<Finding> {
-    let sets = context.snapshot.stateful_sets();
+    let sets = context.snapshot.workloads();
     let mut findings: Vec<Finding> = sets
         .clone()
         .flat_map(|set| stateful_set_findings(context, set))
@@ -52,7 +52,7 @@ pub(super) fn kubernetes_findings(context: &VerdictContext) -> Vec<Finding> {
 }
 
 /// Findings about the StatefulSet itself.
-fn stateful_set_findings(context: &VerdictContext, set: &StatefulSet) -> Vec<Finding> {
+fn stateful_set_findings(context: &VerdictContext, set: &Workload) -> Vec<Finding> {
     let describe = format!("describe statefulset {}", set.name);
     let mut findings = Vec::new();
 
@@ -119,7 +119,7 @@ fn stateful_set_findings(context: &VerdictContext, set: &StatefulSet) -> Vec<Fin
 }
 
 fn format_selector(context: &VerdictContext) -> String {
-    let pairs = &context.snapshot.objects.stateful_set.selector;
+    let pairs = &context.snapshot.target_workload().selector;
     pairs
         .iter()
         .map(|(key, value)| format!("{key}={value}"))
@@ -128,7 +128,7 @@ fn format_selector(context: &VerdictContext) -> String {
 }
 
 /// The finding for pods of the StatefulSet that do not exist.
-fn check_missing_pods(context: &VerdictContext, set: &StatefulSet) -> Option<Finding> {
+fn check_missing_pods(context: &VerdictContext, set: &Workload) -> Option<Finding> {
     let missing_pods: Vec<String> = set
         .desired_ordinals()
         .filter(|ordinal| context.pod(*ordinal).is_none())
@@ -219,7 +219,7 @@ fn check_all_servers_down(context: &VerdictContext) -> Option<Finding> {
 
 /// The finding for a rollout that is in progress, held by a partition, or waiting for pods to be
 /// deleted.
-fn check_rollout_state(context: &VerdictContext, set: &StatefulSet) -> Option<Finding> {
+fn check_rollout_state(context: &VerdictContext, set: &Workload) -> Option<Finding> {
     let outdated: Vec<(Ordinal, &Pod)> = context
         .pods()
         .filter(|(ordinal, pod)| {

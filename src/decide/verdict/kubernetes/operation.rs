@@ -31,7 +31,7 @@ pub(super) fn check_unfinished_operation(context: &VerdictContext) -> Option<Fin
 /// The finding that the StatefulSet is scaled to 0, with the reason and the command to run next.
 pub(super) fn scaled_to_zero_finding(context: &VerdictContext) -> Finding {
     let snapshot = context.snapshot;
-    let set = &context.snapshot.objects.stateful_set.name;
+    let set = &context.snapshot.target.name;
     let finding = |suffix: &str| {
         let summary = format!("StatefulSet {set} is scaled to 0: no server runs{suffix}");
         Finding::new(&rule::SCALED_TO_ZERO, summary)

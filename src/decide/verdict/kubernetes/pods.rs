@@ -127,11 +127,7 @@ pub(in crate::decide::verdict) fn not_accepting_sql_finding(
 /// finding suggests keeps the pod's data.
 fn dead_server_finding(context: &VerdictContext, ordinal: Ordinal, name: &str) -> Finding {
     let set = &context.snapshot.target.name;
-    let container = &context
-        .snapshot
-        .stateful_set_of(ordinal)
-        .pod_layout
-        .server_container;
+    let container = &context.snapshot.layout_of(ordinal).server_container;
     let finding = Finding::new(
         &rule::SERVER_DIED,
         format!("the server of {name} has died, but its container still runs"),
@@ -193,13 +189,9 @@ fn check_down_pod(context: &VerdictContext, ordinal: Ordinal, pod: &Pod) -> Opti
         });
     }
 
-    for container in pod.init_containers_awaited_by(
-        &context
-            .snapshot
-            .stateful_set_of(ordinal)
-            .pod_layout
-            .server_container,
-    ) {
+    for container in
+        pod.init_containers_awaited_by(&context.snapshot.layout_of(ordinal).server_container)
+    {
         if let Some(finding) = check_init_container(name, container) {
             return Some(finding);
         }

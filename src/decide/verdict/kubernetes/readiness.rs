@@ -87,7 +87,7 @@ fn with_unready_pods(
     pods: &[(Ordinal, &Pod)],
 ) -> Finding {
     for (ordinal, pod) in pods {
-        let layout = &context.snapshot.stateful_set_of(*ordinal).pod_layout;
+        let layout = context.snapshot.layout_of(*ordinal);
         let name = &pod.name;
         finding = finding.with_evidence(format!("condition Ready of pod/{name}"), "False");
 

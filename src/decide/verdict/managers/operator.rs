@@ -327,7 +327,7 @@ fn check_operator_rollout(context: &OperatorContext) -> Option<Finding> {
         .status
         .condition("Updated")
         .filter(|updated| updated.status == Some(false))?;
-    let set = &context.cluster.snapshot.objects.stateful_set;
+    let set = context.cluster.snapshot.target_workload();
     let strategy = context
         .mariadb_object
         .spec
@@ -375,7 +375,7 @@ fn check_operator_rollout(context: &OperatorContext) -> Option<Finding> {
 
 fn check_replica_count(context: &OperatorContext) -> Option<Finding> {
     let declared = context.mariadb_object.spec.replicas;
-    let set = &context.cluster.snapshot.objects.stateful_set;
+    let set = context.cluster.snapshot.target_workload();
     if declared == set.replicas
         || context
             .mariadb_object
@@ -436,7 +436,7 @@ fn check_mariadb_being_deleted(context: &OperatorContext) -> Option<Finding> {
 }
 
 fn check_stateful_set_ownership(context: &OperatorContext) -> Option<Finding> {
-    let set = &context.cluster.snapshot.objects.stateful_set;
+    let set = context.cluster.snapshot.target_workload();
     if context.operator.owns_stateful_set {
         return None;
     }
@@ -542,7 +542,7 @@ fn operator_version_origin_and_image<'a>(
 pub(super) fn leftover_claim_findings(context: &VerdictContext) -> Vec<Finding> {
     let (Ok(claims), set) = (
         context.snapshot.objects.claims.as_result(),
-        &context.snapshot.objects.stateful_set,
+        context.snapshot.target_workload(),
     ) else {
         return Vec::new();
     };

@@ -38,7 +38,7 @@ pub(super) fn client_cases() -> Vec<RuleCase> {
             near_miss: |snapshot| {
                 server_report_mut(snapshot, 1).client_access.bind_address =
                     Some("127.0.0.1".to_owned());
-                snapshot.objects.stateful_set.pod_layout.has_sql_proxy = true;
+                snapshot.target_workload_mut().pod_layout.has_sql_proxy = true;
             },
         },
         RuleCase {
@@ -190,7 +190,7 @@ fn the_command_for_a_dead_server_never_deletes_its_data() {
     );
 
     let lost = commands_after(|snapshot| {
-        snapshot.objects.stateful_set.pod_layout.mounts[0].source = VolumeSource::EmptyDir;
+        snapshot.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::EmptyDir;
     });
     assert!(!lost.contains("restart") && lost.contains("cp"), "{lost}");
 }

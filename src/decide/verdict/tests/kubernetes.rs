@@ -62,7 +62,7 @@ fn set_startup_probe(snapshot: &mut Snapshot, patience: u32) {
         failure_threshold: patience,
         handler: ProbeHandler::Exec("healthcheck.sh".into()),
     };
-    snapshot.objects.stateful_set.pod_layout.startup_probe = Some(probe);
+    snapshot.target_workload_mut().pod_layout.startup_probe = Some(probe);
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn a_liveness_probe_is_blamed_for_a_kill_only_after_enough_failures() {
             failure_threshold,
             handler: ProbeHandler::Exec("healthcheck.sh".into()),
         };
-        snapshot.objects.stateful_set.pod_layout.liveness_probe = Some(probe);
+        snapshot.target_workload_mut().pod_layout.liveness_probe = Some(probe);
         for message in messages {
             add_event(&mut snapshot, "Pod/db-2", "Unhealthy", message, 31);
         }
@@ -157,7 +157,7 @@ fn fail_readiness_probe(snapshot: &mut Snapshot, container_age: i64) {
 fn a_healthy_member_that_is_not_ready_has_its_probe_named_without_the_password() {
     let mut snapshot = healthy_galera();
     fail_readiness_probe(&mut snapshot, 60);
-    snapshot.objects.stateful_set.pod_layout.readiness_probe = Some(Probe {
+    snapshot.target_workload_mut().pod_layout.readiness_probe = Some(Probe {
         initial_delay_seconds: 0,
         period_seconds: 5,
         failure_threshold: 3,
@@ -250,14 +250,14 @@ pub(super) fn kubernetes_cases() -> Vec<RuleCase> {
             trigger: |snapshot| remove_pod(snapshot, 2),
             near_miss: |snapshot| {
                 snapshot.members.remove(&Ordinal::new(2));
-                snapshot.objects.stateful_set.replicas = 2;
+                snapshot.target_workload_mut().replicas = 2;
             },
         },
         RuleCase {
             rule: &rule::SET_BEING_DELETED,
             base: single_server_snapshot,
             trigger: |snapshot| {
-                snapshot.objects.stateful_set.deletion_timestamp = Some(time_at(-1));
+                snapshot.target_workload_mut().deletion_timestamp = Some(time_at(-1));
             },
             near_miss: no_change,
         },
@@ -442,10 +442,10 @@ pub(super) fn kubernetes_cases() -> Vec<RuleCase> {
         RuleCase {
             rule: &rule::CONTROLLER_BEHIND,
             base: single_server_snapshot,
-            trigger: |snapshot| snapshot.objects.stateful_set.generation = 2,
+            trigger: |snapshot| snapshot.target_workload_mut().generation = 2,
             near_miss: |snapshot| {
-                snapshot.objects.stateful_set.generation = 2;
-                snapshot.objects.stateful_set.observed_generation = 2;
+                snapshot.target_workload_mut().generation = 2;
+                snapshot.target_workload_mut().observed_generation = 2;
             },
         },
         RuleCase {
@@ -464,7 +464,7 @@ pub(super) fn kubernetes_cases() -> Vec<RuleCase> {
             rule: &rule::PARTITION_SET,
             base: healthy_galera,
             trigger: |snapshot| {
-                snapshot.objects.stateful_set.update_strategy =
+                snapshot.target_workload_mut().update_strategy =
                     UpdateStrategy::RollingUpdate { partition: 3 };
             },
             near_miss: |snapshot| start_rollout(snapshot, 2),
@@ -474,26 +474,26 @@ pub(super) fn kubernetes_cases() -> Vec<RuleCase> {
             base: healthy_galera,
             trigger: |snapshot| {
                 start_rollout(snapshot, 0);
-                snapshot.objects.stateful_set.update_strategy = UpdateStrategy::OnDelete;
+                snapshot.target_workload_mut().update_strategy = UpdateStrategy::OnDelete;
             },
             near_miss: |snapshot| {
-                snapshot.objects.stateful_set.update_strategy = UpdateStrategy::OnDelete;
+                snapshot.target_workload_mut().update_strategy = UpdateStrategy::OnDelete;
             },
         },
         RuleCase {
             rule: &rule::CLAIMS_DELETED_WHEN_SCALED,
             base: single_server_snapshot,
             trigger: |snapshot| {
-                snapshot.objects.stateful_set.deletes_claims_when_scaled = true;
+                snapshot.target_workload_mut().deletes_claims_when_scaled = true;
             },
             near_miss: no_change,
         },
         RuleCase {
             rule: &rule::EXTRA_POD,
             base: healthy_replication,
-            trigger: |snapshot| snapshot.objects.stateful_set.replicas = 2,
+            trigger: |snapshot| snapshot.target_workload_mut().replicas = 2,
             near_miss: |snapshot| {
-                snapshot.objects.stateful_set.replicas = 2;
+                snapshot.target_workload_mut().replicas = 2;
                 snapshot.members.remove(&Ordinal::new(2));
             },
         },
@@ -519,7 +519,7 @@ fn nodes_of(snapshot: &mut Snapshot) -> &mut Vec<crate::model::kubernetes::Node>
 }
 
 pub(super) fn scale_to_zero(snapshot: &mut Snapshot) {
-    snapshot.objects.stateful_set.replicas = 0;
+    snapshot.target_workload_mut().replicas = 0;
     snapshot.members.clear();
 }
 
@@ -577,8 +577,8 @@ pub(super) fn fail_node(snapshot: &mut Snapshot) {
 
 /// Starts a rollout in which the highest pod runs the new revision, and the others the old one.
 fn start_rollout(snapshot: &mut Snapshot, partition: u32) {
-    snapshot.objects.stateful_set.update_revision = "db-new".to_owned();
-    snapshot.objects.stateful_set.update_strategy = UpdateStrategy::RollingUpdate { partition };
+    snapshot.target_workload_mut().update_revision = "db-new".to_owned();
+    snapshot.target_workload_mut().update_strategy = UpdateStrategy::RollingUpdate { partition };
     pod_of(snapshot, 2).revision = Some("db-new".to_owned());
 }
 
@@ -697,8 +697,8 @@ fn a_process_stopped_by_a_signal_is_reported_even_after_a_timeout() {
 #[test]
 fn ordinals_are_counted_from_the_first_one() {
     let mut snapshot = healthy_replication();
-    snapshot.objects.stateful_set.start_ordinal = 1;
-    snapshot.objects.stateful_set.replicas = 3;
+    snapshot.target_workload_mut().start_ordinal = 1;
+    snapshot.target_workload_mut().replicas = 3;
     snapshot
         .members
         .insert(Ordinal::new(3), running_member(3, writable_server(3)));

@@ -99,8 +99,8 @@ fn apply_damage(snapshot: &mut Snapshot, kind: u32, ordinal: u32, why: &Why) {
         {
             crash_loop(snapshot, ordinal, "OOMKilled", 137);
         }
-        12 => snapshot.objects.stateful_set.replicas += 1,
-        13 => snapshot.objects.stateful_set.start_ordinal += 1,
+        12 => snapshot.target_workload_mut().replicas += 1,
+        13 => snapshot.target_workload_mut().start_ordinal += 1,
         14 => make_unresponsive(snapshot, ordinal),
         15 if member.pod.is_some() => member.pod.as_mut().unwrap().is_ready = false,
         _ => {}
@@ -127,9 +127,7 @@ proptest! {
         snapshot in damaged_snapshots(),
     ) {
         let answer = compute_verdict(&snapshot);
-        let unknown: Vec<String> = snapshot
-            .objects
-            .stateful_set
+        let unknown: Vec<String> = snapshot.target_workload()
             .desired_ordinals()
             .filter(|ordinal| snapshot.members.get(ordinal).is_none_or(|member| member.server.as_result().is_err()))
             .map(|ordinal| snapshot.pod_name(ordinal))

@@ -67,8 +67,7 @@ fn add_failed_start(snapshot: &mut Snapshot, ordinal: u32, cause: Option<LoggedF
         logged_by_pod: None,
     };
     let container = snapshot
-        .objects
-        .stateful_set
+        .target_workload()
         .pod_layout
         .server_container
         .clone();

@@ -67,15 +67,14 @@ pub(super) fn storage_cases() -> Vec<RuleCase> {
             rule: &rule::LOST_WITH_POD,
             base,
             trigger: |snapshot| {
-                snapshot.objects.stateful_set.pod_layout.mounts[0].source = VolumeSource::EmptyDir;
+                snapshot.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::EmptyDir;
             },
             near_miss: |snapshot| {
-                let mut scratch = snapshot.objects.stateful_set.pod_layout.mounts[0].clone();
+                let mut scratch = snapshot.target_workload().pod_layout.mounts[0].clone();
                 scratch.path = "/tmp".to_owned();
                 scratch.source = VolumeSource::EmptyDir;
                 snapshot
-                    .objects
-                    .stateful_set
+                    .target_workload_mut()
                     .pod_layout
                     .mounts
                     .push(scratch);
@@ -85,11 +84,11 @@ pub(super) fn storage_cases() -> Vec<RuleCase> {
             rule: &rule::CLAIMS_GO_WITH_SET,
             base,
             trigger: |snapshot| {
-                snapshot.objects.stateful_set.deletes_claims_when_deleted = true;
-                snapshot.objects.stateful_set.deletion_timestamp = Some(time_at(-5));
+                snapshot.target_workload_mut().deletes_claims_when_deleted = true;
+                snapshot.target_workload_mut().deletion_timestamp = Some(time_at(-5));
             },
             near_miss: |snapshot| {
-                snapshot.objects.stateful_set.deletion_timestamp = Some(time_at(-5));
+                snapshot.target_workload_mut().deletion_timestamp = Some(time_at(-5));
             },
         },
         RuleCase {

@@ -46,12 +46,16 @@ fn file_system(path: &str, percent: u64) -> FileSystemUsage {
 /// Moves the binary logs to a PVC that is mounted inside the data directory.
 fn add_log_volume(snapshot: &mut Snapshot, ordinal: u32, percent: u64) {
     let path = "/var/lib/mysql/logs";
-    snapshot.objects.stateful_set.pod_layout.mounts.push(Mount {
-        path: path.to_owned(),
-        volume: "logs".to_owned(),
-        source: VolumeSource::Claim,
-        shared_pvc_name: None,
-    });
+    snapshot
+        .target_workload_mut()
+        .pod_layout
+        .mounts
+        .push(Mount {
+            path: path.to_owned(),
+            volume: "logs".to_owned(),
+            source: VolumeSource::Claim,
+            shared_pvc_name: None,
+        });
     let folders = &mut server_report_mut(snapshot, ordinal).folders;
     folders.insert(FolderContents::BinaryLogs, "./logs/".to_owned());
 

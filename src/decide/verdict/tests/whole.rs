@@ -139,7 +139,7 @@ fn exit_codes_are_worst_first() {
 
     assert_eq!(
         exit_after(
-            &|snapshot| snapshot.objects.stateful_set.generation = 2,
+            &|snapshot| snapshot.target_workload_mut().generation = 2,
             error
         ),
         Exit::Ok,
@@ -147,7 +147,7 @@ fn exit_codes_are_worst_first() {
     );
     assert_eq!(
         exit_after(
-            &|snapshot| snapshot.objects.stateful_set.generation = 2,
+            &|snapshot| snapshot.target_workload_mut().generation = 2,
             Some(Severity::Warning)
         ),
         Exit::Unhealthy

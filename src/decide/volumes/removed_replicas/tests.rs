@@ -6,7 +6,7 @@ use crate::model::testing::{gtid_variables, healthy_replication, server_report_m
 fn scaled_in(mut snapshot: Snapshot) -> Snapshot {
     let harmless = replicas_without_own_data(&snapshot);
     snapshot.members.remove(&Ordinal::new(2));
-    snapshot.objects.stateful_set.replicas = 2;
+    snapshot.target_workload_mut().replicas = 2;
     snapshot.objects.removed_replicas =
         Vec::from_iter(record_removed_replicas(&snapshot, &harmless));
     snapshot
@@ -40,7 +40,7 @@ fn the_record_does_not_outlast_what_it_saw() {
     type Change = fn(&mut Snapshot);
     let changes: [(&str, Change); 4] = [
         ("scaled since", |snapshot| {
-            snapshot.objects.stateful_set.generation += 1;
+            snapshot.target_workload_mut().generation += 1;
         }),
         ("another PVC", |snapshot| {
             if let Fact::Known(claims) = &mut snapshot.objects.claims {

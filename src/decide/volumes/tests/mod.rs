@@ -132,7 +132,7 @@ fn a_pvc_belongs_to_a_cluster_by_template_by_label_or_only_by_its_name() {
 #[test]
 fn the_data_volume_is_reported_by_the_server_or_the_most_likely_one_in_the_template() {
     let mut snapshot = healthy_galera();
-    let set = &mut snapshot.objects.stateful_set;
+    let set = snapshot.target_workload_mut();
     let mount = |path: &str, volume: &str| Mount {
         path: path.to_owned(),
         volume: volume.to_owned(),
@@ -154,9 +154,9 @@ fn the_data_volume_is_reported_by_the_server_or_the_most_likely_one_in_the_templ
         Some("galera"),
         "the first mount is the most likely one"
     );
-    snapshot.objects.stateful_set.pod_layout.mounts[0].source = VolumeSource::EmptyDir;
+    snapshot.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::EmptyDir;
     assert_eq!(data_claim_template(&snapshot), Some("storage"));
-    snapshot.objects.stateful_set.claim_template_names.clear();
+    snapshot.target_workload_mut().claim_template_names.clear();
     assert_eq!(
         data_claim_template(&snapshot),
         None,
@@ -166,7 +166,7 @@ fn the_data_volume_is_reported_by_the_server_or_the_most_likely_one_in_the_templ
 
 /// A StatefulSet without claim templates: every pod mounts the PVC that the pod template names.
 fn with_named_claim(mut snapshot: Snapshot) -> Snapshot {
-    let set = &mut snapshot.objects.stateful_set;
+    let set = snapshot.target_workload_mut();
     set.claim_template_names.clear();
     let volume = set.pod_layout.mounts[0].volume.clone();
     set.pod_layout.shared_pvcs_by_volume = BTreeMap::from([(volume, "mysql-pv-claim".to_owned())]);
@@ -217,7 +217,7 @@ fn a_pvc_that_the_pod_template_names_is_listed_and_never_left_over() {
     );
 
     let mut stopped = alone.clone();
-    stopped.objects.stateful_set.replicas = 0;
+    stopped.target_workload_mut().replicas = 0;
     stopped.members.clear();
     assert!(
         matches!(list_entry_of(&stopped, &[]).2, VolumeVerdict::Keep(why) if why.contains("nowhere else"))
@@ -254,9 +254,9 @@ fn operator_cluster_with(
         name: "db".to_owned(),
         uid: view.uid.clone(),
     };
-    snapshot.objects.stateful_set.owner = Some(owner);
+    snapshot.target_workload_mut().owner = Some(owner);
     snapshot.objects.manager =
-        ClusterManager::detect(&snapshot.objects.stateful_set, Fact::Known(Some(view)));
+        ClusterManager::detect(snapshot.target_workload(), Fact::Known(Some(view)));
     snapshot
 }
 
@@ -270,15 +270,15 @@ fn no_volume_is_left_over_while_the_desired_members_do_not_run() {
     let changes: [(Change, Option<&str>); 4] = [
         (|_| {}, None),
         (
-            |snapshot| snapshot.objects.stateful_set.replicas = 0,
+            |snapshot| snapshot.target_workload_mut().replicas = 0,
             Some("MDB755"),
         ),
         (
-            |snapshot| snapshot.objects.stateful_set.generation += 1,
+            |snapshot| snapshot.target_workload_mut().generation += 1,
             Some("MDB755"),
         ),
         (
-            |snapshot| snapshot.objects.stateful_set.deletion_timestamp = Some(snapshot.taken_at),
+            |snapshot| snapshot.target_workload_mut().deletion_timestamp = Some(snapshot.taken_at),
             Some("MDB705"),
         ),
     ];
@@ -305,7 +305,7 @@ fn no_volume_is_left_over_while_the_desired_members_do_not_run() {
     let mut unread = operator_cluster_with(|_| {});
     let why = Why::Forbidden("get mariadbs".to_owned());
     unread.objects.manager =
-        ClusterManager::detect(&unread.objects.stateful_set, Fact::Unknown(why.clone()));
+        ClusterManager::detect(unread.target_workload(), Fact::Unknown(why.clone()));
     assert_eq!(
         stateful_set_refusal(&unread),
         Err(why),
@@ -522,7 +522,7 @@ fn volumes_of_removed_ordinals_are_left_over_and_read_only_if_no_pod_uses_them()
 
     // Its pod still exists, although the list of mounts is empty.
     let mut stays = healthy_galera();
-    stays.objects.stateful_set.replicas = 2;
+    stays.target_workload_mut().replicas = 2;
     let leftover_volumes = find_leftovers(&stays, &data_volumes(3), &known_mounts(&[]));
     assert!(
         matches!(decide_leftover(&leftover_volumes[0], None, &DataOnAllMembers::NotComparable(String::new()), &[]), LeftoverDecision::Keep { reason, .. } if reason.contains("db-2"))
@@ -532,7 +532,7 @@ fn volumes_of_removed_ordinals_are_left_over_and_read_only_if_no_pod_uses_them()
 #[test]
 fn the_loss_of_an_ordinal_has_the_name_of_its_data_pvc() {
     let mut snapshot = healthy_galera();
-    snapshot.objects.stateful_set.claim_template_names =
+    snapshot.target_workload_mut().claim_template_names =
         vec!["config".to_owned(), "data".to_owned()];
     let leftover_volumes = find_leftovers(
         &snapshot,
@@ -703,7 +703,7 @@ fn volumes_of_the_operator_are_expanded_but_not_those_of_a_stopped_cluster() {
     ));
 
     let mut down = healthy_galera();
-    down.objects.stateful_set.replicas = 0;
+    down.target_workload_mut().replicas = 0;
     assert!(
         matches!(decide_expansion(&down, &data_volumes(3), &[], &size), Ok(ExpansionDecision::Refuse(refusal)) if refusal.rule.code == "MDB761")
     );
@@ -965,7 +965,7 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
 #[test]
 fn a_pvc_for_other_files_is_not_judged_by_the_data_directory() {
     let mut snapshot = healthy_galera();
-    let set = &mut snapshot.objects.stateful_set;
+    let set = snapshot.target_workload_mut();
     set.claim_template_names = vec!["data".to_owned(), "dumps".to_owned()];
     set.pod_layout.mounts = [("data", "/var/lib/mysql"), ("dumps", "/dumps")]
         .map(|(volume, path)| Mount {

@@ -33,7 +33,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
         (
             "one claim for all",
             |snapshot| {
-                snapshot.objects.stateful_set.pod_layout.mounts[0].shared_pvc_name =
+                snapshot.target_workload_mut().pod_layout.mounts[0].shared_pvc_name =
                     Some("shared".to_owned());
             },
             "data directory: PersistentVolumeClaim shared",
@@ -42,7 +42,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
         (
             "a claim that is mounted elsewhere",
             |snapshot| {
-                snapshot.objects.stateful_set.pod_layout.mounts[0].path =
+                snapshot.target_workload_mut().pod_layout.mounts[0].path =
                     "/bitnami/mariadb".to_owned();
             },
             "data directory: no volume, but in the container, and deleted together with it",
@@ -51,7 +51,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
         (
             "a folder of an emptyDir inside of the claim",
             |snapshot| {
-                snapshot.objects.stateful_set.pod_layout.mounts.push(mount(
+                snapshot.target_workload_mut().pod_layout.mounts.push(mount(
                     "/var/lib/mysql/data",
                     "scratch",
                     VolumeSource::EmptyDir,
@@ -64,7 +64,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
         (
             "hostPath",
             |snapshot| {
-                snapshot.objects.stateful_set.pod_layout.mounts[0].source =
+                snapshot.target_workload_mut().pod_layout.mounts[0].source =
                     VolumeSource::HostPath("/srv/db".to_owned());
             },
             "data directory: folder /srv/db of its node (hostPath)",
@@ -73,7 +73,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
         (
             "a symbolic link into the claim",
             |snapshot| {
-                snapshot.objects.stateful_set.pod_layout.mounts[0].path = "/data/".to_owned();
+                snapshot.target_workload_mut().pod_layout.mounts[0].path = "/data/".to_owned();
                 member_files_mut(snapshot, 1).mount_path = Some("/data/".to_owned());
             },
             "data directory: PersistentVolumeClaim data-db-1",
@@ -88,7 +88,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
         (
             "redo log in memory, binary logs in the container",
             |snapshot| {
-                snapshot.objects.stateful_set.pod_layout.mounts.push(mount(
+                snapshot.target_workload_mut().pod_layout.mounts.push(mount(
                     "/redo",
                     "fast",
                     VolumeSource::EmptyDir,
@@ -116,7 +116,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
                     (member.server, member.data_dir) =
                         (Fact::Unknown(unresponsive()), Fact::Unknown(unresponsive()));
                 }
-                let mounts = &mut snapshot.objects.stateful_set.pod_layout.mounts;
+                let mounts = &mut snapshot.target_workload_mut().pod_layout.mounts;
                 mounts[0].source = VolumeSource::EmptyDir;
                 mounts.insert(0, mount("/etc/mysql/conf.d", "config", VolumeSource::Other));
             },
@@ -130,7 +130,7 @@ fn a_folder_is_stored_on_the_volume_that_is_mounted_there() {
                 let member = snapshot.members.get_mut(&Ordinal::new(1)).unwrap();
                 (member.server, member.data_dir) =
                     (Fact::Unknown(unresponsive()), Fact::Unknown(unresponsive()));
-                snapshot.objects.stateful_set.pod_layout.mounts[0].path = "/backup".to_owned();
+                snapshot.target_workload_mut().pod_layout.mounts[0].path = "/backup".to_owned();
             },
             "data directory: no volume, but in the container, and deleted together with it",
             true,

@@ -2,14 +2,14 @@ use super::*;
 use crate::model::kubernetes::ControllerRef;
 use crate::model::testing::{healthy_operator_view, test_stateful_set};
 
-fn set_owned_by(api_version: &str, uid: &str) -> StatefulSet {
+fn set_owned_by(api_version: &str, uid: &str) -> Workload {
     let owner = ControllerRef {
         api_version: api_version.into(),
         kind: "MariaDB".into(),
         name: "db".into(),
         uid: uid.into(),
     };
-    StatefulSet {
+    Workload {
         owner: Some(owner),
         ..test_stateful_set(3)
     }

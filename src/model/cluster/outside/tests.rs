@@ -1,7 +1,7 @@
 use super::*;
 
-fn workload(name: &str, role: WorkloadRole, service: &str, hosts: &str) -> Workload {
-    Workload {
+fn workload(name: &str, role: WorkloadRole, service: &str, hosts: &str) -> NamespaceWorkload {
+    NamespaceWorkload {
         name: name.to_owned(),
         role,
         service_name: service.to_owned(),
@@ -13,7 +13,7 @@ fn workload(name: &str, role: WorkloadRole, service: &str, hosts: &str) -> Workl
     }
 }
 
-fn server_set(name: &str, service: &str, hosts: &str) -> Workload {
+fn server_set(name: &str, service: &str, hosts: &str) -> NamespaceWorkload {
     workload(name, WorkloadRole::DatabaseServers, service, hosts)
 }
 
@@ -25,7 +25,7 @@ fn labels(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
 }
 
 /// The links of the StatefulSet `a` in one line. Each governing Service selects by `app`.
-fn describe_links(workloads: Vec<Workload>) -> String {
+fn describe_links(workloads: Vec<NamespaceWorkload>) -> String {
     let services = workloads.iter().map(|workload| Service {
         name: workload.service_name.clone(),
         selector: labels(&[("app", &workload.service_name)]),

@@ -1,10 +1,7 @@
 //! Makes one snapshot of the StatefulSets of a cluster.
 
-use std::collections::BTreeMap;
-
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
-use crate::model::names::Ordinal;
 
 impl Snapshot {
     /// Adds the members and objects of `peers`, which are snapshots of single StatefulSets.
@@ -18,15 +15,12 @@ impl Snapshot {
     }
 
     fn join_peer(&mut self, peer: Self) {
-        let own_name = self.target.name.clone();
-        let retarget = |ordinal: Ordinal| ordinal.retarget(&peer.target.name, &own_name);
-        self.members.extend(retarget_keys(peer.members, retarget));
-        self.last_start_outcomes
-            .extend(retarget_keys(peer.last_start_outcomes, retarget));
+        self.members.extend(peer.members);
+        self.last_start_outcomes.extend(peer.last_start_outcomes);
         self.testimonies.extend(peer.testimonies);
         self.failing_containers.extend(peer.failing_containers);
 
-        let (own, mut theirs) = (&mut self.objects, peer.objects);
+        let (own, theirs) = (&mut self.objects, peer.objects);
         add_missing(&mut own.claims, theirs.claims, |a, b| a.name == b.name);
         add_missing(&mut own.services, theirs.services, |a, b| a.name == b.name);
         add_missing(&mut own.nodes, theirs.nodes, |a, b| a.name == b.name);
@@ -41,7 +35,7 @@ impl Snapshot {
         let is_newer_promotion = own.last_promoted_member.is_none()
             || theirs.recorded_peers.promoted_at > own.recorded_peers.promoted_at;
         if let Some(promoted) = theirs.last_promoted_member.filter(|_| is_newer_promotion) {
-            own.last_promoted_member = Some(retarget(promoted));
+            own.last_promoted_member = Some(promoted);
             own.recorded_peers.promoted_at = theirs.recorded_peers.promoted_at;
         }
         if let (Fact::Known(own), Fact::Known(theirs)) =
@@ -51,43 +45,8 @@ impl Snapshot {
         }
 
         own.removed_replicas.extend(theirs.removed_replicas);
-        theirs.stateful_set.is_peer = true;
-        own.peer_sets.push(theirs.stateful_set);
+        own.workloads.add_peers(theirs.workloads);
     }
-
-    /// The same cluster with its StatefulSet `name` as the target. Any other name changes nothing.
-    #[must_use]
-    pub fn with_target(mut self, name: &str) -> Self {
-        let objects = &mut self.objects;
-        let Some(peer) = objects.peer_sets.iter_mut().find(|set| set.name == name) else {
-            return self;
-        };
-
-        std::mem::swap(peer, &mut objects.stateful_set);
-        (peer.is_peer, objects.stateful_set.is_peer) = (true, false);
-        objects.peer_sets.sort_by(|a, b| a.name.cmp(&b.name));
-
-        let old_name = std::mem::replace(&mut self.target.name, name.to_owned());
-        let retarget = |ordinal: Ordinal| ordinal.retarget(&old_name, name);
-        objects.last_promoted_member = objects.last_promoted_member.map(retarget);
-        self.members = retarget_keys(self.members, retarget);
-        self.last_start_outcomes = retarget_keys(self.last_start_outcomes, retarget);
-        self
-    }
-
-    /// The same cluster once for each of its peer StatefulSets, with that peer as the target.
-    pub fn with_each_peer_as_target(&self) -> impl Iterator<Item = Self> {
-        let peers = self.objects.peer_sets.iter();
-        peers.map(|peer| self.clone().with_target(&peer.name))
-    }
-}
-
-fn retarget_keys<T>(
-    by_ordinal: BTreeMap<Ordinal, T>,
-    retarget: impl Fn(Ordinal) -> Ordinal,
-) -> BTreeMap<Ordinal, T> {
-    let entries = by_ordinal.into_iter();
-    entries.map(|(key, value)| (retarget(key), value)).collect()
 }
 
 /// Adds the objects of `theirs` that `own` lacks. If either list is unknown, so is the result.

@@ -16,7 +16,7 @@ use super::server::Server;
 use super::snapshot::Snapshot;
 use super::topology::Topology;
 use crate::model::kubernetes::set_role::{REPLICA_WORDS, declares_source, is_meant_for_replicas};
-use crate::model::kubernetes::{POD_NAME_LABEL, StatefulSet};
+use crate::model::kubernetes::{POD_NAME_LABEL, Workload};
 use crate::model::names::Ordinal;
 
 /// The label in which Helm charts store the name of the release.
@@ -37,7 +37,7 @@ pub enum SpecRelation {
 
 impl SpecRelation {
     #[must_use]
-    pub fn between(one: &StatefulSet, other: &StatefulSet) -> Option<Self> {
+    pub fn between(one: &Workload, other: &Workload) -> Option<Self> {
         let is_named_by_role = are_named_by_role(one, other) || are_named_by_role(other, one);
         let releases = [one, other].map(|set| set.pod_layout.pod_labels.get(RELEASE_LABEL));
 
@@ -59,12 +59,12 @@ impl SpecRelation {
 
 /// Whether a StatefulSet can have peers. One that an operator controls is a cluster of its own.
 #[must_use]
-pub const fn may_have_peers(set: &StatefulSet) -> bool {
+pub const fn may_have_peers(set: &Workload) -> bool {
     set.owner.is_none()
 }
 
 #[must_use]
-pub fn could_be_peers(one: &StatefulSet, other: &StatefulSet) -> bool {
+pub fn could_be_peers(one: &Workload, other: &Workload) -> bool {
     may_have_peers(one)
         && may_have_peers(other)
         && one.namespace == other.namespace
@@ -72,7 +72,7 @@ pub fn could_be_peers(one: &StatefulSet, other: &StatefulSet) -> bool {
 }
 
 /// Whether `replicas` is named like `primary`, except for a word such as `secondary`.
-fn are_named_by_role(primary: &StatefulSet, replicas: &StatefulSet) -> bool {
+fn are_named_by_role(primary: &Workload, replicas: &Workload) -> bool {
     let without = |name: &str, role_words: &[&str]| {
         let words = name.split('-').filter(|word| !role_words.contains(word));
         words.collect::<Vec<_>>().join("-")
@@ -109,7 +109,7 @@ pub fn has_unidentified_partners(snapshot: &Snapshot) -> bool {
 /// replica of a Galera cluster is not a member of it.
 #[must_use]
 pub fn are_one_cluster(one: &Snapshot, other: &Snapshot) -> bool {
-    let sets = (&one.objects.stateful_set, &other.objects.stateful_set);
+    let sets = (one.target_workload(), other.target_workload());
     if !could_be_peers(sets.0, sets.1) {
         return false;
     }
@@ -166,7 +166,7 @@ fn lists_member_in_view(viewer: &Snapshot, other: &Snapshot) -> bool {
 /// to `source`. Server ids prove nothing here, because unrelated clusters often have the same.
 fn replicates_from(replicas: &Snapshot, source: &Snapshot) -> bool {
     let leads_to = |snapshot: &Snapshot, host: &str| {
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let selects_pods = |selector: &BTreeMap<String, String>| match selector.get(POD_NAME_LABEL)
         {
             Some(pod) => set.ordinal_of_pod(pod).is_some(),
@@ -208,7 +208,7 @@ fn take_peers(target: &Snapshot, candidates: &mut Vec<Snapshot>) -> Vec<Snapshot
 /// Joins the snapshots of single StatefulSets into those of clusters, sorted by name.
 #[must_use]
 pub fn group_into_clusters(mut snapshots: Vec<Snapshot>) -> Vec<Snapshot> {
-    snapshots.sort_by_cached_key(|it| naming_rank(&it.objects.stateful_set));
+    snapshots.sort_by_cached_key(|it| naming_rank(it.target_workload()));
 
     let mut clusters = Vec::new();
     while !snapshots.is_empty() {
@@ -223,8 +223,8 @@ pub fn group_into_clusters(mut snapshots: Vec<Snapshot>) -> Vec<Snapshot> {
 /// Reduces StatefulSets to one for each cluster, as far as their specs prove that they belong
 /// together.
 #[must_use]
-pub fn without_declared_peers(sets: &[StatefulSet]) -> Vec<&StatefulSet> {
-    let is_named_after = |set: &StatefulSet, other: &StatefulSet| {
+pub fn without_declared_peers(sets: &[Workload]) -> Vec<&Workload> {
+    let is_named_after = |set: &Workload, other: &Workload| {
         SpecRelation::between(set, other) == Some(SpecRelation::Declared)
             && naming_rank(other) < naming_rank(set)
     };
@@ -234,15 +234,15 @@ pub fn without_declared_peers(sets: &[StatefulSet]) -> Vec<&StatefulSet> {
 }
 
 /// A cluster is named after its StatefulSet with the lowest rank.
-fn naming_rank(set: &StatefulSet) -> (bool, String) {
+fn naming_rank(set: &Workload) -> (bool, String) {
     (is_meant_for_replicas(set), set.name.clone())
 }
 
 /// Whether the snapshot of a single StatefulSet has to be compared with the others of `sets`, which
 /// may be its peers.
 #[must_use]
-pub fn may_be_incomplete(snapshot: &Snapshot, sets: &[StatefulSet]) -> bool {
-    let own = &snapshot.objects.stateful_set;
+pub fn may_be_incomplete(snapshot: &Snapshot, sets: &[Workload]) -> bool {
+    let own = snapshot.target_workload();
     let mut neighbours = sets
         .iter()
         .filter(|set| could_be_peers(own, set))

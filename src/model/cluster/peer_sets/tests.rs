@@ -7,21 +7,21 @@ use crate::model::testing::{
     single_server_snapshot, split_into_sets, test_stateful_set,
 };
 
-fn set_named(name: &str) -> StatefulSet {
-    StatefulSet {
+fn set_named(name: &str) -> Workload {
+    Workload {
         name: name.to_owned(),
         service_name: name.to_owned(),
         ..test_stateful_set(1)
     }
 }
 
-fn with_release(mut set: StatefulSet, release: &str) -> StatefulSet {
+fn with_release(mut set: Workload, release: &str) -> Workload {
     let labels = &mut set.pod_layout.pod_labels;
     labels.insert(RELEASE_LABEL.to_owned(), release.to_owned());
     set
 }
 
-fn replicating_from(mut set: StatefulSet, host: &str) -> StatefulSet {
+fn replicating_from(mut set: Workload, host: &str) -> Workload {
     set.pod_layout.declared_source_host = Some(host.to_owned());
     set
 }
@@ -85,13 +85,13 @@ fn replicas_in_another_set_are_one_cluster_with_their_primary() {
         .collect();
     assert_eq!(pods, ["db-0", "other-0", "other-1"]);
 
-    let seen_from_replicas = cluster.clone().with_target("other");
-    let primary = ReplicationPrimary::Pod(Ordinal::in_peer_set("db", 0));
+    let seen_from_replicas = cluster.targeting("other").unwrap();
+    let primary = ReplicationPrimary::Pod(Ordinal::of("db", 0));
     assert_eq!(
         Topology::from_snapshot(&seen_from_replicas),
         Topology::Replication { primary }
     );
-    assert_eq!(seen_from_replicas.with_target("db"), *cluster);
+    assert_eq!(seen_from_replicas.targeting("db").unwrap(), *cluster);
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn galera_members_in_one_view_are_one_cluster() {
 #[test]
 fn a_replica_of_a_galera_cluster_is_not_a_member() {
     let [_, mut replicas] = split_into_sets(healthy_replication(), 1, "db-replica");
-    replicas.objects.stateful_set.service_name = "db".to_owned();
+    replicas.target_workload_mut().service_name = "db".to_owned();
     assert!(!are_one_cluster(&healthy_galera(), &replicas));
 }
 
@@ -124,7 +124,7 @@ fn a_replica_of_a_galera_cluster_is_not_a_member() {
 fn a_similar_name_counts_only_while_the_servers_do_not_contradict_it() {
     let mut two_servers = healthy_replication();
     two_servers.members.pop_last();
-    two_servers.objects.stateful_set.replicas = 2;
+    two_servers.target_workload_mut().replicas = 2;
     server_report_mut(&mut two_servers, 1).channels.clear();
     let [_, mut other] = split_into_sets(two_servers, 1, "db-replica");
     let mut primary = single_server_snapshot();

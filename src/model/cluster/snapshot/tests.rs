@@ -1,7 +1,5 @@
 use super::*;
-use crate::model::testing::{
-    healthy_galera, healthy_replication, recorded_galera, zero_uuid_galera,
-};
+use crate::model::testing::healthy_galera;
 
 #[test]
 fn a_host_is_a_pod_by_its_name_here_or_its_ip() {
@@ -29,18 +27,5 @@ fn a_host_is_a_pod_by_its_name_here_or_its_ip() {
         "db-01",
     ] {
         assert_eq!(snapshot.ordinal_for_host(host), None, "{host}");
-    }
-}
-
-#[test]
-fn a_snapshot_round_trips_through_json() {
-    for snapshot in [
-        healthy_galera(),
-        healthy_replication(),
-        zero_uuid_galera(),
-        recorded_galera(["killed-1s-n1", "-", "-"]),
-    ] {
-        let text = serde_json::to_string(&snapshot).unwrap();
-        assert_eq!(serde_json::from_str::<Snapshot>(&text).unwrap(), snapshot);
     }
 }

@@ -20,14 +20,14 @@ fn service(name: &str, component: &str) -> Service {
 /// The StatefulSet `db` for the primary, and `db-secondary` with one replica.
 fn two_sets() -> Snapshot {
     let mut snapshot = healthy_replication();
-    let primary = &mut snapshot.objects.stateful_set;
+    let primary = snapshot.target_workload_mut();
     primary.replicas = 1;
     primary.pod_layout.pod_labels = service("", "primary").selector;
 
     let mut secondary = primary.clone();
-    (secondary.name, secondary.is_peer) = ("db-secondary".to_owned(), true);
+    secondary.name = "db-secondary".to_owned();
     secondary.pod_layout.pod_labels = service("", "secondary").selector;
-    snapshot.objects.peer_sets = vec![secondary];
+    snapshot.peer_workloads_mut().push(secondary);
     snapshot
 }
 
@@ -49,7 +49,7 @@ fn only_the_service_of_the_primarys_stateful_set_names_a_pod() {
 fn a_service_moves_to_the_other_stateful_set_and_back_to_the_selector_of_its_chart() {
     let snapshot = two_sets();
     let original = service("db", "primary");
-    let secondary = Ordinal::in_peer_set("db-secondary", 0);
+    let secondary = Ordinal::of("db-secondary", 0);
 
     let moved = Service {
         selector: selector_for_pod(&snapshot, &original, secondary),

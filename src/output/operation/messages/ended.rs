@@ -148,7 +148,7 @@ impl OperationMessages<'_> {
     ) -> OperationReport {
         let name = &self.target.name;
         let verb = self.goal.command_name();
-        let pod = bootstrap_pod_name(name, bootstrap_node);
+        let pod = bootstrap_pod_name(bootstrap_node);
         let message = format!(
             "{pod} is bootstrapped, and is the only member of {name}. No Service selects it, except the one by which the members find \
              each other. Check its data, then resume: the others join, and clients reach each member as soon as it is Ready. The {verb} of \
@@ -199,7 +199,6 @@ fn is_operation_command(command: &NextCommand) -> bool {
 /// Returns a note for each pod whose container image differs from the one recorded in `before`. An
 /// image also counts as changed if it is a new one with the same name (safety B8).
 fn image_change_notes(before: &BTreeMap<String, String>, snapshot: &Snapshot) -> Vec<String> {
-    let container = &snapshot.objects.stateful_set.pod_layout.server_container;
     let pods = snapshot
         .members
         .values()
@@ -208,9 +207,9 @@ fn image_change_notes(before: &BTreeMap<String, String>, snapshot: &Snapshot) ->
     let containers = pods.filter_map(|pod| {
         Some((
             pod,
-            pod.containers
-                .iter()
-                .find(|pod_container| pod_container.name == *container)?,
+            pod.containers.iter().find(|pod_container| {
+                pod_container.name == snapshot.layout_of_pod(&pod.name).server_container
+            })?,
         ))
     });
     let changed = containers.filter_map(|(pod, pod_container)| {

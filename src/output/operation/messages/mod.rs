@@ -167,10 +167,8 @@ impl OperationMessages<'_> {
     /// The name of the pod that the operation is about, or else of the cluster.
     #[must_use]
     pub fn pod_or_cluster_name(&self) -> String {
-        self.ordinal.map_or_else(
-            || self.target.name.clone(),
-            |ordinal| ordinal.pod_name(&self.target.name),
-        )
+        self.ordinal
+            .map_or_else(|| self.target.name.clone(), |ordinal| ordinal.name())
     }
 
     fn command_text(&self) -> String {
@@ -186,9 +184,7 @@ impl OperationMessages<'_> {
     /// Builds the output of `plan`. `responses` has the API server's response to each step.
     #[must_use]
     pub fn plan_output(&self, plan: &Plan, responses: Option<&[Option<String>]>) -> PlanOutput {
-        let pod = self
-            .ordinal
-            .map(|ordinal| ordinal.pod_name(&self.target.name));
+        let pod = self.ordinal.map(|ordinal| ordinal.name());
         PlanOutput {
             pod,
             ..PlanOutput::new(self.target, self.goal, plan, responses)

@@ -532,7 +532,7 @@ fn a_data_directory_on_no_volume_counts_as_unread() {
 fn a_cluster_without_members_elects_none() {
     let mut snapshot = killed_cluster();
     snapshot.members.clear();
-    snapshot.objects.stateful_set = test_stateful_set(0);
+    *snapshot.target_workload_mut() = test_stateful_set(0);
     assert_eq!(
         elect_bootstrap_node(&snapshot, &no_recoveries()).outcome,
         ElectionOutcome::Refused(vec![NoElectionReason::NoCompleteDirectory])

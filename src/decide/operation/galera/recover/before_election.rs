@@ -201,7 +201,7 @@ fn steps_before_election(
     progress: &BootstrapProgress,
     current_range: OrdinalRange,
 ) -> Vec<Step> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let mut steps = Vec::new();
     // mariadb-operator bootstraps its clusters itself.
     if progress.startup_test_result.is_none()
@@ -209,7 +209,7 @@ fn steps_before_election(
         && !manager::operator_handles_bootstrap(snapshot)
         && memo.volume_read_results.data_directories.is_empty()
     {
-        let first = Ordinal::new(memo.original_ordinal_range.start);
+        let first = memo.original_ordinal_range.first;
         steps.extend(trial_start::startup_test_step_if_required(
             snapshot,
             memo,

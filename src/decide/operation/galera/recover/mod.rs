@@ -231,7 +231,7 @@ pub fn decide_recovery(
         return Ok(decision);
     }
 
-    let current_range = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current_range = snapshot.ordinal_range();
     let Some(bootstrap_node) = progress.bootstrap_node else {
         return decide_before_election(snapshot, memo, progress, current_range);
     };

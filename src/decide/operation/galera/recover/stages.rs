@@ -39,7 +39,7 @@ pub fn other_recovery_stages(
             return None;
         }
 
-        let is_scaled_to_zero = snapshot.objects.stateful_set.replicas == 0;
+        let is_scaled_to_zero = snapshot.target_workload().replicas == 0;
         let request = RecoveryRequest {
             bootstrap_choice: None,
             member_count_from_user: member_count_from_claims(snapshot)
@@ -76,10 +76,7 @@ pub fn ensure_all_members_synced(snapshot: &Snapshot) -> Result<String, WaitReas
     let members: BTreeSet<Ordinal> = snapshot.desired_ordinals().collect();
     verify_component_allowing_external_members(snapshot, &members, component.state_uuid)?;
 
-    let names: Vec<&str> = snapshot
-        .stateful_sets()
-        .map(|set| set.name.as_str())
-        .collect();
+    let names: Vec<&str> = snapshot.workloads().map(|set| set.name.as_str()).collect();
     Ok(format!(
         "The cluster runs again: all {} members of {} are Synced.",
         members.len(),

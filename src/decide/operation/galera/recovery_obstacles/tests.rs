@@ -45,7 +45,7 @@ fn an_unobserved_outside_member_prevents_a_recovery() {
 fn data_of_a_newer_series_is_not_opened() {
     let with_data_version = |version: &'static str| {
         refusal_code(move |snapshot| {
-            snapshot.objects.stateful_set.pod_layout.image = "mariadb:10.11.18".to_owned();
+            snapshot.target_workload_mut().pod_layout.image = "mariadb:10.11.18".to_owned();
             let Fact::Known(disk) =
                 &mut snapshot.members.get_mut(&Ordinal::new(2)).unwrap().data_dir
             else {

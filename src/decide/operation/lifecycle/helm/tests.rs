@@ -16,7 +16,7 @@ fn the_tag_is_named_only_if_nothing_else_of_the_image_changes() {
 
 #[test]
 fn each_chart_has_its_own_value_for_the_number_of_pods() {
-    let mut layout = healthy_galera().objects.stateful_set.pod_layout;
+    let mut layout = healthy_galera().target_workload().pod_layout.clone();
     layout.galera_indicators = vec!["env: MARIADB_GALERA_CLUSTER".to_owned()];
     assert_eq!(replicas_value(&layout, 5), "galera.replicaCount to 5");
 

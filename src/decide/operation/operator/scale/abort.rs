@@ -14,7 +14,6 @@ use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
-use crate::model::names::Ordinal;
 use crate::model::operator::MariaDbObject;
 
 use super::{
@@ -36,7 +35,7 @@ pub fn plan_operator_scale_abort(
         return wait;
     }
 
-    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current = snapshot.ordinal_range();
     let original = memo.original_ordinal_range;
     let requested = view.spec.replicas;
 
@@ -97,7 +96,7 @@ fn remove_added_replicas(
         return Decision::Refuse(suspended_operator_refusal(snapshot, view));
     }
 
-    let newest = Ordinal::new(current.end() - 1);
+    let newest = current.nth(current.replicas - 1);
     if let Some(refusal) =
         checks::operator_scale_in_refusal(snapshot, view, current, current.replicas - 1)
     {
@@ -119,7 +118,7 @@ fn remove_added_replicas(
     let steps = (memo.original_ordinal_range.replicas..current.replicas)
         .rev()
         .map(|remaining| {
-            let pod = snapshot.pod_name(Ordinal::new(current.start + remaining));
+            let pod = snapshot.pod_name(current.nth(remaining));
             let action = Action::SetOperatorReplicaCount {
                 from: remaining + 1,
                 to: remaining,
@@ -177,7 +176,7 @@ pub fn cancel_unapplied_scale_step(
     scale: &OperatorScale,
 ) -> Option<Step> {
     let view = manager::mariadb_object(snapshot)?;
-    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current = snapshot.ordinal_range();
     if !scale.written_replica_counts.contains(&view.spec.replicas) {
         return None;
     }

@@ -102,7 +102,7 @@ fn refuse_if_new_ordinals_have_pvcs(
     current: OrdinalRange,
     replicas: u32,
 ) -> Result<Option<Refusal>, Why> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let new_ordinals = current.end()..current.with_replicas(replicas).end();
     let claims = snapshot
         .objects
@@ -164,7 +164,7 @@ pub fn operator_scale_in_refusal(
         let summary = format!(
             "{pod} is the primary of {name}, and would be removed: make another server the primary first"
         );
-        let remaining_pod = snapshot.pod_name(Ordinal::new(current.start));
+        let remaining_pod = snapshot.pod_name(current.first);
         return Some(
             Refusal::new(&rules::SERVER_NEEDED, summary)
                 .suggest_plugin_command(&format!("switchover {name} --to {remaining_pod}")),

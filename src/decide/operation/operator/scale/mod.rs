@@ -47,7 +47,6 @@ use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
-use crate::model::names::Ordinal;
 use crate::model::operator::MariaDbObject;
 
 /// How long to wait while mariadb-operator is busy, for example with a rollout or a switchover, or
@@ -94,7 +93,7 @@ impl Procedure for OperatorScale {
         mut reverted: OperationSummary,
     ) -> OperationSummary {
         let name = &snapshot.target.name;
-        let replicas = snapshot.objects.stateful_set.replicas;
+        let replicas = snapshot.target_workload().replicas;
         let original_replicas = memo.original_ordinal_range.replicas;
         if self.desired_replicas < original_replicas && replicas < original_replicas {
             reverted.message = format!(
@@ -183,7 +182,7 @@ pub fn begin_operator_scale(
     request: &ScaleRequest,
     snapshot: &Snapshot,
 ) -> Result<Option<BeginDecision<OperatorScale>>, Why> {
-    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current = snapshot.ordinal_range();
     manager::mariadb_object(snapshot)
         .map(|view| check_and_begin_scale(snapshot, view, request.replicas, current))
         .transpose()
@@ -329,7 +328,7 @@ fn decide_operator_scale(
         return Ok(wait);
     }
 
-    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current = snapshot.ordinal_range();
     let requested = view.spec.replicas;
     if let Some(reason) = scale
         .cancel_reason
@@ -490,7 +489,7 @@ fn decide_when_replica_counts_match(
     };
 
     if let Some(refusal) = refuse_pending_deletion_of_selected_pvcs(snapshot, |ordinal| {
-        snapshot.objects.stateful_set.includes_ordinal(ordinal)
+        snapshot.target_workload().includes_ordinal(ordinal)
     })? {
         return Ok(Decision::Refuse(refusal));
     }
@@ -589,7 +588,7 @@ fn plan_operator_scale_out(
     }
 
     let steps = (current.replicas..scale.desired_replicas).map(|replicas| {
-        let pod = snapshot.pod_name(Ordinal::new(current.start + replicas));
+        let pod = snapshot.pod_name(current.nth(replicas));
         let description = format!(
             "let mariadb-operator copy the data for {pod} and start it, and wait until it replicates from the primary, has caught up \
              and is read-only"
@@ -641,7 +640,7 @@ fn plan_operator_scale_in(
     }
 
     let steps = (scale.desired_replicas..current.replicas).rev().map(|remaining| {
-        let pod = snapshot.pod_name(Ordinal::new(current.start + remaining));
+        let pod = snapshot.pod_name(current.nth(remaining));
         let description = format!("let mariadb-operator remove {pod}, and wait until it is gone and the others are healthy");
         set_replicas_step(format!("remove {pod}"), description, remaining + 1, remaining)
     });
@@ -718,7 +717,7 @@ fn operator_scale_in_notes(
         snapshot,
         current.ordinals().skip(scale.desired_replicas as usize),
     );
-    let volumes = if snapshot.objects.stateful_set.deletes_claims_when_scaled {
+    let volumes = if snapshot.target_workload().deletes_claims_when_scaled {
         format!(
             "whenScaled is Delete: Kubernetes deletes the volumes of {removed} with their pods."
         )

@@ -32,7 +32,6 @@ use crate::decide::rules::operations as rules;
 use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject};
 
@@ -48,7 +47,7 @@ pub fn begin_suspended_scale(
     else {
         return Ok(None);
     };
-    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current = snapshot.ordinal_range();
     if let Some(decision) = decide_against_scale(snapshot, view, request.replicas, current) {
         return Ok(Some(decision));
     }
@@ -96,7 +95,7 @@ pub fn decide_suspended_scale(
     let replicas = scale.desired_replicas;
     let is_handed_back = !view.spec.is_suspended
         && view.spec.replicas == replicas
-        && snapshot.objects.stateful_set.replicas == replicas;
+        && snapshot.target_workload().replicas == replicas;
     if is_handed_back {
         let decision = wait_for_resumed_operator(snapshot, view, scale);
         return Ok(operator_settings::resume_operator_last(
@@ -187,7 +186,7 @@ fn add_operator_steps(snapshot: &Snapshot, view: &MariaDbObject, replicas: u32, 
     }
 
     if let Some(primary) = primary_to_remove(view, replicas) {
-        let to = Ordinal::new(0);
+        let to = snapshot.target_workload().ordinal(0);
         let pod = snapshot.pod_name(to);
         let description = format!(
             "let mariadb-operator point its Services to {pod}, because {} is removed",
@@ -230,9 +229,7 @@ fn restarts_members(view: &MariaDbObject) -> bool {
 }
 
 fn restarts_clause(snapshot: &Snapshot, view: &MariaDbObject, replicas: u32) -> Option<String> {
-    let members = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set)
-        .with_replicas(replicas)
-        .ordinals();
+    let members = snapshot.ordinal_range().with_replicas(replicas).ordinals();
     restarts_members(view).then(|| {
         format!(
             ", which restarts {} one at a time with the new list of members, and wait until all are Synced",
@@ -302,7 +299,7 @@ fn wait_for_resumed_operator(
 }
 
 fn describe_restarts(snapshot: &Snapshot) -> String {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let remaining = set.desired_ordinals().filter(|ordinal| {
         !member_pod(snapshot, *ordinal)
             .is_some_and(|pod| pod.is_ready && pod.revision.as_ref() == Some(&set.update_revision))

@@ -8,6 +8,7 @@ use crate::decide::operation::scale::ExistingVolumePolicy;
 use crate::decide::operation::testing::{self, NewOperation};
 use crate::model::fact::Fact;
 use crate::model::kubernetes::Claim;
+use crate::model::names::Ordinal;
 use crate::model::operator::{BackupKind, ClusterMode, OperatorBackup};
 use crate::model::testing::{
     bound_claim, healthy_replica_member, managing_operator_mut, noon, operator_condition,
@@ -65,7 +66,7 @@ fn claim_named(name: &str) -> Claim {
 /// (`replicas`).
 fn set_replicas(snapshot: &mut Snapshot, requested: u32, replicas: u32) {
     operator_view_mut(snapshot).spec.replicas = requested;
-    snapshot.objects.stateful_set.replicas = replicas;
+    snapshot.target_workload_mut().replicas = replicas;
     for ordinal in 3..replicas {
         snapshot
             .members

@@ -236,8 +236,7 @@ fn labels_of_other_clusters_and_of_the_whole_set_are_not_moved() {
 
     let mut label_of_whole_set = cluster_with_selector("role", "primary");
     label_of_whole_set
-        .objects
-        .stateful_set
+        .target_workload_mut()
         .selector
         .insert("role".to_owned(), "primary".to_owned());
 

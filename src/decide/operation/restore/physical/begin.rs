@@ -113,7 +113,7 @@ fn collect_restore_target(
         return Err(PhysicalRestoreObstacle::PeerStatefulSet(peer.clone()));
     }
 
-    let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+    let current = snapshot.ordinal_range();
     // mariadb-operator scales the StatefulSet to 0 for a recovery of its own.
     let known_sizes = [
         Some(current.replicas),
@@ -172,10 +172,7 @@ fn collect_restore_target(
     let serving_primary = choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)
         .ok()
         .map(|choice| choice.ordinal);
-    let datadir = snapshot
-        .server_folders(Ordinal::new(range.start))
-        .swap_remove(0)
-        .path;
+    let datadir = snapshot.server_folders(range.first).swap_remove(0).path;
 
     Ok(PhysicalRestoreTarget {
         range,
@@ -333,7 +330,7 @@ fn detect_is_galera_and_primary(
     snapshot: &Snapshot,
     range: OrdinalRange,
 ) -> Result<(bool, Option<Ordinal>), PhysicalRestoreObstacle> {
-    let only_member = (range.replicas == 1).then_some(Ordinal::new(range.start));
+    let only_member = (range.replicas == 1).then_some(range.first);
     match Topology::from_snapshot(snapshot) {
         Topology::Galera => {
             let groups = GaleraComponents::from_snapshot(snapshot);
@@ -362,8 +359,7 @@ fn detect_is_galera_and_primary(
         } => {
             let has_galera_signs = snapshot.members.is_empty()
                 && !snapshot
-                    .objects
-                    .stateful_set
+                    .target_workload()
                     .pod_layout
                     .galera_indicators
                     .is_empty();

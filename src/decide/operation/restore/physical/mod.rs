@@ -230,7 +230,7 @@ impl PhysicalRestore {
                 steps.extend(trial_start::startup_test_step_if_required(
                     snapshot,
                     memo,
-                    Ordinal::new(memo.original_ordinal_range.start),
+                    memo.original_ordinal_range.first,
                     std::iter::empty(),
                 ));
             }
@@ -270,7 +270,7 @@ impl PhysicalRestore {
             ));
         }
 
-        if snapshot.objects.stateful_set.deletes_claims_when_scaled {
+        if snapshot.target_workload().deletes_claims_when_scaled {
             steps.push(Step::set_pvc_retention_to_retain());
         }
 
@@ -282,7 +282,7 @@ impl PhysicalRestore {
     fn data_replacement_steps(&self, snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
         // After a change of the StatefulSet, servers may have run, and clients may have written.
         let is_current = memo.volume_read_results.generation_when_read
-            == Some(snapshot.objects.stateful_set.generation);
+            == Some(snapshot.target_workload().generation);
         let phase = if is_current {
             self.phase
         } else {
@@ -367,7 +367,7 @@ impl PhysicalRestore {
         let ordinal = self
             .roles
             .resolve_primary(snapshot)
-            .unwrap_or(Ordinal::new(memo.original_ordinal_range.start));
+            .unwrap_or(memo.original_ordinal_range.first);
         let events = self.step_for_action(
             "enable events",
             "enable the scheduled events of the backup on one server",
@@ -410,7 +410,7 @@ impl PhysicalRestore {
         let leftovers: Vec<&str> = claims
             .map(|claim| claim.name.as_str())
             .filter(|name| {
-                let ordinal = snapshot.objects.stateful_set.ordinal_of_claim(name);
+                let ordinal = snapshot.target_workload().ordinal_of_claim(name);
                 ordinal.is_some_and(|it| !self.volumes.data_pvc_names.contains_key(&it))
             })
             .collect();
@@ -554,7 +554,7 @@ impl Procedure for PhysicalRestore {
         }) {
             return Ok(Decision::Refuse(refusal));
         }
-        let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+        let current = snapshot.ordinal_range();
         if let Some(refusal) = self
             .roles
             .primary_changed_refusal(snapshot)
@@ -626,8 +626,7 @@ impl Procedure for PhysicalRestore {
         let is_restarting = started_steps
             .iter()
             .any(|step| step.action.old_and_new_ordinal_range().is_some())
-            && OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set)
-                == memo.original_ordinal_range;
+            && snapshot.ordinal_range() == memo.original_ordinal_range;
         if let Some(decision) = self
             .roles
             .decide_restart_during_abort(snapshot)

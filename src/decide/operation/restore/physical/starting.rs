@@ -115,7 +115,7 @@ impl RolesBeforeRestore {
         current: OrdinalRange,
     ) -> Vec<Step> {
         let bootstrap_node = BootstrapNode {
-            ordinal: Ordinal::new(memo.original_ordinal_range.start),
+            ordinal: memo.original_ordinal_range.first,
             state_uuid: self.new_state_uuid,
         };
         let description = format!(
@@ -148,7 +148,7 @@ impl RolesBeforeRestore {
         memo: &Memo,
         progress: &BootstrapProgress,
     ) -> Result<Decision, Why> {
-        let current = OrdinalRange::from_stateful_set(&snapshot.objects.stateful_set);
+        let current = snapshot.ordinal_range();
         let plan_whole_start = || {
             Decision::Done
                 .with_steps_appended(self.forecast_start_steps(snapshot, memo, progress, current))
@@ -262,8 +262,7 @@ impl RolesBeforeRestore {
             responding_server(snapshot, primary).filter(|server| server.channels.is_empty())?;
         let replicas = || {
             snapshot
-                .objects
-                .stateful_set
+                .target_workload()
                 .desired_ordinals()
                 .filter(|ordinal| *ordinal != primary)
         };
@@ -327,7 +326,7 @@ fn start_all_servers_step(memo: &Memo, current: OrdinalRange) -> Step {
 /// The final steps that restore the StatefulSet's original settings. They are planned as if
 /// `whenScaled` had already been changed to `Retain`.
 fn revert_stateful_set_settings_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
-    if snapshot.objects.stateful_set.deletes_claims_when_scaled {
+    if snapshot.target_workload().deletes_claims_when_scaled {
         vec![Step::restore_pvc_retention_policy()]
     } else {
         cleanup_steps(snapshot, memo)

@@ -91,8 +91,7 @@ fn without_a_server_the_confirmed_plan_covers_the_kind_that_the_files_show() {
                 (Fact::Unknown(down.clone()), Fact::Unknown(down.clone()));
         }
         snapshot
-            .objects
-            .stateful_set
+            .target_workload_mut()
             .pod_layout
             .galera_indicators
             .clear();
@@ -105,13 +104,13 @@ fn without_a_server_the_confirmed_plan_covers_the_kind_that_the_files_show() {
         };
 
         snapshot.members.clear();
-        snapshot.objects.stateful_set.replicas = 0;
+        snapshot.target_workload_mut().replicas = 0;
         (
             memo.expected_ordinal_ranges,
             memo.volume_read_results.generation_when_read,
         ) = (
             vec![memo.original_ordinal_range.with_replicas(0)],
-            Some(snapshot.objects.stateful_set.generation),
+            Some(snapshot.target_workload().generation),
         );
         restore.record_state_files(&files);
         assert_eq!(restore.is_galera(), is_galera);
@@ -138,7 +137,7 @@ fn without_a_server_the_confirmed_plan_covers_the_kind_that_the_files_show() {
 fn data_on_which_servers_may_have_run_since_is_archived_again_under_another_name() {
     let mut snapshot = healthy_replication();
     let (mut memo, mut restore) = try_begin_restore(&snapshot).unwrap();
-    snapshot.objects.stateful_set.replicas = 0;
+    snapshot.target_workload_mut().replicas = 0;
     memo.expected_ordinal_ranges = vec![memo.original_ordinal_range.with_replicas(0)];
     (
         restore.phase,
@@ -147,7 +146,7 @@ fn data_on_which_servers_may_have_run_since_is_archived_again_under_another_name
     ) = (
         PhysicalRestorePhase::OldDataArchived,
         1,
-        Some(snapshot.objects.stateful_set.generation),
+        Some(snapshot.target_workload().generation),
     );
     snapshot
         .members
@@ -165,8 +164,8 @@ fn data_on_which_servers_may_have_run_since_is_archived_again_under_another_name
         "replace the data"
     );
 
-    snapshot.objects.stateful_set.generation += 2;
-    snapshot.objects.stateful_set.observed_generation += 2;
+    snapshot.target_workload_mut().generation += 2;
+    snapshot.target_workload_mut().observed_generation += 2;
     let archive = PhysicalRestoreAction::ArchiveOldData {
         file: "data-2".to_owned(),
     };
@@ -192,7 +191,8 @@ fn servers_that_would_not_work_with_the_files_are_refused() {
             .contains("may serve clients")
     );
     assert!(
-        refusal_after(|snapshot| snapshot.objects.stateful_set.replicas = 0).contains("--replicas")
+        refusal_after(|snapshot| snapshot.target_workload_mut().replicas = 0)
+            .contains("--replicas")
     );
     assert!(
         refusal_after(|snapshot| server_report_mut(snapshot, 0).has_case_insensitive_names = true)

@@ -41,7 +41,7 @@ fn a_new_pod_gets_the_labels_that_were_added_to_the_old_one() {
         (1, "", "role=primary", "", ""),
     ] {
         let mut snapshot = healthy_replication();
-        snapshot.objects.stateful_set.pod_layout.pod_labels = parse_labels(template);
+        snapshot.target_workload_mut().pod_layout.pod_labels = parse_labels(template);
         snapshot.objects.services = Fact::Known(vec![Service {
             selector: parse_labels("writer=yes"),
             ..Service::default()

@@ -2,10 +2,12 @@ use super::*;
 use crate::decide::evidence::wait_reason::WaitReason;
 use crate::model::testing::{healthy_replication, member_files_mut, server_report_mut};
 
-const TOPOLOGY: ExpectedTopology = ExpectedTopology::Replication {
-    primary: Ordinal::new(0),
-    was_writable: true,
-};
+fn topology() -> ExpectedTopology {
+    ExpectedTopology::Replication {
+        primary: Ordinal::new(0),
+        was_writable: true,
+    }
+}
 
 /// A cluster with the primary db-0 and two replicas, with their `read_only` now and after a
 /// restart.
@@ -19,9 +21,9 @@ fn cluster_with_replicas(read_only: bool, starts_read_only: bool) -> Snapshot {
 }
 
 fn correction(before: &Snapshot, restarted: &Snapshot) -> Option<String> {
-    let step = WritableReplicas::from_snapshot(before, TOPOLOGY).correction_step(
+    let step = WritableReplicas::from_snapshot(before, topology()).correction_step(
         restarted,
-        TOPOLOGY,
+        topology(),
         |_| true,
     );
     step.map(|step| step.id)
@@ -29,8 +31,8 @@ fn correction(before: &Snapshot, restarted: &Snapshot) -> Option<String> {
 
 fn notes(snapshot: &Snapshot) -> String {
     let all: Vec<Ordinal> = snapshot.members.keys().copied().collect();
-    WritableReplicas::from_snapshot(snapshot, TOPOLOGY)
-        .plan_notes(snapshot, TOPOLOGY, &all)
+    WritableReplicas::from_snapshot(snapshot, topology())
+        .plan_notes(snapshot, topology(), &all)
         .concat()
 }
 
@@ -47,7 +49,8 @@ fn a_replica_that_was_read_only_is_made_so_after_its_restart() {
 
 #[test]
 fn replicas_that_are_writable_by_their_configuration_are_restarted_as_they_are() {
-    let verify_healthy = |snapshot: &Snapshot| TOPOLOGY.verify_healthy(snapshot, &BTreeSet::new());
+    let verify_healthy =
+        |snapshot: &Snapshot| topology().verify_healthy(snapshot, &BTreeSet::new());
     let snapshot = cluster_with_replicas(false, false);
     assert_eq!(verify_healthy(&snapshot), Ok(()));
     assert!(notes(&snapshot).contains("Clients must write to db-0 only"));

@@ -24,7 +24,6 @@ use crate::decide::rules::operations as rules;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::version::{Version, version_from_image_tag};
 
@@ -198,7 +197,7 @@ pub fn begin_upgrade(
     request: &UpgradeRequest,
     snapshot: &Snapshot,
 ) -> Result<BeginDecision<Upgrade>, Why> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let from = match ensure_partition_is_respected(snapshot) {
         Ok(from) => from,
         Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
@@ -208,7 +207,7 @@ pub fn begin_upgrade(
         Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
     };
 
-    let first = Ordinal::new(set.start_ordinal + to.partition);
+    let first = set.ordinal_range().nth(to.partition);
     let outdated = outdated_pods(snapshot, &to);
     if from.image == to.image && outdated.is_empty() && from.partition <= to.partition {
         let which_pods = if to.partition == 0 {
@@ -292,7 +291,7 @@ fn desired_rollout(
     snapshot: &Snapshot,
     from: &RolloutSettings,
 ) -> Result<RolloutSettings, Refusal> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let name = &set.name;
     let has_unfinished_rollout = snapshot
         .expected_members_of_target()
@@ -318,7 +317,7 @@ fn desired_rollout(
     }
 
     let lowest = request.partition.unwrap_or(set.start_ordinal);
-    if !set.includes_ordinal(Ordinal::new(lowest)) {
+    if !set.includes_ordinal(set.ordinal(lowest)) {
         let range = format!(
             "{} to {}",
             set.start_ordinal,
@@ -356,7 +355,7 @@ impl Procedure for Upgrade {
         _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
         let completion = OperationSummary::new(upgrade_completion_message(snapshot, self));
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         match self.to.partition.checked_sub(1) {
             None => match stages::next_stage_command(snapshot, self) {
                 Some(command) => completion.suggest_plugin_command(&command),
@@ -688,7 +687,7 @@ fn plan_upgrade_abort(
         return wait;
     }
 
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let outdated = pods_with_new_image(snapshot, upgrade);
     // Nothing was changed, so there is nothing to revert.
     if !begun_steps
@@ -736,7 +735,7 @@ fn halt_if_stateful_set_changed(
     memo: &Memo,
     upgrade: &Upgrade,
 ) -> Option<Decision> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let refuse = |summary: String, written: String, found: String| {
         let refusal = Refusal::new(&rules::CHANGED_OUTSIDE, summary);
         Some(Decision::Refuse(refusal.with_evidence([
@@ -745,7 +744,7 @@ fn halt_if_stateful_set_changed(
         ])))
     };
 
-    let current = OrdinalRange::from_stateful_set(set);
+    let current = set.ordinal_range();
     if !memo.expected_ordinal_ranges.contains(&current) {
         let summary = format!(
             "another client scaled {} during this operation; nothing was overwritten",
@@ -810,7 +809,7 @@ fn partition_change_after_timeout(
     snapshot: &Snapshot,
     upgrade: &Upgrade,
 ) -> Option<(RolloutSettings, RolloutSettings)> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let current = RolloutSettings::from_snapshot(snapshot)
         .filter(|current| upgrade.possibly_applied_rollout_settings.contains(current))?;
     let replaced_ordinals = set.desired_ordinals().filter(|ordinal| {
@@ -831,7 +830,7 @@ fn partition_change_after_timeout(
 
 #[must_use]
 pub fn upgrade_completion_message(snapshot: &Snapshot, upgrade: &Upgrade) -> String {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let versions: BTreeSet<String> = snapshot
         .expected_members_of_target()
         .filter(|(ordinal, _)| ordinal.number() >= set.start_ordinal + upgrade.to.partition)
@@ -843,7 +842,7 @@ pub fn upgrade_completion_message(snapshot: &Snapshot, upgrade: &Upgrade) -> Str
         return format!("Every pod of {} runs {image} ({versions}).", set.name);
     }
 
-    let first = snapshot.pod_name(Ordinal::new(set.start_ordinal + upgrade.to.partition));
+    let first = snapshot.pod_name(set.ordinal_range().nth(upgrade.to.partition));
     let kept_versions: BTreeSet<String> = snapshot
         .expected_members_of_target()
         .filter(|(ordinal, _)| ordinal.number() < set.start_ordinal + upgrade.to.partition)

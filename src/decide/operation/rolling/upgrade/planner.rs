@@ -191,7 +191,7 @@ impl UpgradePlanner<'_> {
             target,
             ..
         } = *self;
-        let set = &snapshot.objects.stateful_set;
+        let set = snapshot.target_workload();
         let Some(current) = RolloutSettings::from_snapshot(snapshot) else {
             return wait_decision("the update strategy was changed", CONVERGENCE_TIMEOUT);
         };
@@ -277,7 +277,7 @@ impl UpgradePlanner<'_> {
         broken: &BTreeSet<Ordinal>,
     ) -> Option<Decision> {
         let is_released = |ordinal: &&Ordinal| {
-            ordinal.number() >= self.snapshot.objects.stateful_set.start_ordinal + current.partition
+            ordinal.number() >= self.snapshot.target_workload().start_ordinal + current.partition
         };
         // Kubernetes might never replace a pod that does not start.
         let ordinal = self
@@ -309,7 +309,7 @@ impl UpgradePlanner<'_> {
             is_upgrade_not_rollback,
             ..
         } = *self;
-        let index = ordinal.number() - snapshot.objects.stateful_set.start_ordinal;
+        let index = ordinal.number() - snapshot.target_workload().start_ordinal;
 
         if index < partition {
             let step = replace_pod_step(
@@ -349,7 +349,7 @@ impl UpgradePlanner<'_> {
 
     /// The upgraded servers whose system tables still have the format of an older release series.
     fn servers_needing_table_upgrade(&self) -> impl Iterator<Item = Ordinal> {
-        let set = &self.snapshot.objects.stateful_set;
+        let set = self.snapshot.target_workload();
         set.desired_ordinals().filter(|ordinal| {
             self.is_upgrade_not_rollback
                 && needs_system_table_upgrade(self.snapshot, self.upgrade, *ordinal)
@@ -408,7 +408,7 @@ fn set_image_and_partition_step(
 }
 
 fn set_image_step(snapshot: &Snapshot, from: &RolloutSettings, to: &RolloutSettings) -> Step {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let partition_clause = if to.partition >= set.replicas {
         format!(
             "with the partition at {}, so that no pod is replaced yet",
@@ -475,8 +475,8 @@ fn replace_pod_step(
         "replace {pod} (partition {}), and wait {wait_condition}",
         to.partition
     );
-    let revision = Some(snapshot.objects.stateful_set.update_revision.clone())
-        .filter(|_| snapshot.objects.stateful_set.pod_layout.image == to.image);
+    let revision = Some(snapshot.target_workload().update_revision.clone())
+        .filter(|_| snapshot.target_workload().pod_layout.image == to.image);
     set_image_and_partition_step(
         replace_pod_step_id(snapshot, ordinal),
         description,
@@ -525,13 +525,11 @@ fn set_final_partition_step(
         format!(
             "leave the partition at {}: pods below {} stay as they are",
             to.partition,
-            snapshot.pod_name(Ordinal::new(
-                snapshot.objects.stateful_set.start_ordinal + to.partition
-            ))
+            snapshot.pod_name(snapshot.target_workload().ordinal_range().nth(to.partition))
         )
     };
 
-    let revision = Some(snapshot.objects.stateful_set.update_revision.clone());
+    let revision = Some(snapshot.target_workload().update_revision.clone());
     set_image_and_partition_step(
         "set the partition".to_owned(),
         description,

@@ -33,7 +33,7 @@ pub fn has_newest_pod_template(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
         .get(&ordinal)
         .and_then(|member| member.pod.as_ref());
     pod.is_some_and(|pod| {
-        pod.revision.as_ref() == Some(&snapshot.stateful_set_of(ordinal).update_revision)
+        pod.revision.as_ref() == Some(&snapshot.workload_of(ordinal).update_revision)
     })
 }
 
@@ -46,13 +46,13 @@ pub fn runs_image(snapshot: &Snapshot, ordinal: Ordinal, image: &str) -> bool {
 }
 
 pub fn template_image(snapshot: &Snapshot) -> &str {
-    &snapshot.objects.stateful_set.pod_layout.image
+    &snapshot.target_workload().pod_layout.image
 }
 
 /// The pods at or above the partition of `target` that still have to be replaced, the highest
 /// ordinal first.
 pub fn outdated_pods(snapshot: &Snapshot, target: &RolloutSettings) -> Vec<Ordinal> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let current_partition =
         RolloutSettings::from_snapshot(snapshot).map_or(0, |current| current.partition);
     let is_not_deleted = |pod: &&Pod| pod.deletion_timestamp.is_none();
@@ -94,7 +94,7 @@ pub fn pods_failing_to_start(snapshot: &Snapshot, outdated: &[Ordinal]) -> BTree
             .get(ordinal)
             .and_then(|member| member.pod.as_ref());
         pod.is_some_and(|pod| {
-            pod.revision.as_ref() != Some(&snapshot.objects.stateful_set.current_revision)
+            pod.revision.as_ref() != Some(&snapshot.target_workload().current_revision)
         })
     };
 
@@ -115,7 +115,7 @@ pub fn galera_provider_in_image(snapshot: &Snapshot) -> Option<String> {
         .filter_map(|(ordinal, _)| responding_server(snapshot, ordinal)?.galera.as_ref());
     let provider = galera.find_map(|galera| galera.provider_path.clone())?;
 
-    let mounts = &snapshot.objects.stateful_set.pod_layout.mounts;
+    let mounts = &snapshot.target_workload().pod_layout.mounts;
     let is_mounted = mounts
         .iter()
         .any(|mount| std::path::Path::new(&provider).starts_with(&mount.path));
@@ -128,7 +128,7 @@ pub fn pods_with_new_image(snapshot: &Snapshot, upgrade: &Upgrade) -> Vec<Ordina
         return Vec::new();
     }
 
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let mut replaced: Vec<Ordinal> = set
         .desired_ordinals()
         .filter(|ordinal| runs_image(snapshot, *ordinal, &upgrade.to.image))
@@ -147,7 +147,7 @@ pub fn initial_partition(
     broken: &BTreeSet<Ordinal>,
     target: &RolloutSettings,
 ) -> u32 {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let updated: Vec<Ordinal> = set
         .desired_ordinals()
         .filter(|ordinal| has_newest_pod_template(snapshot, *ordinal))
@@ -209,8 +209,7 @@ pub fn required_switchover_from_and_to(
     outdated: &[Ordinal],
 ) -> Option<(Ordinal, Ordinal)> {
     let lowest = snapshot
-        .objects
-        .stateful_set
+        .target_workload()
         .desired_ordinals()
         .next()
         .filter(|lowest| *lowest != primary)?;
@@ -221,8 +220,7 @@ pub fn required_switchover_from_and_to(
     let is_required = !manager::operator_manages_replication_roles(snapshot)
         && outdated.contains(&primary)
         && snapshot
-            .objects
-            .stateful_set
+            .target_workload()
             .desired_ordinals()
             .any(stays_older);
     is_required.then_some((primary, lowest))
@@ -236,7 +234,7 @@ pub fn unsafe_pod_replacement_refusal(
     broken: &BTreeSet<Ordinal>,
     target: &RolloutSettings,
 ) -> Option<Refusal> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let name = &set.name;
 
     // The other new pods would be replaced again, and the partition could not release them one at a
@@ -318,7 +316,7 @@ pub fn unsafe_pod_replacement_refusal(
 /// Refuses to continue if an upgraded pod cannot start, or runs a different version than the new
 /// image reported in its test before the upgrade.
 pub fn faulty_upgraded_pod_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let name = &set.name;
     let old_image = &upgrade.from.image;
     let replaced = || {
@@ -372,14 +370,14 @@ pub fn faulty_upgraded_pod_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Op
 
 /// Returns the notes that are shown to the user before they confirm an upgrade.
 pub fn upgrade_notes(snapshot: &Snapshot, upgrade: &Upgrade, outdated: &[Ordinal]) -> Vec<String> {
-    let set = &snapshot.objects.stateful_set;
+    let set = snapshot.target_workload();
     let mut notes = Vec::new();
     if outdated.is_empty() {
         return notes;
     }
 
     if upgrade.to.partition > 0 {
-        let lowest = snapshot.pod_name(Ordinal::new(set.start_ordinal + upgrade.to.partition));
+        let lowest = snapshot.pod_name(set.ordinal_range().nth(upgrade.to.partition));
         notes.push(format!(
             "The operation ends with {lowest}. Pods below it stay as they are until you run the command again with a lower --partition."
         ));

@@ -4,7 +4,7 @@
 
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
-use crate::model::kubernetes::StatefulSet;
+use crate::model::kubernetes::Workload;
 
 use super::pods::{has_newest_pod_template, runs_image};
 use super::{Upgrade, UpgradeRequest};
@@ -23,7 +23,7 @@ pub struct UpgradeStage {
 #[must_use]
 pub fn plan_upgrade_stages(request: &UpgradeRequest, snapshot: &Snapshot) -> Vec<UpgradeStage> {
     let sets = sets_in_upgrade_order(snapshot);
-    let stage = |set: &StatefulSet, image, partition| UpgradeStage {
+    let stage = |set: &Workload, image, partition| UpgradeStage {
         stateful_set: set.name.clone(),
         request: UpgradeRequest {
             image,
@@ -42,7 +42,7 @@ pub fn plan_upgrade_stages(request: &UpgradeRequest, snapshot: &Snapshot) -> Vec
         (is_unfinished || set.pod_layout.image != *image).then(|| (*set, Some(image.clone())))
     });
     let Some((first, image)) = pending.next() else {
-        let target = &snapshot.objects.stateful_set;
+        let target = snapshot.target_workload();
         return vec![stage(target, request.image.clone(), request.partition)];
     };
 
@@ -56,7 +56,7 @@ pub fn plan_upgrade_stages(request: &UpgradeRequest, snapshot: &Snapshot) -> Vec
     stages
 }
 
-fn sets_in_upgrade_order(snapshot: &Snapshot) -> Vec<&StatefulSet> {
+fn sets_in_upgrade_order(snapshot: &Snapshot) -> Vec<&Workload> {
     let primary = match Topology::from_snapshot(snapshot) {
         Topology::Replication {
             primary: ReplicationPrimary::Pod(primary),
@@ -65,21 +65,21 @@ fn sets_in_upgrade_order(snapshot: &Snapshot) -> Vec<&StatefulSet> {
     };
 
     let mut sets: Vec<_> = snapshot
-        .stateful_sets()
+        .workloads()
         .filter(|set| set.replicas > 0)
         .collect();
     sets.sort_by_key(|set| primary.is_some_and(|primary| set.owns_member(primary)));
     sets
 }
 
-fn has_unfinished_rollout(snapshot: &Snapshot, set: &StatefulSet) -> bool {
+fn has_unfinished_rollout(snapshot: &Snapshot, set: &Workload) -> bool {
     let mut ordinals = set.desired_ordinals();
     ordinals.any(|ordinal| !has_newest_pod_template(snapshot, ordinal))
 }
 
 /// The image by which an unfinished rollout in some StatefulSet replaces `old_image`.
 fn successor_image<'a>(snapshot: &'a Snapshot, old_image: &str) -> Option<&'a String> {
-    let replaces_image = |set: &&StatefulSet| {
+    let replaces_image = |set: &&Workload| {
         let mut ordinals = set.desired_ordinals();
         set.pod_layout.image != old_image
             && ordinals.any(|ordinal| {
@@ -87,14 +87,14 @@ fn successor_image<'a>(snapshot: &'a Snapshot, old_image: &str) -> Option<&'a St
                     && runs_image(snapshot, ordinal, old_image)
             })
     };
-    let set = snapshot.stateful_sets().find(replaces_image)?;
+    let set = snapshot.workloads().find(replaces_image)?;
     Some(&set.pod_layout.image)
 }
 
 /// The peers that still have the image which `upgrade` replaces.
 fn peers_with_old_image<'a>(snapshot: &'a Snapshot, upgrade: &Upgrade) -> Vec<&'a str> {
-    let has_old_image = |set: &&StatefulSet| {
-        set.is_peer
+    let has_old_image = |set: &&Workload| {
+        set.name != snapshot.target.name
             && set.pod_layout.image != upgrade.to.image
             && (set.pod_layout.image == upgrade.from.image
                 || upgrade.from.image == upgrade.to.image)

@@ -149,7 +149,7 @@ fn the_library_is_looked_for_in_the_image_unless_a_volume_holds_it() {
     let mut snapshot = healthy_galera();
     let path = "/usr/lib/galera/libgalera_smm.so";
     assert_eq!(galera_provider_in_image(&snapshot).as_deref(), Some(path));
-    snapshot.objects.stateful_set.pod_layout.mounts[0].path = "/usr/lib/galera".to_owned();
+    snapshot.target_workload_mut().pod_layout.mounts[0].path = "/usr/lib/galera".to_owned();
     assert_eq!(galera_provider_in_image(&snapshot), None);
     assert_eq!(galera_provider_in_image(&healthy_replication()), None);
 }
@@ -157,14 +157,14 @@ fn the_library_is_looked_for_in_the_image_unless_a_volume_holds_it() {
 #[test]
 fn other_containers_of_the_pods_are_named() {
     let mut snapshot = healthy_galera();
-    let image = snapshot.objects.stateful_set.pod_layout.image.clone();
+    let image = snapshot.target_workload().pod_layout.image.clone();
     let older = format!("{}:10.6", image.split(':').next().unwrap());
     let others = [
         ("backup", image.as_str()),
         ("dump", older.as_str()),
         ("proxy", "haproxy:3"),
     ];
-    snapshot.objects.stateful_set.pod_layout.other_images = others
+    snapshot.target_workload_mut().pod_layout.other_images = others
         .into_iter()
         .map(|(name, image)| (name.to_owned(), image.to_owned()))
         .collect();
@@ -233,9 +233,9 @@ fn only_a_complete_version_in_a_tag_counts() {
 /// A StatefulSet of which these pods have the newest revision.
 fn half_upgraded(updated: &[u32], partition: u32) -> Snapshot {
     let mut snapshot = healthy_galera();
-    snapshot.objects.stateful_set.update_revision = "db-new".into();
-    snapshot.objects.stateful_set.current_revision = "db-old".into();
-    snapshot.objects.stateful_set.update_strategy = UpdateStrategy::RollingUpdate { partition };
+    snapshot.target_workload_mut().update_revision = "db-new".into();
+    snapshot.target_workload_mut().current_revision = "db-old".into();
+    snapshot.target_workload_mut().update_strategy = UpdateStrategy::RollingUpdate { partition };
     for (ordinal, member) in &mut snapshot.members {
         let pod = member.pod.as_mut().unwrap();
         pod.revision = Some(
@@ -252,7 +252,7 @@ fn half_upgraded(updated: &[u32], partition: u32) -> Snapshot {
 
 #[test]
 fn the_highest_ordinal_comes_first_down_to_the_partition() {
-    let image = healthy_galera().objects.stateful_set.pod_layout.image;
+    let image = healthy_galera().target_workload().pod_layout.image.clone();
     for (updated, partition, expected) in [
         (&[][..], 0, &[2, 1, 0][..]),
         (&[2], 1, &[1]),
@@ -277,7 +277,7 @@ fn the_highest_ordinal_comes_first_down_to_the_partition() {
 /// back. In that case it still has to be replaced.
 #[test]
 fn a_pod_that_is_gone_or_about_to_go_is_due_if_it_comes_back_as_it_was() {
-    let image = healthy_galera().objects.stateful_set.pod_layout.image;
+    let image = healthy_galera().target_workload().pod_layout.image.clone();
     for (partition, expected) in [(3, &[2][..]), (2, &[])] {
         for gone in [true, false] {
             let mut snapshot = half_upgraded(&[], partition);
@@ -299,7 +299,7 @@ fn a_pod_that_is_gone_or_about_to_go_is_due_if_it_comes_back_as_it_was() {
 /// A pod that was released but not replaced is held back again. A replaced pod stays released.
 #[test]
 fn a_timeout_sets_the_partition_to_the_lowest_replaced_pod() {
-    let image = healthy_galera().objects.stateful_set.pod_layout.image;
+    let image = healthy_galera().target_workload().pod_layout.image.clone();
     for (updated, partition, expected) in [
         (&[2][..], 1, Some(2)),
         (&[2, 1], 1, None),
@@ -375,7 +375,7 @@ fn a_restarted_replica_that_the_operator_has_left_writable_is_made_read_only() {
         let mut view = healthy_operator_view();
         view.spec.primary_index = Some(Ordinal::new(index));
         snapshot.objects.manager =
-            ClusterManager::detect(&snapshot.objects.stateful_set, Fact::Known(Some(view)));
+            ClusterManager::detect(snapshot.target_workload(), Fact::Known(Some(view)));
         if let ClusterManager::Operator(operator) = &mut snapshot.objects.manager {
             operator.owns_stateful_set = true;
         }
@@ -443,7 +443,7 @@ fn the_plan_notes_what_an_upgrade_means_for_replicas() {
 #[test]
 fn the_partition_of_a_suggested_upgrade_is_an_ordinal() {
     let mut snapshot = healthy_replication();
-    snapshot.objects.stateful_set.start_ordinal = 1;
+    snapshot.target_workload_mut().start_ordinal = 1;
     let upgrade = upgrade_between(["11.8.5"; 3], "11.8.6");
     let planner = super::planner::UpgradePlanner {
         snapshot: &snapshot,

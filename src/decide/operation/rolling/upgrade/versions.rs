@@ -33,7 +33,7 @@ pub fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Optio
 
     let version = upgrade.target_version()?;
     let is_upgraded = |ordinal: &Ordinal| {
-        ordinal.number() >= snapshot.objects.stateful_set.start_ordinal + upgrade.to.partition
+        ordinal.number() >= snapshot.target_workload().start_ordinal + upgrade.to.partition
     };
     let members = upgrade
         .original_versions
@@ -67,7 +67,7 @@ pub fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Optio
 
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(*ordinal);
-    let lowest = snapshot.objects.stateful_set.start_ordinal + upgrade.to.partition;
+    let lowest = snapshot.target_workload().start_ordinal + upgrade.to.partition;
     let partition = if upgrade.to.partition == 0 {
         String::new()
     } else {
@@ -94,7 +94,7 @@ pub fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Optio
 /// A note about other containers in the pod template that use a different tag of the server's
 /// image. The upgrade does not change them, so their tools may not match the new server version.
 pub fn other_containers_note(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<String> {
-    let layout = &snapshot.objects.stateful_set.pod_layout;
+    let layout = &snapshot.target_workload().pod_layout;
     let is_other_tag = |image: &String| {
         *image != layout.image
             && *image != upgrade.to.image

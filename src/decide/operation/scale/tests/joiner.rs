@@ -8,7 +8,7 @@ use crate::model::testing::running_member;
 
 fn with_liveness_probe(command: &str) -> Snapshot {
     let mut snapshot = healthy_galera();
-    snapshot.objects.stateful_set.pod_layout.liveness_probe = Some(Probe {
+    snapshot.target_workload_mut().pod_layout.liveness_probe = Some(Probe {
         initial_delay_seconds: 25,
         period_seconds: 5,
         failure_threshold: 3,
@@ -22,7 +22,7 @@ fn during_sst(mut snapshot: Snapshot, members: u32) -> (Snapshot, Operation) {
     snapshot
         .members
         .retain(|ordinal, _| ordinal.number() < members);
-    snapshot.objects.stateful_set.replicas = members;
+    snapshot.target_workload_mut().replicas = members;
     claims_mut(&mut snapshot).truncate(members as usize);
     for ordinal in 0..members {
         galera_state_mut(&mut snapshot, ordinal)
@@ -38,7 +38,7 @@ fn during_sst(mut snapshot: Snapshot, members: u32) -> (Snapshot, Operation) {
     joiner.server = Fact::Unknown(Why::NotRunning("it receives an SST".to_owned()));
     joiner.pod.as_mut().unwrap().is_ready = false;
     snapshot.members.insert(Ordinal::new(members), joiner);
-    snapshot.objects.stateful_set.replicas += 1;
+    snapshot.target_workload_mut().replicas += 1;
 
     let mut row = galera_state_mut(&mut snapshot, 0).last_primary_view_members[0].clone();
     (row.uuid, row.name) = (Uuid::from_u128(77), format!("db-{members}"));
@@ -91,8 +91,7 @@ fn the_plan_warns_of_a_probe_that_does_not_expect_an_sst() {
 fn a_kill_by_the_probe_ends_the_wait() {
     let (mut snapshot, operation) = during_sst(with_liveness_probe("mariadb-admin status"), 3);
     let container = snapshot
-        .objects
-        .stateful_set
+        .target_workload()
         .pod_layout
         .server_container
         .clone();
@@ -142,7 +141,7 @@ fn an_abort_removes_the_joiner_without_waiting_for_its_sst() {
         Some(2)
     );
 
-    snapshot.objects.stateful_set.replicas = 2;
+    snapshot.target_workload_mut().replicas = 2;
     let ordinals = vec![Ordinal::new(2)];
     assert_eq!(
         begin_abort_step(&snapshot, &mut operation),
@@ -182,7 +181,7 @@ fn a_single_member_outweighs_the_joiner_while_that_is_removed() {
             .is_some()
     );
 
-    snapshot.objects.stateful_set.replicas = 1;
+    snapshot.target_workload_mut().replicas = 1;
     snapshot.members.remove(&Ordinal::new(1));
     let galera = galera_state_mut(&mut snapshot, 0);
     galera.last_primary_view_members.truncate(1);

@@ -206,14 +206,14 @@ fn one_of_two_members_is_removed_only_by_a_graceful_shutdown() {
 #[test]
 fn a_set_that_deletes_volumes_keeps_them_meanwhile() {
     let mut snapshot = healthy_galera();
-    snapshot.objects.stateful_set.deletes_claims_when_scaled = true;
+    snapshot.target_workload_mut().deletes_claims_when_scaled = true;
     let new_scale = try_begin_scale(&scale_to(2), &snapshot).unwrap();
     assert_eq!(
         step_ids(&next_plan(&snapshot, &new_scale).unwrap()),
         ["keep the volumes", "stop db-2", "restore whenScaled"]
     );
 
-    snapshot.objects.stateful_set.deletes_claims_when_scaled = false;
+    snapshot.target_workload_mut().deletes_claims_when_scaled = false;
     assert_eq!(
         step_ids(&next_plan(&snapshot, &new_scale).unwrap()),
         ["stop db-2", "restore whenScaled"]
@@ -223,10 +223,10 @@ fn a_set_that_deletes_volumes_keeps_them_meanwhile() {
     // deleted with it.
     let mut new_scale = new_scale;
     new_scale.expected_ordinal_ranges = vec![OrdinalRange {
-        start: 0,
+        first: Ordinal::new(0),
         replicas: 2,
     }];
-    snapshot.objects.stateful_set.replicas = 2;
+    snapshot.target_workload_mut().replicas = 2;
     snapshot
         .members
         .get_mut(&Ordinal::new(2))
@@ -246,8 +246,7 @@ fn a_set_that_deletes_volumes_keeps_them_meanwhile() {
         ["restore whenScaled"]
     );
     after_removal
-        .objects
-        .stateful_set
+        .target_workload_mut()
         .deletes_claims_when_scaled = true;
     assert_eq!(
         next_plan(&after_removal, &new_scale),
@@ -268,7 +267,7 @@ fn two_members() -> Snapshot {
     let mut snapshot = healthy_galera();
     let gone = galera_state_mut(&mut snapshot, 2).status.gcomm_uuid;
     snapshot.members.remove(&Ordinal::new(2));
-    snapshot.objects.stateful_set.replicas = 2;
+    snapshot.target_workload_mut().replicas = 2;
     for ordinal in 0..2 {
         galera_state_mut(&mut snapshot, ordinal)
             .last_primary_view_members
@@ -465,11 +464,11 @@ fn members_come_one_by_one() {
 
     // The range is longer, and the new member has no pod yet.
     let longer = OrdinalRange {
-        start: 0,
+        first: Ordinal::new(0),
         replicas: 4,
     };
     new_scale.expected_ordinal_ranges = vec![longer];
-    snapshot.objects.stateful_set.replicas = 4;
+    snapshot.target_workload_mut().replicas = 4;
     let server = Fact::Unknown(Why::NotRunning("no pod".to_owned()));
     let data_dir = Fact::Unknown(Why::NotRunning("no pod".to_owned()));
     snapshot.members.insert(
@@ -529,7 +528,7 @@ fn members_come_one_by_one() {
     assert_eq!(
         range_without_unscheduled_pod(&snapshot, &new_scale),
         Some(OrdinalRange {
-            start: 0,
+            first: Ordinal::new(0),
             replicas: 3
         })
     );
@@ -542,7 +541,7 @@ fn a_newcomer_that_never_joined_is_removed_by_an_abort() {
     let step = next_plan(&snapshot, &new_scale).unwrap().steps.remove(0);
     let mut operation = aborting_after(new_scale, &step);
 
-    snapshot.objects.stateful_set.replicas = 4;
+    snapshot.target_workload_mut().replicas = 4;
     let mut crashing_member = crate::model::testing::running_member(
         3,
         server_report_mut(&mut healthy_galera(), 2).clone(),

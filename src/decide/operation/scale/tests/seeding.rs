@@ -12,11 +12,10 @@ use crate::decide::operation::scale::claim_manifest::{
 };
 use crate::decide::operation::scale::seeding::delete_unused_claims_steps;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::testing::{healthy_replication, server_report_mut};
 
-fn stateful_set_json() -> Value {
+fn workload_json() -> Value {
     json!({"spec": {
         "selector": {"matchLabels": {"app": "db"}},
         "volumeClaimTemplates": [{
@@ -30,7 +29,7 @@ fn stateful_set_json() -> Value {
 fn a_claim_is_made_as_the_set_would_make_it_with_room_for_the_copy() {
     let example_claim = json!({"spec": {"resources": {"requests": {"storage": "8Gi"}}}});
     let manifest =
-        build_claim_manifest(&stateful_set_json(), "data", "db-3", &example_claim, "noon").unwrap();
+        build_claim_manifest(&workload_json(), "data", "db-3", &example_claim, "noon").unwrap();
     assert_eq!(manifest["metadata"]["name"], "data-db-3");
     assert_eq!(
         manifest["metadata"]["labels"],
@@ -44,11 +43,11 @@ fn a_claim_is_made_as_the_set_would_make_it_with_room_for_the_copy() {
     assert_eq!(manifest["spec"]["resources"]["requests"]["storage"], "8Gi");
 
     assert!(
-        build_claim_manifest(&stateful_set_json(), "data", "db-3", &json!({}), "noon").is_err(),
+        build_claim_manifest(&workload_json(), "data", "db-3", &json!({}), "noon").is_err(),
         "a size that is not known is no size"
     );
     assert!(
-        build_claim_manifest(&stateful_set_json(), "logs", "db-3", &example_claim, "noon").is_err()
+        build_claim_manifest(&workload_json(), "logs", "db-3", &example_claim, "noon").is_err()
     );
 }
 
@@ -58,10 +57,8 @@ fn a_scale_in_of_replicas_adds_none() {
     let mut new_scale = try_begin_scale(&scale_to(2), &snapshot).unwrap();
 
     // Another client has removed one more, and the user has resumed the operation.
-    snapshot.objects.stateful_set.replicas = 1;
-    new_scale.expected_ordinal_ranges = vec![OrdinalRange::from_stateful_set(
-        &snapshot.objects.stateful_set,
-    )];
+    snapshot.target_workload_mut().replicas = 1;
+    new_scale.expected_ordinal_ranges = vec![snapshot.ordinal_range()];
     snapshot.members.retain(|ordinal, _| ordinal.number() == 0);
     let refused = next_plan(&snapshot, &new_scale).unwrap_err();
     assert!(refused.starts_with("MDB749"), "{refused}");

@@ -43,14 +43,14 @@ fn leftover_volumes_are_read_before_anything_starts_on_them() {
     );
 
     let mut partial = with_leftover_volumes(healthy_galera());
-    let set = &mut partial.objects.stateful_set;
+    let set = partial.target_workload_mut();
     set.claim_template_names.push("binlog".to_owned());
     assert!(
         try_begin_scale(&scale_to_five_with(ExistingVolumePolicy::Reuse), &partial).is_ok(),
         "the server does not use it"
     );
 
-    let set = &mut partial.objects.stateful_set;
+    let set = partial.target_workload_mut();
     set.pod_layout.mounts.push(Mount {
         volume: "binlog".to_owned(),
         path: "/logs".to_owned(),

@@ -29,7 +29,7 @@ pub(super) enum ModeAtReturn {
 }
 
 pub(super) fn mode_at_return(snapshot: &Snapshot, from: Ordinal) -> ModeAtReturn {
-    let set = snapshot.stateful_set_of(from);
+    let set = snapshot.workload_of(from);
     let siblings = || set.desired_ordinals().filter(|other| *other != from);
     let own_option = starts_read_only(snapshot, from);
 
@@ -66,10 +66,7 @@ pub(super) fn old_primary_return_note(snapshot: &Snapshot, primary_move: &Primar
         ),
     };
 
-    let labels = &snapshot
-        .stateful_set_of(primary_move.from)
-        .pod_layout
-        .pod_labels;
+    let labels = &snapshot.layout_of(primary_move.from).pod_labels;
     let services = services_in_snapshot(snapshot).filter(|service| {
         let mut selector = service.selector.iter();
         !service.selector.is_empty()

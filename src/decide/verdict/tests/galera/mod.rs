@@ -203,9 +203,9 @@ pub(super) fn galera_cases() -> Vec<RuleCase> {
             trigger: |snapshot| {
                 pod_of(snapshot, 2).ip = None;
                 snapshot.members.remove(&Ordinal::new(2));
-                snapshot.objects.stateful_set.replicas = 2;
+                snapshot.target_workload_mut().replicas = 2;
             },
-            near_miss: |snapshot| snapshot.objects.stateful_set.replicas = 2,
+            near_miss: |snapshot| snapshot.target_workload_mut().replicas = 2,
         },
         RuleCase {
             rule: &rule::NO_QUORUM_MARGIN,
@@ -223,7 +223,7 @@ pub(super) fn galera_cases() -> Vec<RuleCase> {
             trigger: |snapshot| {
                 crash_last_member(snapshot);
                 snapshot.members.remove(&Ordinal::new(2));
-                snapshot.objects.stateful_set.replicas = 2;
+                snapshot.target_workload_mut().replicas = 2;
             },
             near_miss: crash_last_member,
         },
@@ -306,7 +306,7 @@ pub(super) fn galera_cases() -> Vec<RuleCase> {
             rule: &rule::BOOTSTRAP_IN_TEMPLATE,
             base: healthy_galera,
             trigger: |snapshot| {
-                snapshot.objects.stateful_set.pod_layout.bootstrap_settings =
+                snapshot.target_workload_mut().pod_layout.bootstrap_settings =
                     vec!["args: --wsrep-new-cluster".to_owned()];
             },
             near_miss: no_change,
@@ -466,7 +466,7 @@ pub(in crate::decide) fn remove_from_views(snapshot: &mut Snapshot, ordinal: u32
         let galera = server.galera.as_mut().unwrap();
         galera
             .last_primary_view_members
-            .retain(|row| row.name != Ordinal::new(ordinal).pod_name("db"));
+            .retain(|row| row.name != Ordinal::new(ordinal).name());
         galera.status.cluster_weight = Some(2);
     }
 }
@@ -535,7 +535,7 @@ fn set_sst_progress(snapshot: &mut Snapshot, percent: u64) {
     member_files_mut(snapshot, 0).sst_process = copying(TransferSide::Donor, Some("db-2.db"), 2000);
     member_files_mut(snapshot, 2).sst_process = copying(TransferSide::Joiner, None, 20 * percent);
     container_of(snapshot, 2).has_started = Some(false);
-    snapshot.objects.stateful_set.pod_layout.startup_probe = Some(sql_probe(60));
+    snapshot.target_workload_mut().pod_layout.startup_probe = Some(sql_probe(60));
 }
 
 /// A probe that runs SQL once a second, and allows this many failures.
@@ -565,7 +565,7 @@ fn set_gcache_range(snapshot: &mut Snapshot, last: u64, first: u64) {
 
 fn write_switch_by_script(snapshot: &mut Snapshot, script: ScriptedBootstrap) {
     member_files_mut(snapshot, 0).bootstrap_settings = vec!["file /made/first.cnf".to_owned()];
-    let layout = &mut snapshot.objects.stateful_set.pod_layout;
+    let layout = &mut snapshot.target_workload_mut().pod_layout;
     layout.start_scripts.inline_bootstrap = script;
     layout.mounts.push(Mount {
         path: "/made".to_owned(),

@@ -164,7 +164,7 @@ fn a_crashing_member_that_is_ahead_of_the_cluster_is_found_by_its_log() {
     };
 
     let mut snapshot = healthy_galera();
-    snapshot.objects.stateful_set.pod_management = PodManagement::Parallel;
+    snapshot.target_workload_mut().pod_management = PodManagement::Parallel;
     assert!(
         !commands_for(&mut snapshot).contains("Retain")
             && !commands_for(&mut snapshot).contains("delete pod"),
@@ -172,8 +172,8 @@ fn a_crashing_member_that_is_ahead_of_the_cluster_is_found_by_its_log() {
         commands_for(&mut snapshot)
     );
 
-    snapshot.objects.stateful_set.deletes_claims_when_scaled = true;
-    snapshot.objects.stateful_set.pod_management = PodManagement::OrderedReady;
+    snapshot.target_workload_mut().deletes_claims_when_scaled = true;
+    snapshot.target_workload_mut().pod_management = PodManagement::OrderedReady;
     let all = commands_for(&mut snapshot);
     let index_of = |words: &str| {
         all.find(words)
@@ -288,7 +288,7 @@ fn without_a_startup_probe_a_failing_liveness_probe_counts() {
 
     let mut snapshot = healthy_galera();
     set_sst_progress(&mut snapshot, 10);
-    let layout = &mut snapshot.objects.stateful_set.pod_layout;
+    let layout = &mut snapshot.target_workload_mut().pod_layout;
     layout.liveness_probe = layout.startup_probe.take();
     container_of(&mut snapshot, 2).has_started = Some(true);
     assert!(!is_reported(&snapshot));

@@ -21,7 +21,7 @@ fn managed_by_operator(mut snapshot: Snapshot, mode: ClusterMode) -> Snapshot {
     let mut view = healthy_operator_view();
     view.spec.mode = mode;
     snapshot.objects.manager =
-        ClusterManager::detect(&snapshot.objects.stateful_set, Fact::Known(Some(view)));
+        ClusterManager::detect(snapshot.target_workload(), Fact::Known(Some(view)));
     let operator = managing_operator_mut(&mut snapshot);
     operator.owns_stateful_set = true;
     operator.backups = Fact::Known(vec![nightly_backup()]);
@@ -178,8 +178,8 @@ fn hold_rollout(snapshot: &mut Snapshot, strategy: &str, age: i64) {
     operator_view_mut(snapshot).spec.update_strategy = Some(strategy.into());
     set_condition(snapshot, "Updated", false, "Updating", "Updating", age);
     set_condition(snapshot, "Ready", false, "Updating", "Updating", age);
-    snapshot.objects.stateful_set.update_revision = "db-new".into();
-    snapshot.objects.stateful_set.update_strategy = match strategy {
+    snapshot.target_workload_mut().update_revision = "db-new".into();
+    snapshot.target_workload_mut().update_strategy = match strategy {
         "RollingUpdate" => UpdateStrategy::RollingUpdate { partition: 2 },
         _ => UpdateStrategy::OnDelete,
     };
@@ -307,7 +307,7 @@ fn a_stateful_set_configured_for_galera_is_galera_if_no_server_responds() {
     let mut snapshot = healthy_galera();
     (0..3).for_each(|ordinal| crash_loop(&mut snapshot, ordinal, "Error", 1));
     assert!(!finding_codes(&snapshot).contains("MDB202"));
-    snapshot.objects.stateful_set.pod_layout.galera_indicators = vec!["port: 4567".into()];
+    snapshot.target_workload_mut().pod_layout.galera_indicators = vec!["port: 4567".into()];
     assert!(
         finding_codes(&snapshot).contains("MDB202"),
         "{:#?}",

@@ -22,7 +22,7 @@ fn stages(snapshot: &Snapshot, image: Option<&str>, partition: Option<u32>) -> V
 #[test]
 fn the_replicas_come_first_whichever_set_is_named() {
     for named in ["db", "db-replica"] {
-        let snapshot = replication_in_two_sets().with_target(named);
+        let snapshot = replication_in_two_sets().targeting(named).unwrap();
         assert_eq!(
             stages(&snapshot, Some("new"), None),
             ["db-replica --image new", "db --image new"]
@@ -37,10 +37,10 @@ fn the_replicas_come_first_whichever_set_is_named() {
 #[test]
 fn an_unfinished_rollout_of_an_image_continues_to_the_primary() {
     let mut snapshot = replication_in_two_sets();
-    snapshot.objects.peer_sets[0].update_revision = "next".to_owned();
+    snapshot.peer_workloads_mut()[0].update_revision = "next".to_owned();
     assert_eq!(stages(&snapshot, None, None), ["db-replica"]);
 
-    snapshot.objects.peer_sets[0].pod_layout.image = "new".to_owned();
+    snapshot.peer_workloads_mut()[0].pod_layout.image = "new".to_owned();
     assert_eq!(
         stages(&snapshot, None, Some(0)),
         ["db-replica --partition 0", "db --image new"]
@@ -49,7 +49,7 @@ fn an_unfinished_rollout_of_an_image_continues_to_the_primary() {
 
 #[test]
 fn a_set_that_has_the_image_is_skipped() {
-    let mut snapshot = replication_in_two_sets().with_target("db-replica");
-    snapshot.objects.stateful_set.pod_layout.image = "new".to_owned();
+    let mut snapshot = replication_in_two_sets().targeting("db-replica").unwrap();
+    snapshot.target_workload_mut().pod_layout.image = "new".to_owned();
     assert_eq!(stages(&snapshot, Some("new"), None), ["db --image new"]);
 }
