@@ -6,14 +6,14 @@ pub mod api {
     pub use crate::api::exec::{ExecOutcome, exec_command, exec_until_line};
     pub use crate::api::flags::ConnectionFlags;
     pub use crate::api::objects::{
-        ByNamespace, NamespaceScope, PodFilter, get_nodes, get_workload, is_event_about_set,
-        list_claims, list_endpoint_slices, list_events, list_nodes, list_pods, list_services,
-        list_stateful_sets,
+        ByNamespace, NamespaceScope, PodFilter, get_nodes, is_event_about_set, list_claims,
+        list_endpoint_slices, list_events, list_nodes, list_pods, list_services,
     };
     pub use crate::api::reachability::ApiReachability;
     pub use crate::api::script::SCRIPT_LOADER_ARGV;
     pub use crate::api::session::ExecSession;
     pub use crate::api::watch::Watcher;
+    pub use crate::api::workloads::{get_workload, list_stateful_sets};
     pub use crate::api::writes::{ChangeFailure, ResourceKind, create_object};
     pub use crate::api::{Api, PodRef};
 }

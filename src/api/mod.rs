@@ -22,7 +22,6 @@ use crate::model::names::Ordinal;
 pub mod backoff;
 pub mod client_pods;
 pub mod connect;
-pub mod deployments;
 pub mod disruption;
 pub mod exec;
 pub mod feed;
@@ -44,6 +43,7 @@ pub mod sql;
 pub mod transfer;
 pub mod volumes;
 pub mod watch;
+pub mod workloads;
 pub mod writes;
 
 mod channel;
@@ -104,7 +104,7 @@ impl PodRef {
         let set = snapshot.workload_of(ordinal);
         Self {
             namespace: set.namespace.clone(),
-            name: ordinal.name(),
+            name: snapshot.pod_name(ordinal),
             container: set.pod_layout.server_container.clone(),
         }
     }

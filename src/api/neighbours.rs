@@ -16,9 +16,8 @@ use crate::model::fact::{Fact, Why};
 use crate::model::galera::cluster_address::ClusterAddress;
 use crate::model::names::Target;
 
-use super::objects::{
-    NamespaceScope, get_workload_json, list_claims, list_objects, list_request, list_services,
-};
+use super::objects::{NamespaceScope, list_claims, list_objects, list_request, list_services};
+use super::workloads::get_workload_json;
 use super::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
 use super::{Api, raw};
 

@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::journal_summary::JOURNAL_LABEL;
 use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::WorkloadKind;
 use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Pod, Service, Workload};
 use crate::model::names::Ordinal;
 use crate::model::operator::{
@@ -72,16 +73,24 @@ pub type ByNamespace<T> = BTreeMap<String, Vec<T>>;
 pub struct OwnedPod {
     /// The uid of the controller in the pod's `ownerReferences`.
     pub controller_uid: Option<String>,
+    /// The name of the Deployment whose ReplicaSet controls the pod.
+    pub deployment: Option<String>,
     pub pod: Pod,
 }
 
 impl OwnedPod {
-    /// Returns the pod and its ordinal if `set` owns it. Ownership is checked by uid, because a pod
-    /// of that name may belong to an older StatefulSet, or have no owner.
+    /// Whether the pod is a member of a workload in its namespace. A pod with a fitting name may
+    /// belong to an older StatefulSet, and a Deployment keeps its evicted pods without counting them.
     #[must_use]
-    pub fn into_member_of(self, set: &Workload) -> Option<(Ordinal, Pod)> {
-        let ordinal = Ordinal::from_pod_name(&set.name, &self.pod.name)?;
-        (self.controller_uid.as_ref() == Some(&set.uid)).then_some((ordinal, self.pod))
+    pub fn belongs_to(&self, workload: &Workload) -> bool {
+        match workload.kind {
+            WorkloadKind::StatefulSet => self.controller_uid.as_ref() == Some(&workload.uid),
+            WorkloadKind::Deployment => {
+                self.deployment.as_ref() == Some(&workload.object_name)
+                    && !matches!(self.pod.phase.as_str(), "Failed" | "Succeeded")
+            }
+            WorkloadKind::Pod => self.pod.uid == workload.uid,
+        }
     }
 }
 
@@ -134,75 +143,6 @@ impl PodFilter<'_> {
             Self::AnyStatefulSet => POD_NAME_LABEL.to_owned(),
             Self::LabelSelector(selector) => (*selector).to_owned(),
         }
-    }
-}
-
-/// Reads a StatefulSet. Fails with `NotFound` if it does not exist or does not run MariaDB.
-pub async fn get_workload(api: &Api, namespace: &str, name: &str) -> Result<Workload, Failure> {
-    let api_request = ApiRequest {
-        name: Some(name),
-        ..stateful_set_request("get", NamespaceScope::Namespace(namespace))
-    };
-    let found: raw::RawWorkload =
-        api.get_object(&api_request)
-            .await
-            .map_err(|api_error| match api_error.kind {
-                FailureKind::NotFound => Failure::new(
-                    FailureKind::NotFound,
-                    format!("there is no StatefulSet {name} in namespace {namespace}"),
-                )
-                .with_hint("`kubectl mariadb status -A` shows every cluster you may see"),
-                _ => api_error.into(),
-            })?;
-
-    found.into_model().ok_or_else(|| {
-        Failure::new(FailureKind::NotFound, format!("the StatefulSet {name} in namespace {namespace} does not run MariaDB"))
-            .with_hint("no container of its pod template has a MariaDB image, starts mariadbd, or serves port 3306 from a data volume")
-    })
-}
-
-/// Reads the complete JSON of a StatefulSet, from which other objects such as helper pods are
-/// built.
-pub async fn get_workload_json(
-    api: &Api,
-    namespace: &str,
-    name: &str,
-) -> Result<serde_json::Value, Failure> {
-    let api_request = ApiRequest {
-        name: Some(name),
-        ..stateful_set_request("get", NamespaceScope::Namespace(namespace))
-    };
-    Ok(api.get_object(&api_request).await?)
-}
-
-/// Lists every StatefulSet that runs MariaDB, sorted by namespace and name.
-pub async fn list_stateful_sets(
-    api: &Api,
-    scope: NamespaceScope<'_>,
-    selector: Option<&str>,
-) -> Result<Vec<Workload>, Failure> {
-    let params = ListParams {
-        label_selector: selector.map(str::to_owned),
-        ..ListParams::default()
-    };
-    let found: Vec<raw::RawWorkload> =
-        list_objects(api, &stateful_set_request("list", scope), params).await?;
-
-    let mut sets: Vec<Workload> = found
-        .into_iter()
-        .filter_map(raw::RawWorkload::into_model)
-        .collect();
-    sets.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
-    Ok(sets)
-}
-
-const fn stateful_set_request<'a>(verb: &'static str, scope: NamespaceScope<'a>) -> ApiRequest<'a> {
-    ApiRequest {
-        verb,
-        api_group_path: "/apis/apps/v1",
-        resource: "statefulsets",
-        namespace: scope.namespace(),
-        name: None,
     }
 }
 
@@ -317,8 +257,17 @@ pub async fn list_events(api: &Api, scope: NamespaceScope<'_>) -> Fact<ByNamespa
 #[must_use]
 pub fn is_event_about_set(event: &Event, set: &Workload) -> bool {
     let name = event.involved_object.rsplit('/').next().unwrap_or_default();
-    name == set.name
-        || Ordinal::from_pod_name(&set.name, name).is_some()
+    name == set.object_name
+        || set.ordinal_of_pod(name).is_some()
+        || event
+            .involved_object
+            .strip_prefix("ReplicaSet/")
+            .is_some_and(|it| set.has_replica_set(it))
+        || set
+            .pod_layout
+            .shared_pvcs_by_volume
+            .values()
+            .any(|claim| claim == name)
         || set.ordinal_of_claim(name).is_some()
 }
 

@@ -138,7 +138,7 @@ async fn list_autoscalers(
 
 impl AutoscalerObjectRef {
     fn refers_to(&self, set: &str) -> bool {
-        matches!(self.kind.as_str(), "StatefulSet" | "MariaDB") && self.name == set
+        matches!(self.kind.as_str(), "StatefulSet" | "Deployment" | "MariaDB") && self.name == set
     }
 }
 

@@ -192,8 +192,12 @@ impl RawWorkload {
         let is_parallel = spec.pod_management_policy == "Parallel";
 
         Some(model::Workload {
+            kind: model::WorkloadKind::StatefulSet,
             owner: metadata.take_controller_reference(),
+            object_name: metadata.name.clone(),
             name: metadata.name,
+            overlapping_strategy: None,
+            is_paused: false,
             namespace: metadata.namespace,
             uid: metadata.uid,
             resource_version: metadata.resource_version,
@@ -574,6 +578,7 @@ impl RawEvent {
     }
 }
 
+pub(super) mod deployment;
 mod operator;
 mod pod;
 pub(super) use operator::{RawBackupJob, RawMariaDb, RawOperatorBackup};

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::failure::FailureKind;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
+use crate::model::kubernetes::WorkloadKind;
 use crate::model::operator::{BackupKind, MariaDbObject, OperatorApiGroup};
 
 use super::error::ApiError;
@@ -29,6 +30,7 @@ pub enum ResourceKind {
     CronJobs,
     ConfigMaps,
     StatefulSets,
+    Deployments,
     Claims,
     Services,
     VolumeSnapshots,
@@ -38,6 +40,16 @@ pub enum ResourceKind {
     Backups(OperatorApiGroup, BackupKind),
     /// `Restore` objects of mariadb-operator.
     Restores(OperatorApiGroup),
+}
+
+impl From<WorkloadKind> for ResourceKind {
+    fn from(kind: WorkloadKind) -> Self {
+        match kind {
+            WorkloadKind::StatefulSet => Self::StatefulSets,
+            WorkloadKind::Deployment => Self::Deployments,
+            WorkloadKind::Pod => Self::Pods,
+        }
+    }
 }
 
 impl ResourceKind {
@@ -53,6 +65,7 @@ impl ResourceKind {
             Self::CronJobs => ("/apis/batch/v1", "cronjobs"),
             Self::ConfigMaps => ("/api/v1", "configmaps"),
             Self::StatefulSets => ("/apis/apps/v1", "statefulsets"),
+            Self::Deployments => ("/apis/apps/v1", "deployments"),
             Self::Claims => ("/api/v1", "persistentvolumeclaims"),
             Self::Services => ("/api/v1", "services"),
             Self::VolumeSnapshots => ("/apis/snapshot.storage.k8s.io/v1", "volumesnapshots"),

@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::helper::HelperRunner;
 use super::in_pod::{PodScriptError, build_plain_script, run_script};
-use crate::api::objects::get_workload_json;
 use crate::api::sql::connection::SqlConnection;
+use crate::api::workloads::get_workload_json;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::decide::binlog_purge::{LogAccess, LogsByMember, ServerPurge, log_access};

@@ -36,7 +36,7 @@ pub enum BinlogVerb {
 #[derive(Args, Clone, Debug)]
 #[command(group(ArgGroup::new("goal").required(true).args(["keep", "free"])))]
 pub struct BinlogPurgeArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Keep the logs of this long, such as 30m, 12h, 3d or 2w
     #[arg(long, value_name = "AGE", value_parser = parse_age)]

@@ -14,7 +14,7 @@ use crate::model::target_name::TargetName;
 /// 8: a required permission is missing. A check that is skipped says why.
 #[derive(Args, Clone, Debug)]
 pub struct DoctorArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: all clusters of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: all clusters of the namespace]
     pub target: Option<TargetName>,
     /// Audit the clusters of all namespaces
     #[arg(short = 'A', long, conflicts_with = "target")]

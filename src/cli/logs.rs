@@ -9,7 +9,6 @@ use regex::Regex;
 
 use super::duration;
 use super::pod_name::PodName;
-use super::status::parse_cluster_or_pod;
 use crate::model::target_name::TargetName;
 
 /// Print the logs of all pods, merged by time
@@ -23,8 +22,7 @@ use crate::model::target_name::TargetName;
 /// Exit code 4: a log could not be read; 8: a permission is missing. The other logs are printed.
 #[derive(Args, Clone, Debug)]
 pub struct LogsArgs {
-    /// NAME, sts/NAME, mariadb/NAME or a pod [default: the only cluster of the namespace]
-    #[arg(value_parser = parse_cluster_or_pod)]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Print only what happened, from the logs, events and operations
     #[arg(
@@ -78,7 +76,7 @@ pub struct LogsArgs {
 /// What cannot be read is listed, and does not change the exit code.
 #[derive(Args, Clone, Debug)]
 pub struct ReportArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Local file to create, a tar archive compressed with gzip
     #[arg(id = "new_file", long = "to", value_name = "FILE", value_hint = ValueHint::FilePath)]

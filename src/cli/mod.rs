@@ -107,7 +107,7 @@ pub enum TopLevelCommand {
 /// Exit code 0: all servers have the same data; 3: they do not; 4: not all of it could be compared.
 #[derive(Args, Clone, Debug)]
 pub struct VerifyDataArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Compare only this database; may be repeated [default: all]
     #[arg(short = 'D', long, value_name = "NAME")]

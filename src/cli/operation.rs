@@ -51,7 +51,7 @@ pub enum ChangeVerb {
 /// A command on a whole cluster.
 #[derive(Args, Clone, Debug)]
 pub struct ClusterChangeArgs {
-    /// NAME or sts/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Confirm that Argo CD or Flux is paused for this StatefulSet
     #[arg(long, help_heading = "Changes")]
@@ -398,7 +398,7 @@ pub enum OperationVerb {
 
 #[derive(Args, Clone, Debug)]
 pub struct TargetArgs {
-    /// NAME or sts/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
 }
 
@@ -418,7 +418,7 @@ pub struct AbortArgs {
 
 #[derive(Args, Clone, Debug)]
 pub struct ResumeArgs {
-    /// NAME or sts/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     #[command(flatten)]
     pub write: ChangeFlags,

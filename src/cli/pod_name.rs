@@ -33,7 +33,7 @@ impl FromStr for PodName {
         // Pod names are validated like the names of all other objects.
         match name.parse()? {
             TargetName::AnyKind(name) => Ok(Self(name)),
-            TargetName::StatefulSet(_) | TargetName::MariaDb(_) => {
+            TargetName::Workload(..) | TargetName::MariaDb(_) => {
                 Err(InvalidPodName::TwoResourceKinds)
             }
         }

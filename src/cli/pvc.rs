@@ -31,7 +31,7 @@ pub enum PvcVerb {
 /// volumes are mounted read-only.
 #[derive(Args, Clone, Debug)]
 pub struct PvcListArgs {
-    /// NAME or sts/NAME [default: all clusters of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: all clusters of the namespace]
     pub target: Option<TargetName>,
     /// List the PVCs of all namespaces
     #[arg(short = 'A', long, conflicts_with_all = ["target", "inspect"])]
@@ -49,7 +49,7 @@ pub struct PvcListArgs {
 /// volumes of a pod whose container does not run are not read.
 #[derive(Args, Clone, Debug)]
 pub struct PvcUsageArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
 }
 
@@ -64,7 +64,7 @@ pub struct PvcUsageArgs {
 /// Such a volume is kept until you accept its loss with --accept-data-loss; -y does not accept it.
 #[derive(Args, Clone, Debug)]
 pub struct PvcPruneArgs {
-    /// NAME or sts/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Accept the loss of this volume, exactly as the command prints it; may be repeated
     #[arg(long, value_name = "WHAT", help_heading = "Changes")]
@@ -81,7 +81,7 @@ pub struct PvcPruneArgs {
 /// StatefulSet keeps its size, because Kubernetes does not allow that change.
 #[derive(Args, Clone, Debug)]
 pub struct PvcExpandArgs {
-    /// NAME or sts/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// New size of each data volume, such as 20Gi or 1.5T
     #[arg(long, value_name = "SIZE")]

@@ -18,7 +18,7 @@ use crate::model::target_name::TargetName;
 /// without their values. Nothing is changed.
 #[derive(Args, Clone, Debug)]
 pub struct TopArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Refresh every 2 seconds; on a terminal, q quits
     #[arg(short = 'w', long)]
@@ -48,7 +48,7 @@ pub enum SessionGrouping {
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("sessions").required(true).multiple(false))]
 pub struct KillArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// The sessions that others wait for, and that do not wait themselves
     #[arg(long, group = "sessions")]

@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::pod_name::{InvalidPodName, PodName};
 use crate::decide::sql::ServerSelector;
+use crate::model::kubernetes::WorkloadKind;
 use crate::model::target_name::TargetName;
 
 /// Run SQL on the primary, a replica or all servers
@@ -18,7 +19,7 @@ use crate::model::target_name::TargetName;
 /// With -o json, values are exact: NULL is `null`, and binary values are `0x…`.
 #[derive(Args, Clone, Debug)]
 pub struct SqlArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// `-`: statements from stdin
     #[arg(hide = true, conflicts_with_all = ["execute", "file"])]
@@ -29,9 +30,9 @@ pub struct SqlArgs {
     /// File with statements, or a dump; it may be compressed. - reads stdin
     #[arg(short = 'f', long, value_name = "FILE")]
     pub file: Option<PathBuf>,
-    /// Server: primary (Galera: a Synced member), replica, all (results side by side), or a pod
-    #[arg(long, value_name = "primary|replica|all|POD", default_value = "primary", value_parser = parse_server_choice)]
-    pub on: ServerSelector,
+    /// Server: primary (Galera: a Synced member), replica, all (results side by side), or a pod [default: primary]
+    #[arg(long, value_name = "primary|replica|all|POD", value_parser = parse_server_choice)]
+    pub on: Option<ServerSelector>,
     /// Allow statements that change something; data can be changed only on the primary
     #[arg(long)]
     pub write: bool,
@@ -42,6 +43,17 @@ pub struct SqlArgs {
     /// Database to use
     #[arg(short = 'D', long, value_name = "NAME")]
     pub database: Option<String>,
+}
+
+impl SqlArgs {
+    /// The server of `--on`, or else the pod that names the cluster, or else the primary.
+    #[must_use]
+    pub fn server(&self) -> ServerSelector {
+        self.on.clone().unwrap_or_else(|| match &self.target {
+            Some(TargetName::Workload(WorkloadKind::Pod, pod)) => ServerSelector::Pod(pod.clone()),
+            _ => ServerSelector::Primary,
+        })
+    }
 }
 
 /// The argument `-`, which stands for stdin.

@@ -3,7 +3,7 @@
 use clap::{Args, ValueEnum};
 
 use crate::decide::finding::Severity;
-use crate::model::target_name::{InvalidTargetName, TargetName};
+use crate::model::target_name::TargetName;
 
 /// Show the state of clusters, what is wrong, and what to do
 ///
@@ -14,8 +14,7 @@ use crate::model::target_name::{InvalidTargetName, TargetName};
 /// fact could not be read, 8 a permission is missing.
 #[derive(Args, Clone, Debug)]
 pub struct StatusArgs {
-    /// NAME, sts/NAME, mariadb/NAME, or one of its pods [default: all clusters of the namespace]
-    #[arg(value_parser = parse_cluster_or_pod)]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: all clusters of the namespace]
     pub target: Option<TargetName>,
     /// Show the clusters of all namespaces
     #[arg(short = 'A', long, conflicts_with = "target")]
@@ -36,14 +35,6 @@ pub struct StatusArgs {
     /// Lowest severity of a finding that sets exit code 3
     #[arg(long, value_name = "SEVERITY", value_enum, default_value_t)]
     pub fail_on: FailOn,
-}
-
-/// Parses the name of a cluster. `pod/NAME` becomes a bare name, which may be that of a pod.
-pub(super) fn parse_cluster_or_pod(text: &str) -> Result<TargetName, InvalidTargetName> {
-    match (text.parse(), text.split_once('/')) {
-        (Err(InvalidTargetName::NamesAPod), Some((_, pod))) => pod.parse(),
-        (parsed, _) => parsed,
-    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

@@ -173,7 +173,10 @@ fn status_takes_a_target_or_a_choice_of_clusters() {
     assert_eq!(status("status").target, None);
     assert_eq!(
         status("status sts/db").target,
-        Some(TargetName::StatefulSet("db".to_owned()))
+        Some(TargetName::Workload(
+            crate::model::kubernetes::WorkloadKind::StatefulSet,
+            "db".to_owned()
+        ))
     );
     assert_eq!(
         status("status mariadb/db").target,

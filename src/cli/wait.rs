@@ -19,7 +19,7 @@ use crate::model::target_name::TargetName;
 /// be met.
 #[derive(Args, Clone, Debug)]
 pub struct WaitArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Condition: healthy, synced or primary=POD; if repeated, all must be met at once
     #[arg(long = "for", value_name = "WHAT", required = true, value_parser = parse_condition)]

@@ -238,32 +238,19 @@ async fn build_pod_query(
     let not_found = || {
         Failure::new(
             FailureKind::NotFound,
-            format!("there is no pod {pod} of a MariaDB StatefulSet in namespace {namespace}"),
+            format!("there is no pod {pod} of a MariaDB server in namespace {namespace}"),
         )
         .with_hint("`kubectl mariadb status` shows the pods of every cluster of the namespace")
     };
 
-    let set = pod
-        .rsplit_once('-')
-        .map(|(set, _)| set)
-        .filter(|set| Ordinal::from_pod_name(set, pod).is_some())
-        .ok_or_else(not_found)?;
     let target = Target {
         namespace: namespace.to_owned(),
-        name: set.to_owned(),
+        name: super::cluster::workload_of_pod(api, pod).await?.name,
     };
-
-    let snapshot = observe::observe_cluster(api, &target, observe_options).await;
-    let snapshot = snapshot.map_err(|failure| {
-        if failure.kind == FailureKind::NotFound {
-            not_found()
-        } else {
-            failure
-        }
-    })?;
-
-    let ordinal = Ordinal::from_pod_name(set, pod)
-        .filter(|ordinal| snapshot.members.contains_key(ordinal))
+    let snapshot = observe::observe_cluster(api, &target, observe_options).await?;
+    let mut members = snapshot.members.keys().copied();
+    let ordinal = members
+        .find(|it| snapshot.pod_name(*it) == pod)
         .ok_or_else(not_found)?;
     let stop_scope = PodStopRequest {
         ordinals: BTreeSet::from([ordinal]),

@@ -2,43 +2,139 @@
 
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::deployments::explain_unsupported_deployment;
-use crate::api::objects::{NamespaceScope, PodFilter, get_workload, list_pods, list_stateful_sets};
+use crate::api::objects::NamespaceScope;
 use crate::api::secret::with_password_from_secret;
+use crate::api::workloads::{get_workload, get_workload_of_kind, list_pods_of, list_workloads};
 use crate::cli::CommandLine;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::peer_sets::without_declared_peers;
-use crate::model::names::{Ordinal, Target};
+use crate::model::kubernetes::set_role::is_meant_for_replicas;
+use crate::model::kubernetes::{Workload, WorkloadKind};
+use crate::model::names::{Target, deployment_of_pod, stateful_set_of_pod};
 use crate::model::target_name::TargetName;
 use crate::output::Printer;
 use crate::output::prompt::{can_prompt_choice, prompt_choice};
 use crate::process::{Process, Terminal};
 
-/// Selects the named StatefulSet, or the only one in the namespace. If there are several, the user
+/// Turns any form of a name into the name of the cluster. Whether a plain name exists is left to
+/// the first check, which saves a request.
+pub async fn resolve_target(api: &Api, named: &TargetName) -> Result<TargetName, Failure> {
+    let namespace = api.namespace();
+    let workload = match named {
+        TargetName::MariaDb(_) => None,
+        TargetName::Workload(WorkloadKind::Pod, pod) => Some(workload_of_pod(api, pod).await?),
+        TargetName::Workload(kind, name) => {
+            match Box::pin(get_workload_of_kind(api, namespace, *kind, name)).await {
+                // The check says more about a StatefulSet that is missing.
+                Err(_) if *kind == WorkloadKind::StatefulSet && is_no_cluster(api, name).await => {
+                    None
+                }
+                found => Some(found?),
+            }
+        }
+        TargetName::AnyKind(name) => {
+            let may_be_pod = stateful_set_of_pod(name)
+                .or(deployment_of_pod(name))
+                .is_some();
+            if may_be_pod && is_no_cluster(api, name).await {
+                workload_of_pod(api, name).await.ok()
+            } else {
+                None
+            }
+        }
+    };
+    Ok(workload.map_or_else(|| named.clone(), |it| TargetName::AnyKind(it.name)))
+}
+
+async fn is_no_cluster(api: &Api, name: &str) -> bool {
+    let found = get_workload(api, api.namespace(), name).await;
+    found.is_err_and(|it| matches!(it.kind, FailureKind::NotFound | FailureKind::Forbidden))
+}
+
+/// The workload of a pod. The pod may be missing at the moment, or have been replaced.
+pub async fn workload_of_pod(api: &Api, pod: &str) -> Result<Workload, Failure> {
+    let namespace = api.namespace();
+    let message = format!("there is no pod {pod} of a MariaDB server in namespace {namespace}");
+    let not_found = Failure::new(FailureKind::NotFound, message)
+        .with_hint("`kubectl mariadb status` shows the pods of every cluster of the namespace");
+
+    let owners = [
+        (WorkloadKind::StatefulSet, stateful_set_of_pod(pod)),
+        (WorkloadKind::Deployment, deployment_of_pod(pod)),
+    ];
+    for (kind, name) in owners {
+        let Some(name) = name else { continue };
+        match Box::pin(get_workload_of_kind(api, namespace, kind, name)).await {
+            Ok(owner)
+                if owner
+                    .ordinal_of_pod(pod)
+                    .is_some_and(|it| owner.includes_ordinal(it))
+                    || has_pod(api, &owner, pod).await? =>
+            {
+                return Ok(owner);
+            }
+            Err(failure) if failure.kind != FailureKind::NotFound => return Err(failure),
+            Ok(_) | Err(_) => {}
+        }
+    }
+
+    // A single pod, or one in whose name Kubernetes has cut off a long name of a Deployment.
+    let listed = match list_workloads(api, NamespaceScope::Namespace(namespace), None).await {
+        Err(failure) if failure.kind == FailureKind::Forbidden => return Err(not_found),
+        listed => listed?,
+    };
+    for workload in listed.found {
+        if !workload.is_stateful_set() && has_pod(api, &workload, pod).await? {
+            return Ok(workload);
+        }
+    }
+    Err(not_found)
+}
+
+async fn has_pod(api: &Api, workload: &Workload, name: &str) -> Result<bool, Failure> {
+    let pods = list_pods_of(api, workload).await?;
+    Ok(pods.iter().any(|pod| pod.name == name))
+}
+
+/// Selects the named cluster, or the only one in the namespace. If there are several, the user
 /// chooses one at the terminal.
 ///
 /// # Errors
-/// If no StatefulSet is found, or if there are several and the user chooses none.
+/// If no cluster is found, or if there are several and the user chooses none.
 pub async fn select_target(
     api: &Api,
-    named: Option<String>,
+    named: Option<&TargetName>,
     terminal: Terminal,
 ) -> Result<Target, Failure> {
     let namespace = api.namespace().to_owned();
-    if let Some(name) = named {
+    if let Some(named) = named {
+        // A command that may change the cluster takes a pod only as `pod/NAME`.
+        let name = match named {
+            TargetName::AnyKind(name) => name.clone(),
+            _ => Box::pin(resolve_target(api, named))
+                .await?
+                .name()
+                .to_owned(),
+        };
         return Ok(Target { namespace, name });
     }
 
     let scope = NamespaceScope::Namespace(&namespace);
-    let sets = list_stateful_sets(api, scope, None).await?;
-    let clusters = without_declared_peers(&sets);
+    let listed = list_workloads(api, scope, None).await?;
+    let mut clusters = without_declared_peers(&listed.found);
+    // Scripts rely on the only StatefulSet being the default.
+    let set_count = clusters.iter().filter(|it| it.is_stateful_set()).count();
+    if set_count == 1 && !can_prompt_choice(terminal) {
+        clusters.retain(|it| it.is_stateful_set());
+    }
     let mut names: Vec<String> = clusters.iter().map(|set| set.name.clone()).collect();
     let index = match names.len() {
         0 => {
-            let text = format!("no StatefulSet in namespace {namespace} runs MariaDB");
-            let failure = Failure::new(FailureKind::NotFound, text)
-                .with_hint("name another namespace with -n");
-            return Err(explain_unsupported_deployment(api, scope, None, failure).await);
+            return Err(super::status::no_cluster_failure(
+                scope,
+                None,
+                &crate::observe::unlisted_kinds(&listed),
+            ));
         }
         1 => 0,
         _ if can_prompt_choice(terminal) => {
@@ -78,7 +174,7 @@ pub async fn connect_and_select(
     let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
 
     let name = match named {
-        Some(name) => resolve_pod_to_cluster(&api, name).await,
+        Some(name) => Box::pin(resolve_target(&api, name)).await?,
         None => TargetName::AnyKind(select_target(&api, None, process.terminal).await?.name),
     };
     Ok((api, name))
@@ -97,7 +193,7 @@ pub async fn select_target_to_change(
     } else {
         terminal
     };
-    let found = select_target(api, named.map(|target| target.name().to_owned()), terminal).await?;
+    let found = select_target(api, named, terminal).await?;
     if assume_yes && named.is_none() {
         return Err(Failure::new(
             FailureKind::Usage,
@@ -105,44 +201,22 @@ pub async fn select_target_to_change(
         )
         .with_hint(format!("the only one is {}", found.name)));
     }
-    Ok(found)
-}
 
-/// The StatefulSet of the pod `named`, if no StatefulSet has that name itself. Otherwise `named`.
-pub async fn resolve_pod_to_cluster(api: &Api, named: &TargetName) -> TargetName {
-    let (TargetName::AnyKind(name), Some((set, ordinal))) = (named, parse_pod_name(named.name()))
-    else {
-        return named.clone();
-    };
-
-    let namespace = api.namespace();
-    let only_pod = PodFilter::Ordinals {
-        set,
-        ordinals: ordinal.number()..ordinal.number().saturating_add(1),
-    };
-    let (namesake, owner, pods) = Box::pin(futures::future::join3(
-        get_workload(api, namespace, name),
-        get_workload(api, namespace, set),
-        list_pods(api, NamespaceScope::Namespace(namespace), &only_pod),
-    ))
-    .await;
-
-    // The pod may be missing at the moment, or remain from a larger StatefulSet.
-    let is_member = owner.is_ok_and(|owner| {
-        owner.desired_ordinals().any(|desired| desired == ordinal)
-            || pods.is_ok_and(|pods| pods.into_values().flatten().next().is_some())
-    });
-    if is_member && namesake.is_err_and(|failure| failure.kind == FailureKind::NotFound) {
-        TargetName::StatefulSet(set.to_owned())
-    } else {
-        named.clone()
+    // The command changes more than the pod that was named, and no plan is confirmed.
+    if let Some(pod) = named
+        .map(TargetName::name)
+        .filter(|it| assume_yes && *it != found.name)
+    {
+        let workload = get_workload(api, &found.namespace, &found.name).await?;
+        if workload.is_stateful_set() && (workload.replicas > 1 || is_meant_for_replicas(&workload))
+        {
+            let text =
+                format!("-y requires the name of the cluster, and {pod} is only one of its pods");
+            return Err(Failure::new(FailureKind::Usage, text)
+                .with_hint(format!("the cluster is {}", found.name)));
+        }
     }
-}
-
-/// Splits the name of a pod into the name of its StatefulSet and its ordinal.
-pub fn parse_pod_name(pod: &str) -> Option<(&str, Ordinal)> {
-    pod.rsplit_once('-')
-        .and_then(|(set, _)| Some((set, Ordinal::from_pod_name(set, pod)?)))
+    Ok(found)
 }
 
 pub fn report_invalid_pod_name(pod: &str, printer: &mut Printer) -> Exit {

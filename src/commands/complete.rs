@@ -9,12 +9,15 @@ use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::flags::ConnectionFlags;
 use crate::api::names::{self, KubeconfigNames};
-use crate::api::objects::{NamespaceScope, PodFilter, list_pods, list_stateful_sets};
+use crate::api::objects::NamespaceScope;
+use crate::api::workloads::{list_pods_of, list_workloads};
 use crate::cli::complete::{CursorContext, ExpectedWord, NameKind, Suggestion, parse_to_cursor};
 use crate::cli::duration;
 use crate::cli::global::ConnectionArgs;
 use crate::decide::rules;
 use crate::failure::{Exit, Failure};
+use crate::model::kubernetes::WorkloadKind;
+use crate::model::target_name::TargetName;
 use crate::output::complete::{CompletionFallback, Completions};
 use crate::process::{Process, run_async};
 
@@ -151,7 +154,7 @@ async fn suggest_clusters(api: &Api, typed_prefix: &str) -> Result<Vec<Suggestio
         .split_once('/')
         .map(|(kind, _)| format!("{kind}/"));
     let (sets, objects) = join(
-        list_stateful_sets(api, NamespaceScope::Namespace(api.namespace()), None),
+        list_workloads(api, NamespaceScope::Namespace(api.namespace()), None),
         names::list_mariadb_names(api, api.namespace()),
     )
     .await;
@@ -161,10 +164,33 @@ async fn suggest_clusters(api: &Api, typed_prefix: &str) -> Result<Vec<Suggestio
     let objects = objects
         .into_iter()
         .map(|name| Suggestion::new(name, "MariaDB of the operator"));
-    let sets = sets.unwrap_or_default();
+    let sets = sets.map(|it| it.found).unwrap_or_default();
+    let typed_kind = match kind.as_ref().map(|kind| format!("{kind}x").parse()) {
+        Some(Ok(TargetName::Workload(kind, _))) => Some(kind),
+        _ => None,
+    };
+    if typed_kind == Some(WorkloadKind::Pod) {
+        return suggest_pods(api, typed_prefix).await;
+    }
     let sets = sets
         .into_iter()
-        .map(|set| Suggestion::new(set.name, stateful_set_suggestion_label(set.replicas)));
+        .filter(|set| typed_kind.is_none_or(|kind| kind == set.kind))
+        .map(|set| {
+            let unit = if set.replicas == 1 {
+                "replica"
+            } else {
+                "replicas"
+            };
+            let label = format!("{}, {} {unit}", set.kind, set.replicas);
+            Suggestion::new(
+                if typed_kind.is_some() {
+                    set.object_name
+                } else {
+                    set.name
+                },
+                label,
+            )
+        });
 
     let mut found: Vec<Suggestion> = match kind.as_deref() {
         Some(kind) if kind.starts_with("mariadb") => objects.collect(),
@@ -177,33 +203,17 @@ async fn suggest_clusters(api: &Api, typed_prefix: &str) -> Result<Vec<Suggestio
     Ok(with_kind_prefix(kind.as_deref(), found))
 }
 
-fn stateful_set_suggestion_label(count: u32) -> String {
-    format!(
-        "StatefulSet, {count} {}",
-        if count == 1 { "replica" } else { "replicas" }
-    )
-}
-
-/// Suggests the pods of StatefulSets that run MariaDB.
+/// Suggests the pods that run MariaDB.
 async fn suggest_pods(api: &Api, typed_prefix: &str) -> Result<Vec<Suggestion>, Failure> {
-    let scope = NamespaceScope::Namespace(api.namespace());
-    let (sets, pods) = join(
-        list_stateful_sets(api, scope, None),
-        list_pods(api, scope, &PodFilter::AnyStatefulSet),
-    )
-    .await;
-    let sets = sets?;
-    let pods = pods?;
-
-    let found = pods.into_values().flatten().filter_map(|owned| {
-        let set = sets
-            .iter()
-            .find(|set| owned.controller_uid.as_ref() == Some(&set.uid))?;
-        let node = owned.pod.node.as_deref().unwrap_or("no node");
-        Some(Suggestion::new(
-            &owned.pod.name,
-            format!("{} on {node}", set.name),
-        ))
+    let sets = list_workloads(api, NamespaceScope::Namespace(api.namespace()), None)
+        .await?
+        .found;
+    let pods = futures::future::try_join_all(sets.iter().map(|set| list_pods_of(api, set))).await?;
+    let found = sets.iter().zip(&pods).flat_map(|(set, pods)| {
+        pods.iter().map(|pod| {
+            let node = pod.node.as_deref().unwrap_or("no node");
+            Suggestion::new(&pod.name, format!("{} on {node}", set.name))
+        })
     });
 
     let kind = typed_prefix

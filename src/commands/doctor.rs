@@ -4,7 +4,6 @@ use futures::future::FutureExt as _;
 use futures::stream::{self, StreamExt as _};
 
 use crate::api::connect::connect;
-use crate::api::deployments::explain_unsupported_deployment;
 use crate::api::objects::NamespaceScope;
 use crate::api::secret::with_password_from_secret;
 use crate::api::{Api, Password};
@@ -21,7 +20,7 @@ use crate::output::doctor::{AuditList, AuditReport};
 use crate::output::progress::with_spinner;
 use crate::process::{Process, run_async};
 
-use super::cluster::resolve_pod_to_cluster;
+use super::cluster::resolve_target;
 use super::missing_password::prompt_if_password_missing;
 use super::status::no_cluster_failure;
 
@@ -61,7 +60,7 @@ pub fn run_doctor(
 
     match reports.as_slice() {
         [only] if !args.all_namespaces => printer.print_result(only),
-        _ => printer.print_result(&AuditList::new(reports, fleet.incomplete_reason.as_ref())),
+        _ => printer.print_result(&AuditList::new(reports, &fleet.unlisted)),
     }
 }
 
@@ -120,7 +119,7 @@ async fn observe_requested_clusters(
     options: ObserveOptions,
 ) -> Result<Fleet, Failure> {
     if let Some(target) = &args.target {
-        let target = resolve_pod_to_cluster(api, target).await;
+        let target = Box::pin(resolve_target(api, target)).await?;
         return Ok(observe::observe_named_target(api, &target, options)
             .await?
             .into());
@@ -133,8 +132,8 @@ async fn observe_requested_clusters(
     };
     let fleet = observe::observe_fleet(api, scope, None, options, |_| ()).await?;
     if fleet.is_empty() {
-        let failure = no_cluster_failure(scope, None, fleet.incomplete_reason.as_ref());
-        return Err(explain_unsupported_deployment(api, scope, None, failure).await);
+        let failure = no_cluster_failure(scope, None, &fleet.unlisted);
+        return Err(failure);
     }
     Ok(fleet)
 }

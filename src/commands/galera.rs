@@ -34,7 +34,7 @@ pub fn run_grastate(
         let connection = (&request.connection).into();
         let api = Box::pin(connect(&connection, &process.env, process.home.as_deref())).await?;
         let api = api.with_change_logging(args.write.show_requests);
-        let named = args.target.as_ref().map(|target| target.name().to_owned());
+        let named = args.target.as_ref();
         let target = cluster::select_target(&api, named, process.terminal).await?;
         let helpers = HelperRunner::new(&api, &target.namespace, process.clock, process.pace.check);
 

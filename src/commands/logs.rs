@@ -117,7 +117,7 @@ fn selection_of(args: &LogsArgs, snapshot: &Snapshot) -> LogSelection {
         (LogKind::Slow, args.slow),
     ];
     let named_pod = (args.target.iter().map(TargetName::name))
-        .filter(|name| snapshot.ordinal_of_pod(name).is_some());
+        .filter(|name| *name != snapshot.target.name && snapshot.ordinal_of_pod(name).is_some());
     let pods = named_pod.chain(args.pod.iter().map(|pod| pod.0.as_str()));
 
     LogSelection {

@@ -18,7 +18,7 @@ use crate::output::command_line::InheritedFlags;
 use crate::output::status::ClusterStatusReport;
 use crate::process::{Process, run_async};
 
-use super::cluster::resolve_pod_to_cluster;
+use super::cluster::resolve_target;
 use super::missing_password;
 use super::status::{no_cluster_failure, show_statuses};
 
@@ -122,12 +122,7 @@ pub fn run_settled_status(
                 .map(unmade_status),
         )
         .collect();
-    show_statuses(
-        items,
-        second.incomplete_reason.as_ref(),
-        args.all_namespaces,
-        printer,
-    )
+    show_statuses(items, &second.unlisted, args.all_namespaces, printer)
 }
 
 async fn observe_selected_clusters(
@@ -136,7 +131,7 @@ async fn observe_selected_clusters(
     observe_options: ObserveOptions,
 ) -> Result<Fleet, Failure> {
     if let Some(target) = &args.target {
-        let target = resolve_pod_to_cluster(api, target).await;
+        let target = Box::pin(resolve_target(api, target)).await?;
         return Ok(Fleet::from(
             observe::observe_named_target(api, &target, observe_options).await?,
         ));
@@ -159,7 +154,7 @@ async fn observe_selected_clusters(
         Err(no_cluster_failure(
             scope,
             args.selector.as_deref(),
-            fleet.incomplete_reason.as_ref(),
+            &fleet.unlisted,
         ))
     } else {
         Ok(fleet)

@@ -2,15 +2,14 @@
 
 use crate::api::Password;
 use crate::api::connect::connect;
-use crate::api::deployments::explain_unsupported_deployment;
 use crate::api::objects::NamespaceScope;
 use crate::api::secret::with_password_from_secret;
 use crate::cli::{self, CommandLine};
+use crate::decide::MissingFact;
 use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
-use crate::model::fact::Why;
 use crate::observe::{self, Fleet, ObserveOptions};
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
@@ -18,7 +17,7 @@ use crate::output::progress::with_spinner;
 use crate::output::status::{ClusterStatusReport, StatusList};
 use crate::process::{Process, run_async};
 
-use super::cluster::resolve_pod_to_cluster;
+use super::cluster::resolve_target;
 use super::missing_password;
 
 /// Runs `status`. A single cluster is shown in detail, and several clusters as a table with one row
@@ -65,7 +64,7 @@ pub fn run_status(
             ObserveOptions::new(request.pod_timeout, process.clock).with_exec(!args.no_exec);
 
         if let Some(target) = &args.target {
-            let target = resolve_pod_to_cluster(&api, target).await;
+            let target = Box::pin(resolve_target(&api, target)).await?;
             return Ok(Fleet::from(
                 observe::observe_named_target(&api, &target, observe_options).await?,
             ));
@@ -101,12 +100,8 @@ pub fn run_status(
         if !fleet.is_empty() {
             return Ok(fleet);
         }
-        let failure = no_cluster_failure(
-            scope,
-            args.selector.as_deref(),
-            fleet.incomplete_reason.as_ref(),
-        );
-        Err(explain_unsupported_deployment(&api, scope, None, failure).await)
+        let failure = no_cluster_failure(scope, args.selector.as_deref(), &fleet.unlisted);
+        Err(failure)
     };
 
     let mut check = |entered_password| {
@@ -140,19 +135,14 @@ pub fn run_status(
         Ok(Fleet {
             clusters,
             clusters_without_stateful_set,
-            incomplete_reason,
+            unlisted,
         }) => {
             let items = clusters
                 .iter()
                 .map(cluster_status)
                 .chain(clusters_without_stateful_set.iter().map(unmade_status))
                 .collect();
-            show_statuses(
-                items,
-                incomplete_reason.as_ref(),
-                args.all_namespaces,
-                printer,
-            )
+            show_statuses(items, &unlisted, args.all_namespaces, printer)
         }
         Err(failure) => printer.print_failure(&failure),
     }
@@ -161,7 +151,7 @@ pub fn run_status(
 /// Shows a single cluster in full, or else a table with a row for each.
 pub(super) fn show_statuses(
     mut items: Vec<ClusterStatusReport>,
-    unlisted: Option<&Why>,
+    unlisted: &[MissingFact],
     always_as_table: bool,
     printer: &mut Printer,
 ) -> Exit {
@@ -179,28 +169,25 @@ pub(super) fn show_statuses(
 pub(super) fn no_cluster_failure(
     scope: NamespaceScope<'_>,
     selector: Option<&str>,
-    unlisted: Option<&Why>,
+    unlisted: &[MissingFact],
 ) -> Failure {
-    let mut failure = no_stateful_set_failure(scope, selector);
-    if let Some(why) = unlisted {
-        failure.message = format!(
-            "{}; MariaDB objects without one could not be listed: {why}",
-            failure.message
-        );
+    let mut failure = no_workload_failure(scope, selector);
+    for MissingFact { subject, why, .. } in unlisted {
+        failure.message = format!("{}; {subject} could not be listed: {why}", failure.message);
     }
     failure
 }
 
-fn no_stateful_set_failure(scope: NamespaceScope<'_>, selector: Option<&str>) -> Failure {
+fn no_workload_failure(scope: NamespaceScope<'_>, selector: Option<&str>) -> Failure {
     let labels = selector
         .map(|selector| format!(" with the labels {selector}"))
         .unwrap_or_default();
     match scope {
         NamespaceScope::Namespace(namespace) => {
-            Failure::new(FailureKind::NotFound, format!("no StatefulSet{labels} in namespace {namespace} runs MariaDB"))
+            Failure::new(FailureKind::NotFound, format!("no StatefulSet or Deployment{labels} in namespace {namespace} runs MariaDB"))
                 .with_hint("use -n for another namespace, or -A for all")
         }
-        NamespaceScope::AllNamespaces => Failure::new(FailureKind::NotFound, format!("no StatefulSet{labels} in any namespace runs MariaDB"))
+        NamespaceScope::AllNamespaces => Failure::new(FailureKind::NotFound, format!("no StatefulSet or Deployment{labels} in any namespace runs MariaDB"))
             .with_hint("check that this is the right API server: `kubectl config get-contexts`, then --context"),
     }
 }

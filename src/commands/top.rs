@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 use crate::api::Api;
-use crate::api::objects::get_workload;
+use crate::api::workloads::get_workload;
 use crate::cli::CommandLine;
 use crate::cli::sessions::TopArgs;
 use crate::failure::{Exit, Failure, FailureKind};

@@ -6,14 +6,14 @@ use tokio::time::{Instant, timeout};
 
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::objects::{NamespaceScope, get_workload, list_stateful_sets};
 use crate::api::secret::with_password_from_secret;
+use crate::api::workloads::get_workload;
 use crate::cli::{self, CommandLine};
+use crate::commands::cluster::select_target;
 use crate::decide::finding::Severity;
 use crate::decide::verdict::compute_verdict;
 use crate::decide::wait_condition::{ConditionWaiter, WaitProgress};
 use crate::failure::{Exit, Failure, FailureKind};
-use crate::model::cluster::peer_sets::without_declared_peers;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::Workload;
 use crate::observe::ObserveOptions;
@@ -22,9 +22,9 @@ use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
 use crate::output::status::ClusterStatusReport;
 use crate::output::waited::{WaitReport, WaitReporter};
+use crate::process::Terminal;
 use crate::process::{Process, run_async};
 
-use super::status::no_cluster_failure;
 use super::watch::watch_forbidden_failure;
 
 /// How often each server is queried while waiting. A change is then noticed within half a second.
@@ -51,7 +51,7 @@ pub fn run_wait(
         )
         .await?;
         let api = with_password_from_secret(api, request.password_from.as_ref(), false).await?;
-        let set = find_stateful_set(&api, args).await?;
+        let set = find_workload(&api, args).await?;
         let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
 
         let mut watching = ClusterWatch::start(
@@ -123,7 +123,7 @@ async fn wait_until_conditions_met(
         let snapshot = clusters.pop();
         let unmet = match (&outage, &snapshot) {
             (Some(outage), _) => vec![outage.reason.clone()],
-            (None, None) => vec!["the StatefulSet does not exist any more".to_owned()],
+            (None, None) => vec!["the cluster does not exist any more".to_owned()],
             (None, Some(snapshot)) => match waiting.evaluate(snapshot) {
                 WaitProgress::Done => Vec::new(),
                 WaitProgress::Confirming => {
@@ -155,32 +155,7 @@ async fn wait_until_conditions_met(
     }
 }
 
-/// Finds the StatefulSet that is named, or the only one of the namespace.
-async fn find_stateful_set(api: &Api, args: &cli::WaitArgs) -> Result<Workload, Failure> {
-    let namespace = api.namespace();
-    if let Some(target) = &args.target {
-        return get_workload(api, namespace, target.name()).await;
-    }
-
-    let sets = list_stateful_sets(api, NamespaceScope::Namespace(namespace), None).await?;
-    let sets = without_declared_peers(&sets);
-    match sets.len() {
-        0 => Err(no_cluster_failure(
-            NamespaceScope::Namespace(namespace),
-            None,
-            None,
-        )),
-        1 => Ok(sets[0].clone()),
-        count => {
-            let names: Vec<&str> = sets.iter().map(|set| set.name.as_str()).collect();
-            Err(Failure::new(
-                FailureKind::Usage,
-                format!(
-                    "namespace {namespace} has {count} clusters: {}",
-                    names.join(", ")
-                ),
-            )
-            .with_hint("name the one to wait for"))
-        }
-    }
+async fn find_workload(api: &Api, args: &cli::WaitArgs) -> Result<Workload, Failure> {
+    let target = select_target(api, args.target.as_ref(), Terminal::default()).await?;
+    get_workload(api, &target.namespace, &target.name).await
 }

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use crate::api::Password;
 use crate::api::connect::connect;
-use crate::api::objects::{NamespaceScope, get_workload, list_stateful_sets};
+use crate::api::objects::NamespaceScope;
 use crate::api::secret::with_password_from_secret;
+use crate::api::workloads::{get_workload, list_workloads};
 use crate::cli::global::OutputFormat;
 use crate::cli::{self, CommandLine};
 use crate::decide::verdict::compute_verdict;
@@ -20,7 +21,7 @@ use crate::output::status::{ClusterStatusReport, StatusHistory};
 use crate::process::keys::{KeyReader, ScreenSignal, ScreenSignalListener};
 use crate::process::{Process, Terminal, run_async};
 
-use super::cluster::resolve_pod_to_cluster;
+use super::cluster::resolve_target;
 use super::missing_password;
 use super::status::no_cluster_failure;
 
@@ -155,7 +156,8 @@ fn prompt_for_password_once(
         )
         .await?;
         let target = match select_clusters_to_watch(&api, args, observe_options).await? {
-            WatchSelection::One { target, .. } | WatchSelection::WithPeers { target, .. } => target,
+            WatchSelection::One(workload) => workload.target(),
+            WatchSelection::WithPeers { target, .. } => target,
             WatchSelection::Many { .. } => return Ok(None),
         };
         observe::observe_cluster(&api, &target, observe_options)
@@ -202,7 +204,7 @@ async fn select_clusters_to_watch(
     observe_options: ObserveOptions,
 ) -> Result<WatchSelection, Failure> {
     if let Some(target) = &args.target {
-        let target = resolve_pod_to_cluster(api, target).await;
+        let target = Box::pin(resolve_target(api, target)).await?;
         let set = get_workload(api, api.namespace(), target.name()).await?;
         return WatchSelection::for_cluster_of(api, &set, observe_options).await;
     }
@@ -212,9 +214,13 @@ async fn select_clusters_to_watch(
     } else {
         NamespaceScope::Namespace(api.namespace())
     };
-    let sets = list_stateful_sets(api, scope, args.selector.as_deref()).await?;
-    match without_declared_peers(&sets)[..] {
-        [] => Err(no_cluster_failure(scope, args.selector.as_deref(), None)),
+    let listed = list_workloads(api, scope, args.selector.as_deref()).await?;
+    match without_declared_peers(&listed.found)[..] {
+        [] => Err(no_cluster_failure(
+            scope,
+            args.selector.as_deref(),
+            &crate::observe::unlisted_kinds(&listed),
+        )),
         [only] if !args.all_namespaces => {
             WatchSelection::for_cluster_of(api, only, observe_options).await
         }

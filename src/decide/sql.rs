@@ -231,7 +231,7 @@ fn choose_named_pod(
             .collect();
         return Err(Failure::new(
             FailureKind::NotFound,
-            format!("StatefulSet {set_name} has no pod {name}"),
+            format!("{set_name} has no pod {name}"),
         )
         .with_hint(format!("its pods: {}", pods.join(", "))));
     };

@@ -95,7 +95,17 @@ pub fn stateful_set_of_pod(pod: &str) -> Option<&str> {
         .map(|(set, _)| set)
 }
 
-/// The namespace and name of the StatefulSet that a snapshot describes.
+/// The name of the Deployment that a pod name belongs to. `None` if the name does not end with the
+/// two parts that Kubernetes generates.
+#[must_use]
+pub fn deployment_of_pod(pod: &str) -> Option<&str> {
+    let (replica_set, suffix) = pod.rsplit_once('-')?;
+    let (deployment, hash) = replica_set.rsplit_once('-')?;
+    let is_hash = hash.chars().all(|it| "456789bcdf".contains(it));
+    (suffix.len() == 5 && hash.len() >= 5 && is_hash).then_some(deployment)
+}
+
+/// The namespace and name of the workload that a snapshot describes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Target {

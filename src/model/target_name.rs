@@ -3,12 +3,15 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// The target of a command as typed: `NAME`, `sts/NAME` or `mariadb/NAME`.
+use super::kubernetes::WorkloadKind;
+
+/// The target of a command as typed: `NAME` or `KIND/NAME`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TargetName {
-    /// A bare `NAME`, which matches a StatefulSet as well as a `MariaDB` object.
+    /// A bare `NAME`, which matches a workload, one of its pods, or a `MariaDB` object.
     AnyKind(String),
-    StatefulSet(String),
+    /// With the kind `Pod`, any pod of the cluster.
+    Workload(WorkloadKind, String),
     /// The `MariaDB` object of mariadb-operator.
     MariaDb(String),
 }
@@ -18,7 +21,7 @@ impl TargetName {
     #[must_use]
     pub fn name(&self) -> &str {
         match self {
-            Self::AnyKind(name) | Self::StatefulSet(name) | Self::MariaDb(name) => name,
+            Self::AnyKind(name) | Self::Workload(_, name) | Self::MariaDb(name) => name,
         }
     }
 }
@@ -27,7 +30,8 @@ impl fmt::Display for TargetName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::AnyKind(name) => f.write_str(name),
-            Self::StatefulSet(name) => write!(f, "sts/{name}"),
+            Self::Workload(WorkloadKind::StatefulSet, name) => write!(f, "sts/{name}"),
+            Self::Workload(kind, name) => write!(f, "{}/{name}", kind.argument()),
             Self::MariaDb(name) => write!(f, "mariadb/{name}"),
         }
     }
@@ -36,9 +40,9 @@ impl fmt::Display for TargetName {
 /// Why an argument does not name a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidTargetName {
-    #[error("a pod is not a cluster: give the StatefulSet, as NAME or sts/NAME")]
-    NamesAPod,
-    #[error("'{0}' is not a kind of cluster: give NAME, sts/NAME or mariadb/NAME")]
+    #[error(
+        "'{0}' is not a kind of cluster: give NAME, sts/NAME, deploy/NAME, mariadb/NAME or pod/NAME"
+    )]
     UnknownKind(String),
     #[error(
         "names have at most 253 lowercase letters, digits, '-' and '.', and begin and end with a \
@@ -58,11 +62,14 @@ impl FromStr for TargetName {
             None => Self::AnyKind,
             Some(
                 "sts" | "statefulset" | "statefulsets" | "statefulset.apps" | "statefulsets.apps",
-            ) => Self::StatefulSet,
+            ) => |name| Self::Workload(WorkloadKind::StatefulSet, name),
+            Some(
+                "deploy" | "deployment" | "deployments" | "deployment.apps" | "deployments.apps",
+            ) => |name| Self::Workload(WorkloadKind::Deployment, name),
             Some(
                 "mariadb" | "mariadbs" | "mariadb.k8s.mariadb.com" | "mariadbs.k8s.mariadb.com",
             ) => Self::MariaDb,
-            Some("pod" | "pods" | "po") => return Err(InvalidTargetName::NamesAPod),
+            Some("pod" | "pods" | "po") => |name| Self::Workload(WorkloadKind::Pod, name),
             Some(kind) => return Err(InvalidTargetName::UnknownKind(kind.to_owned())),
         };
 

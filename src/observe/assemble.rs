@@ -9,18 +9,15 @@ use crate::model::cluster::manager::ClusterManager;
 use crate::model::cluster::snapshot::{ClusterObjects, Member, Snapshot};
 use crate::model::cluster::workloads::Workloads;
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::{ContainerState, Pod, Workload};
-use crate::model::names::{Ordinal, Target};
+use crate::model::kubernetes::{ContainerState, OUTDATED_REVISION, Pod, Workload};
+use crate::model::names::Ordinal;
 
 /// Builds a cluster's snapshot from its StatefulSet and pods, without querying any server. Each
 /// member's server state and files start as unknown. The reason is `NotRequested` if the database
 /// container is running, and otherwise says why it is not.
 #[must_use]
 pub fn initial_snapshot(set: Workload, pods: Vec<Pod>, taken_at: Timestamp) -> Snapshot {
-    let mut by_ordinal: BTreeMap<Ordinal, Pod> = pods
-        .into_iter()
-        .filter_map(|pod| Some((Ordinal::from_pod_name(&set.name, &pod.name)?, pod)))
-        .collect();
+    let mut by_ordinal = number_pods(&set, pods);
     let ordinals: Vec<Ordinal> = set
         .desired_ordinals()
         .chain(
@@ -40,10 +37,7 @@ pub fn initial_snapshot(set: Workload, pods: Vec<Pod>, taken_at: Timestamp) -> S
         })
         .collect();
 
-    let target = Target {
-        namespace: set.namespace.clone(),
-        name: set.name.clone(),
-    };
+    let target = set.target();
     Snapshot {
         taken_at,
         target,
@@ -71,8 +65,38 @@ pub fn initial_snapshot(set: Workload, pods: Vec<Pod>, taken_at: Timestamp) -> S
     }
 }
 
+/// Assigns pods to members. Of a Deployment's pods the oldest comes first: it has the volume.
+fn number_pods(set: &Workload, mut pods: Vec<Pod>) -> BTreeMap<Ordinal, Pod> {
+    if set.is_stateful_set() {
+        let numbered = |pod: Pod| Some((set.ordinal_of_pod(&pod.name)?, pod));
+        return pods.into_iter().filter_map(numbered).collect();
+    }
+
+    pods.sort_by_cached_key(|pod| {
+        (
+            pod.deletion_timestamp.is_some(),
+            pod.created_at,
+            pod.name.clone(),
+        )
+    });
+    let layout = &set.pod_layout;
+    for (index, pod) in pods.iter_mut().enumerate() {
+        // The Deployment only counts its outdated pods, and not those that are stopping.
+        let is_stopping_with_other_image = pod.deletion_timestamp.is_some()
+            && (pod.containers.iter())
+                .any(|it| it.name == layout.server_container && it.image != layout.image);
+        pod.revision = Some(match index {
+            _ if is_stopping_with_other_image => OUTDATED_REVISION.to_owned(),
+            0 => set.current_revision.clone(),
+            _ => set.update_revision.clone(),
+        });
+    }
+    (0..).map(|number| set.ordinal(number)).zip(pods).collect()
+}
+
 pub(super) fn initial_member(set: &Workload, ordinal: Ordinal, pod: Option<Pod>) -> Member {
     let why = match &pod {
+        None if !set.is_stateful_set() => Why::NotRunning(format!("{} has no pod", set.name)),
         None => Why::NotRunning(format!("there is no pod {}", ordinal.name())),
         Some(pod) => reason_not_running(set, pod).map_or(Why::NotRequested, Why::NotRunning),
     };

@@ -111,7 +111,7 @@ async fn read_definition(
     api: &Api,
     set: &Workload,
 ) -> Result<(String, SetDefinition), ChangeFailure> {
-    let object = read_object(api, ResourceKind::StatefulSets, &set.namespace, &set.name).await?;
+    let object = read_object(api, set.kind.into(), &set.namespace, &set.object_name).await?;
     let definition = SetDefinition {
         controllers: find_other_controllers(api, &set.namespace, &object).await,
         pod_template: object["spec"]["template"].clone(),

@@ -78,13 +78,14 @@ impl OptionalObjects {
         let pods: BTreeSet<String> = snapshot
             .members
             .keys()
-            .map(|ordinal| ordinal.name())
+            .map(|ordinal| snapshot.pod_name(*ordinal))
             .collect();
         let mounted: BTreeSet<&String> = snapshot
             .members
             .values()
             .filter_map(|member| member.pod.as_ref())
             .flat_map(|pod| &pod.claim_names)
+            .chain(set.pod_layout.shared_pvcs_by_volume.values())
             .collect();
 
         // The PVCs include those of pods that are gone, and those from which mariadb-operator
@@ -127,6 +128,10 @@ impl OptionalObjects {
         });
         let events = filter_in_namespace(&self.events, &namespace, |event| {
             is_event_about_set(event, set)
+                || event
+                    .involved_object
+                    .strip_prefix("Pod/")
+                    .is_some_and(|pod| pods.contains(pod))
         });
 
         let objects = &mut snapshot.objects;

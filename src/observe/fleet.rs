@@ -3,23 +3,24 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures::future::{FutureExt, join_all, join3, join4, try_join};
+use futures::future::{FutureExt, join_all, join3, join4, try_join, try_join_all};
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::Semaphore;
 
 use super::extras::{self, OptionalObjectRequests};
 use super::journals::ListedJournals;
-use super::members::{apply_samples, is_owned_by, member_node_names, observe_members, owned_pods};
+use super::members::{apply_samples, member_node_names, observe_members, owned_pods};
 use super::options::ObserveOptions;
 use super::{ObservedTarget, assemble, jobs, logs, manager, witnesses};
 use crate::api::Api;
-use crate::api::objects::{NamespaceScope, PodFilter, list_pods, list_stateful_sets};
+use crate::api::objects::{NamespaceScope, PodFilter, list_pods};
+use crate::api::workloads::{ListedWorkloads, list_pods_of, list_workloads};
+use crate::decide::MissingFact;
 use crate::decide::volumes::removed_replicas::may_have_removed_replicas;
 use crate::failure::Failure;
 use crate::model::cluster::peer_sets::{SpecRelation, group_into_clusters, may_be_incomplete};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
-use crate::model::fact::Why;
 use crate::model::kubernetes::Workload;
 use crate::model::names::Target;
 
@@ -32,8 +33,8 @@ pub struct Fleet {
     /// The clusters, sorted by namespace and name.
     pub clusters: Vec<Snapshot>,
     pub clusters_without_stateful_set: Vec<ClusterWithoutStatefulSet>,
-    /// Why the list may be incomplete.
-    pub incomplete_reason: Option<Why>,
+    /// The kinds of objects that could not be listed.
+    pub unlisted: Vec<MissingFact>,
 }
 
 impl Fleet {
@@ -53,9 +54,21 @@ impl From<ObservedTarget> for Fleet {
         Self {
             clusters,
             clusters_without_stateful_set,
-            incomplete_reason: None,
+            unlisted: Vec::new(),
         }
     }
+}
+
+#[must_use]
+pub fn unlisted_kinds(listed: &ListedWorkloads) -> Vec<MissingFact> {
+    let unlisted = listed.unlisted.iter();
+    unlisted
+        .map(|(kind, why)| MissingFact {
+            subject: kind.resource(),
+            pod: None,
+            why: why.clone(),
+        })
+        .collect()
 }
 
 /// Selects which clusters are observed, and what is included.
@@ -69,7 +82,7 @@ struct ClusterFilter<'a> {
 }
 
 /// Observes every cluster of a namespace, or of all. The number of list requests does not depend on
-/// the number of clusters. `on_cluster` is called with each cluster as soon as it is complete.
+/// the number of StatefulSets. `on_cluster` is called with each cluster as soon as it is complete.
 ///
 /// # Errors
 /// The StatefulSets or their pods cannot be listed.
@@ -143,20 +156,31 @@ async fn observe_matching_clusters(
     let extras = OptionalObjectRequests::spawn(api, scope);
     let managers = manager::MariaDbListRequests::spawn(api, scope, include_without_stateful_set);
     let needed = try_join(
-        list_stateful_sets(api, scope, selector),
+        list_workloads(api, scope, selector),
         list_pods(api, scope, &PodFilter::AnyStatefulSet),
     );
-    let (sets, mut listed) = needed.await?;
+    let (workloads, mut listed) = needed.await?;
+    let mut unlisted = unlisted_kinds(&workloads);
+    let sets = workloads.found;
 
     let has_several = sets.len() > 1;
     let owners = manager::owner_groups(&sets);
     let mut snapshots: Vec<Snapshot> = Vec::with_capacity(sets.len());
-    for set in sets.iter().cloned() {
+    // No label tells the pods of these workloads from those of all other applications.
+    let (stateful_sets, others): (Vec<_>, Vec<_>) =
+        sets.iter().cloned().partition(Workload::is_stateful_set);
+    for batch in others.chunks(MAX_PARALLEL_EXECS) {
+        let lists = try_join_all(batch.iter().map(|it| list_pods_of(api, it))).await?;
+        snapshots.extend(batch.iter().zip(lists).map(|(workload, pods)| {
+            assemble::initial_snapshot(workload.clone(), pods, observe_options.clock.now())
+        }));
+    }
+    for set in stateful_sets {
         let (own, others) = listed
             .remove(&set.namespace)
             .unwrap_or_default()
             .into_iter()
-            .partition::<Vec<_>, _>(|pod| is_owned_by(&set, pod));
+            .partition::<Vec<_>, _>(|pod| pod.belongs_to(&set));
         listed.insert(set.namespace.clone(), others);
         let pods = owned_pods(&set, own.into_iter());
         snapshots.push(assemble::initial_snapshot(
@@ -168,6 +192,7 @@ async fn observe_matching_clusters(
 
     let all_targets: BTreeSet<Target> = snapshots
         .iter()
+        .filter(|it| it.target_workload().is_stateful_set())
         .map(|snapshot| snapshot.target.clone())
         .collect();
     let selected: Vec<Workload> = snapshots
@@ -285,11 +310,16 @@ async fn observe_matching_clusters(
         return Ok(Fleet {
             clusters,
             clusters_without_stateful_set: Vec::new(),
-            incomplete_reason: None,
+            unlisted,
         });
     }
 
     let (_, _, managers, _) = &*shared_facts.clone().await;
+    unlisted.extend(managers.incomplete_reason().map(|why| MissingFact {
+        subject: "mariadbs",
+        pod: None,
+        why,
+    }));
     let observed_at = observe_options.clock.now();
     let mut clusters_without_stateful_set: Vec<ClusterWithoutStatefulSet> = managers
         .objects_without_stateful_set(&all_targets)
@@ -312,6 +342,6 @@ async fn observe_matching_clusters(
     Ok(Fleet {
         clusters,
         clusters_without_stateful_set,
-        incomplete_reason: managers.incomplete_reason(),
+        unlisted,
     })
 }

@@ -22,13 +22,9 @@ use super::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
 /// kilobytes, and several megabytes with the most sessions that are read.
 const MAX_OUTPUT_BYTES: usize = 8 << 20;
 
-pub(super) fn is_owned_by(set: &Workload, pod: &OwnedPod) -> bool {
-    pod.controller_uid.as_ref() == Some(&set.uid)
-}
-
 pub(super) fn owned_pods(set: &Workload, pods: impl Iterator<Item = OwnedPod>) -> Vec<Pod> {
-    pods.filter_map(|pod| pod.into_member_of(set))
-        .map(|(_, pod)| pod)
+    pods.filter(|it| it.belongs_to(set))
+        .map(|it| it.pod)
         .collect()
 }
 

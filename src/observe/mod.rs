@@ -39,7 +39,8 @@ mod witnesses;
 use futures::future::{join, join3, join5};
 
 use crate::api::Api;
-use crate::api::objects::{NamespaceScope, PodFilter, get_workload, list_pods};
+use crate::api::objects::{NamespaceScope, PodFilter, list_pods};
+use crate::api::workloads::{get_workload, list_pods_of};
 use crate::decide::volumes::removed_replicas::may_have_removed_replicas;
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::manager::ClusterManager;
@@ -47,6 +48,7 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::needs_journal_to_find_primary;
 use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::model::kubernetes::VolumeSource;
+use crate::model::kubernetes::WorkloadKind;
 use crate::model::names::Target;
 use crate::model::target_name::TargetName;
 
@@ -57,7 +59,7 @@ pub use datadirs::{
     find_volume_nodes, observe_datadirs, recovered_positions_in_logs, sample_crash_looping_members,
 };
 pub use extras::{add_node, read_all_nodes};
-pub use fleet::{Fleet, observe_clusters, observe_fleet};
+pub use fleet::{Fleet, observe_clusters, observe_fleet, unlisted_kinds};
 pub use journals::find_operation_target;
 pub use options::{ObserveOptions, unknown_on_timeout};
 pub use outside::observe_members_outside_stateful_set;
@@ -140,7 +142,10 @@ pub async fn observe_named_target(
 
     match (&found, name) {
         (ObservedTarget::Cluster(snapshot), _) => ensure_kind_matches(name, snapshot)?,
-        (ObservedTarget::WithoutStatefulSet(unmade), TargetName::StatefulSet(_)) => {
+        (
+            ObservedTarget::WithoutStatefulSet(unmade),
+            TargetName::Workload(WorkloadKind::StatefulSet, _),
+        ) => {
             return Err(without_stateful_set::missing_stateful_set_failure(unmade));
         }
         (ObservedTarget::WithoutStatefulSet(_), _) => {}
@@ -155,11 +160,16 @@ pub fn ensure_kind_matches(name: &TargetName, snapshot: &Snapshot) -> Result<(),
     match (name, &snapshot.objects.manager) {
         (TargetName::MariaDb(name), ClusterManager::StatefulSet) => {
             let namespace = &snapshot.target.namespace;
+            let kind = snapshot.target_workload().kind;
             let message = format!(
-                "no MariaDB {name} is seen in namespace {namespace}, only a StatefulSet of that name"
+                "no MariaDB {name} is seen in namespace {namespace}, only a {kind} of that name"
             );
-            Err(Failure::new(FailureKind::NotFound, message)
-                .with_hint(format!("name the StatefulSet instead: sts/{name}")))
+            Err(
+                Failure::new(FailureKind::NotFound, message).with_hint(format!(
+                    "name the {kind} instead: {}",
+                    TargetName::Workload(kind, name.clone())
+                )),
+            )
         }
         _ => Ok(()),
     }
@@ -268,7 +278,7 @@ async fn observe_target(
     )
     .await;
     let (set, listed) = match required {
-        (Ok(set), listed) => (set, listed?),
+        (Ok(set), listed) => (set, listed),
         (Err(failure), listed) if failure.kind == FailureKind::NotFound => {
             let pods = listed.into_iter().flatten().flat_map(|(_, pods)| pods);
             let failure = without_stateful_set::with_held_pod_hint(failure, target, pods);
@@ -286,18 +296,12 @@ async fn observe_target(
         (Err(failure), _) => return Err(failure),
     };
 
-    let mut pods = owned_pods(&set, listed.into_values().flatten());
-    if set
-        .desired_ordinals()
-        .any(|ordinal| !PREFETCHED_POD_ORDINALS.contains(&ordinal.number()))
+    let pods = if set.is_stateful_set() && set.ordinal_range().end() <= PREFETCHED_POD_ORDINALS.end
     {
-        let wanted = PodFilter::Ordinals {
-            set: &target.name,
-            ordinals: set.start_ordinal..set.start_ordinal.saturating_add(set.replicas),
-        };
-        let more = list_pods(api, scope, &wanted).await?;
-        pods.extend(owned_pods(&set, more.into_values().flatten()));
-    }
+        owned_pods(&set, listed?.into_values().flatten())
+    } else {
+        list_pods_of(api, &set).await?
+    };
 
     let mut snapshot = assemble::initial_snapshot(set, pods, observe_options.clock.now());
     // The execs come first: they reuse the connections of the first round.

@@ -5,7 +5,8 @@ use futures::future::{join, try_join_all};
 use super::journals::ListedJournals;
 use super::{ObserveOptions, ObservedTarget, observe_target};
 use crate::api::Api;
-use crate::api::objects::{NamespaceScope, list_stateful_sets};
+use crate::api::objects::NamespaceScope;
+use crate::api::workloads::list_stateful_sets;
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::peer_sets::{
     SpecRelation, could_be_peers, has_unidentified_partners, may_have_peers, take_cluster,
@@ -168,10 +169,7 @@ async fn observe_each(
     observe_options: ObserveOptions,
 ) -> Result<Vec<Snapshot>, Failure> {
     let observations = sets.iter().map(async |set| {
-        let target = Target {
-            namespace: set.namespace.clone(),
-            name: set.name.clone(),
-        };
+        let target = set.target();
         let observation = observe_target(api, &target, Extent::TargetOnly, observe_options);
         match Box::pin(observation).await {
             Ok(ObservedTarget::Cluster(snapshot)) => Ok(Some(*snapshot)),

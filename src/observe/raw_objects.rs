@@ -11,6 +11,7 @@ use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_obj
 use crate::decide::MissingFact;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::kubernetes::WorkloadKind;
 use crate::model::redaction::{KnownSecrets, referenced_secrets};
 
 /// The objects of a cluster, with their secrets still in them.
@@ -28,15 +29,15 @@ impl RawObjects {
         let mut found = Self::default();
         let (namespace, objects) = (&snapshot.target.namespace, &snapshot.objects);
 
-        let sets = snapshot.workloads().map(|set| set.name.clone()).collect();
-        (found.get(
-            api,
-            namespace,
-            "statefulsets",
-            ResourceKind::StatefulSets,
-            sets,
-        ))
-        .await;
+        for set in snapshot
+            .workloads()
+            .filter(|it| it.kind != WorkloadKind::Pod)
+        {
+            let name = [set.object_name.clone()].into();
+            found
+                .get(api, namespace, set.kind.resource(), set.kind.into(), name)
+                .await;
+        }
         if let Some(operator) = objects.manager.operator() {
             let (kind, name) = (
                 ResourceKind::MariaDbs(operator.api_group),

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::api::Api;
-use crate::api::objects::get_workload_json;
 use crate::api::volumes::{
     get_reclaim_policies, get_storage_class, list_pods_by_mounted_pvc, list_pvc_details,
 };
+use crate::api::workloads::get_workload_json;
 use crate::failure::Failure;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::storage::volumes::PvcDetails;

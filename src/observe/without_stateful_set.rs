@@ -4,8 +4,8 @@ use futures::future::join_all;
 
 use super::jobs;
 use super::options::{ObserveOptions, unknown_on_timeout};
-use crate::api::objects::{NamespaceScope, OwnedPod, get_mariadb_object};
-use crate::api::{Api, deployments};
+use crate::api::Api;
+use crate::api::objects::{OwnedPod, get_mariadb_object};
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::model::fact::Fact;
@@ -45,16 +45,7 @@ pub async fn find_mariadb_object(
 
     match (found.next(), why) {
         (Some(view), _) => Ok(with_failing_jobs(api, view, observe_options).await),
-        (None, None) => {
-            let scope = NamespaceScope::Namespace(&target.namespace);
-            Err(deployments::explain_unsupported_deployment(
-                api,
-                scope,
-                Some(&target.name),
-                not_found,
-            )
-            .await)
-        }
+        (None, None) => Err(not_found),
         (None, Some(why)) => {
             let message = format!(
                 "{}; whether a MariaDB object has the name is not known: {why}",

@@ -95,12 +95,15 @@ impl CanStopCluster {
         decision: &StopDecision,
     ) -> Self {
         let pod = |(ordinal, reasons): (&Ordinal, &Vec<StopReason>)| {
-            let pod_status = status
-                .pods
-                .iter()
-                .find(|pod| pod.ordinal == ordinal.number());
+            let pod_status = status.pods.iter().find(|pod| {
+                if status.stateful_sets.is_empty() {
+                    pod.ordinal == ordinal.number()
+                } else {
+                    pod.name == ordinal.name()
+                }
+            });
             CanStopPod {
-                name: ordinal.name(),
+                name: pod_status.map_or_else(|| ordinal.name(), |pod| pod.name.clone()),
                 node: pod_status.and_then(|pod| pod.node.clone()),
                 role: pod_status.and_then(|pod| pod.role),
                 state: pod_status.map_or_else(|| "no pod".to_owned(), |pod| pod.state.clone()),

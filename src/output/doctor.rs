@@ -7,12 +7,11 @@ use crate::decide::doctor::{Audit, Check, CheckOutcome, Fix, Snippet};
 use crate::decide::finding::{Finding, Severity};
 use crate::decide::verdict_exit_code;
 use crate::failure::Exit;
-use crate::model::fact::Why;
 use crate::model::names::Target;
 
 use super::CommandOutput;
 use super::command_line::InheritedFlags;
-use super::status::{FindingStatus, UnreadFact, exit_rank, mariadb_listing_error};
+use super::status::{FindingStatus, UnreadFact, exit_rank, listing_error};
 use super::style::TextStyle;
 use super::styled::{Column, Span, StyledText};
 
@@ -282,19 +281,16 @@ pub struct AuditList {
 }
 
 impl AuditList {
-    /// `listing_error` says why the `MariaDB` objects could not be listed.
+    /// `unlisted` are the kinds of objects that could not be listed.
     #[must_use]
-    pub fn new(mut items: Vec<AuditReport>, listing_error: Option<&Why>) -> Self {
+    pub fn new(mut items: Vec<AuditReport>, unlisted: &[crate::decide::MissingFact]) -> Self {
         items.sort_by_key(|audit| {
             let counts = [Severity::Error, Severity::Warning].map(|it| audit.count_findings(it));
             (exit_rank(audit.exit), std::cmp::Reverse(counts))
         });
         Self {
             items,
-            unread_facts: listing_error
-                .map(mariadb_listing_error)
-                .into_iter()
-                .collect(),
+            unread_facts: unlisted.iter().map(listing_error).collect(),
         }
     }
 }

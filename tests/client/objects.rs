@@ -191,7 +191,11 @@ async fn the_operators_sets_and_pods_are_understood() {
     let pods: BTreeMap<Ordinal, Pod> = pods
         .into_values()
         .flatten()
-        .filter_map(|pod| pod.into_member_of(&set))
+        .filter_map(|it| {
+            Ordinal::parse(&it.pod.name)
+                .filter(|_| it.belongs_to(&set))
+                .zip(Some(it.pod.clone()))
+        })
         .collect();
     assert_eq!(
         pods.keys().copied().collect::<Vec<_>>(),
@@ -249,7 +253,11 @@ async fn pods_in_trouble_keep_the_words_of_kubernetes_and_foreign_pods_are_left_
     let pods: BTreeMap<Ordinal, Pod> = found["shop"]
         .iter()
         .cloned()
-        .filter_map(|pod| pod.into_member_of(&set))
+        .filter_map(|it| {
+            Ordinal::parse(&it.pod.name)
+                .filter(|_| it.belongs_to(&set))
+                .zip(Some(it.pod.clone()))
+        })
         .collect();
     assert_eq!(
         pods.keys().copied().collect::<Vec<_>>(),

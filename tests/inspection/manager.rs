@@ -226,7 +226,7 @@ async fn a_fleet_asks_for_all_objects_at_once() {
     .await
     .unwrap();
     assert_eq!(
-        (fleet.clusters_without_stateful_set, fleet.incomplete_reason),
+        (fleet.clusters_without_stateful_set, fleet.unlisted.first()),
         (Vec::new(), None)
     );
     let managers: Vec<Option<OperatorApiGroup>> = fleet
@@ -347,7 +347,9 @@ async fn what_may_not_be_listed_is_missed_only_where_it_is_served() {
         )
         .await
         .unwrap()
-        .incomplete_reason
+        .unlisted
+        .first()
+        .map(|it| it.why.clone())
     };
     let forbidden = Why::Forbidden("list mariadbs.k8s.mariadb.com in all namespaces".into());
     assert_eq!(unlisted(&world).await, Some(forbidden));

@@ -3,8 +3,6 @@
 
 use std::time::Duration;
 
-use serde_json::json;
-
 use crate::support::program::run_plugin;
 use crate::support::server::{FakeApiServer, FakeResponse};
 use crate::support::terminal::{PLUGIN_BINARY, PseudoTerminal};
@@ -164,56 +162,6 @@ async fn replication_in_trouble() {
         cluster.as_replication().server(1).read_only = false;
     });
     insta::assert_snapshot!("errant_and_writable", shown(errant, STATUS).await);
-}
-
-/// The tutorials' way: a Deployment of one pod with a PersistentVolumeClaim.
-#[tokio::test]
-async fn a_deployment_is_named_where_no_set_is_found() {
-    let template = json!({ "spec": {
-        "containers": [{ "name": "mariadb", "image": "mariadb:11.8", "volumeMounts": [{ "name": "data", "mountPath": "/var/lib/mysql" }] }],
-        "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": "mariadb-pvc" } }],
-    } });
-    let deployment = json!({ "metadata": { "name": "blog", "namespace": "shop" }, "spec": { "selector": {}, "template": template } });
-    let server = FakeApiServer::start(move |request| match request.path.rsplit('/').next() {
-        Some("deployments") => FakeResponse::Json(json!({ "metadata": {}, "items": [deployment] })),
-        Some("blog" | "other") => FakeResponse::error(404, "not found"),
-        _ => FakeResponse::Json(json!({ "metadata": {}, "items": [] })),
-    })
-    .await;
-    let told =
-        "Deployment blog in namespace shop runs MariaDB on PersistentVolumeClaim mariadb-pvc";
-    for args in [
-        &["status"][..],
-        &["status", "blog"],
-        &["sql", "-e", "SELECT 1"],
-        &["restart"],
-        &["galera", "grastate"],
-    ] {
-        let run = run_plugin(&server, args).await;
-        assert!(
-            run.exit_code == 1 && run.stderr.contains(told),
-            "{args:?}: {}",
-            run.stderr
-        );
-        assert!(
-            run.stderr
-                .contains("kubectl exec -it -n shop deploy/blog -- mariadb"),
-            "{args:?}: {}",
-            run.stderr
-        );
-    }
-    let other = run_plugin(&server, &["status", "other"]).await;
-    assert!(
-        other.stderr.contains("there is no StatefulSet other"),
-        "{}",
-        other.stderr
-    );
-    let volumes = run_plugin(&server, &["pvc", "list"]).await;
-    let text = (volumes.stdout + &volumes.stderr)
-        .split_whitespace()
-        .collect::<Vec<_>>()
-        .join(" ");
-    assert!(volumes.exit_code == 0 && text.contains(told), "{text}");
 }
 
 #[tokio::test]

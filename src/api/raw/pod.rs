@@ -9,7 +9,9 @@ use crate::model::kubernetes as model;
 use super::{ObjectMetadata, RawCondition};
 
 const REVISION_LABEL: &str = "controller-revision-hash";
-const LABELS_ADDED_BY_KUBERNETES: [&str; 3] = [
+pub(super) const TEMPLATE_HASH_LABEL: &str = "pod-template-hash";
+const LABELS_ADDED_BY_KUBERNETES: [&str; 4] = [
+    TEMPLATE_HASH_LABEL,
     REVISION_LABEL,
     model::POD_NAME_LABEL,
     model::POD_INDEX_LABEL,
@@ -193,7 +195,13 @@ impl RawPod {
             .into_iter()
             .filter_map(|volume| volume.persistent_volume_claim)
             .map(|claim| claim.claim_name);
-        let controller_uid = metadata.take_controller_reference().map(|owner| owner.uid);
+        let controller = metadata.take_controller_reference();
+        let replica_set = controller.as_ref().filter(|it| it.kind == "ReplicaSet");
+        let deployment = replica_set.and_then(|it| {
+            let hash = metadata.label(TEMPLATE_HASH_LABEL)?;
+            Some(it.name.strip_suffix(hash)?.strip_suffix('-')?.to_owned())
+        });
+        let controller_uid = controller.map(|owner| owner.uid);
         let reason_parts = [status.reason.as_str(), status.message.as_str()];
         let reason = reason_parts
             .into_iter()
@@ -243,6 +251,7 @@ impl RawPod {
         Some((
             metadata.namespace,
             OwnedPod {
+                deployment,
                 controller_uid,
                 pod,
             },

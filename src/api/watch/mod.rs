@@ -13,7 +13,9 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::Notify;
 
+use crate::api::workloads::{workloads_request, workloads_selector};
 use crate::model::fact::{Fact, WatchInterruption, Why};
+use crate::model::kubernetes::WorkloadKind;
 use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Service, Workload};
 use crate::model::operator::{MariaDbObject, OperatorApiGroup};
 use crate::process::Clock;
@@ -127,22 +129,27 @@ struct WatchSpec<T> {
 }
 
 impl Watcher {
-    /// Watches the StatefulSets that run MariaDB: one by its name, or those that a label selector
+    /// Watches the workloads that run MariaDB: one by its name, or those that a label selector
     /// matches.
     #[must_use]
-    pub fn watch_stateful_sets(
+    pub fn watch_workloads(
         &self,
+        kind: WorkloadKind,
         scope: NamespaceScope<'_>,
         name: Option<&str>,
         label_selector: Option<&str>,
     ) -> WatchHandle<Workload> {
         self.start_watch(WatchSpec {
-            group: "/apis/apps/v1",
-            resource: "statefulsets",
+            group: workloads_request(kind, scope).api_group_path,
+            resource: kind.resource(),
             namespace: scope.namespace().map(str::to_owned),
-            label_selector: label_selector.map(str::to_owned),
+            label_selector: workloads_selector(kind, label_selector).filter(|_| name.is_none()),
             field_selector: name.map(|name| format!("metadata.name={name}")),
-            parse: |object| Ok(from_value::<raw::RawWorkload>(object)?.into_model()),
+            parse: if kind == WorkloadKind::StatefulSet {
+                |object| Ok(from_value::<raw::RawWorkload>(object)?.into_model())
+            } else {
+                |object| Ok(from_value::<raw::deployment::ListedWorkload>(object)?.0)
+            },
         })
     }
 

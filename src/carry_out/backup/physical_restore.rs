@@ -406,9 +406,9 @@ impl PhysicalRestoreStep<'_> {
         let stateful_set = self.snapshot.target_workload();
         let current = read_object(
             self.executor.api,
-            ResourceKind::StatefulSets,
+            stateful_set.kind.into(),
             &stateful_set.namespace,
-            &stateful_set.name,
+            &stateful_set.object_name,
         )
         .await?;
 

@@ -108,18 +108,11 @@ impl StepExecutor<'_> {
     ) -> Result<Value, ChangeFailure> {
         let observed = ObservedSpecVersion {
             namespace: &set.namespace,
-            name: &set.name,
+            name: &set.object_name,
             uid: &set.uid,
             generation: set.generation,
         };
-        edit_spec(
-            self.api,
-            ResourceKind::StatefulSets,
-            observed,
-            change,
-            dry_run,
-        )
-        .await
+        edit_spec(self.api, set.kind.into(), observed, change, dry_run).await
     }
 
     /// Changes the spec of the `MariaDB` object. Fails if the current spec is no longer the one in

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::api::Api;
-use crate::api::objects::get_workload_json;
+use crate::api::workloads::get_workload_json;
 use crate::decide::galera::bootstrap_election::outside::compare_external_members_with_elected_node;
 use crate::decide::galera::bootstrap_election::{
     ElectionOutcome, NoElectionReason, elect_bootstrap_node, election_exit_code,

@@ -73,12 +73,7 @@ impl HelperRunner<'_> {
         run_id: &str,
     ) -> Result<Rehearsal, ChangeFailure> {
         let set = snapshot.workload_of(request.ordinal);
-        let reading = read_object(
-            self.api,
-            ResourceKind::StatefulSets,
-            self.namespace,
-            &set.name,
-        );
+        let reading = read_object(self.api, set.kind.into(), self.namespace, &set.object_name);
         let template = reading.await?["spec"]["template"].take();
         let config_maps = self.read_config_maps(&template).await?;
         let plugins = timeout(MEMBER_QUERY_TIMEOUT, self.read_installed_plugins(member))

@@ -36,10 +36,7 @@ pub async fn refuse_if_peer_is_locked(
     replaceable: ReplaceableOperation,
 ) -> Result<Option<Refusal>, Failure> {
     for peer in peers {
-        let target = Target {
-            namespace: peer.namespace.clone(),
-            name: peer.name.clone(),
-        };
+        let target = peer.target();
         let mut handle = own_journal.read_other(&target).await?;
         let unfinished = handle.journal.current_operation.clone();
         let Some(operation) = unfinished.filter(|_| handle.journal.stateful_set_uid == peer.uid)
@@ -90,10 +87,7 @@ pub async fn find_peer_operation(
     peers: &[Workload],
 ) -> Result<Option<(String, Operation)>, Failure> {
     for peer in peers {
-        let target = Target {
-            namespace: peer.namespace.clone(),
-            name: peer.name.clone(),
-        };
+        let target = peer.target();
         let journal = own_journal.read_other(&target).await?.journal;
         if let Some(operation) = journal.current_operation
             && journal.stateful_set_uid == peer.uid

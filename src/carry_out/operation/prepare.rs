@@ -4,8 +4,9 @@
 use serde_json::Value;
 
 use crate::api::disruption::list_disruption_budgets;
-use crate::api::objects::{NamespaceScope, get_workload_json, list_nodes};
+use crate::api::objects::{NamespaceScope, list_nodes};
 use crate::api::other_writers::find_other_controllers;
+use crate::api::workloads::get_workload_json;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::decide::goal::GoalEffect;
@@ -59,8 +60,6 @@ pub struct OperationPreparer<'a> {
 /// Reads the complete JSON of the cluster's StatefulSet. Fails if it does not exist or does not run
 /// MariaDB.
 pub async fn read_workload_json(api: &Api, target: &Target) -> Result<Value, Failure> {
-    // The specific request first: its errors are clearer.
-    crate::api::objects::get_workload(api, &target.namespace, &target.name).await?;
     get_workload_json(api, &target.namespace, &target.name).await
 }
 

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use crate::api::Api;
-use crate::api::deployments::{MariaDbDeployment, list_mariadb_deployments};
-use crate::api::objects::{ByNamespace, NamespaceScope, get_workload_json};
+use crate::api::objects::{ByNamespace, NamespaceScope};
 use crate::api::volumes::{
     get_reclaim_policies, list_pvc_details_by_namespace, list_pvc_mounts_by_namespace,
     list_reclaim_policies, list_stateful_set_names,
 };
+use crate::api::workloads::get_workload_json;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::helper::HelperRunner;
 use crate::carry_out::operation::prepare::missing_information_failure;
@@ -143,14 +143,6 @@ impl VolumeLister<'_> {
             );
             return Err(Failure::new(FailureKind::NotFound, text)
                 .with_hint("`kubectl mariadb pvc list` shows those of every cluster"));
-        }
-        if entries.is_empty() {
-            skip_reasons.extend(
-                list_mariadb_deployments(self.api, self.scope)
-                    .await
-                    .iter()
-                    .map(MariaDbDeployment::unsupported_message),
-            );
         }
 
         let optional_facts = [

@@ -32,7 +32,7 @@ fn destination_parser() -> impl TypedValueParser<Value = NewBackupDestination> {
 /// its checksum and position.
 #[derive(Args, Clone, Debug)]
 pub struct BackupCreateArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Local file to create, pvc/NAME[/PATH], s3://BUCKET/KEY (also gs:// and az://), - or
     /// volumesnapshot/NAME. backup/NAME or physicalbackup/NAME: mariadb-operator makes the backup

@@ -24,7 +24,7 @@ const BUCKET_HEADING: &str = "Bucket, with mariadb-operator";
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("timeout", |timeout| timeout.default_value("0")))]
 pub struct ScheduleArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Name of the schedule, of which a cluster can have several [default: CLUSTER-backup]
     #[arg(long, value_name = "NAME")]

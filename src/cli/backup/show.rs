@@ -13,7 +13,7 @@ use crate::model::target_name::TargetName;
 /// failed or is late.
 #[derive(Args, Clone, Debug)]
 pub struct BackupShowArgs {
-    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Show the times that can be restored from this backup and its stored binary logs, also
     /// without a cluster [default: the last one of `backup create`]

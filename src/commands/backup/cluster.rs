@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::objects::get_workload;
 use crate::api::secret::with_password_from_secret;
+use crate::api::workloads::get_workload;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
 use crate::carry_out::operation::journal::record_backup;
 use crate::carry_out::operation::prepare::read_workload_json;

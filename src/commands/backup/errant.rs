@@ -8,7 +8,7 @@ use crate::carry_out::backup::errant::save_errant_transactions;
 use crate::carry_out::operation::prepare::missing_information_failure;
 use crate::cli::CommandLine;
 use crate::cli::backup::BackupErrantArgs;
-use crate::commands::cluster::{parse_pod_name, report_invalid_pod_name};
+use crate::commands::cluster::report_invalid_pod_name;
 use crate::decide::replication::errant::{self, primary_to_compare_with};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
@@ -30,10 +30,11 @@ pub fn run_backup_errant(
     printer: &mut Printer,
 ) -> Exit {
     let pod = &args.pod.0;
-    let Some((cluster_name, ordinal)) = parse_pod_name(pod) else {
+    let Some(ordinal) = Ordinal::parse(pod) else {
         return report_invalid_pod_name(pod, printer);
     };
 
+    let cluster_name = ordinal.workload_name();
     let work = async {
         let cluster = ClusterHandle::find(
             request,

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use tokio::sync::OnceCell;
 
 use crate::api::Api;
-use crate::api::objects::{NamespaceScope, list_stateful_sets};
+use crate::api::objects::NamespaceScope;
+use crate::api::workloads::list_workloads;
 use crate::carry_out::backup::foreign::is_backup_folder;
 use crate::carry_out::backup::storage::local::{self, LocalStorage};
 use crate::carry_out::backup::storage::object::{BucketStorage, ObjectStoreEnvironment};
@@ -322,12 +323,15 @@ impl<'a> StorageOpener<'a> {
                 .map(Some);
         }
 
-        let sets =
-            list_stateful_sets(api, NamespaceScope::Namespace(api.namespace()), None).await?;
-        Ok(sets.into_iter().next().map(|set| Target {
-            namespace: set.namespace,
-            name: set.name,
-        }))
+        let sets = list_workloads(api, NamespaceScope::Namespace(api.namespace()), None).await?;
+        Ok(sets
+            .found
+            .into_iter()
+            .min_by_key(|it| it.kind)
+            .map(|set| Target {
+                namespace: set.namespace,
+                name: set.name,
+            }))
     }
 
     async fn api(&self) -> Result<&Api, Failure> {

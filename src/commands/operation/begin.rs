@@ -18,7 +18,7 @@ use crate::cli::operation::{
 use crate::cli::pod_name::PodName;
 use crate::cli::pvc::{PvcExpandArgs, PvcPruneArgs};
 use crate::cli::write::{ChangeFlags, DryRun};
-use crate::commands::cluster::{parse_pod_name, report_invalid_pod_name};
+use crate::commands::cluster::{report_invalid_pod_name, workload_of_pod};
 use crate::decide::operation::galera::chosen_bootstrap_node;
 use crate::decide::operation::galera::progress::BootstrapChoice;
 use crate::decide::operation::lifecycle::events::OperationEvent;
@@ -33,7 +33,8 @@ use crate::decide::operation::switchover::failover as failing;
 use crate::decide::operation::{rebuild as rebuilding, scale as scaling};
 use crate::decide::refusal::loss_token::DataLossToken;
 use crate::failure::{Exit, Failure, FailureKind};
-use crate::model::names::{Ordinal, Target};
+use crate::model::kubernetes::WorkloadKind;
+use crate::model::names::{Ordinal, Target, stateful_set_of_pod};
 use crate::model::target_name::TargetName;
 use crate::observe;
 use crate::output::Printer;
@@ -185,45 +186,61 @@ fn run_restart(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let Some(pod) = &args.pod else {
-        return begin_cluster_operation(
-            &Intent::Restart(None),
-            request,
-            &args.cluster_change,
-            process,
-            printer,
-        );
+    let change = &args.cluster_change;
+    let (pod, named) = match (&args.pod, &change.target) {
+        (Some(pod), named) => (&pod.0, named.clone()),
+        (None, Some(TargetName::Workload(WorkloadKind::Pod, pod))) => (pod, None),
+        (None, _) => {
+            return begin_cluster_operation(
+                &Intent::Restart(None),
+                request,
+                change,
+                process,
+                printer,
+            );
+        }
     };
 
-    let Some((set_name, ordinal)) = parse_pod_name(&pod.0) else {
-        return report_invalid_pod_name(&pod.0, printer);
-    };
-    let named = args.cluster_change.target.clone();
-    let named = named.unwrap_or_else(|| TargetName::AnyKind(set_name.to_owned()));
+    let numbered =
+        Ordinal::parse(pod).filter(|_| crate::model::names::deployment_of_pod(pod).is_none());
+    let named = named.unwrap_or_else(|| match numbered {
+        Some(ordinal) => TargetName::AnyKind(ordinal.workload_name().to_owned()),
+        None => TargetName::Workload(WorkloadKind::Pod, pod.clone()),
+    });
     run_with_context(
         request,
-        (Some(&named), args.cluster_change.write),
+        (Some(&named), change.write),
         process,
         printer,
         async |context, api, target| {
-            if target.name != set_name {
-                let observing =
-                    observe::observe_if_it_has_peers(api, target, context.observe_options);
-                let cluster = Box::pin(observing).await?;
-                if cluster.is_none_or(|cluster| cluster.ordinal_of_pod(&pod.0).is_none()) {
-                    let message = format!("{} is no pod of {}", pod.0, target.name);
-                    return Err(Failure::new(FailureKind::Usage, message));
-                }
-            }
+            let message = format!("{pod} is no pod of {}", target.name);
+            let foreign_pod = Failure::new(FailureKind::Usage, message);
+            let ordinal = match numbered {
+                Some(ordinal) => ordinal,
+                None => match workload_of_pod(api, pod).await {
+                    Err(failure) if failure.kind == FailureKind::NotFound => {
+                        return Err(foreign_pod);
+                    }
+                    found => found?.first_ordinal(),
+                },
+            };
 
-            let intent = Intent::Restart(Some(ordinal));
-            let is_gitops_paused = args.cluster_change.gitops_paused;
+            let mut target = target.clone();
+            if !ordinal.belongs_to(&target.name) {
+                let observing =
+                    observe::observe_if_it_has_peers(api, &target, context.observe_options);
+                let cluster = Box::pin(observing).await?;
+                cluster
+                    .and_then(|it| it.ordinal_of_pod(pod))
+                    .ok_or(foreign_pod)?;
+                target = target.sibling(ordinal.workload_name());
+            }
             begin_operation(
                 context,
                 api,
-                &target.sibling(set_name),
-                &intent,
-                is_gitops_paused,
+                &target,
+                &Intent::Restart(Some(ordinal)),
+                change.gitops_paused,
             )
             .await
         },
@@ -286,8 +303,8 @@ fn begin_promotion(
 ) -> Exit {
     let cluster_of_pod = to
         .as_deref()
-        .and_then(parse_pod_name)
-        .map(|(set_name, _)| TargetName::AnyKind(set_name.to_owned()));
+        .and_then(stateful_set_of_pod)
+        .map(|set_name| TargetName::AnyKind(set_name.to_owned()));
     let target = args.target.clone().or(cluster_of_pod);
 
     begin_cluster_operation(
@@ -341,11 +358,11 @@ fn begin_pod_operation(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let Some((set_name, ordinal)) = parse_pod_name(&args.pod.0) else {
+    let Some(ordinal) = Ordinal::parse(&args.pod.0) else {
         return report_invalid_pod_name(&args.pod.0, printer);
     };
 
-    let target = Some(TargetName::AnyKind(set_name.to_owned()));
+    let target = Some(TargetName::AnyKind(ordinal.workload_name().to_owned()));
     let args = ClusterChangeArgs {
         target,
         gitops_paused: args.gitops_paused,

@@ -10,8 +10,8 @@ mod stages;
 
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::objects::get_workload;
 use crate::api::other_writers::find_other_controllers;
+use crate::api::workloads::get_workload;
 use crate::carry_out::operation::journal::{JournalHandle, list_operation_journals};
 use crate::carry_out::operation::prepare::{
     missing_information_failure, read_workload_json, wait_for_stale_heartbeat,

@@ -39,7 +39,7 @@ pub fn run_on_all_servers(
                         failure: Some(connect_failure(
                             &pod,
                             &SqlSessionError::NotStarted(why.clone()),
-                            &args.on,
+                            &args.server(),
                         )),
                         pod,
                         statement_results: Vec::new(),

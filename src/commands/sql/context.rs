@@ -8,7 +8,8 @@ use crate::commands::missing_password;
 use crate::decide::sql::{ChosenServerRole, ServerSelector, SqlEffect, choose_server};
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::names::stateful_set_of_pod;
+use crate::model::kubernetes::WorkloadKind;
+use crate::model::target_name::TargetName;
 use crate::observe::{self, ObserveOptions};
 use crate::output::prompt;
 use crate::process::Process;
@@ -48,11 +49,12 @@ impl SqlContext {
             process.home.as_deref(),
         )
         .await?;
-        let target = cluster::select_target(&api, cluster_name(args), process.terminal).await?;
+        let target =
+            cluster::select_target(&api, cluster_name(args).as_ref(), process.terminal).await?;
         let (api, login) = resolve_login(api, request, args, process).await?;
 
         // A pod that the user names is queried whatever its role is, unless statements may write.
-        let should_query_servers = args.write || !matches!(args.on, ServerSelector::Pod(_));
+        let should_query_servers = args.write || !matches!(args.server(), ServerSelector::Pod(_));
         let observe_options =
             ObserveOptions::new(request.pod_timeout, process.clock).with_exec(should_query_servers);
         let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
@@ -97,7 +99,7 @@ impl SqlContext {
         args: &cli::SqlArgs,
         statement_effect: SqlEffect,
     ) -> Result<ChosenServer, Failure> {
-        let choice = choose_server(&self.snapshot, &args.on, statement_effect)?;
+        let choice = choose_server(&self.snapshot, &args.server(), statement_effect)?;
         Ok(ChosenServer {
             pod: self.pod_ref(self.snapshot.pod_name(choice.ordinal)),
             role: choice.role,
@@ -118,18 +120,11 @@ impl SqlContext {
 }
 
 /// The cluster named in the arguments, or else the cluster of the pod given with `--on`.
-fn cluster_name(args: &cli::SqlArgs) -> Option<String> {
-    let cluster_of_pod = || {
-        if let ServerSelector::Pod(pod) = &args.on {
-            stateful_set_of_pod(pod).map(str::to_owned)
-        } else {
-            None
-        }
-    };
-    args.target
-        .as_ref()
-        .map(|target| target.name().to_owned())
-        .or_else(cluster_of_pod)
+fn cluster_name(args: &cli::SqlArgs) -> Option<TargetName> {
+    args.target.clone().or_else(|| match &args.server() {
+        ServerSelector::Pod(pod) => Some(TargetName::Workload(WorkloadKind::Pod, pod.clone())),
+        _ => None,
+    })
 }
 
 /// Determines the account and password with which the user's statements run. A password is never

@@ -31,7 +31,7 @@ pub fn run(
     }
 
     let write_check = if args.write {
-        ensure_write_allowed(&args.on)
+        ensure_write_allowed(&args.server())
     } else {
         Ok(())
     };
@@ -43,7 +43,7 @@ pub fn run(
         });
 
     match input {
-        Ok(Some(input)) if args.on == ServerSelector::All => {
+        Ok(Some(input)) if args.server() == ServerSelector::All => {
             all::run_on_all_servers(request, args, &input, process, printer)
         }
         Ok(Some(input)) => run::run_on_one_server(request, args, &input, process, printer),

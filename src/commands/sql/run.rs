@@ -222,7 +222,7 @@ impl<'a> StatementRunner<'a> {
             ClientSession::open(api, &server.pod, login, !args.write, timeout).await
         };
         let (session, session_status) =
-            opened.map_err(|error| connect_failure(&server.pod.name, &error, &args.on))?;
+            opened.map_err(|error| connect_failure(&server.pod.name, &error, &args.server()))?;
 
         if server.statement_effect == SqlEffect::ChangesData && session_status.is_server_read_only {
             return Err(Failure::new(

@@ -23,7 +23,7 @@ A statement ends with ; or \\g, or with \\G for one line per column. It may have
 /// Fails if the arguments cannot be used with a shell: `--on all`, or an output format other than a
 /// table.
 pub fn validate_shell_args(request: &CommandLine, args: &cli::SqlArgs) -> Result<(), Failure> {
-    if args.on == ServerSelector::All {
+    if args.server() == ServerSelector::All {
         return Err(Failure::new(FailureKind::Usage, "--on all has no prompt")
             .with_hint("give the statements with -e, -f or stdin"));
     }

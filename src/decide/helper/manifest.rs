@@ -445,7 +445,7 @@ impl HelperBuilder<'_> {
 
         // The StatefulSet is an owner, so that the Job is deleted with it. It is not the
         // controller, or the pod would count as a member.
-        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": self.set.name, "uid": self.set.uid});
+        let owner = json!({"apiVersion": self.set.kind.api_version(), "kind": self.set.kind, "name": self.set.object_name, "uid": self.set.uid});
         job["metadata"]["ownerReferences"] = json!([owner]);
         job
     }

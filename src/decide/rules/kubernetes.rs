@@ -271,6 +271,21 @@ counts for Galera's quorum.
 Check again in a minute. With `OrderedReady`, Kubernetes waits while other pods are not Ready: \
 repair those. Or run `kubectl mariadb can-stop POD` and delete the pod; it is not created again.";
 
+    SERVERS_SHARE_DATA = "MDB148", Error, "Several pods of a Deployment have the same data directory",
+    "Only one server can use a data directory. The others wait or exit, and clients that reach them \
+fail. Where file locks do not work, as on some network storage, two servers destroy the data.
+
+Make a backup. With `replicas` above 1, scale the Deployment to 1. With one replica, the strategy \
+`RollingUpdate` keeps the old pod until the new one is ready, which it never becomes. Set the \
+strategy to `Recreate` to complete the change, or take it back with `kubectl rollout undo`.";
+
+    SERVERS_DIVERGE = "MDB149", Error, "Each pod of a Deployment has its own data",
+    "The replicas of a Deployment are independent servers. A Service sends each connection to any of \
+them, so each has only a part of the rows. Scaling in loses the part of the removed pods.
+
+Stop the clients, and save each pod with `kubectl mariadb backup create NAME --from POD`. Then run \
+one replica with a PVC, restore one backup, and merge what you need from the others.";
+
     NO_SERVER_RUNS = "MDB138", Error, "No server of the StatefulSet runs",
     "All database containers are down. The other findings, or `kubectl logs POD --previous`, give \
 the reasons. First correct a fault that all pods share, such as a wrong image or option, a missing \

@@ -54,11 +54,18 @@ pod template. To accept that, run the printed command. To keep the older image, 
 
     NO_CLAIM = "MDB708", Error, "The data is not on a PersistentVolumeClaim",
     "Data on an `emptyDir` or on no volume is deleted with its pod, so no pod is stopped. The same \
-applies if the PVC is mounted at the wrong path. Make a backup, and move the data to PVCs \
-(`volumeClaimTemplates`).
+applies if the PVC is mounted at the wrong path. Make a backup, mount a PVC at the data \
+directory, and restore.
 
 With `hostPath`, only `restart` and `upgrade` work, and only for one pod that a `nodeSelector` \
 ties to its node. For anything else, move the data to local PersistentVolumes.";
+
+    UNFIT_WORKLOAD = "MDB769", Error, "This Deployment or pod does not allow the operation",
+    "A Deployment runs one server: its pods have neither lasting names nor volumes of their own. While \
+it is paused, it replaces no pod. A pod without a Deployment or StatefulSet can be read, backed up \
+and restored from a dump, but nothing would start it again after a stop.
+
+Resume a paused Deployment. Otherwise make a backup, and restore it into a fitting workload.";
 
     CLAIM_BEING_DELETED = "MDB709", Error, "A PVC is being deleted while its pod exists",
     "The PVC is marked for deletion, or belongs to its pod. Stopping the pod would delete it, \

@@ -193,7 +193,12 @@ fn commands_for_root_cause(finding: &Finding, findings: &[Finding]) -> Option<Ve
 fn kubectl_describe_command(context: &VerdictContext, finding: &Finding) -> NextCommand {
     let pod = affected_ordinals(context, finding).find_map(|ordinal| context.pod(ordinal));
     NextCommand::kubectl(&pod.map_or_else(
-        || format!("describe statefulset {}", context.snapshot.target.name),
+        || {
+            format!(
+                "describe {}",
+                context.snapshot.target_workload().reference()
+            )
+        },
         |pod| format!("describe pod {}", pod.name),
     ))
 }

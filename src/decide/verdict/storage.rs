@@ -161,6 +161,10 @@ fn check_ephemeral_data(context: &VerdictContext) -> Option<Finding> {
         );
     }
 
+    if snapshot.desired_member_count() == 1 {
+        finding =
+            finding.suggest_plugin_command(&format!("backup create {}", snapshot.target.name));
+    }
     Some(finding.with_pods(context.pods().map(|(_, pod)| pod.name.clone())))
 }
 

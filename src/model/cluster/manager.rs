@@ -79,11 +79,11 @@ impl ClusterManager {
             (Some((group, name, _)), Fact::Unknown(why)) => {
                 (group, name.clone(), true, Fact::Unknown(why))
             }
-            (None, Fact::Known(Some(view))) => {
+            (None, Fact::Known(Some(view))) if set.is_stateful_set() => {
                 (view.api_group, view.name.clone(), false, Fact::Known(view))
             }
             // There is no sign of an operator, so nothing is missing.
-            (None, Fact::Known(None) | Fact::Unknown(_)) => return Self::StatefulSet,
+            (None, _) => return Self::StatefulSet,
         };
 
         let backups = Fact::Unknown(Why::NotRequested);

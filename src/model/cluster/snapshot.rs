@@ -153,16 +153,24 @@ impl Snapshot {
         uids.is_some_and(|(current, involved)| current != involved)
     }
 
-    /// The pod name of an ordinal.
+    /// The name of a member's pod. A Deployment's own name stands for a pod that does not exist.
     #[must_use]
     pub fn pod_name(&self, ordinal: Ordinal) -> String {
-        ordinal.name()
+        let workload = self.workload_of(ordinal);
+        if workload.is_stateful_set() {
+            return ordinal.name();
+        }
+        let pod = self.members.get(&ordinal).and_then(|it| it.pod.as_ref());
+        pod.map_or(&workload.name, |pod| &pod.name).clone()
     }
 
     /// The member that a pod name stands for, whether that pod exists or not.
     #[must_use]
     pub fn ordinal_of_pod(&self, pod: &str) -> Option<Ordinal> {
-        self.workloads().find_map(|set| set.ordinal_of_pod(pod))
+        let mut members = self.members.keys().copied();
+        members
+            .find(|it| self.pod_name(*it) == pod)
+            .or_else(|| self.workloads().find_map(|set| set.ordinal_of_pod(pod)))
     }
 
     /// The members that the StatefulSets should run now, with or without a pod.

@@ -26,7 +26,10 @@ pub use pod::{
 pub use pod_layout::{
     Chart, ChartKind, Mount, PodLayout, Probe, ProbeHandler, ServerArguments, VolumeSource,
 };
-pub use workload::{ControllerRef, OmittedSpecFields, PodManagement, UpdateStrategy, Workload};
+pub use workload::{
+    ControllerRef, OUTDATED_REVISION, OmittedSpecFields, PodManagement, RESTARTED_AT_ANNOTATION,
+    UpdateStrategy, Workload, WorkloadKind, give_aliases_to_namesakes,
+};
 
 /// The label in which Kubernetes stores the name of each StatefulSet pod. A Service can use it to
 /// select a single pod.

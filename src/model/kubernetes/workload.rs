@@ -1,17 +1,102 @@
 //! The objects that run servers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use jiff::Timestamp;
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::ordinal_range::OrdinalRange;
 use super::{Claim, PodLayout};
-use crate::model::names::Ordinal;
+use crate::model::names::{Ordinal, Target, deployment_of_pod};
 use crate::model::operator::OperatorApiGroup;
 
+/// The annotation with which `kubectl rollout restart` changes a pod template.
+pub const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
+/// Stands for any revision of a Deployment but the newest.
+pub const OUTDATED_REVISION: &str = "earlier";
+
+/// The kind of object that runs the servers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub enum WorkloadKind {
+    StatefulSet,
+    Deployment,
+    /// A pod that belongs to neither.
+    Pod,
+}
+
+impl WorkloadKind {
+    /// In the order in which a name is looked up.
+    pub const ALL: [Self; 3] = [Self::StatefulSet, Self::Deployment, Self::Pod];
+
+    /// The kind in the arguments of kubectl.
+    #[must_use]
+    pub const fn argument(self) -> &'static str {
+        match self {
+            Self::StatefulSet => "statefulset",
+            Self::Deployment => "deployment",
+            Self::Pod => "pod",
+        }
+    }
+
+    #[must_use]
+    pub const fn resource(self) -> &'static str {
+        match self {
+            Self::StatefulSet => "statefulsets",
+            Self::Deployment => "deployments",
+            Self::Pod => "pods",
+        }
+    }
+
+    #[must_use]
+    pub const fn api_version(self) -> &'static str {
+        match self {
+            Self::StatefulSet | Self::Deployment => "apps/v1",
+            Self::Pod => "v1",
+        }
+    }
+
+    /// The name of the cluster if a workload of an earlier kind has the same `object_name`, as
+    /// during a move from a Deployment to a StatefulSet. The two must not share journal or backups.
+    #[must_use]
+    pub fn alias(self, object_name: &str) -> String {
+        format!("{object_name}-{}", self.argument())
+    }
+}
+
+impl fmt::Display for WorkloadKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self, f)
+    }
+}
+
+/// Sorts by namespace and name, and gives an alias to each workload whose name is taken.
+pub fn give_aliases_to_namesakes(workloads: &mut [Workload]) {
+    workloads.sort_by_cached_key(|it| (it.namespace.clone(), it.name.clone(), it.kind));
+    let mut taken = BTreeSet::new();
+    for workload in workloads {
+        if !taken.insert((workload.namespace.clone(), workload.name.clone())) {
+            workload.name = workload.kind.alias(&workload.object_name);
+        }
+    }
+}
+
+/// What runs members. A Deployment or a pod has no governing Service, claim templates or partition,
+/// and its members are numbered from the oldest pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Workload {
+    pub kind: WorkloadKind,
+    /// The name in commands of this program.
     pub name: String,
+    /// The name in Kubernetes. It differs from `name` only if that is an alias.
+    pub object_name: String,
+    /// `spec.strategy` of a Deployment, unless it is `Recreate`: a new pod then starts while the
+    /// old one still runs.
+    pub overlapping_strategy: Option<Value>,
+    /// `spec.paused` of a Deployment: a change of the template replaces no pod.
+    pub is_paused: bool,
     pub namespace: String,
     pub uid: String,
     pub resource_version: String,
@@ -76,6 +161,71 @@ impl ControllerRef {
 }
 
 impl Workload {
+    #[must_use]
+    pub const fn is_stateful_set(&self) -> bool {
+        matches!(self.kind, WorkloadKind::StatefulSet)
+    }
+
+    #[must_use]
+    pub fn target(&self) -> Target {
+        Target {
+            namespace: self.namespace.clone(),
+            name: self.name.clone(),
+        }
+    }
+
+    /// `KIND NAME`, for the arguments of kubectl.
+    #[must_use]
+    pub fn reference(&self) -> String {
+        format!("{} {}", self.kind.argument(), self.object_name)
+    }
+
+    /// `KIND/NAME`.
+    #[must_use]
+    pub fn path(&self) -> String {
+        format!("{}/{}", self.kind.argument(), self.object_name)
+    }
+
+    /// The workload as `kubectl get -o name` prints it.
+    #[must_use]
+    pub fn path_with_group(&self) -> String {
+        let group = if self.kind == WorkloadKind::Pod {
+            ""
+        } else {
+            ".apps"
+        };
+        format!("{}{group}/{}", self.kind.argument(), self.object_name)
+    }
+
+    /// The arguments of kubectl that merge an object into the spec. A Deployment gets the strategy
+    /// `Recreate` in the same patch, so that no second server starts on its volume.
+    #[must_use]
+    pub fn merge_patch_arguments(&self, mut spec: Value) -> String {
+        if self.overlapping_strategy.is_some() {
+            spec["strategy"] = json!({"type": "Recreate", "rollingUpdate": null});
+        }
+        format!(
+            "patch {} --type=merge -p {}",
+            self.reference(),
+            json!({"spec": spec})
+        )
+    }
+
+    #[must_use]
+    pub fn label_selector(&self) -> String {
+        let labels = self
+            .selector
+            .iter()
+            .map(|(key, value)| format!("{key}={value}"));
+        labels.collect::<Vec<_>>().join(",")
+    }
+
+    #[must_use]
+    pub fn has_replica_set(&self, name: &str) -> bool {
+        let owner = name.rsplit_once('-').map(|(owner, _hash)| owner);
+        self.kind == WorkloadKind::Deployment && owner == Some(&self.object_name)
+    }
+
     /// The member of this StatefulSet whose pod name ends with `number`.
     #[must_use]
     pub fn ordinal(&self, number: u32) -> Ordinal {
@@ -95,10 +245,19 @@ impl Workload {
         }
     }
 
-    /// The member that a pod name stands for, if it has the form of this StatefulSet's pod names.
+    /// The member that a pod name stands for, judged by its form. All pods that a
+    /// Deployment of one replica ever had are the same member.
     #[must_use]
     pub fn ordinal_of_pod(&self, pod: &str) -> Option<Ordinal> {
-        Ordinal::from_pod_name(&self.name, pod)
+        let is_only_member = match self.kind {
+            WorkloadKind::StatefulSet => return Ordinal::from_pod_name(&self.name, pod),
+            WorkloadKind::Deployment => {
+                self.replicas <= 1
+                    && (pod == self.name || deployment_of_pod(pod) == Some(&self.object_name))
+            }
+            WorkloadKind::Pod => pod == self.object_name,
+        };
+        is_only_member.then(|| self.first_ordinal())
     }
 
     /// Whether the member belongs to this StatefulSet, inside or outside of its ordinal range.

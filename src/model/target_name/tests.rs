@@ -3,7 +3,12 @@ use super::*;
 #[test]
 fn the_forms_kubectl_users_write_are_understood() {
     let any = |name: &str| Ok(TargetName::AnyKind(name.to_owned()));
-    let set = || Ok(TargetName::StatefulSet("db".to_owned()));
+    let set = || {
+        Ok(TargetName::Workload(
+            WorkloadKind::StatefulSet,
+            "db".to_owned(),
+        ))
+    };
     assert_eq!("db".parse(), any("db"));
     assert_eq!("my-db.v1".parse(), any("my-db.v1"));
     for text in [
@@ -37,8 +42,7 @@ fn other_forms_are_rejected() {
         "db-",
         "db..x",
         "db/",
-        "deploy/db",
-        "pod/db-0",
+        "service/db",
         "sts/db/x",
         &long,
     ] {
@@ -48,7 +52,7 @@ fn other_forms_are_rejected() {
 
 #[test]
 fn what_is_printed_reads_back() {
-    for text in ["db", "sts/db", "mariadb/db"] {
+    for text in ["db", "sts/db", "mariadb/db", "deployment/db", "pod/db-0"] {
         assert_eq!(text.parse::<TargetName>().unwrap().to_string(), text);
     }
 }

@@ -6,6 +6,7 @@ use uuid::Uuid;
 
 use super::{TEST_SET_NAME, noon};
 use crate::model::galera::bootstrap_switch::StartScripts;
+use crate::model::kubernetes::WorkloadKind;
 use crate::model::kubernetes::{
     Claim, Container, ContainerState, Mount, Node, NodeReady, OmittedSpecFields, Pod, PodLayout,
     PodManagement, UpdateStrategy, VolumeSource, Workload,
@@ -52,7 +53,11 @@ pub(crate) fn running_pod(ordinal: u32) -> Pod {
 
 pub(crate) fn test_stateful_set(replicas: u32) -> Workload {
     Workload {
+        kind: WorkloadKind::StatefulSet,
         name: TEST_SET_NAME.to_owned(),
+        object_name: TEST_SET_NAME.to_owned(),
+        overlapping_strategy: None,
+        is_paused: false,
         namespace: "shop".to_owned(),
         uid: Uuid::from_u128(1000).to_string(),
         resource_version: "4711".to_owned(),

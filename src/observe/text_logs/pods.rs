@@ -91,17 +91,16 @@ impl PodLister {
     /// Pods count by name and labels, so a StatefulSet that is deleted and created again is followed
     /// too.
     async fn list_member_logs(&self, set: &Workload) -> Vec<SelectedLog> {
-        let labels = set.selector.iter();
-        let labels: Vec<String> = labels
-            .map(|(key, value)| format!("{key}={value}"))
-            .collect();
-        let selector = labels.join(",");
+        let selector = set.label_selector();
         let scope = NamespaceScope::Namespace(&set.namespace);
         let listed = list_pods(&self.api, scope, &PodFilter::LabelSelector(&selector)).await;
 
         let pods = listed.unwrap_or_default().into_values().flatten();
-        pods.filter(|owned| set.ordinal_of_pod(&owned.pod.name).is_some())
-            .flat_map(|owned| self.selection.logs_of_member(set, &owned.pod))
-            .collect()
+        pods.filter(|owned| {
+            owned.belongs_to(set)
+                || (set.is_stateful_set() && set.ordinal_of_pod(&owned.pod.name).is_some())
+        })
+        .flat_map(|owned| self.selection.logs_of_member(set, &owned.pod))
+        .collect()
     }
 }

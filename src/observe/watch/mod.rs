@@ -25,12 +25,12 @@ use crate::model::fact::{Fact, WatchInterruption, Why};
 use crate::model::kubernetes::{
     Claim, ContainerState, ControllerRef, EndpointSlice, Event, Node, Service, Workload,
 };
+use crate::model::kubernetes::{WorkloadKind, give_aliases_to_namesakes};
 use crate::model::names::Target;
 use crate::model::operator::{MariaDbObject, OperatorApiGroup};
 
 use super::assemble;
 use super::extras::OptionalObjects;
-use super::members::owned_pods;
 use super::options::ObserveOptions;
 use failure_reasons::FailureReasonCache;
 use polling::{PollerHandle, PollingMode};
@@ -49,11 +49,8 @@ const DEBOUNCE_INTERVAL: Duration = Duration::from_millis(30);
 /// The clusters to watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WatchSelection {
-    /// One cluster, with the labels by which its StatefulSet selects pods.
-    One {
-        target: Target,
-        selector: BTreeMap<String, String>,
-    },
+    /// One cluster with a single workload.
+    One(Box<Workload>),
     /// One cluster that has several StatefulSets.
     WithPeers { target: Target, peers: Vec<String> },
     /// All clusters of one namespace or of all, or only those with these labels.
@@ -73,10 +70,7 @@ impl WatchSelection {
         set: &Workload,
         observe_options: ObserveOptions,
     ) -> Result<Self, Failure> {
-        let target = Target {
-            namespace: set.namespace.clone(),
-            name: set.name.clone(),
-        };
+        let target = set.target();
 
         Ok(
             match observe_if_it_has_peers(api, &target, observe_options).await? {
@@ -88,10 +82,7 @@ impl WatchSelection {
                     let peers = peers.collect();
                     Self::WithPeers { target, peers }
                 }
-                None => {
-                    let selector = set.selector.clone();
-                    Self::One { target, selector }
-                }
+                None => Self::One(Box::new(set.clone())),
             },
         )
     }
@@ -102,7 +93,7 @@ impl WatchSelection {
             Self::WithPeers { target, peers } => {
                 target.name == name || peers.iter().any(|peer| peer == name)
             }
-            Self::One { .. } | Self::Many { .. } => true,
+            Self::One(_) | Self::Many { .. } => true,
         }
     }
 
@@ -126,9 +117,8 @@ impl WatchSelection {
 
     fn scope(&self) -> NamespaceScope<'_> {
         match self {
-            Self::One { target, .. } | Self::WithPeers { target, .. } => {
-                NamespaceScope::Namespace(&target.namespace)
-            }
+            Self::One(workload) => NamespaceScope::Namespace(&workload.namespace),
+            Self::WithPeers { target, .. } => NamespaceScope::Namespace(&target.namespace),
             Self::Many { namespace, .. } => namespace
                 .as_deref()
                 .map_or(NamespaceScope::AllNamespaces, NamespaceScope::Namespace),
@@ -220,6 +210,10 @@ struct ViewBuilder {
 struct WatchedObjects {
     sets: WatchHandle<Workload>,
     pods: WatchHandle<OwnedPod>,
+    /// The Deployments and single pods, if many clusters are watched.
+    other_workloads: Vec<WatchHandle<Workload>>,
+    /// Their pods, by the uid of the workload.
+    pods_of_others: BTreeMap<String, WatchHandle<OwnedPod>>,
     claims: WatchHandle<Claim>,
     services: WatchHandle<Service>,
     slices: WatchHandle<EndpointSlice>,
@@ -260,18 +254,15 @@ impl ViewBuilder {
 
         let scope = selection.scope();
         let (sets, pods, nodes) = match selection {
-            WatchSelection::One { target, selector } => {
-                let requirements: Vec<String> = selector
-                    .iter()
-                    .map(|(key, value)| format!("{key}={value}"))
-                    .collect();
-                let label_selector = requirements.join(",");
-                let pods = if label_selector.is_empty() {
-                    PodFilter::AnyStatefulSet
-                } else {
-                    PodFilter::LabelSelector(&label_selector)
-                };
-                let sets = watcher.watch_stateful_sets(scope, Some(&target.name), None);
+            WatchSelection::One(workload) => {
+                let label_selector = workload.label_selector();
+                let pods = PodFilter::LabelSelector(&label_selector);
+                let sets = watcher.watch_workloads(
+                    workload.kind,
+                    scope,
+                    Some(&workload.object_name),
+                    None,
+                );
                 (
                     sets,
                     watcher.watch_pods(scope, &pods),
@@ -279,12 +270,17 @@ impl ViewBuilder {
                 )
             }
             WatchSelection::WithPeers { .. } => (
-                watcher.watch_stateful_sets(scope, None, None),
+                watcher.watch_workloads(WorkloadKind::StatefulSet, scope, None, None),
                 watcher.watch_pods(scope, &PodFilter::AnyStatefulSet),
                 NodeWatches::OfCluster(BTreeMap::new()),
             ),
             WatchSelection::Many { labels, .. } => {
-                let sets = watcher.watch_stateful_sets(scope, None, labels.as_deref());
+                let sets = watcher.watch_workloads(
+                    WorkloadKind::StatefulSet,
+                    scope,
+                    None,
+                    labels.as_deref(),
+                );
                 (
                     sets,
                     watcher.watch_pods(scope, &PodFilter::AnyStatefulSet),
@@ -293,7 +289,15 @@ impl ViewBuilder {
             }
         };
 
+        let other_workloads = match selection {
+            WatchSelection::Many { labels, .. } => [WorkloadKind::Deployment, WorkloadKind::Pod]
+                .map(|kind| watcher.watch_workloads(kind, scope, None, labels.as_deref()))
+                .into(),
+            _ => Vec::new(),
+        };
         let objects = WatchedObjects {
+            other_workloads,
+            pods_of_others: BTreeMap::new(),
             sets,
             pods,
             claims: watcher.watch_claims(scope),
@@ -384,7 +388,17 @@ impl ViewBuilder {
         let extras = claims.has_response()
             && services.has_response()
             && slices.has_response()
-            && events.has_response();
+            && events.has_response()
+            && self
+                .objects
+                .other_workloads
+                .iter()
+                .all(WatchHandle::has_response)
+            && self
+                .objects
+                .pods_of_others
+                .values()
+                .all(WatchHandle::has_response);
         extras
             && nodes
             && self
@@ -468,28 +482,51 @@ impl ViewBuilder {
         })
     }
 
-    fn initial_snapshots(&self, now: Timestamp) -> Vec<Snapshot> {
-        let (Fact::Known(sets), Fact::Known(mut pods)) = (
-            self.objects.sets.objects(),
-            self.objects.pods.by_namespace(),
-        ) else {
+    fn initial_snapshots(&mut self, now: Timestamp) -> Vec<Snapshot> {
+        let objects = &mut self.objects;
+        let (Fact::Known(mut sets), Fact::Known(pods)) =
+            (objects.sets.objects(), objects.pods.by_namespace())
+        else {
             return Vec::new();
         };
 
-        let snapshot = |set: Workload| {
-            let (own, others) = pods
-                .remove(&set.namespace)
-                .unwrap_or_default()
+        let mut earlier_watches = std::mem::take(&mut objects.pods_of_others);
+        for watch in &objects.other_workloads {
+            for workload in watch.objects().as_result().into_iter().flatten() {
+                let pod_watch = earlier_watches.remove(&workload.uid).unwrap_or_else(|| {
+                    let scope = NamespaceScope::Namespace(&workload.namespace);
+                    self.watcher
+                        .watch_pods(scope, &PodFilter::LabelSelector(&workload.label_selector()))
+                });
+                objects
+                    .pods_of_others
+                    .insert(workload.uid.clone(), pod_watch);
+                sets.push(workload.clone());
+            }
+        }
+        give_aliases_to_namesakes(&mut sets);
+        sets.retain(|set| self.selection.includes(&set.name));
+
+        let snapshot = |mut set: Workload| {
+            if let WatchSelection::One(selected) = &self.selection {
+                set.name.clone_from(&selected.name);
+            }
+            let own_watch = objects
+                .pods_of_others
+                .get(&set.uid)
+                .map(WatchHandle::objects);
+            let candidates = match &own_watch {
+                Some(watched) => Some(watched.as_result().ok()?),
+                None => pods.get(&set.namespace),
+            };
+            let own = candidates
                 .into_iter()
-                .partition::<Vec<_>, _>(|pod| pod.controller_uid.as_ref() == Some(&set.uid));
-            pods.insert(set.namespace.clone(), others);
-            let own = owned_pods(&set, own.into_iter());
-            assemble::initial_snapshot(set, own, now)
+                .flatten()
+                .filter(|it| it.belongs_to(&set));
+            let own = own.map(|it| it.pod.clone()).collect();
+            Some(assemble::initial_snapshot(set, own, now))
         };
-        let selected = sets
-            .into_iter()
-            .filter(|set| self.selection.includes(&set.name));
-        selected.map(snapshot).collect()
+        sets.into_iter().filter_map(snapshot).collect()
     }
 
     /// Adds the newest sample of each running database container to its member in `clusters`.

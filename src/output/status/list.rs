@@ -3,12 +3,12 @@
 use serde::Serialize;
 
 use super::table::state_style;
-use super::without_stateful_set::mariadb_listing_error;
+use super::without_stateful_set::listing_error;
 use super::{ClusterStatusReport, UnreadFact};
 use crate::decide::ClusterState;
+use crate::decide::MissingFact;
 use crate::decide::finding::Severity;
 use crate::failure::Exit;
-use crate::model::fact::Why;
 use crate::output::CommandOutput;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Column, Span, StyledText};
@@ -52,8 +52,8 @@ impl StatusList {
     /// Records the error, if any, that prevented listing the `MariaDB` objects. Clusters that have
     /// no StatefulSet may then be missing.
     #[must_use]
-    pub fn with_listing_error(mut self, why: Option<&Why>) -> Self {
-        self.unread_facts.extend(why.map(mariadb_listing_error));
+    pub fn with_listing_error(mut self, unlisted: &[MissingFact]) -> Self {
+        self.unread_facts.extend(unlisted.iter().map(listing_error));
         self
     }
 
@@ -120,8 +120,8 @@ impl StatusList {
 
         for unseen in &self.unread_facts {
             let text = format!(
-                "MariaDB objects without a StatefulSet could not be listed: {}",
-                unseen.message
+                "Clusters may be missing, because {} could not be listed: {}",
+                unseen.information_kind, unseen.message
             );
             out.push_wrapped(Vec::new(), TextStyle::Faint, &text);
         }

@@ -29,7 +29,7 @@ pub use self::manager::ManagerStatus;
 pub use self::pod::{PodStatus, Role};
 pub use self::replication::ReplicationStatus;
 pub use self::unknown::{UnknownReason, UnreadFact, value_or_unknown_reason};
-pub(super) use self::without_stateful_set::mariadb_listing_error;
+pub(super) use self::without_stateful_set::listing_error;
 pub use watch::StatusHistory;
 
 use super::CommandOutput;
@@ -46,6 +46,7 @@ use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::cluster::topology;
 use crate::model::fact::WatchInterruption;
+use crate::model::kubernetes::WorkloadKind;
 use crate::model::names::{Ordinal, Target};
 
 /// The topology of a cluster, according to its servers.
@@ -112,6 +113,10 @@ pub struct ClusterStatusReport {
     pub has_stateful_set: bool,
     /// The names of the cluster's StatefulSets. The first is `name`.
     pub stateful_sets: Vec<String>,
+    /// What runs the servers. `null` for a `MariaDB` object without a StatefulSet.
+    pub workload_kind: Option<WorkloadKind>,
+    #[serde(skip)]
+    pub workload_paths: Vec<String>,
     /// The desired number of members: the sum of `spec.replicas` of the StatefulSets, or that of
     /// the `MariaDB` object if there is no StatefulSet.
     pub replicas: u32,
@@ -322,7 +327,16 @@ impl ClusterStatusReport {
             headline: verdict.headline.clone(),
             exit_code: exit.code(),
             has_stateful_set: true,
-            stateful_sets: snapshot.workloads().map(|set| set.name.clone()).collect(),
+            workload_kind: snapshot.workloads().next().map(|it| it.kind),
+            workload_paths: snapshot
+                .workloads()
+                .map(|it| it.path_with_group())
+                .collect(),
+            stateful_sets: snapshot
+                .workloads()
+                .filter(|it| it.is_stateful_set())
+                .map(|set| set.name.clone())
+                .collect(),
             replicas: snapshot.desired_member_count(),
             ready_replicas: count_ready_pods(snapshot),
             versions: versions.into_iter().map(ToString::to_string).collect(),
@@ -521,12 +535,7 @@ impl CommandOutput for ClusterStatusReport {
             Some(operator) if !self.has_stateful_set => {
                 vec![format!("mariadb.{}/{}", operator.api_group, self.name)]
             }
-            _ => {
-                let names = self.stateful_sets.iter();
-                names
-                    .map(|name| format!("statefulset.apps/{name}"))
-                    .collect()
-            }
+            _ => self.workload_paths.clone(),
         }
     }
 

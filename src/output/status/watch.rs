@@ -82,7 +82,7 @@ impl StatusHistory {
             .filter(|old| !items.iter().any(|new| is_same_cluster(old, new)))
         {
             self.unprinted_reports_and_changes
-                .push((old.clone(), vec!["the StatefulSet is gone".to_owned()]));
+                .push((old.clone(), vec!["the cluster is gone".to_owned()]));
         }
 
         self.latest_reports = items;

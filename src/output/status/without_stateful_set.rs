@@ -7,7 +7,6 @@ use crate::decide::finding::Severity;
 use crate::decide::verdict::verdict_without_statefulset;
 use crate::decide::{self, MissingFact, MissingFacts};
 use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
-use crate::model::fact::Why;
 use crate::output::command_line::InheritedFlags;
 
 impl ClusterStatusReport {
@@ -35,6 +34,8 @@ impl ClusterStatusReport {
             exit_code: exit.code(),
             has_stateful_set: false,
             stateful_sets: Vec::new(),
+            workload_kind: None,
+            workload_paths: Vec::new(),
             replicas: unmade.mariadb_object.spec.replicas,
             ready_replicas: 0,
             versions: Vec::new(),
@@ -62,23 +63,17 @@ impl ClusterStatusReport {
     /// Records the error, if any, that prevented listing the `MariaDB` objects. Clusters that have
     /// no StatefulSet may then have been missed.
     #[must_use]
-    pub fn with_listing_error(mut self, why: Option<&Why>) -> Self {
-        let unseen = why
-            .map(mariadb_listing_error)
-            .filter(|unseen| !self.unread_facts.contains(unseen));
-        self.unread_facts.extend(unseen);
+    pub fn with_listing_error(mut self, unlisted: &[MissingFact]) -> Self {
+        for unseen in unlisted.iter().map(listing_error) {
+            if !self.unread_facts.contains(&unseen) {
+                self.unread_facts.push(unseen);
+            }
+        }
         self
     }
 }
 
-/// Builds the status report entry that says why the `MariaDB` objects could not be listed.
-pub fn mariadb_listing_error(why: &Why) -> UnreadFact {
-    UnreadFact::new(
-        &MissingFact {
-            subject: "mariadbs",
-            pod: None,
-            why: why.clone(),
-        },
-        false,
-    )
+/// Builds the status report entry that says why a kind of object could not be listed.
+pub fn listing_error(unlisted: &MissingFact) -> UnreadFact {
+    UnreadFact::new(unlisted, false)
 }

@@ -320,10 +320,13 @@ pub fn filter_by_selectors(mut objects: Vec<Value>, request: &Request) -> Vec<Va
                     .any(|value| value == actual)
             });
         }
-        match selector.split_once('=') {
-            Some((key, value)) => label(key) == Some(value),
-            None => label(selector).is_some(),
-        }
+        selector.split(',').all(
+            |term| match (term.split_once('='), term.strip_prefix('!')) {
+                (Some((key, value)), _) => label(key) == Some(value),
+                (None, Some(key)) => label(key).is_none(),
+                (None, None) => label(term).is_some(),
+            },
+        )
     };
     objects.into_iter().filter(matches).collect()
 }

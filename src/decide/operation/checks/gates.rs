@@ -198,7 +198,10 @@ pub fn wait_for_controller(snapshot: &Snapshot) -> Option<Decision> {
     let set = snapshot.target_workload();
     (set.observed_generation < set.generation).then(|| {
         wait_decision(
-            "the StatefulSet controller has not seen the last change yet",
+            format!(
+                "the {} controller has not seen the last change yet",
+                set.kind
+            ),
             STATEFUL_SET_CONTROLLER_TIMEOUT,
         )
     })
@@ -284,18 +287,19 @@ pub fn refuse_if_ordinal_range_changed(
         )
     };
 
-    let name = &snapshot.target.name;
+    let set = snapshot.target_workload();
+    let (name, kind, path) = (&set.name, set.kind, set.path());
     let refusal = Refusal::new(
         &rules::CHANGED_OUTSIDE,
-        format!("another client changed the StatefulSet {name} during this operation; nothing was overwritten"),
+        format!("another client changed the {kind} {name} during this operation; nothing was overwritten"),
     )
-    .with_evidence([format!("this operation wrote: {}", describe(written_range)), format!("the StatefulSet has now: {}", describe(current_range))]);
+    .with_evidence([format!("this operation wrote: {}", describe(written_range)), format!("the {kind} has now: {}", describe(current_range))]);
 
     let refusal = if current_range.start() == written_range.start()
         && scaling_back == RevertScaleAdvice::Suggested
     {
         refusal.suggest_kubectl(&format!(
-            "scale statefulset/{name} --replicas={}",
+            "scale {path} --replicas={}",
             written_range.replicas
         ))
     } else {

@@ -6,4 +6,5 @@ pub mod member_volume;
 pub mod operator_primary;
 pub mod preflight;
 pub mod standby;
+mod workload_kind;
 pub mod writable_replicas;

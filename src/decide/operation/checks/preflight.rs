@@ -44,6 +44,9 @@ pub fn run_shared_preflight_checks(
     snapshot: &Snapshot,
     controllers: &OtherControllers,
 ) -> Option<Refusal> {
+    if let Some(refusal) = super::workload_kind::refuse_for_workload_kind(request, snapshot) {
+        return Some(refusal);
+    }
     match request.goal.effect() {
         // These operations change no object that another controller writes.
         GoalEffect::ReplacesDatabases | GoalEffect::ChangesPvcs => return None,
@@ -96,7 +99,7 @@ fn refuse_competing_controller(
             request,
             gitops,
             &format!("changes of {name}"),
-            "the StatefulSet",
+            &format!("the {}", snapshot.target_workload().kind),
         ));
     }
 
@@ -120,11 +123,14 @@ fn refuse_competing_controller(
         "{} could change the pods of {name} during `{verb}`",
         descriptions.join(", ")
     );
-    let refusal = Refusal::new(&rules::AUTOSCALED, summary).with_evidence(
-        descriptions
-            .iter()
-            .map(|scaler| format!("target of {scaler}: StatefulSet {name}")),
-    );
+    let refusal = Refusal::new(&rules::AUTOSCALED, summary).with_evidence(descriptions.iter().map(
+        |scaler| {
+            format!(
+                "target of {scaler}: {} {name}",
+                snapshot.target_workload().kind
+            )
+        },
+    ));
     Some(autoscalers.iter().fold(refusal, |refusal, scaler| {
         refusal.suggest_kubectl(&scaler.pause_arguments())
     }))
@@ -232,6 +238,9 @@ fn unfinished_rollout_refusal(request: &PreflightRequest, snapshot: &Snapshot) -
     if !request.goal.elects_bootstrap_node() {
         // `rollout status` fails with OnDelete, and reports a partitioned rollout as complete.
         return match set.update_strategy {
+            _ if !set.is_stateful_set() => {
+                refusal.suggest_kubectl(&format!("rollout status {}", set.reference()))
+            }
             UNPARTITIONED_ROLLING_UPDATE => {
                 refusal.suggest_kubectl(&format!("rollout status sts {name}"))
             }
@@ -287,7 +296,7 @@ fn refuse_unsuitable_stateful_set(
     if set.deletion_timestamp.is_some() {
         return Some(Refusal::new(
             &rules::SET_BEING_DELETED,
-            format!("the StatefulSet {name} is being deleted"),
+            format!("the {} {name} is being deleted", set.kind),
         ));
     }
     if !set.pod_layout.bootstrap_settings.is_empty() {
@@ -399,10 +408,9 @@ fn refuse_unsafe_storage(request: &PreflightRequest, snapshot: &Snapshot) -> Opt
         .find_map(|member| member.pod.as_ref()?.node.as_ref())
         .filter(|_| set.replicas == 1);
     Some(match node {
-        Some(node) => refusal.suggest_kubectl(&format!(
-            "patch statefulset {name} --type=merge -p \
-             {{\"spec\":{{\"template\":{{\"spec\":{{\"nodeSelector\":{{\"kubernetes.io/hostname\":\"{node}\"}}}}}}}}}}"
-        )),
+        Some(node) => refusal.suggest_kubectl(&set.merge_patch_arguments(serde_json::json!(
+            {"template": {"spec": {"nodeSelector": {"kubernetes.io/hostname": node}}}}
+        ))),
         None => refusal,
     })
 }
@@ -505,10 +513,10 @@ pub fn refuse_pending_deletion_of_selected_pvcs(
 ) -> Result<Option<Refusal>, Why> {
     let claims = snapshot.objects.claims.as_result().map_err(Clone::clone)?;
     let selected_claims = claims.iter().filter(|claim| {
-        snapshot
-            .target_workload()
-            .ordinal_with_data_in(claim)
-            .is_some_and(&is_selected)
+        let set = snapshot.target_workload();
+        let mut shared = set.pod_layout.shared_pvcs_by_volume.values();
+        shared.any(|name| *name == claim.name)
+            || set.ordinal_with_data_in(claim).is_some_and(&is_selected)
     });
     let doomed_claims: Vec<&Claim> = selected_claims
         .filter(|claim| claim.deletion_timestamp.is_some() || claim.owner_pod.is_some())

@@ -1,6 +1,7 @@
 //! The StatefulSet, its pods and nodes, as Kubernetes reports them. Every pod whose server is down
 //! gets exactly one cause here.
 
+mod deployment;
 pub(super) mod events;
 mod nodes;
 mod operation;
@@ -53,17 +54,17 @@ pub(super) fn kubernetes_findings(context: &VerdictContext) -> Vec<Finding> {
 
 /// Findings about the StatefulSet itself.
 fn stateful_set_findings(context: &VerdictContext, set: &Workload) -> Vec<Finding> {
-    let describe = format!("describe statefulset {}", set.name);
+    let describe = format!("describe {}", set.reference());
     let mut findings = Vec::new();
 
     if let Some(deleted_at) = set.deletion_timestamp {
         findings.push(
             Finding::new(
                 &rule::SET_BEING_DELETED,
-                format!("StatefulSet {} is being deleted", set.name),
+                format!("{} {} is being deleted", set.kind, set.name),
             )
             .with_evidence(
-                format!("metadata.deletionTimestamp of statefulset/{}", set.name),
+                format!("metadata.deletionTimestamp of {}", set.path()),
                 deleted_at,
             )
             .suggest_kubectl(&describe),
@@ -74,7 +75,10 @@ fn stateful_set_findings(context: &VerdictContext, set: &Workload) -> Vec<Findin
         findings.push(
             Finding::new(
                 &rule::CONTROLLER_BEHIND,
-                "the StatefulSet controller has not processed the last change",
+                format!(
+                    "the {} controller has not processed the last change",
+                    set.kind
+                ),
             )
             .with_evidence("metadata.generation", set.generation)
             .with_evidence("status.observedGeneration", set.observed_generation)
@@ -95,6 +99,10 @@ fn stateful_set_findings(context: &VerdictContext, set: &Workload) -> Vec<Findin
         );
     }
 
+    if let Some(finding) = deployment::check_several_servers(context, set) {
+        findings.push(finding);
+        return findings;
+    }
     for (ordinal, _) in context
         .pods()
         .filter(|(ordinal, _)| set.owns_member(*ordinal) && !set.includes_ordinal(*ordinal))
@@ -104,8 +112,8 @@ fn stateful_set_findings(context: &VerdictContext, set: &Workload) -> Vec<Findin
             Finding::new(
                 &rule::EXTRA_POD,
                 format!(
-                    "{name} still exists, although the StatefulSet has {} replicas",
-                    set.replicas
+                    "{name} still exists, although the {} has {} replicas",
+                    set.kind, set.replicas
                 ),
             )
             .with_evidence("spec.replicas", set.replicas)
@@ -119,12 +127,7 @@ fn stateful_set_findings(context: &VerdictContext, set: &Workload) -> Vec<Findin
 }
 
 fn format_selector(context: &VerdictContext) -> String {
-    let pairs = &context.snapshot.target_workload().selector;
-    pairs
-        .iter()
-        .map(|(key, value)| format!("{key}={value}"))
-        .collect::<Vec<_>>()
-        .join(",")
+    context.snapshot.target_workload().label_selector()
 }
 
 /// The finding for pods of the StatefulSet that do not exist.
@@ -134,15 +137,15 @@ fn check_missing_pods(context: &VerdictContext, set: &Workload) -> Option<Findin
         .filter(|ordinal| context.pod(*ordinal).is_none())
         .map(|ordinal| context.pod_name(ordinal))
         .collect();
-    let describe = format!("describe statefulset {}", set.name);
+    let describe = format!("describe {}", set.reference());
     if missing_pods.is_empty() {
         return None;
     }
 
     if context.pods().next().is_none() {
         let summary = format!(
-            "StatefulSet {} should have {} pods and has none",
-            set.name, set.replicas
+            "{} {} should have {} pods and has none",
+            set.kind, set.name, set.replicas
         );
         let finding =
             Finding::new(&rule::NO_PODS, summary).with_evidence("spec.replicas", set.replicas);
@@ -150,7 +153,7 @@ fn check_missing_pods(context: &VerdictContext, set: &Workload) -> Option<Findin
             events::with_newest_event(
                 context,
                 finding,
-                &events::stateful_set_ref(set),
+                &events::creator_of_pods(context, set),
                 &["FailedCreate"],
             )
             .suggest_kubectl(&describe)
@@ -180,7 +183,7 @@ fn check_missing_pods(context: &VerdictContext, set: &Workload) -> Option<Findin
     let finding = events::with_newest_event(
         context,
         finding,
-        &events::stateful_set_ref(set),
+        &events::creator_of_pods(context, set),
         &["FailedCreate"],
     );
     Some(finding.suggest_kubectl(&describe).with_pods(missing_pods))
@@ -306,7 +309,7 @@ fn check_rollout_state(context: &VerdictContext, set: &Workload) -> Option<Findi
     };
     Some(
         finding
-            .suggest_kubectl(&format!("describe statefulset {}", set.name))
+            .suggest_kubectl(&format!("describe {}", set.reference()))
             .with_pods(pods),
     )
 }

@@ -33,9 +33,11 @@ pub(super) fn scaled_to_zero_finding(context: &VerdictContext) -> Finding {
     let snapshot = context.snapshot;
     let set = &context.snapshot.target.name;
     let finding = |suffix: &str| {
-        let summary = format!("StatefulSet {set} is scaled to 0: no server runs{suffix}");
+        let workload = snapshot.target_workload();
+        let kind = workload.kind;
+        let summary = format!("{kind} {set} is scaled to 0: no server runs{suffix}");
         Finding::new(&rule::SCALED_TO_ZERO, summary)
-            .with_evidence(format!("spec.replicas of statefulset/{set}"), 0)
+            .with_evidence(format!("spec.replicas of {}", workload.path()), 0)
     };
 
     let undertaking = snapshot.objects.journal_summary.as_result();

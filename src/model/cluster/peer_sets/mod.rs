@@ -60,7 +60,7 @@ impl SpecRelation {
 /// Whether a StatefulSet can have peers. One that an operator controls is a cluster of its own.
 #[must_use]
 pub const fn may_have_peers(set: &Workload) -> bool {
-    set.owner.is_none()
+    set.is_stateful_set() && set.owner.is_none()
 }
 
 #[must_use]
