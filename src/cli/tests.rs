@@ -155,7 +155,7 @@ fn grastate_changes_nothing_by_default() {
 
     for line in [
         "galera",
-        "galera grastate pod/db-0",
+        "galera grastate svc/db",
         "galera grastate db --timeout soon",
         "galera grastate -A",
     ] {

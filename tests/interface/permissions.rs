@@ -535,8 +535,8 @@ const RBAC: &str = "rbac.authorization.k8s.io";
 const NEEDS_NOTHING: [&str; 2] = ["version", "completion"];
 
 /// More than a reader should have, for the little that it gives: every Secret (a user who names one
-/// grants that one), every Deployment of every namespace.
-const NOT_GRANTED: [&str; 2] = ["secrets", "deployments"];
+/// grants that one).
+const NOT_GRANTED: [&str; 1] = ["secrets"];
 
 /// The permissions on objects of mariadb-operator that the simulated cluster does not run. The
 /// trial `backup_schedule::by_the_operator` checks those on backups.
@@ -711,6 +711,14 @@ async fn the_page_has_the_measured_permissions() {
                 .filter(|permission| !NOT_GRANTED.contains(&permission.resource.as_str())),
         );
     }
+    let on_stateful_sets = all
+        .clone()
+        .into_iter()
+        .filter(|it| it.resource == "statefulsets");
+    all.extend(on_stateful_sets.map(|it| Permission {
+        resource: "deployments".to_owned(),
+        ..it
+    }));
     page.push_str(MIDDLE);
     page.push_str(&roles(&all));
     if is_written_anew() {
@@ -833,6 +841,9 @@ on a real API server.
 
 const MIDDLE: &str = "
 `explain`, `completion` of commands and flags, and `version --client` send no request.
+
+For a Deployment, read `deployments.apps` in place of `statefulsets.apps`. Its `restart` needs `patch deployments.apps`, and evicts nothing.
+A pod without either needs `get pods`.
 
 `status --watch` requires the same as `wait`, `--settled` the same as `status`. Without the verb `watch` they list every ten seconds.
 

@@ -104,3 +104,6 @@ fn template_revision(mut template: Value) -> String {
         .map(|byte| format!("{byte:02x}"))
         .collect()
 }
+
+#[cfg(test)]
+mod tests;

@@ -334,6 +334,14 @@ impl StepExecutor<'_> {
             Action::FencePod { ordinal } => {
                 Box::pin(self.fence_pod(snapshot, *ordinal, dry_run)).await?;
             }
+            Action::RecreatePod => {
+                let change = |spec: &mut _| spec::request_recreation(spec, snapshot.taken_at);
+                self.edit_workload(set, change, dry_run).await?;
+            }
+            Action::SetDeploymentStrategy { strategy } => {
+                let change = |spec: &mut _| spec::set_field(spec, "strategy", strategy.clone());
+                self.edit_workload(set, change, dry_run).await?;
+            }
             Action::EvictPod { ordinal } => self.evict_member(snapshot, *ordinal, dry_run).await?,
             Action::UpgradeSystemTables { ordinal } if !dry_run => {
                 self.upgrade_system_tables(snapshot, *ordinal).await?;

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::operation::plan::memo::OriginalSpecDetails;
+use crate::model::kubernetes::RESTARTED_AT_ANNOTATION;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::operator::{ClusterMode, MariaDbSpec, OperatorControls};
 use crate::model::storage::quantity::Quantity;
@@ -59,6 +60,19 @@ pub fn set_ordinal_range(
         }
         start => set_field(spec, "ordinals/start", json!(start)),
     }
+}
+
+pub fn set_recreate_strategy(spec: &mut Value) -> SpecEditResult {
+    set_field(spec, "strategy", json!({"type": "Recreate"}))
+}
+
+/// Makes a Deployment stop its pod, and then start a new one.
+pub fn request_recreation(spec: &mut Value, now: jiff::Timestamp) -> SpecEditResult {
+    let annotations = spec["template"]["metadata"]["annotations"].as_object();
+    let mut annotations = annotations.cloned().unwrap_or_default();
+    annotations.insert(RESTARTED_AT_ANNOTATION.to_owned(), json!(now));
+    set_field(spec, "template/metadata/annotations", annotations.into())?;
+    set_recreate_strategy(spec)
 }
 
 /// Sets the fields of a `MariaDB` object that suspend mariadb-operator and control its Galera

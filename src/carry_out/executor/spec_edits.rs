@@ -70,6 +70,9 @@ impl StepExecutor<'_> {
         let set = snapshot.target_workload();
         let server = &set.pod_layout.server_container;
         let change = |spec: &mut Value| {
+            if !set.is_stateful_set() {
+                spec::set_recreate_strategy(spec)?;
+            }
             spec::set_stateful_set_rollout(spec, server, &self.original_spec, from, to)
         };
         self.edit_workload(set, change, dry_run).await.map(drop)
@@ -100,7 +103,7 @@ impl StepExecutor<'_> {
 
     /// Changes the spec of the StatefulSet. Fails if the current spec is no longer the one in
     /// `set`.
-    async fn edit_workload(
+    pub(super) async fn edit_workload(
         &self,
         set: &Workload,
         change: impl FnOnce(&mut Value) -> SpecEditResult,

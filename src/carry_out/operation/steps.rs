@@ -6,8 +6,9 @@ use std::time::Instant;
 use jiff::Timestamp;
 
 use crate::api::sql::connection::ER_LOCK_WAIT_TIMEOUT;
+use crate::api::workloads::get_workload;
+use crate::api::writes::ChangeFailure;
 use crate::api::writes::ownership::release_fields;
-use crate::api::writes::{ChangeFailure, ResourceKind};
 use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::helper::HelperRunner;
 use crate::carry_out::operation::journal::JournalHandle;
@@ -426,13 +427,13 @@ impl OperationRunner<'_> {
         // A command may have been killed between a change and the release of its fields.
         if (handle.current_or_last_operation())
             .is_some_and(|ended| ended.memo.helm_release.is_some())
+            && let Ok(set) = get_workload(self.api, &self.target.namespace, &self.target.name).await
         {
-            let (namespace, name) = (&self.target.namespace, &self.target.name);
             Box::pin(release_fields(
                 self.api,
-                ResourceKind::StatefulSets,
-                namespace,
-                name,
+                set.kind.into(),
+                &set.namespace,
+                &set.object_name,
                 None,
             ))
             .await;

@@ -10,8 +10,10 @@ use serde_json::Value;
 use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
+use crate::api::workloads::get_workload;
 use crate::carry_out::operation::journal::JournalHandle;
 use crate::carry_out::operation::{OperationRunner, take_cluster_snapshot};
+use crate::cli::global::OutputFormat;
 use crate::cli::write::ChangeFlags;
 use crate::cli::{CommandLine, TopLevelCommand};
 use crate::commands::backup::save_errant_to_file;
@@ -94,7 +96,14 @@ pub fn run_with_context(
             context.process.terminal,
         )
         .await?;
-        Box::pin(work(&mut context, &api, &target)).await
+        let mut output = Box::pin(work(&mut context, &api, &target)).await?;
+        if request.output.format == OutputFormat::Name
+            && let OperationOutput::Ended(report) = &mut output
+            && let Ok(workload) = get_workload(&api, &report.namespace, &report.name).await
+        {
+            report.workload_path = workload.path();
+        }
+        Ok(output)
     };
 
     let output = run_async(

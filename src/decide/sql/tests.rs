@@ -280,6 +280,6 @@ fn replicas_must_run_and_exist() {
     .unwrap_err();
     assert_eq!(
         (exit, message.as_str()),
-        (Exit::Failed, "StatefulSet db has no pod db-7")
+        (Exit::Failed, "db has no pod db-7")
     );
 }

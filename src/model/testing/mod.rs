@@ -1,6 +1,7 @@
 //! Snapshots for table-driven tests. The values are realistic, and taken from recorded servers
 //! where possible.
 
+pub(crate) mod deployment;
 mod objects;
 mod with_operator;
 
@@ -286,13 +287,14 @@ pub(crate) fn split_into_sets(mut own: Snapshot, first_moved: u32, name: &str) -
     let mut other = own.clone();
     other.members.clear();
     for (number, mut member) in (0..).zip(moved.into_values()) {
-        member.pod.as_mut().unwrap().name = Ordinal::new(number).name();
-        other.members.insert(Ordinal::new(number), member);
+        member.pod.as_mut().unwrap().name = Ordinal::of(name, number).name();
+        other.members.insert(Ordinal::of(name, number), member);
     }
 
     name.clone_into(&mut other.target.name);
     let set = other.target_workload_mut();
     (set.name, set.service_name) = (name.to_owned(), name.to_owned());
+    name.clone_into(&mut set.object_name);
     set.replicas -= first_moved;
     own.target_workload_mut().replicas = first_moved;
     [own, other]

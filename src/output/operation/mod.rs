@@ -251,6 +251,9 @@ pub struct OperationReport {
     #[serde(rename = "next")]
     pub next_commands: Vec<String>,
     pub exit_code: u8,
+    /// `KIND/NAME` of the workload, for `-o name`.
+    #[serde(skip)]
+    pub workload_path: String,
     #[serde(skip)]
     pub exit: Exit,
 }
@@ -265,6 +268,7 @@ impl OperationReport {
         message: impl Into<String>,
     ) -> Self {
         Self {
+            workload_path: format!("statefulset/{}", target.name),
             namespace: target.namespace.clone(),
             name: target.name.clone(),
             command_name: operation.to_owned(),
@@ -320,7 +324,7 @@ impl CommandOutput for OperationReport {
     }
 
     fn name_lines(&self) -> Vec<String> {
-        vec![format!("statefulset/{}", self.name)]
+        vec![self.workload_path.clone()]
     }
 
     fn exit_status(&self) -> Exit {

@@ -291,7 +291,7 @@ fn helper_names_fit_for_any_length_of_the_stateful_set_name() {
         pod_template: &template,
     }
     .volume_helper(
-        Ordinal::new(4_000_000_000),
+        set.ordinal(4_000_000_000),
         HelperKind::RecoverPosition,
         None,
         Some("/var/lib/mysql"),

@@ -194,8 +194,9 @@ impl ExpectedTopology {
             .filter(|(ordinal, _)| !snapshot.is_desired(**ordinal));
         if let Some(pod) = leftovers.find_map(|(_, member)| member.pod.as_ref()) {
             return Err(WaitReason::new(format!(
-                "{} still exists, but its ordinal is not in the StatefulSet any more",
-                pod.name
+                "{} still exists, but its ordinal is not in the {} any more",
+                pod.name,
+                snapshot.target_workload().kind
             )));
         }
 

@@ -290,11 +290,12 @@ impl ManualCommandList<'_> {
     }
 
     fn push_spec_patch(&mut self, spec: &serde_json::Value) {
+        let set = self.snapshot.target_workload();
         let spec = json!({"spec": spec}).to_string();
         self.push_kubectl_command(&[
             "patch",
-            "statefulset",
-            &self.snapshot.target.name,
+            set.kind.argument(),
+            &set.object_name,
             "--type=merge",
             "-p",
             &spec,

@@ -85,7 +85,9 @@ pub enum Action {
     },
     /// Reads the state files of stopped members with helper pods.
     #[serde(rename = "inspect")]
-    ReadStateFiles { ordinals: Vec<Ordinal> },
+    ReadStateFiles {
+        ordinals: Vec<Ordinal>,
+    },
     /// Records in the journal how the cluster was stopped.
     #[serde(rename = "record")]
     RecordStop {
@@ -98,10 +100,14 @@ pub enum Action {
     RemoveStopRecord,
     /// Deletes pods of the StatefulSet, each only if it is still the pod that was observed (safety
     /// B1).
-    DeletePods { ordinals: Vec<Ordinal> },
+    DeletePods {
+        ordinals: Vec<Ordinal>,
+    },
     /// Reads the data directories of stopped members in full detail, using helper pods.
     #[serde(rename = "read")]
-    ReadDataDirectories { ordinals: Vec<Ordinal> },
+    ReadDataDirectories {
+        ordinals: Vec<Ordinal>,
+    },
     /// Reads the volumes of other StatefulSets of the same Galera cluster (safety A11).
     #[serde(rename = "readOutside")]
     ReadOtherStatefulSetVolumes {
@@ -111,7 +117,9 @@ pub enum Action {
     /// Recovers the Galera position (`--wsrep-recover`) from each of the given data directories
     /// (safety A4).
     #[serde(rename = "recover")]
-    RecoverPositions { datadirs: BTreeMap<Ordinal, String> },
+    RecoverPositions {
+        datadirs: BTreeMap<Ordinal, String>,
+    },
     /// Records the bootstrap node and the state UUID in the journal.
     #[serde(rename = "elect")]
     RecordBootstrapNode {
@@ -166,10 +174,14 @@ pub enum Action {
     /// Pauses the operation until the user has checked the data of the bootstrap node and resumes
     /// it (safety A10).
     #[serde(rename = "hold")]
-    PauseForDataCheck { ordinal: Ordinal },
+    PauseForDataCheck {
+        ordinal: Ordinal,
+    },
     /// Deletes the bootstrap pod, whose server shuts down gracefully.
     #[serde(rename = "endBootstrap")]
-    DeleteBootstrapPod { ordinal: Ordinal },
+    DeleteBootstrapPod {
+        ordinal: Ordinal,
+    },
     /// Discards the choice of bootstrap node and the data on which it was based. The operation then
     /// continues as a new recovery (safety A8). If `bootstrap_pod_to_delete` is set, the bootstrap
     /// pod of that ordinal is deleted first.
@@ -190,7 +202,10 @@ pub enum Action {
     },
     /// Deletes a PVC, but only if it still has the observed uid.
     #[serde(rename = "deleteClaim")]
-    DeletePvc { name: String, uid: String },
+    DeletePvc {
+        name: String,
+        uid: String,
+    },
     /// Changes the requested size of a PVC to `to`, provided that it is still `from`.
     #[serde(rename = "expandClaim")]
     ExpandPvc {
@@ -202,7 +217,9 @@ pub enum Action {
     /// Reads the leftover volumes of ordinals that are not members, as far as helper pods can read
     /// them.
     #[serde(rename = "readVolumes")]
-    ReadLeftoverVolumes { ordinals: Vec<Ordinal> },
+    ReadLeftoverVolumes {
+        ordinals: Vec<Ordinal>,
+    },
     /// Creates the PVCs of a new ordinal, with the same sizes as those of `size_source_ordinal`.
     /// `operation_id` identifies the operation that creates them.
     #[serde(rename = "claim")]
@@ -229,7 +246,10 @@ pub enum Action {
     },
     /// Sets `safe_to_bootstrap` to 0 in the `grastate.dat` of a running member.
     #[serde(rename = "unflag")]
-    ClearSafeToBootstrap { ordinal: Ordinal, datadir: String },
+    ClearSafeToBootstrap {
+        ordinal: Ordinal,
+        datadir: String,
+    },
     /// Tests how the pod of `ordinal` starts, by running its entrypoint in a helper pod without its
     /// data. Also reads the files of `ordinals_to_read` with helper pods, while their servers keep
     /// running.
@@ -263,17 +283,30 @@ pub enum Action {
     /// Evicts a pod through the Eviction API. A PodDisruptionBudget may refuse the eviction (safety
     /// B9).
     #[serde(rename = "evict")]
-    EvictPod { ordinal: Ordinal },
+    EvictPod {
+        ordinal: Ordinal,
+    },
+    /// Restarts a Deployment as `kubectl rollout restart` does, but with the strategy `Recreate`.
+    RecreatePod,
+    SetDeploymentStrategy {
+        strategy: serde_json::Value,
+    },
     /// Makes a server read-only. Used for the old primary in a switchover, and for a replica that
     /// mariadb-operator manages.
     #[serde(rename = "close")]
-    MakeReadOnly { ordinal: Ordinal },
+    MakeReadOnly {
+        ordinal: Ordinal,
+    },
     /// Upgrades a server's system tables to the MariaDB version that the server runs.
     #[serde(rename = "convert")]
-    UpgradeSystemTables { ordinal: Ordinal },
+    UpgradeSystemTables {
+        ordinal: Ordinal,
+    },
     /// Makes a primary writable again.
     #[serde(rename = "open")]
-    MakeWritable { ordinal: Ordinal },
+    MakeWritable {
+        ordinal: Ordinal,
+    },
     /// Begins a switchover or failover by recording in the journal which server is to replace the
     /// primary. First checks that the replication account is known.
     #[serde(rename = "handOver")]
@@ -314,7 +347,9 @@ pub enum Action {
     },
     /// Makes a replica apply its relay log, and waits a few seconds for it to finish.
     #[serde(rename = "apply")]
-    ApplyRelayLog { ordinal: Ordinal },
+    ApplyRelayLog {
+        ordinal: Ordinal,
+    },
     /// Promotes a replica to primary: ends its replication and makes it writable.
     #[serde(rename = "promote")]
     PromoteReplica {
@@ -326,7 +361,9 @@ pub enum Action {
     /// Deletes the pod of a server that does not respond, with a grace period of 1 s, and waits
     /// until it is gone.
     #[serde(rename = "fence")]
-    FencePod { ordinal: Ordinal },
+    FencePod {
+        ordinal: Ordinal,
+    },
     /// Copies the data of `donor` to a replica's volume, next to the replica's own data.
     #[serde(rename = "copy")]
     CopyFromDonor {
@@ -346,22 +383,35 @@ pub enum Action {
     },
     /// Deletes the copy that [`Self::CopyFromDonor`] made.
     #[serde(rename = "discard")]
-    DiscardDonorCopy { ordinal: Ordinal, datadir: String },
+    DiscardDonorCopy {
+        ordinal: Ordinal,
+        datadir: String,
+    },
     /// Stops a pod's server, and keeps the Pod object in place with a finalizer so that the
     /// StatefulSet cannot create a replacement.
     #[serde(rename = "park")]
-    StopServerAndHoldPod { ordinal: Ordinal },
+    StopServerAndHoldPod {
+        ordinal: Ordinal,
+    },
     /// Removes the finalizer that [`Self::StopServerAndHoldPod`] added, so that the StatefulSet
     /// creates a new pod.
     #[serde(rename = "unpark")]
-    ReleaseHeldPod { ordinal: Ordinal },
+    ReleaseHeldPod {
+        ordinal: Ordinal,
+    },
     /// Sets how long a primary waits for the acknowledgement of a replica
     /// (`rpl_semi_sync_master_timeout`).
     #[serde(rename = "acknowledge")]
-    SetSemiSyncTimeout { ordinal: Ordinal, milliseconds: u64 },
+    SetSemiSyncTimeout {
+        ordinal: Ordinal,
+        milliseconds: u64,
+    },
     /// Sets the quorum weight (`pc.weight`) of a running Galera member.
     #[serde(rename = "setWeight")]
-    SetQuorumWeight { ordinal: Ordinal, weight: u32 },
+    SetQuorumWeight {
+        ordinal: Ordinal,
+        weight: u32,
+    },
     /// Makes these servers read-only or writable.
     #[serde(rename = "seal")]
     SetReadOnly {
@@ -390,7 +440,10 @@ pub enum Action {
     /// Runs one step of a staged restore on the server `ordinal`. A staged restore loads the dump
     /// into temporary databases before it replaces any table.
     #[serde(rename = "restore")]
-    StagedRestoreStep { ordinal: Ordinal, step: RestoreStep },
+    StagedRestoreStep {
+        ordinal: Ordinal,
+        step: RestoreStep,
+    },
     /// Runs one step of a physical restore.
     #[serde(rename = "files")]
     PhysicalRestoreStep {
@@ -399,7 +452,9 @@ pub enum Action {
     },
     /// Asks mariadb-operator to make another server the primary, without data loss.
     #[serde(rename = "movePrimary")]
-    RequestOperatorSwitchover { to: Ordinal },
+    RequestOperatorSwitchover {
+        to: Ordinal,
+    },
     /// Asks mariadb-operator to change the number of replicas. If this cancels a failed scale-out,
     /// `scale_out_failure_reason` says why it failed.
     #[serde(rename = "replicas")]
@@ -411,14 +466,22 @@ pub enum Action {
     },
     /// Names the primary in the spec and the status of the `MariaDB` object, so that the suspended
     /// mariadb-operator adopts it without a switchover.
-    RecordOperatorPrimary { ordinal: Ordinal },
+    RecordOperatorPrimary {
+        ordinal: Ordinal,
+    },
     /// Deletes the binary logs of a replica that was the primary.
-    ResetBinaryLog { ordinal: Ordinal },
+    ResetBinaryLog {
+        ordinal: Ordinal,
+    },
     /// Empties the binary log of a rebuilt replica, if only its `postStart` hook has written there.
-    DiscardSetupStatements { ordinal: Ordinal },
+    DiscardSetupStatements {
+        ordinal: Ordinal,
+    },
     /// Raises the size of the volumes in the `MariaDB` object, and waits until mariadb-operator has
     /// recreated the StatefulSet.
-    SetOperatorStorageSize { size: Quantity },
+    SetOperatorStorageSize {
+        size: Quantity,
+    },
 }
 
 /// The properties of a kind of action that determine how it is run, retried and interrupted.
@@ -501,6 +564,8 @@ impl Action {
             | Self::SetOperatorSettings { .. }
             | Self::SetImageAndPartition { .. }
             | Self::EvictPod { .. }
+            | Self::RecreatePod
+            | Self::SetDeploymentStrategy { .. }
             | Self::FencePod { .. }
             | Self::SetOperatorReplicaCount { .. }
             | Self::RecordOperatorPrimary { .. }

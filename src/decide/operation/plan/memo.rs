@@ -97,6 +97,9 @@ pub struct OriginalSpecDetails {
     /// container.
     #[serde(rename = "sameImage")]
     pub containers_with_server_image: BTreeSet<String>,
+    /// `spec.strategy` of a Deployment, unless it was `Recreate`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overlapping_strategy: Option<serde_json::Value>,
 }
 
 impl OriginalSpecDetails {
@@ -111,6 +114,7 @@ impl OriginalSpecDetails {
             omits_ordinals: set.omitted_fields.omits_ordinals,
             omits_rolling_update: set.omitted_fields.omits_rolling_update,
             containers_with_server_image,
+            overlapping_strategy: set.overlapping_strategy.clone(),
         }
     }
 }

@@ -176,7 +176,11 @@ fn revert_range_step(snapshot: &Snapshot, from: OrdinalRange, to: OrdinalRange) 
             snapshot.pod_name(to.nth(to.replicas - 1))
         )
     } else {
-        format!("set the StatefulSet back to {}", describe_ordinal_range(to))
+        format!(
+            "set the {} back to {}",
+            snapshot.target_workload().kind,
+            describe_ordinal_range(to)
+        )
     };
 
     Step::new(

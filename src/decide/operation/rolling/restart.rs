@@ -9,6 +9,7 @@ use crate::decide::evidence::exit::{ServerAvailability, server_availability};
 use crate::decide::manager::is_mariadb_object_unreadable;
 use crate::decide::manager::max_scale;
 use crate::decide::operation::plan::waiting::wait_decision;
+use crate::decide::operation::rolling::recreate::{decide_around_recreation, strategy_clause};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::member_lookup::responding_server;
@@ -264,7 +265,11 @@ fn is_restarting_broken_primary(snapshot: &Snapshot, restart: &RestartProcedure)
 
 impl Procedure for RestartProcedure {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-        decide_restart(snapshot, memo, self)
+        Ok(decide_around_recreation(
+            snapshot,
+            memo,
+            decide_restart(snapshot, memo, self)?,
+        ))
     }
 
     fn completion_summary(
@@ -301,16 +306,18 @@ impl Procedure for RestartProcedure {
     fn plan_abort(
         &self,
         snapshot: &Snapshot,
-        _memo: &Memo,
+        memo: &Memo,
         _started_steps: &[StartedStep],
     ) -> Decision {
-        self.pod_labels_to_restore
+        let decision = self
+            .pod_labels_to_restore
             .plan_abort(snapshot)
             .or_else(|| {
                 self.primary_to_make_writable(snapshot)?
                     .plan_abort(snapshot)
             })
-            .unwrap_or(Decision::Done)
+            .unwrap_or(Decision::Done);
+        decide_around_recreation(snapshot, memo, decision)
     }
 
     fn steps_to_restore_writes(
@@ -572,6 +579,13 @@ fn restart_pod_step(
     };
 
     let id = format!("restart {pod}");
+    if !snapshot.workload_of(ordinal).is_stateful_set() {
+        let description = format!(
+            "replace {pod}{}, and wait {wait_condition}",
+            strategy_clause(snapshot)
+        );
+        return Step::new(id, description, Action::RecreatePod);
+    }
     let may_serve_clients = matches!(
         server_availability(snapshot, ordinal),
         ServerAvailability::Unknown(_)

@@ -3,6 +3,7 @@
 mod blocked_writes;
 mod clients;
 mod commands;
+mod deployment;
 pub(in crate::decide) mod galera;
 mod kubernetes;
 mod managers;
@@ -57,6 +58,7 @@ fn warning_codes(snapshot: &Snapshot) -> Vec<&'static str> {
 fn all_cases() -> Vec<RuleCase> {
     let first = [
         kubernetes::kubernetes_cases(),
+        deployment::deployment_cases(),
         start::start_cases(),
         clients::client_cases(),
         galera::galera_cases(),

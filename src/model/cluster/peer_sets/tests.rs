@@ -144,7 +144,8 @@ fn the_newest_promotion_counts() {
         let [mut own, mut peer] = split_into_sets(healthy_replication(), 1, "other");
         for (snapshot, second, promoted) in [(&mut own, own_second, 0), (&mut peer, peer_second, 1)]
         {
-            snapshot.objects.last_promoted_member = Some(Ordinal::new(promoted));
+            snapshot.objects.last_promoted_member =
+                Some(Ordinal::of(&snapshot.target.name, promoted));
             snapshot.objects.recorded_peers.promoted_at = Timestamp::from_second(second).ok();
         }
 

@@ -28,6 +28,7 @@ use crate::model::names::Ordinal;
 use crate::model::version::{Version, version_from_image_tag};
 
 use super::pod_labels::PodLabelsToRestore;
+use super::recreate::decide_around_recreation;
 use super::restarted_primary::{
     RestartedPrimary, still_read_only_note, writable_standalone_ordinal,
 };
@@ -346,7 +347,11 @@ fn desired_rollout(
 
 impl Procedure for Upgrade {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-        decide_upgrade(snapshot, memo, self)
+        Ok(decide_around_recreation(
+            snapshot,
+            memo,
+            decide_upgrade(snapshot, memo, self)?,
+        ))
     }
 
     fn completion_summary(
@@ -381,7 +386,7 @@ impl Procedure for Upgrade {
     ) -> Decision {
         // This also applies if another client has changed the StatefulSet, so that nothing else is
         // reverted.
-        match plan_upgrade_abort(snapshot, memo, self, begun_steps) {
+        let decision = match plan_upgrade_abort(snapshot, memo, self, begun_steps) {
             Decision::Done => self
                 .pod_labels_to_restore
                 .plan_abort(snapshot)
@@ -391,7 +396,8 @@ impl Procedure for Upgrade {
                 })
                 .unwrap_or(Decision::Done),
             decision => decision,
-        }
+        };
+        decide_around_recreation(snapshot, memo, decision)
     }
 
     fn steps_to_restore_writes(
@@ -485,7 +491,8 @@ impl Procedure for Upgrade {
         _memo: &Memo,
         _started_steps: &[StartedStep],
     ) -> Option<Step> {
-        let (from, to) = partition_change_after_timeout(snapshot, self)?;
+        let (from, to) = partition_change_after_timeout(snapshot, self)
+            .filter(|_| snapshot.target_workload().is_stateful_set())?;
         let description =
             "set the partition back, so that pods that were not replaced are not replaced later";
         let template_revision = self.target_template_revision.clone();

@@ -13,6 +13,7 @@ use crate::decide::operation::plan::waiting::{
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::primary_move::PrimaryMoveError;
 use crate::decide::operation::primary_move::PromotionObstacle;
+use crate::decide::operation::rolling::recreate::strategy_clause;
 use crate::decide::operation::rolling::restarted_replicas::refuse_if_replica_is_broken;
 use crate::decide::refusal::Refusal;
 use crate::decide::replication::binary_log_setup::lacks_binary_log;
@@ -198,7 +199,19 @@ impl UpgradePlanner<'_> {
 
         let broken = pods_failing_to_start(snapshot, &self.outdated_pods);
         let mut partition = current.partition;
-        if current.image != target.image {
+        if current.image != target.image && !set.is_stateful_set() {
+            // No partition holds the pod back.
+            steps.push(Step {
+                is_irreversible: self.is_upgrade_not_rollback && upgrade.is_irreversible(),
+                ..replace_pod_step(
+                    snapshot,
+                    upgrade,
+                    set.first_ordinal(),
+                    current.clone(),
+                    target.clone(),
+                )
+            });
+        } else if current.image != target.image {
             partition = if self.is_upgrade_not_rollback {
                 pods::initial_partition(snapshot, &broken, target)
             } else {
@@ -325,7 +338,7 @@ impl UpgradePlanner<'_> {
                 step
             });
         }
-        if broken.contains(&ordinal) {
+        if broken.contains(&ordinal) && snapshot.target_workload().is_stateful_set() {
             steps.push(delete_broken_pod_step(snapshot, ordinal));
         }
 
@@ -471,10 +484,12 @@ fn replace_pod_step(
         }
     };
 
-    let description = format!(
-        "replace {pod} (partition {}), and wait {wait_condition}",
-        to.partition
-    );
+    let how = if snapshot.target_workload().is_stateful_set() {
+        format!("(partition {})", to.partition)
+    } else {
+        format!("by a pod of {}{}", to.image, strategy_clause(snapshot))
+    };
+    let description = format!("replace {pod} {how}, and wait {wait_condition}");
     let revision = Some(snapshot.target_workload().update_revision.clone())
         .filter(|_| snapshot.target_workload().pod_layout.image == to.image);
     set_image_and_partition_step(

@@ -94,7 +94,9 @@ pub fn pods_failing_to_start(snapshot: &Snapshot, outdated: &[Ordinal]) -> BTree
             .get(ordinal)
             .and_then(|member| member.pod.as_ref());
         pod.is_some_and(|pod| {
-            pod.revision.as_ref() != Some(&snapshot.target_workload().current_revision)
+            // A Deployment does not record which revision has worked.
+            let set = snapshot.target_workload();
+            !set.is_stateful_set() || pod.revision.as_ref() != Some(&set.current_revision)
         })
     };
 

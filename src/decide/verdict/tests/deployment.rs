@@ -1,0 +1,44 @@
+//! Deployments with several pods.
+
+use super::*;
+use crate::decide::finding::NextCommand;
+use crate::decide::rules::kubernetes as rule;
+use crate::model::kubernetes::VolumeSource;
+use crate::model::testing::deployment::deployment_with_pods;
+
+fn remove_volume(snapshot: &mut Snapshot) {
+    snapshot.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::EmptyDir;
+}
+
+pub(super) fn deployment_cases() -> Vec<RuleCase> {
+    let base = || deployment_with_pods(2);
+    vec![
+        RuleCase {
+            rule: &rule::SERVERS_SHARE_DATA,
+            base,
+            trigger: |snapshot| snapshot.target_workload_mut().replicas = 1,
+            near_miss: |snapshot| pod_of(snapshot, 1).deletion_timestamp = Some(time_at(5)),
+        },
+        RuleCase {
+            rule: &rule::SERVERS_DIVERGE,
+            base,
+            trigger: remove_volume,
+            near_miss: |_| (),
+        },
+    ]
+}
+
+#[test]
+fn independent_servers_are_each_saved_and_not_scaled_in() {
+    let mut snapshot = deployment_with_pods(2);
+    remove_volume(&mut snapshot);
+
+    let findings = compute_verdict(&snapshot).findings;
+    let finding = findings.iter().find(|it| it.rule == &rule::SERVERS_DIVERGE);
+    let save =
+        |pod| NextCommand::plugin(&format!("backup create db --from {pod} --to {pod}.sql.zst"));
+    assert_eq!(
+        finding.unwrap().next_commands,
+        ["db-7d9c8b6f4-xkq20", "db-7d9c8b6f4-xkq21"].map(save)
+    );
+}
