@@ -56,10 +56,14 @@ pub fn run_pvc_list(
         } else {
             NamespaceScope::Namespace(&namespace)
         };
+        let cluster = match &args.target {
+            Some(named) => Some(Box::pin(super::cluster::resolve_target(&api, named)).await?),
+            None => None,
+        };
         let lister = list::VolumeLister {
             api: &api,
             scope,
-            cluster_filter: args.target.as_ref(),
+            cluster_filter: cluster.as_ref(),
             should_inspect_unused_volumes: args.inspect,
             observe_options,
             mode: run_mode_from_dry_run(args.write.dry_run),

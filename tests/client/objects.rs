@@ -200,12 +200,12 @@ async fn the_operators_sets_and_pods_are_understood() {
     assert_eq!(
         pods.keys().copied().collect::<Vec<_>>(),
         [
-            Ordinal::of("db", 0),
-            Ordinal::of("db", 1),
-            Ordinal::of("db", 2)
+            Ordinal::of("gal", 0),
+            Ordinal::of("gal", 1),
+            Ordinal::of("gal", 2)
         ]
     );
-    let pod = &pods[&Ordinal::of("db", 0)];
+    let pod = &pods[&Ordinal::of("gal", 0)];
     assert_eq!(
         (pod.phase.as_str(), pod.is_ready, pod.node.as_deref()),
         ("Running", true, Some("n3"))
@@ -261,10 +261,10 @@ async fn pods_in_trouble_keep_the_words_of_kubernetes_and_foreign_pods_are_left_
         .collect();
     assert_eq!(
         pods.keys().copied().collect::<Vec<_>>(),
-        [Ordinal::of("db", 1), Ordinal::of("db", 2)]
+        [Ordinal::of("plain", 1), Ordinal::of("plain", 2)]
     );
 
-    let crashing = &pods[&Ordinal::of("db", 1)];
+    let crashing = &pods[&Ordinal::of("plain", 1)];
     assert!(crashing.deletion_timestamp.is_some() && !crashing.is_ready);
     assert_eq!(
         (crashing.ip.as_deref(), crashing.claim_names.as_slice()),
@@ -293,7 +293,7 @@ async fn pods_in_trouble_keep_the_words_of_kubernetes_and_foreign_pods_are_left_
         matches!(&crashing.init_containers[0].state, ContainerState::Terminated(end) if end.exit_code == 0)
     );
 
-    let pending = &pods[&Ordinal::of("db", 2)];
+    let pending = &pods[&Ordinal::of("plain", 2)];
     assert_eq!(
         pending.unscheduled_reason.as_deref(),
         Some("Unschedulable: 0/3 nodes are available")
@@ -540,7 +540,7 @@ async fn a_set_by_name_is_found_missing_or_something_else() {
         (missing.kind, missing.message.as_str()),
         (
             FailureKind::NotFound,
-            "there is no StatefulSet nothing in namespace shop"
+            "there is no StatefulSet or Deployment nothing in namespace shop"
         )
     );
     let other = get_workload(&api, "shop", "cache").await.unwrap_err();

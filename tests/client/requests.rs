@@ -41,7 +41,8 @@ async fn every_error_status_is_one_request_with_the_servers_words() {
             asked(move || FakeResponse::error(code, "the server's own words")).await;
         assert_eq!(
             (failure.kind, failure.exit_code(), requests),
-            (kind, exit, 1),
+            // Another kind of workload may be allowed, or exist.
+            (kind, exit, if matches!(code, 403 | 404) { 3 } else { 1 }),
             "{code}: {failure}"
         );
         if code != 404 {

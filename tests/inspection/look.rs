@@ -559,5 +559,5 @@ async fn a_fleet_takes_a_fixed_number_of_lists() {
         .filter(|line| !line.contains("/exec"))
         .filter(|line| line.contains("GET"))
         .count();
-    assert_eq!(lists, 10, "{text}");
+    assert_eq!(lists, 12, "{text}");
 }

@@ -247,9 +247,9 @@ async fn a_fleet_asks_for_all_objects_at_once() {
         .lines()
         .filter(|line| line.contains("GET") && !line.contains("/exec"))
         .count();
-    // Ten of any fleet (see `look`); the older group, two kinds of backups of each of two groups,
+    // Twelve of any fleet (see `look`); the older group, two kinds of backups of each of two groups,
     // jobs, Deployments.
-    assert_eq!(lists, 10 + 1 + 2 * 2 + 2, "{text}");
+    assert_eq!(lists, 12 + 1 + 2 * 2 + 2, "{text}");
 }
 
 /// In any API group, although no existing object refers to it; with as many requests as for any
@@ -301,7 +301,7 @@ async fn an_object_without_a_set_is_found_in_every_group() {
             .filter(|line| line.contains("GET") && !line.contains("/exec"))
             .count();
         // Nodes of the only cluster one by one.
-        assert_eq!(requests, 9 + 3 + older, "{text}");
+        assert_eq!(requests, 11 + 3 + older, "{text}");
         let target = Target {
             namespace: "other".into(),
             name: "lost0".into(),

@@ -172,7 +172,10 @@ async fn a_pod_names_its_cluster() {
     assert_eq!(status("db-1").await, cluster);
     assert_eq!(status("pod/db-2").await, cluster);
     let beyond = status("db-7").await;
-    assert!(beyond.contains("there is no StatefulSet db-7"), "{beyond}");
+    assert!(
+        beyond.contains("there is no StatefulSet or Deployment db-7"),
+        "{beyond}"
+    );
 
     let namesakes = [
         SimCluster::galera("shop", "db", 3),

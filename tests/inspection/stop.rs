@@ -106,9 +106,9 @@ async fn unknown_names_and_missing_permissions() {
         (
             &["db-7"][..],
             1,
-            "there is no pod db-7 of a MariaDB StatefulSet in namespace shop",
+            "there is no pod db-7 of a MariaDB server in namespace shop",
         ),
-        (&["web"], 1, "there is no pod web of a MariaDB StatefulSet"),
+        (&["web"], 1, "there is no pod web of a MariaDB server"),
         (&["--node", "n9"], 1, "there is no node n9"),
         (
             &["--zone", "moon"],

@@ -106,7 +106,7 @@ async fn what_can_never_be_is_refused_at_once() {
         (
             &["wait", "nosuch", "--for=healthy"],
             1,
-            "there is no StatefulSet nosuch in namespace shop",
+            "there is no StatefulSet or Deployment nosuch in namespace shop",
         ),
         (
             &["wait", "--for=healthy"],

@@ -71,7 +71,9 @@ fn what_users_read_has_standard_terms() {
     let mut all = vec![root.join("README.md"), root.join("CONTRIBUTING.md")];
     for folder in [
         "docs",
-        "tests/snapshots",
+        "tests/backups/snapshots",
+        "tests/inspection/snapshots",
+        "tests/interface/snapshots",
         "tests/operations/snapshots",
         "tests/pvc/snapshots",
         "src",

@@ -134,7 +134,13 @@ async fn what_is_given_up_stands_as_it_was_left_and_others_can_begin() {
     );
     let run = played(&server, GIVE_UP, 0).await;
     insta::assert_snapshot!("given_up", run.snapshot_text(&server));
-    assert_eq!((standing(&world), unfinished(&world)), (before, false));
+    // The member that was stopping may have left meanwhile.
+    let after = standing(&world);
+    assert_eq!(
+        (after.0, after.1, after.2, unfinished(&world)),
+        (before.0, before.1, before.2, false)
+    );
+    assert!(matches!(&after.3[..], [members] if members.contains(&0)));
     let kept = world
         .lock()
         .config_maps

@@ -138,7 +138,9 @@ async fn a_cluster_that_is_gone_is_found_by_its_volumes() {
     );
     let nothing = played(&world, &["pvc", "list", "nothing"], 1).await;
     assert!(
-        nothing.stderr.contains("there is no StatefulSet nothing"),
+        nothing
+            .stderr
+            .contains("there is no StatefulSet or Deployment nothing"),
         "{}",
         nothing.stderr
     );

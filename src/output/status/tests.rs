@@ -407,6 +407,11 @@ fn five_pods_with_long_names_fit() {
         member.pod.as_mut().unwrap().containers[0].restart_count = 12;
         snapshot.members.insert(Ordinal::new(ordinal), member);
     }
+    let members = std::mem::take(&mut snapshot.members).into_values();
+    snapshot.members = (0..)
+        .map(|number| Ordinal::of(name, number))
+        .zip(members)
+        .collect();
     for (ordinal, member) in &mut snapshot.members {
         let pod = member.pod.as_mut().unwrap();
         pod.name = ordinal.name();
