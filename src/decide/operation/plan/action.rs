@@ -1,5 +1,7 @@
 //! The actions that the steps of an operation carry out, and the properties of each kind of action.
 
+mod properties;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -16,6 +18,7 @@ use crate::model::storage::quantity::Quantity;
 
 use crate::decide::galera::stop_record::{BootstrapNode, ClusterStopRecord};
 use crate::decide::operation::plan::physical_restore::{PhysicalRestoreAction, RestoreVolumes};
+pub use properties::RequiredSnapshots;
 
 /// The move of the primary role from one server to another, in a switchover or a failover.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,9 +88,7 @@ pub enum Action {
     },
     /// Reads the state files of stopped members with helper pods.
     #[serde(rename = "inspect")]
-    ReadStateFiles {
-        ordinals: Vec<Ordinal>,
-    },
+    ReadStateFiles { ordinals: Vec<Ordinal> },
     /// Records in the journal how the cluster was stopped.
     #[serde(rename = "record")]
     RecordStop {
@@ -100,14 +101,10 @@ pub enum Action {
     RemoveStopRecord,
     /// Deletes pods of the StatefulSet, each only if it is still the pod that was observed (safety
     /// B1).
-    DeletePods {
-        ordinals: Vec<Ordinal>,
-    },
+    DeletePods { ordinals: Vec<Ordinal> },
     /// Reads the data directories of stopped members in full detail, using helper pods.
     #[serde(rename = "read")]
-    ReadDataDirectories {
-        ordinals: Vec<Ordinal>,
-    },
+    ReadDataDirectories { ordinals: Vec<Ordinal> },
     /// Reads the volumes of other StatefulSets of the same Galera cluster (safety A11).
     #[serde(rename = "readOutside")]
     ReadOtherStatefulSetVolumes {
@@ -117,9 +114,7 @@ pub enum Action {
     /// Recovers the Galera position (`--wsrep-recover`) from each of the given data directories
     /// (safety A4).
     #[serde(rename = "recover")]
-    RecoverPositions {
-        datadirs: BTreeMap<Ordinal, String>,
-    },
+    RecoverPositions { datadirs: BTreeMap<Ordinal, String> },
     /// Records the bootstrap node and the state UUID in the journal.
     #[serde(rename = "elect")]
     RecordBootstrapNode {
@@ -174,14 +169,10 @@ pub enum Action {
     /// Pauses the operation until the user has checked the data of the bootstrap node and resumes
     /// it (safety A10).
     #[serde(rename = "hold")]
-    PauseForDataCheck {
-        ordinal: Ordinal,
-    },
+    PauseForDataCheck { ordinal: Ordinal },
     /// Deletes the bootstrap pod, whose server shuts down gracefully.
     #[serde(rename = "endBootstrap")]
-    DeleteBootstrapPod {
-        ordinal: Ordinal,
-    },
+    DeleteBootstrapPod { ordinal: Ordinal },
     /// Discards the choice of bootstrap node and the data on which it was based. The operation then
     /// continues as a new recovery (safety A8). If `bootstrap_pod_to_delete` is set, the bootstrap
     /// pod of that ordinal is deleted first.
@@ -202,10 +193,7 @@ pub enum Action {
     },
     /// Deletes a PVC, but only if it still has the observed uid.
     #[serde(rename = "deleteClaim")]
-    DeletePvc {
-        name: String,
-        uid: String,
-    },
+    DeletePvc { name: String, uid: String },
     /// Changes the requested size of a PVC to `to`, provided that it is still `from`.
     #[serde(rename = "expandClaim")]
     ExpandPvc {
@@ -217,9 +205,7 @@ pub enum Action {
     /// Reads the leftover volumes of ordinals that are not members, as far as helper pods can read
     /// them.
     #[serde(rename = "readVolumes")]
-    ReadLeftoverVolumes {
-        ordinals: Vec<Ordinal>,
-    },
+    ReadLeftoverVolumes { ordinals: Vec<Ordinal> },
     /// Creates the PVCs of a new ordinal, with the same sizes as those of `size_source_ordinal`.
     /// `operation_id` identifies the operation that creates them.
     #[serde(rename = "claim")]
@@ -246,10 +232,7 @@ pub enum Action {
     },
     /// Sets `safe_to_bootstrap` to 0 in the `grastate.dat` of a running member.
     #[serde(rename = "unflag")]
-    ClearSafeToBootstrap {
-        ordinal: Ordinal,
-        datadir: String,
-    },
+    ClearSafeToBootstrap { ordinal: Ordinal, datadir: String },
     /// Tests how the pod of `ordinal` starts, by running its entrypoint in a helper pod without its
     /// data. Also reads the files of `ordinals_to_read` with helper pods, while their servers keep
     /// running.
@@ -283,30 +266,21 @@ pub enum Action {
     /// Evicts a pod through the Eviction API. A PodDisruptionBudget may refuse the eviction (safety
     /// B9).
     #[serde(rename = "evict")]
-    EvictPod {
-        ordinal: Ordinal,
-    },
+    EvictPod { ordinal: Ordinal },
     /// Restarts a Deployment as `kubectl rollout restart` does, but with the strategy `Recreate`.
     RecreatePod,
-    SetDeploymentStrategy {
-        strategy: serde_json::Value,
-    },
+    /// Sets `spec.strategy` of a Deployment.
+    SetDeploymentStrategy { strategy: serde_json::Value },
     /// Makes a server read-only. Used for the old primary in a switchover, and for a replica that
     /// mariadb-operator manages.
     #[serde(rename = "close")]
-    MakeReadOnly {
-        ordinal: Ordinal,
-    },
+    MakeReadOnly { ordinal: Ordinal },
     /// Upgrades a server's system tables to the MariaDB version that the server runs.
     #[serde(rename = "convert")]
-    UpgradeSystemTables {
-        ordinal: Ordinal,
-    },
+    UpgradeSystemTables { ordinal: Ordinal },
     /// Makes a primary writable again.
     #[serde(rename = "open")]
-    MakeWritable {
-        ordinal: Ordinal,
-    },
+    MakeWritable { ordinal: Ordinal },
     /// Begins a switchover or failover by recording in the journal which server is to replace the
     /// primary. First checks that the replication account is known.
     #[serde(rename = "handOver")]
@@ -347,9 +321,7 @@ pub enum Action {
     },
     /// Makes a replica apply its relay log, and waits a few seconds for it to finish.
     #[serde(rename = "apply")]
-    ApplyRelayLog {
-        ordinal: Ordinal,
-    },
+    ApplyRelayLog { ordinal: Ordinal },
     /// Promotes a replica to primary: ends its replication and makes it writable.
     #[serde(rename = "promote")]
     PromoteReplica {
@@ -361,9 +333,7 @@ pub enum Action {
     /// Deletes the pod of a server that does not respond, with a grace period of 1 s, and waits
     /// until it is gone.
     #[serde(rename = "fence")]
-    FencePod {
-        ordinal: Ordinal,
-    },
+    FencePod { ordinal: Ordinal },
     /// Copies the data of `donor` to a replica's volume, next to the replica's own data.
     #[serde(rename = "copy")]
     CopyFromDonor {
@@ -383,35 +353,22 @@ pub enum Action {
     },
     /// Deletes the copy that [`Self::CopyFromDonor`] made.
     #[serde(rename = "discard")]
-    DiscardDonorCopy {
-        ordinal: Ordinal,
-        datadir: String,
-    },
+    DiscardDonorCopy { ordinal: Ordinal, datadir: String },
     /// Stops a pod's server, and keeps the Pod object in place with a finalizer so that the
     /// StatefulSet cannot create a replacement.
     #[serde(rename = "park")]
-    StopServerAndHoldPod {
-        ordinal: Ordinal,
-    },
+    StopServerAndHoldPod { ordinal: Ordinal },
     /// Removes the finalizer that [`Self::StopServerAndHoldPod`] added, so that the StatefulSet
     /// creates a new pod.
     #[serde(rename = "unpark")]
-    ReleaseHeldPod {
-        ordinal: Ordinal,
-    },
+    ReleaseHeldPod { ordinal: Ordinal },
     /// Sets how long a primary waits for the acknowledgement of a replica
     /// (`rpl_semi_sync_master_timeout`).
     #[serde(rename = "acknowledge")]
-    SetSemiSyncTimeout {
-        ordinal: Ordinal,
-        milliseconds: u64,
-    },
+    SetSemiSyncTimeout { ordinal: Ordinal, milliseconds: u64 },
     /// Sets the quorum weight (`pc.weight`) of a running Galera member.
     #[serde(rename = "setWeight")]
-    SetQuorumWeight {
-        ordinal: Ordinal,
-        weight: u32,
-    },
+    SetQuorumWeight { ordinal: Ordinal, weight: u32 },
     /// Makes these servers read-only or writable.
     #[serde(rename = "seal")]
     SetReadOnly {
@@ -440,10 +397,7 @@ pub enum Action {
     /// Runs one step of a staged restore on the server `ordinal`. A staged restore loads the dump
     /// into temporary databases before it replaces any table.
     #[serde(rename = "restore")]
-    StagedRestoreStep {
-        ordinal: Ordinal,
-        step: RestoreStep,
-    },
+    StagedRestoreStep { ordinal: Ordinal, step: RestoreStep },
     /// Runs one step of a physical restore.
     #[serde(rename = "files")]
     PhysicalRestoreStep {
@@ -452,9 +406,7 @@ pub enum Action {
     },
     /// Asks mariadb-operator to make another server the primary, without data loss.
     #[serde(rename = "movePrimary")]
-    RequestOperatorSwitchover {
-        to: Ordinal,
-    },
+    RequestOperatorSwitchover { to: Ordinal },
     /// Asks mariadb-operator to change the number of replicas. If this cancels a failed scale-out,
     /// `scale_out_failure_reason` says why it failed.
     #[serde(rename = "replicas")]
@@ -466,332 +418,12 @@ pub enum Action {
     },
     /// Names the primary in the spec and the status of the `MariaDB` object, so that the suspended
     /// mariadb-operator adopts it without a switchover.
-    RecordOperatorPrimary {
-        ordinal: Ordinal,
-    },
+    RecordOperatorPrimary { ordinal: Ordinal },
     /// Deletes the binary logs of a replica that was the primary.
-    ResetBinaryLog {
-        ordinal: Ordinal,
-    },
+    ResetBinaryLog { ordinal: Ordinal },
     /// Empties the binary log of a rebuilt replica, if only its `postStart` hook has written there.
-    DiscardSetupStatements {
-        ordinal: Ordinal,
-    },
+    DiscardSetupStatements { ordinal: Ordinal },
     /// Raises the size of the volumes in the `MariaDB` object, and waits until mariadb-operator has
     /// recreated the StatefulSet.
-    SetOperatorStorageSize {
-        size: Quantity,
-    },
-}
-
-/// The properties of a kind of action that determine how it is run, retried and interrupted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ActionProperties {
-    pub required_snapshots: RequiredSnapshots,
-    /// Whether the action counts as a change to the cluster. An operation that has started no such
-    /// action can end without an abort.
-    pub counts_as_cluster_change: bool,
-    /// Whether Ctrl-C takes effect only after this action, because clients cannot write until the
-    /// action is done.
-    pub defers_ctrl_c: bool,
-    /// Whether a server-side dry run can show if the API server would accept the action.
-    pub supports_dry_run: bool,
-    /// The action can safely be tried again after any error.
-    pub is_safe_to_retry: bool,
-    /// Whether the action's result must be stored in the journal, because it cannot be read from
-    /// the cluster later.
-    pub has_result_to_store: bool,
-}
-
-/// How many snapshots of the cluster must lead to the same next step before that step is run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RequiredSnapshots {
-    /// The step runs after a single snapshot of the cluster. Used for steps that only record in the
-    /// journal what the servers report.
-    One,
-    /// The step runs after two snapshots of the cluster, with no delay between them. Used if the
-    /// step changes nothing, or if a network partition cannot make the step look necessary.
-    TwoConsecutive,
-    /// Two snapshots taken several seconds apart, so that a network partition that has just begun
-    /// is noticed.
-    TwoWithDelayBetween,
-}
-
-const KUBERNETES_WRITE_ACTION_PROPERTIES: ActionProperties = ActionProperties {
-    required_snapshots: RequiredSnapshots::TwoWithDelayBetween,
-    counts_as_cluster_change: true,
-    defers_ctrl_c: false,
-    supports_dry_run: true,
-    is_safe_to_retry: false,
-    has_result_to_store: false,
-};
-const VOLUME_READ_ACTION_PROPERTIES: ActionProperties = ActionProperties {
-    required_snapshots: RequiredSnapshots::TwoConsecutive,
-    counts_as_cluster_change: false,
-    is_safe_to_retry: true,
-    has_result_to_store: true,
-    ..KUBERNETES_WRITE_ACTION_PROPERTIES
-};
-const VOLUME_WRITE_ACTION_PROPERTIES: ActionProperties = ActionProperties {
-    has_result_to_store: true,
-    ..KUBERNETES_WRITE_ACTION_PROPERTIES
-};
-const SQL_ACTION_PROPERTIES: ActionProperties = ActionProperties {
-    supports_dry_run: false,
-    is_safe_to_retry: true,
-    ..KUBERNETES_WRITE_ACTION_PROPERTIES
-};
-const WRITE_OUTAGE_ACTION_PROPERTIES: ActionProperties = ActionProperties {
-    required_snapshots: RequiredSnapshots::TwoConsecutive,
-    defers_ctrl_c: true,
-    ..SQL_ACTION_PROPERTIES
-};
-const JOURNAL_WRITE_ACTION_PROPERTIES: ActionProperties = ActionProperties {
-    supports_dry_run: false,
-    has_result_to_store: true,
-    ..KUBERNETES_WRITE_ACTION_PROPERTIES
-};
-
-impl Action {
-    #[must_use]
-    pub const fn properties(&self) -> ActionProperties {
-        match self {
-            Self::SetOrdinalRange { .. }
-            | Self::SetPvcRetentionWhenScaled { .. }
-            | Self::DeletePods { .. }
-            | Self::CreateBootstrapPod { .. }
-            | Self::DeletePvc { .. }
-            | Self::SetOperatorSettings { .. }
-            | Self::SetImageAndPartition { .. }
-            | Self::EvictPod { .. }
-            | Self::RecreatePod
-            | Self::SetDeploymentStrategy { .. }
-            | Self::FencePod { .. }
-            | Self::SetOperatorReplicaCount { .. }
-            | Self::RecordOperatorPrimary { .. }
-            | Self::StopServerAndHoldPod { .. }
-            | Self::ReleaseHeldPod { .. } => KUBERNETES_WRITE_ACTION_PROPERTIES,
-            // No dry run is possible: the bootstrap pod does not exist yet when the plan is
-            // validated.
-            Self::DeleteBootstrapPod { .. } => ActionProperties {
-                supports_dry_run: false,
-                ..KUBERNETES_WRITE_ACTION_PROPERTIES
-            },
-            Self::ExpandPvc { .. } | Self::SetOperatorStorageSize { .. } => ActionProperties {
-                has_result_to_store: true,
-                ..KUBERNETES_WRITE_ACTION_PROPERTIES
-            },
-            Self::ReadStateFiles { .. }
-            | Self::ReadLeftoverVolumes { .. }
-            | Self::ReadDataDirectories { .. }
-            | Self::TestPodStartup { .. }
-            | Self::TestImage { .. } => VOLUME_READ_ACTION_PROPERTIES,
-            Self::ReadOtherStatefulSetVolumes { .. } => ActionProperties {
-                supports_dry_run: false,
-                ..VOLUME_READ_ACTION_PROPERTIES
-            },
-            // Position recovery writes no more than any start of the server does.
-            Self::RecoverPositions { .. } => ActionProperties {
-                counts_as_cluster_change: false,
-                ..VOLUME_WRITE_ACTION_PROPERTIES
-            },
-            Self::WriteGrastate { .. }
-            | Self::CreatePvcs { .. }
-            | Self::SeedVolume { .. }
-            | Self::CopyFromDonor { .. }
-            | Self::ReplaceDataWithCopy { .. }
-            | Self::DiscardDonorCopy { .. }
-            | Self::RequestOperatorSwitchover { .. } => VOLUME_WRITE_ACTION_PROPERTIES,
-            Self::PhysicalRestoreStep {
-                action: PhysicalRestoreAction::EnableScheduledEvents { .. },
-                ..
-            } => ActionProperties {
-                required_snapshots: RequiredSnapshots::TwoConsecutive,
-                has_result_to_store: true,
-                ..SQL_ACTION_PROPERTIES
-            },
-            Self::PhysicalRestoreStep { .. } => ActionProperties {
-                required_snapshots: RequiredSnapshots::TwoConsecutive,
-                ..VOLUME_WRITE_ACTION_PROPERTIES
-            },
-            Self::WriteGvwstate { .. } | Self::InvalidateGaleraPosition { .. } => {
-                ActionProperties {
-                    is_safe_to_retry: true,
-                    ..VOLUME_WRITE_ACTION_PROPERTIES
-                }
-            }
-            Self::ClearSafeToBootstrap { .. }
-            | Self::MakeReadOnly { .. }
-            | Self::ResetBinaryLog { .. }
-            | Self::SetSemiSyncTimeout { .. }
-            | Self::SetQuorumWeight { .. }
-            | Self::SetReadOnly {
-                read_only: true, ..
-            } => SQL_ACTION_PROPERTIES,
-            // A replica applies its relay log by itself anyway.
-            Self::ApplyRelayLog { .. } => ActionProperties {
-                counts_as_cluster_change: false,
-                ..SQL_ACTION_PROPERTIES
-            },
-            Self::UpgradeSystemTables { .. } | Self::DiscardSetupStatements { .. } => {
-                ActionProperties {
-                    has_result_to_store: true,
-                    ..SQL_ACTION_PROPERTIES
-                }
-            }
-            Self::DrainConnections { .. } => ActionProperties {
-                required_snapshots: RequiredSnapshots::TwoConsecutive,
-                has_result_to_store: true,
-                ..SQL_ACTION_PROPERTIES
-            },
-            Self::MakeWritable { .. }
-            | Self::RepointReplicas { .. }
-            | Self::PromoteReplica { .. }
-            | Self::SetReadOnly {
-                read_only: false, ..
-            } => WRITE_OUTAGE_ACTION_PROPERTIES,
-            Self::RepointServices { .. } | Self::AddPodLabels { .. } => ActionProperties {
-                supports_dry_run: true,
-                is_safe_to_retry: false,
-                ..WRITE_OUTAGE_ACTION_PROPERTIES
-            },
-            Self::RecordStop { .. }
-            | Self::RecordBootstrapNode { .. }
-            | Self::PauseForDataCheck { .. }
-            | Self::DiscardElection { .. }
-            | Self::ChangeBootstrapHostName { .. }
-            | Self::LoadDump { .. } => JOURNAL_WRITE_ACTION_PROPERTIES,
-            Self::RemoveStopRecord | Self::FinishPrimaryMove { .. } => ActionProperties {
-                required_snapshots: RequiredSnapshots::One,
-                ..JOURNAL_WRITE_ACTION_PROPERTIES
-            },
-            Self::BeginPrimaryMove { .. } => ActionProperties {
-                required_snapshots: RequiredSnapshots::One,
-                counts_as_cluster_change: false,
-                ..JOURNAL_WRITE_ACTION_PROPERTIES
-            },
-            Self::StagedRestoreStep { .. } => ActionProperties {
-                required_snapshots: RequiredSnapshots::One,
-                ..JOURNAL_WRITE_ACTION_PROPERTIES
-            },
-            Self::DumpDatabases { .. } => ActionProperties {
-                required_snapshots: RequiredSnapshots::TwoConsecutive,
-                counts_as_cluster_change: false,
-                ..JOURNAL_WRITE_ACTION_PROPERTIES
-            },
-        }
-    }
-
-    /// The name of the PVC that this action deletes or expands.
-    #[must_use]
-    pub fn pvc_name(&self) -> Option<&str> {
-        match self {
-            Self::DeletePvc { name, .. } | Self::ExpandPvc { name, .. } => Some(name),
-            _ => None,
-        }
-    }
-
-    /// The ordinal range before and after this action, if the action changes it.
-    #[must_use]
-    pub const fn old_and_new_ordinal_range(&self) -> Option<(OrdinalRange, OrdinalRange)> {
-        match self {
-            Self::SetOrdinalRange { from, to } => Some((*from, *to)),
-            _ => None,
-        }
-    }
-
-    /// The image and partition before and after this action, if the action sets them.
-    #[must_use]
-    pub const fn old_and_new_rollout(&self) -> Option<(&RolloutSettings, &RolloutSettings)> {
-        match self {
-            Self::SetImageAndPartition { from, to, .. } => Some((from, to)),
-            _ => None,
-        }
-    }
-
-    /// The operator's settings before and after this action, if the action changes them.
-    #[must_use]
-    pub const fn old_and_new_operator_settings(
-        &self,
-    ) -> Option<(&OperatorControls, &OperatorControls)> {
-        match self {
-            Self::SetOperatorSettings { from, to } => Some((from, to)),
-            _ => None,
-        }
-    }
-
-    /// Whether this action can run at the same time as adjacent steps that also allow it.
-    ///
-    /// An action that writes a stopped member's Galera position is allowed to, because it involves
-    /// no other member. An action that removes a position is not, because afterwards only the other
-    /// members' files show why it was removed.
-    #[must_use]
-    pub fn can_run_in_parallel(&self) -> bool {
-        let writes_position = |change: &GrastateChange| {
-            change
-                .after
-                .as_ref()
-                .is_some_and(|state| state.seqno.is_some())
-        };
-
-        match self {
-            Self::WriteGrastate { change, .. } => writes_position(change),
-            // A trial start mounts no data.
-            Self::TestPodStartup {
-                ordinals_to_read, ..
-            } => ordinals_to_read.is_empty(),
-            _ => false,
-        }
-    }
-
-    /// Whether this action only makes the StatefulSet start more members. That is harmless even if
-    /// a network partition has just begun.
-    #[must_use]
-    pub const fn only_starts_members(&self) -> bool {
-        matches!(self, Self::SetOrdinalRange { from, to } if to.replicas > from.replicas && to.start() <= from.start() && to.end() >= from.end())
-    }
-
-    /// Whether this action is safe only after the other Galera members have joined the bootstrap
-    /// node. Deleting the bootstrap pod is one such action.
-    #[must_use]
-    pub const fn requires_all_members_joined(&self) -> bool {
-        matches!(
-            self,
-            Self::DeleteBootstrapPod { .. }
-                | Self::SetPvcRetentionWhenScaled { deletes_pvcs: true }
-        )
-    }
-
-    /// Whether this action can be interrupted at any moment, because it changes nothing that
-    /// clients use.
-    #[must_use]
-    pub const fn is_interruptible(&self) -> bool {
-        matches!(
-            self,
-            Self::StagedRestoreStep {
-                step: RestoreStep::LoadIntoStaging,
-                ..
-            }
-        )
-    }
-
-    /// Whether this action waits for locked tables, and blocks clients while it waits.
-    #[must_use]
-    pub const fn waits_for_locks(&self) -> bool {
-        matches!(self, Self::MakeReadOnly { .. } | Self::SetReadOnly { .. })
-    }
-
-    /// Whether this action makes a server read-only, directly or through mariadb-operator.
-    #[must_use]
-    pub const fn makes_read_only(&self) -> bool {
-        matches!(
-            self,
-            Self::MakeReadOnly { .. }
-                | Self::SetReadOnly {
-                    read_only: true,
-                    ..
-                }
-                | Self::RequestOperatorSwitchover { .. }
-        )
-    }
+    SetOperatorStorageSize { size: Quantity },
 }

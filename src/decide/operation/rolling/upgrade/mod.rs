@@ -5,6 +5,8 @@
 //! before the partition releases it (safety D3). The next pod is released when two checks show that
 //! the cluster is healthy again. Pods below the partition keep their image, even after a restart.
 
+mod abort;
+mod external_changes;
 mod planner;
 mod pods;
 pub mod stages;
@@ -18,7 +20,6 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::manager::is_mariadb_object_unreadable;
-use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::member_lookup::responding_server;
@@ -36,27 +37,21 @@ use super::restarted_replicas::WritableReplicas;
 use super::termination::refuse_if_pod_was_killed;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
-use crate::decide::operation::checks::gates::{refuse_if_bootstrapped_alone, wait_for_controller};
-use crate::decide::operation::operator_settings::{
-    OPERATOR_SUSPEND_TIMEOUT, wait_for_operator_object,
-};
+use crate::decide::operation::checks::gates::refuse_if_bootstrapped_alone;
+use crate::decide::operation::operator_settings::wait_for_operator_object;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::action_results::{ActionResults, ImageTestResult};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
-use crate::decide::operation::primary_move::WRITE_OUTAGE_TIMEOUT;
+use crate::decide::operation::plan::{Decision, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
 
 use crate::decide::evidence::wait_reason::WaitReason;
-use crate::decide::manager::rollout::{
-    RolloutSettings, ensure_partition_is_respected, unapplied_rollout_change,
-};
+use crate::decide::manager::rollout::{RolloutSettings, ensure_partition_is_respected};
+use abort::{partition_change_after_timeout, plan_upgrade_abort};
+use external_changes::halt_if_stateful_set_changed;
 use planner::UpgradePlanner;
-use pods::{
-    has_newest_pod_template, outdated_pods, pods_failing_to_start, pods_with_new_image,
-    template_image,
-};
+use pods::{has_newest_pod_template, outdated_pods, pods_failing_to_start, template_image};
 pub use versions::image_repository;
 
 /// The state of a rolling upgrade, as the journal stores it. Holds only what cannot be read from
@@ -652,187 +647,6 @@ fn decide_upgrade(snapshot: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result
     Ok(refuse_if_pod_was_killed(
         snapshot, memo, decision, &outdated,
     ))
-}
-
-/// Plans the abort of an upgrade. It restores the old image and partition, and rolls back the pods
-/// that were already replaced.
-fn plan_upgrade_abort(
-    snapshot: &Snapshot,
-    memo: &Memo,
-    upgrade: &Upgrade,
-    begun_steps: &[StartedStep],
-) -> Decision {
-    if is_mariadb_object_unreadable(snapshot) {
-        return wait_for_operator_object();
-    }
-
-    // This comes first, whatever state the StatefulSet is in, because clients must have a primary.
-    if let Some(primary_move) = &upgrade.primary_move {
-        match primary_move.abort_steps(snapshot, begun_steps) {
-            Err(why) => return wait_decision(why, WRITE_OUTAGE_TIMEOUT),
-            Ok(steps) if !steps.is_empty() => {
-                return Decision::Proceed(Plan {
-                    steps,
-                    ..Plan::default()
-                });
-            }
-            Ok(_) => {}
-        }
-    }
-
-    let current = RolloutSettings::from_snapshot(snapshot);
-    // What another client has changed stays as it is.
-    if current.is_none_or(|current| {
-        current != upgrade.from && !upgrade.possibly_applied_rollout_settings.contains(&current)
-    }) {
-        return Decision::Done;
-    }
-    if let Some(why) = unapplied_rollout_change(snapshot) {
-        return wait_decision(why, OPERATOR_SUSPEND_TIMEOUT);
-    }
-    if let Some(wait) = wait_for_controller(snapshot) {
-        return wait;
-    }
-
-    let set = snapshot.target_workload();
-    let outdated = pods_with_new_image(snapshot, upgrade);
-    // Nothing was changed, so there is nothing to revert.
-    if !begun_steps
-        .iter()
-        .any(|step| step.action.old_and_new_rollout().is_some())
-    {
-        return Decision::Done;
-    }
-
-    // Pods that still have the new image, and those that have the old one again.
-    let was_reverted = |ordinal: &Ordinal| {
-        begun_steps.iter().any(|step| {
-            step.undoes_earlier_step && step.id == planner::replace_pod_step_id(snapshot, *ordinal)
-        })
-    };
-    // A primary that was stopping when the abort began returns with the old image at once.
-    let primary = upgrade
-        .primary_to_make_writable(snapshot, begun_steps)
-        .map(|primary| primary.0);
-    let replaced_pods = set
-        .desired_ordinals()
-        .filter(|ordinal| {
-            outdated.contains(ordinal) || was_reverted(ordinal) || primary == Some(*ordinal)
-        })
-        .collect();
-
-    let planner = UpgradePlanner {
-        snapshot,
-        upgrade,
-        target: &upgrade.from,
-        outdated_pods: outdated.clone(),
-        replaced_pods,
-        is_upgrade_not_rollback: false,
-        primary_move: None,
-    };
-    let decision = planner.plan_remaining_steps(Vec::new());
-    refuse_if_pod_was_killed(snapshot, memo, decision, &outdated)
-}
-
-/// Checks that the StatefulSet is as the upgrade expects, and returns `None` if so. Returns a
-/// refusal if another client has changed it. Returns a wait if the controller has not processed the
-/// last change yet.
-fn halt_if_stateful_set_changed(
-    snapshot: &Snapshot,
-    memo: &Memo,
-    upgrade: &Upgrade,
-) -> Option<Decision> {
-    let set = snapshot.target_workload();
-    let refuse = |summary: String, written: String, found: String| {
-        let refusal = Refusal::new(&rules::CHANGED_OUTSIDE, summary);
-        Some(Decision::Refuse(refusal.with_evidence([
-            format!("this operation wrote: {written}"),
-            format!("the StatefulSet has now: {found}"),
-        ])))
-    };
-
-    let current = set.ordinal_range();
-    if !memo.expected_ordinal_ranges.contains(&current) {
-        let summary = format!(
-            "another client scaled {} during this operation; nothing was overwritten",
-            set.name
-        );
-        return refuse(
-            summary,
-            format!("replicas {}", memo.original_ordinal_range.replicas),
-            format!("replicas {}", current.replicas),
-        );
-    }
-
-    let rollout = RolloutSettings::from_snapshot(snapshot);
-    if rollout
-        .as_ref()
-        .is_none_or(|rollout| !upgrade.possibly_applied_rollout_settings.contains(rollout))
-    {
-        let summary = format!(
-            "another client changed the image or the partition of {} during this operation; nothing was overwritten",
-            set.name
-        );
-        let written = upgrade
-            .possibly_applied_rollout_settings
-            .last()
-            .map_or_else(String::new, RolloutSettings::describe);
-        return refuse(
-            summary,
-            written,
-            rollout.map_or_else(
-                || "update strategy OnDelete".to_owned(),
-                |rollout| rollout.describe(),
-            ),
-        );
-    }
-
-    if let Some(why) = unapplied_rollout_change(snapshot) {
-        return Some(wait_decision(why, OPERATOR_SUSPEND_TIMEOUT));
-    }
-    if let Some(wait) = wait_for_controller(snapshot) {
-        return Some(wait);
-    }
-
-    let revision = upgrade
-        .target_template_revision
-        .as_ref()
-        .filter(|revision| **revision != set.update_revision)?;
-    let summary = format!(
-        "another client changed the pod template of {} during this operation: restarted pods would get that change, too",
-        set.name
-    );
-    refuse(
-        summary,
-        format!("status.updateRevision {revision}"),
-        format!("status.updateRevision {}", set.update_revision),
-    )
-}
-
-/// Returns the old and new rollout settings that pause a timed-out upgrade by raising the
-/// partition. Without this, Kubernetes might replace more pods later, when no command is watching
-/// the cluster (safety B7). Returns `None` if the partition is already high enough.
-fn partition_change_after_timeout(
-    snapshot: &Snapshot,
-    upgrade: &Upgrade,
-) -> Option<(RolloutSettings, RolloutSettings)> {
-    let set = snapshot.target_workload();
-    let current = RolloutSettings::from_snapshot(snapshot)
-        .filter(|current| upgrade.possibly_applied_rollout_settings.contains(current))?;
-    let replaced_ordinals = set.desired_ordinals().filter(|ordinal| {
-        snapshot
-            .members
-            .get(ordinal)
-            .is_none_or(|member| member.pod.is_none())
-            || has_newest_pod_template(snapshot, *ordinal)
-    });
-
-    let lowest = replaced_ordinals
-        .map(|ordinal| ordinal.number() - set.start_ordinal)
-        .filter(|index| *index >= current.partition)
-        .min();
-    let to = current.with_partition(lowest.unwrap_or(set.replicas));
-    (to.partition > current.partition).then_some((current, to))
 }
 
 #[must_use]
