@@ -415,6 +415,15 @@ struct ServiceSpec {
     external_name: Option<String>,
     selector: BTreeMap<String, String>,
     publish_not_ready_addresses: bool,
+    ports: Vec<ServicePort>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct ServicePort {
+    port: u16,
+    /// A number or a name.
+    target_port: serde_json::Value,
 }
 
 #[derive(Default, Deserialize)]
@@ -459,6 +468,10 @@ impl RawService {
             is_headless,
             selector: spec.selector,
             publishes_not_ready_addresses: spec.publish_not_ready_addresses,
+            unchanged_ports: (spec.ports.iter())
+                .filter(|it| !it.target_port.is_number() || it.target_port == it.port)
+                .map(|it| it.port)
+                .collect(),
             addresses: cluster_ips
                 .chain(spec.external_ips)
                 .chain(load_balancer_addresses.flatten())

@@ -9,6 +9,7 @@ use kube::core::params::ListParams;
 use serde::Deserialize;
 
 use crate::failure::FailureKind;
+use crate::model::cluster::audit::ProvisioningClass;
 use crate::model::fact::Fact;
 use crate::model::storage::volumes::{PodsByPvc, PvcDetails, StorageClass};
 
@@ -217,6 +218,29 @@ struct RawStorageClass {
     metadata: VolumeMetadata,
     #[serde(rename = "allowVolumeExpansion", default)]
     allows_expansion: Option<bool>,
+}
+
+pub async fn list_provisioning_classes(api: &Api) -> Fact<Vec<ProvisioningClass>> {
+    let request = list_request(
+        "/apis/storage.k8s.io/v1",
+        "storageclasses",
+        NamespaceScope::AllNamespaces,
+    );
+    let found = list_objects::<serde_json::Value>(api, &request, ListParams::default()).await;
+
+    let parse = |class: &serde_json::Value| {
+        let metadata = &class["metadata"];
+        (class["provisioner"] != "kubernetes.io/no-provisioner").then_some(ProvisioningClass {
+            name: metadata["name"].as_str()?.to_owned(),
+            is_default: metadata["annotations"]["storageclass.kubernetes.io/is-default-class"]
+                == "true",
+        })
+    };
+    Fact::from(
+        found
+            .map(|all| all.iter().filter_map(parse).collect())
+            .map_err(Into::into),
+    )
 }
 
 /// Reads a StorageClass; `None` if it does not exist.

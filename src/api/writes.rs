@@ -33,6 +33,7 @@ pub enum ResourceKind {
     Deployments,
     Claims,
     Services,
+    Secrets,
     VolumeSnapshots,
     /// `MariaDB` objects of mariadb-operator.
     MariaDbs(OperatorApiGroup),
@@ -67,6 +68,7 @@ impl ResourceKind {
             Self::StatefulSets => ("/apis/apps/v1", "statefulsets"),
             Self::Deployments => ("/apis/apps/v1", "deployments"),
             Self::Claims => ("/api/v1", "persistentvolumeclaims"),
+            Self::Secrets => ("/api/v1", "secrets"),
             Self::Services => ("/api/v1", "services"),
             Self::VolumeSnapshots => ("/apis/snapshot.storage.k8s.io/v1", "volumesnapshots"),
             Self::MariaDbs(group) => (operator_group_path(group), "mariadbs"),

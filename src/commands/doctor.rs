@@ -6,6 +6,7 @@ use futures::stream::{self, StreamExt as _};
 use crate::api::connect::connect;
 use crate::api::objects::NamespaceScope;
 use crate::api::secret::with_password_from_secret;
+use crate::api::volumes::list_provisioning_classes;
 use crate::api::{Api, Password};
 use crate::cli::CommandLine;
 use crate::cli::doctor::DoctorArgs;
@@ -105,8 +106,9 @@ async fn read_clusters(
     let fleet = Box::pin(observe_requested_clusters(&api, args, options)).await?;
 
     let nodes = observe::read_all_nodes(&api, limit).shared();
+    let classes = observe::unknown_on_timeout(limit, list_provisioning_classes(&api)).shared();
     let facts = stream::iter(&fleet.clusters)
-        .map(|snapshot| read_audit_facts(&api, snapshot, nodes.clone(), limit))
+        .map(|snapshot| read_audit_facts(&api, snapshot, nodes.clone(), classes.clone(), limit))
         .buffered(MAX_PARALLEL_CLUSTERS)
         .collect()
         .await;

@@ -13,7 +13,8 @@ use crate::api::sql::xml::SqlValue;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_labelled_objects, read_object};
 use crate::api::{Api, PodRef};
 use crate::model::cluster::audit::{
-    AuditFacts, GlobalVariables, SetDefinition, UnusualTable, UnusualTables, container_named,
+    AuditFacts, GlobalVariables, ProvisioningClass, SetDefinition, UnusualTable, UnusualTables,
+    container_named,
 };
 use crate::model::cluster::member_lookup::{galera_state_of, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
@@ -42,11 +43,12 @@ const UNUSUAL_TABLES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, MAX(ENGINE)
 const ER_STATEMENT_TIMEOUT: u32 = 1969;
 
 /// Reads what an audit requires beside `snapshot`. What is not read within `limit` is unknown.
-/// `nodes` is shared by all clusters.
+/// `nodes` and `classes` are shared by all clusters.
 pub async fn read_audit_facts(
     api: &Api,
     snapshot: &Snapshot,
     nodes: impl Future<Output = Fact<Vec<Node>>>,
+    classes: impl Future<Output = Fact<Vec<ProvisioningClass>>>,
     limit: Duration,
 ) -> AuditFacts {
     let scope = NamespaceScope::Namespace(&snapshot.target.namespace);
@@ -58,7 +60,16 @@ pub async fn read_audit_facts(
             (ordinal, variables.await)
         });
 
-    let (unusual_tables, variables, definitions, memory_limits, budgets, backup_cron_jobs, nodes) = tokio::join!(
+    let (
+        unusual_tables,
+        variables,
+        definitions,
+        memory_limits,
+        budgets,
+        backup_cron_jobs,
+        nodes,
+        provisioning_classes,
+    ) = tokio::join!(
         Box::pin(read_unusual_tables(api, snapshot, limit)),
         join_all(variables),
         Box::pin(read_within(limit, read_definitions(api, snapshot))),
@@ -72,12 +83,14 @@ pub async fn read_audit_facts(
             list_backup_cron_jobs(api, snapshot)
         )),
         nodes,
+        classes,
     );
     AuditFacts {
         definitions,
         memory_limits,
         budgets,
         nodes,
+        provisioning_classes,
         backup_cron_jobs,
         variables: variables.into_iter().collect(),
         unusual_tables,
@@ -114,7 +127,7 @@ async fn read_definition(
     let object = read_object(api, set.kind.into(), &set.namespace, &set.object_name).await?;
     let definition = SetDefinition {
         controllers: find_other_controllers(api, &set.namespace, &object).await,
-        pod_template: object["spec"]["template"].clone(),
+        pod_template: object["spec"].get("template").unwrap_or(&object).clone(),
     };
     Ok((set.name.clone(), definition))
 }
@@ -127,12 +140,19 @@ async fn read_memory_limits(
     let names: Vec<String> = ordinals
         .map(|ordinal| snapshot.pod_name(*ordinal))
         .collect();
-    let selector = format!("{POD_NAME_LABEL} in ({})", names.join(","));
+    let target = snapshot.target_workload();
+    let selector = if target.is_stateful_set() {
+        format!("{POD_NAME_LABEL} in ({})", names.join(","))
+    } else {
+        target.label_selector()
+    };
     let namespace = &snapshot.target.namespace;
     let pods = read_labelled_objects(api, ResourceKind::Pods, namespace, &selector).await?;
 
     let limits = pods.iter().filter_map(|pod| {
-        let name = pod["metadata"]["name"].as_str()?;
+        let name = pod["metadata"]["name"]
+            .as_str()
+            .filter(|name| names.iter().any(|it| it == name))?;
         let container = container_named(pod, &snapshot.layout_of_pod(name).server_container);
         let limit = container["resources"]["limits"]["memory"].as_str()?;
         let bytes = limit.parse::<Quantity>().ok()?.bytes;

@@ -33,7 +33,10 @@ impl ListedJournals {
         if !snapshot.has_peers() {
             self.add_records_to_snapshot(snapshot);
         }
+        self.add_summary_to_snapshot(snapshot);
+    }
 
+    pub fn add_summary_to_snapshot(&self, snapshot: &mut Snapshot) {
         let summaries = snapshot.workloads().map(|set| self.summary(set));
         let summaries: Result<Vec<JournalSummary>, Why> = summaries.collect();
         let joined = summaries.map(|all| all.into_iter().reduce(JournalSummary::join_peer));

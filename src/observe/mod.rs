@@ -234,6 +234,18 @@ async fn observe_without_journal(
     }
 }
 
+/// Adds the backups that the journal and the schedules know.
+pub async fn add_backups(api: &Api, snapshot: &mut Snapshot, limit: std::time::Duration) {
+    let namespace = &snapshot.target.namespace;
+    let (journals, scheduled) = join(
+        ListedJournals::list(api, NamespaceScope::Namespace(namespace), limit),
+        cron_jobs::ScheduleCronJobs::list(api, namespace, limit),
+    )
+    .await;
+    journals.add_summary_to_snapshot(snapshot);
+    scheduled.add_to_snapshot(snapshot);
+}
+
 /// Observes one cluster and reads its journal. Unlike [`observe_cluster`], it always reads the
 /// journal.
 pub async fn observe_with_journal(

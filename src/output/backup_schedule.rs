@@ -68,6 +68,12 @@ impl ScheduleChange {
             action: change.verb(),
             object: object_reference(change.object()),
         });
+        let created = plan.new_account().map(|account| ("create", &account.user));
+        let dropped = plan.obsolete_account.as_ref().map(|user| ("delete", user));
+        let changes = changes.chain(created.or(dropped).map(|(action, user)| ChangedObject {
+            action,
+            object: format!("sql-account/{user}"),
+        }));
         let settings =
             plan.requested_schedule
                 .as_ref()

@@ -10,7 +10,7 @@ use jiff::{Timestamp, ToSpan as _};
 
 use crate::decide::backup::prune::PrunePlan;
 use crate::decide::backup::source::choose_backup_source;
-use crate::decide::schedules::refresh::server_variables;
+use crate::decide::schedules::address::ServerAddresses;
 use crate::model::backup::{Database, StoredBackupFile};
 use crate::model::cluster::server::Server;
 use crate::model::cluster::snapshot::Snapshot;
@@ -111,7 +111,9 @@ fn source_of_script(snapshot: &Snapshot, read_only_words: [&str; 2]) -> Option<S
         }
     }
 
-    let variables = server_variables(snapshot).unwrap();
+    let variables = ServerAddresses::find(snapshot, &"s".parse().unwrap(), 3306)
+        .unwrap()
+        .variables;
     let output = run_script(
         folder.path(),
         variables,

@@ -664,6 +664,13 @@ async fn the_page_has_the_measured_permissions() {
     let before = std::fs::read_to_string(&path).unwrap_or_default();
     let mut page = String::from(HEAD);
     let mut all = unmeasured_operator_permissions();
+    // For the schedule of a server that has no Service.
+    all.extend(["create", "delete"].map(|verb| Permission {
+        group: String::new(),
+        resource: "services".to_owned(),
+        verb,
+        is_namespaced: true,
+    }));
     // Two or three of them wait for second checks.
     let mut tables = stream::iter(COMMANDS)
         .map(async |command| (command, table(command, &before).await))
@@ -855,6 +862,9 @@ Who may exec into a database pod can do anything in it: grant that only to those
 command reads a Secret only if `--password-from` names it, if a server rejects its container's outdated copy of it, or for the bucket of a
 `backup/NAME` that is read. The roles below leave Secrets out: grant `get` on this one Secret
 (`resourceNames`), not on all.
+
+`backup schedule` gets, creates, patches and deletes a Service and a Secret of its own [if the server has no suitable
+ones](backup-schedules.md#login-and-network). The roles grant that for the Service only.
 
 `version` and `status` show the version of mariadb-operator only to users who may list Deployments in all namespaces. The roles leave that
 out.

@@ -17,6 +17,7 @@ mod receive;
 mod recompress;
 pub mod restore;
 pub mod schedule;
+pub mod schedule_account;
 mod schemas;
 pub mod storage;
 mod task;

@@ -25,6 +25,7 @@ const GARBAGE_COLLECTION_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct ScheduleChangeError {
     verb: &'static str,
     object: String,
+    resource: ResourceKind,
     cause: ChangeFailure,
 }
 
@@ -34,7 +35,12 @@ impl From<ScheduleChangeError> for Failure {
             ChangeFailure::Forbidden(_) => FailureKind::Forbidden,
             _ => FailureKind::Other,
         };
-        Self::new(kind, error.to_string())
+        let failure = Self::new(kind, error.to_string());
+        if error.resource == ResourceKind::Secrets {
+            failure.with_hint("to use an existing Secret, add --sql-password-from secret/NAME:KEY")
+        } else {
+            failure
+        }
     }
 }
 
@@ -48,8 +54,8 @@ pub struct ScheduleObjects<'a> {
 }
 
 impl ScheduleObjects<'_> {
-    /// Reads the CronJobs, ConfigMap and operator backup objects that are named after this backup
-    /// schedule. Those that do not exist are skipped.
+    /// Reads the objects that are named after this backup schedule, except for its Secret. Those
+    /// that do not exist are skipped.
     pub async fn read_existing(&self) -> Result<Vec<Value>, JobError> {
         let name = self.name.to_string();
         let mut candidates = vec![
@@ -71,7 +77,30 @@ impl ScheduleObjects<'_> {
             existing.extend(self.job_client.find_object(resource, &name).await?);
         }
 
+        self.add_optional_object(
+            &mut existing,
+            ResourceKind::Services,
+            &self.name.service_name(),
+        )
+        .await?;
         Ok(existing)
+    }
+
+    /// Adds an object that only some schedules have. The others work without permission to read it.
+    pub async fn add_optional_object(
+        &self,
+        existing: &mut Vec<Value>,
+        resource: ResourceKind,
+        name: &str,
+    ) -> Result<(), JobError> {
+        let is_used = existing
+            .iter()
+            .any(|it| it["spec"].to_string().contains(name));
+        match self.job_client.find_object(resource, name).await {
+            Err(ChangeFailure::Forbidden(_)) if !is_used => {}
+            found => existing.extend(found?),
+        }
+        Ok(())
     }
 
     /// Applies the changes in order, and stops at the first that fails. With `dry_run`, the API
@@ -86,6 +115,7 @@ impl ScheduleObjects<'_> {
             applied.map_err(|cause| ScheduleChangeError {
                 verb: change.verb(),
                 object: object_reference(change.object()),
+                resource: self.resource_of(change.object()),
                 cause,
             })?;
         }
@@ -162,6 +192,8 @@ impl ScheduleObjects<'_> {
             (Some("PhysicalBackup"), Some(group)) => {
                 ResourceKind::Backups(group, BackupKind::Physical)
             }
+            (Some("Secret"), _) => ResourceKind::Secrets,
+            (Some("Service"), _) => ResourceKind::Services,
             (Some("ConfigMap"), _) => ResourceKind::ConfigMaps,
             (Some("PersistentVolumeClaim"), _) => ResourceKind::Claims,
             _ => ResourceKind::CronJobs,

@@ -9,7 +9,7 @@ use crate::api::other_writers::find_other_controllers;
 use crate::api::workloads::get_workload_json;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
-use crate::decide::goal::GoalEffect;
+use crate::decide::goal::{Goal, GoalEffect};
 use crate::decide::operation::lifecycle::events::JournalWriteError;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::journal::Operation;
@@ -34,7 +34,7 @@ use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::Workload;
 use crate::model::names::{Ordinal, Target};
 use crate::observe::activity::{read_activity, read_replicated_events};
-use crate::observe::{ObserveOptions, add_binlog_starts, unknown_on_timeout};
+use crate::observe::{ObserveOptions, add_backups, add_binlog_starts, unknown_on_timeout};
 use crate::process::Pace;
 
 use super::journal::JournalHandle;
@@ -139,6 +139,10 @@ impl OperationPreparer<'_> {
                 .await;
             }
             beginning = begin(&intent, &snapshot)?;
+            if goal == Goal::Upgrade {
+                let limit = self.observe_options.pod_timeout;
+                Box::pin(add_backups(self.api, &mut snapshot, limit)).await;
+            }
         }
 
         let mut prospect = OperationPreview::new(goal, beginning, snapshot, journal, &custody)

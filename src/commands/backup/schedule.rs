@@ -1,5 +1,7 @@
 //! The `backup schedule` command.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
 use crate::api::Api;
@@ -8,6 +10,9 @@ use crate::api::secret::with_password_from_secret;
 use crate::api::writes::{ResourceKind, read_object};
 use crate::carry_out::backup::job::{JobClient, JobError};
 use crate::carry_out::backup::schedule::ScheduleObjects;
+use crate::carry_out::backup::schedule_account::{
+    create_account, drop_account, read_server_access,
+};
 use crate::carry_out::operation::prepare::read_workload_json;
 use crate::cli::CommandLine;
 use crate::cli::backup::{ScheduleArgs, ScheduleSettings, ScheduledMethod, Scheduler};
@@ -19,7 +24,7 @@ use crate::decide::schedules::object_reference;
 use crate::decide::schedules::{
     NewPvcSpec, S3BucketAccess, ScheduleError, ScheduleManifests, ScheduleName,
     ScheduleObjectChange, SchedulePlan, ScheduleRequest, ScheduleStorage, cron_job_manifests,
-    operator_manifests, plan_changes, plan_pvc, plan_refresh,
+    operator_manifests, plan_changes, plan_pvc, plan_refresh, uses_own_account,
 };
 use crate::failure::{Exit, Failure};
 use crate::model::cluster::snapshot::Snapshot;
@@ -73,7 +78,14 @@ async fn change_schedule(
     let plan = if args.refresh {
         plan_refresh(&name, &snapshot, &objects.read_existing().await?)?
     } else {
-        plan_schedule(&objects, &snapshot, wanted, args.settings.by).await?
+        Box::pin(plan_schedule(
+            &objects,
+            &snapshot,
+            wanted,
+            args.settings.by,
+            request.pod_timeout,
+        ))
+        .await?
     };
 
     if args.write.dry_run == DryRun::Server {
@@ -83,6 +95,9 @@ async fn change_schedule(
     if args.write.dry_run != DryRun::None {
         return Ok(
             match format_manifests(printer.format(), &plan.manifests()) {
+                Some(_) if plan.manifests().iter().any(|it| it["kind"] == "Secret") => {
+                    return Err(ScheduleError::PasswordInManifests.into());
+                }
                 Some(text) => printer.print_raw(&text),
                 None => printer.print_result(&report),
             },
@@ -97,7 +112,21 @@ async fn change_schedule(
 
     // Do a dry run first, so that a rejected change does not leave half of a schedule.
     objects.apply(&plan.changes, true).await?;
+    if let Some(account) = plan.new_account() {
+        let created = create_account(&api, &snapshot, account).await;
+        created.map_err(|cause| {
+            Failure::from(JobError::from(cause))
+                .with_detail(&format!("the account {} was not created", account.user))
+        })?;
+    }
     objects.apply(&plan.changes, false).await?;
+    if let Some(user) = &plan.obsolete_account {
+        drop_account(&api, &snapshot, user).await.map_err(|cause| {
+            Failure::from(JobError::from(cause))
+                .with_detail("all other changes were made")
+                .with_hint(format!("drop the account with DROP USER '{user}'@'%'"))
+        })?;
+    }
     report.is_dry_run = false;
 
     if let Some(object) = plan.object_to_run(args.settings.run_now) {
@@ -119,8 +148,7 @@ async fn observe_cluster(
         select_target_to_change(&api, args.target.as_ref(), args.write.yes, process.terminal);
     let target = target.await?;
 
-    let observe_options =
-        ObserveOptions::new(request.pod_timeout, process.clock).with_exec(!args.remove);
+    let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
     let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
     Ok((api, snapshot))
 }
@@ -175,18 +203,30 @@ async fn plan_schedule(
     snapshot: &Snapshot,
     request: Option<ScheduleRequest>,
     scheduler: Option<Scheduler>,
+    pod_timeout: Duration,
 ) -> Result<SchedulePlan, Failure> {
     let name = objects.name;
     let target = objects.target;
-    let existing = objects.read_existing().await?;
+    let mut existing = objects.read_existing().await?;
+    // A Secret that the user names must not be deleted as obsolete.
+    let named_secret = request.as_ref().and_then(|it| it.password_secret.as_ref());
+    if named_secret.is_none_or(|secret| secret.name != name.secret_name()) {
+        objects
+            .add_optional_object(&mut existing, ResourceKind::Secrets, &name.secret_name())
+            .await?;
+    }
+    let has_account = |objects: &[Value]| objects.iter().any(|it| uses_own_account(it, name));
+    let account = has_account(&existing).then(|| name.account_name());
     let Some(request) = request else {
         return Ok(SchedulePlan {
             changes: plan_changes(name, target, &existing, &[])?,
+            obsolete_account: account,
             ..SchedulePlan::default()
         });
     };
 
-    let mut wanted = build_schedule_manifests(objects, snapshot, &request, scheduler).await?;
+    let mut wanted =
+        build_schedule_manifests(objects, snapshot, &request, scheduler, pod_timeout).await?;
     let mut changes = plan_changes(name, target, &existing, &wanted.objects)?;
     for change in changes
         .iter()
@@ -211,6 +251,7 @@ async fn plan_schedule(
     }
 
     Ok(SchedulePlan {
+        obsolete_account: account.filter(|_| !has_account(&wanted.objects)),
         requested_schedule: Some((request, wanted)),
         pvc_manifest,
         changes,
@@ -223,6 +264,7 @@ async fn build_schedule_manifests(
     snapshot: &Snapshot,
     request: &ScheduleRequest,
     scheduler: Option<Scheduler>,
+    pod_timeout: Duration,
 ) -> Result<ScheduleManifests, Failure> {
     let api = objects.job_client.api;
     let target = objects.target;
@@ -246,7 +288,14 @@ async fn build_schedule_manifests(
                 set: snapshot.target_workload(),
                 pod_template: &workload_json["spec"]["template"],
             };
-            Ok(cron_job_manifests(request, snapshot, template)?)
+            // A new session takes longer than a check.
+            let access = read_server_access(api, snapshot, 5 * pod_timeout).await;
+            Ok(cron_job_manifests(
+                request,
+                snapshot,
+                template,
+                access.as_ref(),
+            )?)
         }
     }
 }

@@ -5,7 +5,8 @@ use jiff::Timestamp;
 use crate::decide::age::{format_age, seconds_since};
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::audit as rules;
-use crate::decide::schedules::OutdatedSchedule;
+use crate::decide::schedules::address::{DEFAULT_SQL_PORT, ServerAddresses};
+use crate::decide::schedules::{OutdatedSchedule, ScheduleError, ScheduleName};
 use crate::model::fact::Why;
 use crate::model::schedule::is_overdue;
 
@@ -78,8 +79,7 @@ fn check_last_backup(context: &AuditContext) -> Result<CheckOutcome, Why> {
             .with_evidence("active schedules", schedules.len()),
     };
     let finding = if schedules.is_empty() {
-        AuditFinding::new(finding, "Make a backup now, and every night.")
-            .with_commands([schedule_command(context)])
+        fix_by_schedule(context, finding)
     } else {
         let show = NextCommand::plugin(&format!("backup show {}", context.cluster_name()));
         AuditFinding::new(
@@ -137,15 +137,80 @@ fn active_schedules<'a>(context: &AuditContext<'a>) -> Result<Vec<&'a str>, Why>
     Ok(schedules)
 }
 
+fn fix_by_schedule(context: &AuditContext, finding: Finding) -> AuditFinding {
+    let name = context.cluster_name();
+    let backup_alone = |finding, requirement: &str| {
+        let fix = format!("Make a backup now. `backup schedule` requires {requirement}.");
+        AuditFinding::new(finding, fix).with_commands([context.backup_command()])
+    };
+
+    let schedule = ScheduleName::default_for(name);
+    let label = match ServerAddresses::find(context.snapshot, &schedule, DEFAULT_SQL_PORT) {
+        Err(ScheduleError::NoLabels(pod)) => Some(NextCommand::kubectl(&format!(
+            "label pod {pod} kubectl-mariadb/server={schedule}"
+        ))),
+        Err(ScheduleError::NoService { service, .. }) => {
+            return backup_alone(finding, &format!("the headless Service {service}"));
+        }
+        Err(_) => {
+            let fix = "Save the data of each pod, and scale to one. Then schedule backups.";
+            return AuditFinding::new(finding, fix);
+        }
+        Ok(_) => None,
+    };
+    let Some(class_flag) = storage_class_flag(context) else {
+        return backup_alone(
+            finding,
+            "a PVC with a PersistentVolume, because no StorageClass creates volumes",
+        );
+    };
+    AuditFinding::new(finding, "Make a backup now, and every night.")
+        .with_commands(label)
+        .with_commands([schedule_command(context, &class_flag)])
+}
+
+/// The flag with which a new PVC gets a volume: empty if the default class provides one, and `None`
+/// if no class does. The class of the data is preferred to other ones.
+fn storage_class_flag(context: &AuditContext) -> Option<String> {
+    let claims = context
+        .snapshot
+        .objects
+        .claims
+        .as_result()
+        .into_iter()
+        .flatten();
+    let of_data = claims
+        .filter(|it| it.provisioner.is_some())
+        .find_map(|it| it.storage_class.as_ref());
+    let class = match context.facts.provisioning_classes.as_result() {
+        Ok(classes) if classes.iter().any(|it| it.is_default) => None,
+        Ok(classes) => Some(
+            classes
+                .iter()
+                .map(|it| &it.name)
+                .min_by_key(|it| Some(*it) != of_data)?,
+        ),
+        Err(_) => of_data,
+    };
+    Some(class.map_or_else(String::new, |class| format!(" --storage-class {class}")))
+}
+
 /// A nightly schedule, with a PVC for backups that are each a third of the size of the data.
-fn schedule_command(context: &AuditContext) -> NextCommand {
+fn schedule_command(context: &AuditContext, class_flag: &str) -> NextCommand {
     let name = context.cluster_name();
     let bytes = context
         .data_bytes()
         .map(|data| data / 3 * (SUGGESTED_BACKUP_COUNT + 1));
     let gibibytes = bytes.map_or(20, |bytes| bytes.div_ceil(1024 * MIB).max(1));
+    // mariadb-operator deletes backups only by age.
+    let unit = context
+        .snapshot
+        .objects
+        .manager
+        .operator()
+        .map_or("", |_| "d");
     NextCommand::plugin(&format!(
         "backup schedule {name} --cron @daily --to pvc/{name}-backups --size {gibibytes}Gi \
-         --keep {SUGGESTED_BACKUP_COUNT}"
+         --keep {SUGGESTED_BACKUP_COUNT}{unit}{class_flag}"
     ))
 }

@@ -8,7 +8,7 @@ use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::topology::Topology;
 use crate::model::fact::Why;
 use crate::model::kubernetes::disruption::DisruptionBudget;
-use crate::model::kubernetes::{POD_NAME_LABEL, Workload};
+use crate::model::kubernetes::{POD_NAME_LABEL, Workload, WorkloadKind};
 
 use super::CheckOutcome;
 use super::context::{AuditContext, required};
@@ -50,7 +50,7 @@ pub(super) fn check_budgets(context: &AuditContext) -> Result<CheckOutcome, Why>
         }
     }
 
-    if snapshot.desired_member_count() == 1 {
+    if snapshot.desired_member_count() == 1 || !snapshot.target_workload().is_stateful_set() {
         return Ok(CheckOutcome::from_findings(
             findings,
             "drains are not blocked",
@@ -101,6 +101,12 @@ fn unsuitable_budget_finding<'a>(
         return None;
     };
     let finding = finding.with_evidence(format!("disruptionsAllowed of {name}"), allowed);
+
+    if set.kind == WorkloadKind::Pod || context.loses_data_with_pod(set) {
+        let fix = "Keep the budget until the server has a PVC, and a Deployment or a StatefulSet: \
+                   after an eviction it would not come back with its data.";
+        return Some(AuditFinding::new(finding, fix).with_commands([context.backup_command()]));
+    }
 
     // A budget of the chart has the name of its StatefulSet.
     if let Some(release) = bitnami_release(context, set).filter(|_| *name == set.name) {

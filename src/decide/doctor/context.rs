@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::decide::Verdict;
+use crate::decide::finding::NextCommand;
 use crate::model::cluster::audit::{AuditFacts, GlobalVariables, SetDefinition, container_named};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
@@ -43,6 +44,20 @@ impl<'a> AuditContext<'a> {
             } => Some(primary),
             _ => None,
         }
+    }
+
+    /// Whether a pod of `set` has the only copy of its data, on storage that is deleted with it.
+    pub fn loses_data_with_pod(&self, set: &Workload) -> bool {
+        let is_only_copy = !set.is_stateful_set() || self.snapshot.desired_member_count() == 1;
+        is_only_copy
+            && self
+                .snapshot
+                .folder_lost_with_pod(set.first_ordinal())
+                .is_some()
+    }
+
+    pub fn backup_command(&self) -> NextCommand {
+        NextCommand::plugin(&format!("backup create {}", self.cluster_name()))
     }
 
     pub fn definition(&self, set: &Workload) -> Result<&'a SetDefinition, Why> {

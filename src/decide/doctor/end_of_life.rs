@@ -8,6 +8,7 @@ use crate::decide::operation::rolling::upgrade::image_repository;
 use crate::decide::rules::audit as rules;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::fact::Why;
+use crate::model::kubernetes::WorkloadKind;
 use crate::model::version::Version;
 
 use super::CheckOutcome;
@@ -62,6 +63,13 @@ pub(super) fn check_end_of_life(context: &AuditContext) -> Result<CheckOutcome, 
 
     let source = format!("version of {}", snapshot.pod_name(oldest));
     let finding = Finding::new(rule, summary).with_evidence(source, version);
+    let set = snapshot.workload_of(oldest);
+    if set.kind == WorkloadKind::Pod || context.loses_data_with_pod(set) {
+        let fix = "Make a backup, and restore it into a server of a maintained series.";
+        let finding = AuditFinding::new(finding, fix).with_commands([context.backup_command()]);
+        return Ok(CheckOutcome::Found(vec![finding]));
+    }
+
     let repository = image_repository(&snapshot.layout_of(oldest).image);
     let upgrade = successor.map(|((major, minor), _)| {
         let name = context.cluster_name();

@@ -1,12 +1,12 @@
 //! The fix of a finding, in the form of what defines the cluster: a `MariaDB` object, the values of
-//! a chart, a Git repository, or the StatefulSet itself.
+//! a chart, a Git repository, or the workload itself.
 
 use serde_json::{Value, json};
 
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::manager::{grace_period_field, mariadb_object};
 use crate::model::kubernetes::gitops::GitOpsOwner;
-use crate::model::kubernetes::{ChartKind, Workload};
+use crate::model::kubernetes::{ChartKind, Workload, WorkloadKind};
 use crate::model::names::Ordinal;
 
 use super::context::AuditContext;
@@ -55,6 +55,24 @@ impl AuditFinding {
     pub(super) fn with_snippet(mut self, snippet: Snippet) -> Self {
         if let Some(fix) = &mut self.fix {
             fix.snippet = Some(snippet);
+        }
+        self
+    }
+
+    /// Adds what must come first if the user follows the fix by replacing the pods of `set`.
+    pub(super) fn with_precautions(mut self, context: &AuditContext, set: &Workload) -> Self {
+        let precaution = if context.loses_data_with_pod(set) {
+            self.finding
+                .next_commands
+                .insert(0, context.backup_command());
+            "A new pod starts without the data: back it up first, and restore it afterwards."
+        } else if set.overlapping_strategy.is_some() {
+            "Change the pod template only with the strategy Recreate."
+        } else {
+            return self;
+        };
+        if let Some(fix) = &mut self.fix {
+            fix.description = format!("{precaution} {}", fix.description);
         }
         self
     }
@@ -137,34 +155,59 @@ pub(super) fn fix_by_pod_change<'a>(
     let mut action = change.action;
     if !context.can_replace_pods {
         action.push_str(" (this replaces the pods, which is not known to be safe now)");
+    } else if set.kind == WorkloadKind::Deployment {
+        action.push_str(" (this restarts the server)");
     }
     if let Some((release, values)) = KnownRelease::of_set(context, set).zip(change.chart_values) {
-        return release.fix_by_values(finding, &action, values);
+        return release
+            .fix_by_values(finding, &action, values)
+            .with_precautions(context, set);
     }
 
-    let (object, patch, commands) = match (mariadb_object(context.snapshot), change.operator_spec) {
+    let (patch, commands) = match (mariadb_object(context.snapshot), change.operator_spec) {
         (Some(_), None) => {
             let field = grace_period_field(context.snapshot);
-            return AuditFinding::new(finding, format!("{action}: set {field}."));
+            return AuditFinding::new(finding, format!("{action}: set {field}."))
+                .with_precautions(context, set);
         }
         (Some(object), Some(spec)) => {
             let patch = json!({ "spec": spec });
             let kind = format!("mariadbs.{}", object.api_group.name());
             let command = patch_command(&kind, name, "merge", &patch);
-            (format!("MariaDB {name}"), patch, vec![command])
+            (patch, vec![command])
         }
-        (None, _) => {
-            let patch = json!({"spec": {"template": {"spec": change.pod_spec}}});
-            let commands = commands_to_roll_out(set, patch.clone());
-            (format!("StatefulSet {name}"), patch, commands)
-        }
+        (None, _) => patch_pod_spec(set, &change.pod_spec),
     };
 
+    if context.can_replace_pods {
+        fix_by_patch(context, set, finding, &action, patch, Some(commands))
+    } else {
+        fix_by_patch(context, set, finding, &action, patch, None).with_precautions(context, set)
+    }
+}
+
+/// Fixes `finding` by `commands`. Without them, or if a GitOps tool would revert them, the fix shows
+/// `patch` as a part of the manifest.
+pub(super) fn fix_by_patch(
+    context: &AuditContext,
+    set: &Workload,
+    finding: Finding,
+    action: &str,
+    patch: Value,
+    commands: Option<Vec<NextCommand>>,
+) -> AuditFinding {
     let controllers = context.definition(set).ok().map(|set| &set.controllers);
-    let place = match controllers.and_then(|controllers| controllers.gitops_owner.as_ref()) {
-        Some(GitOpsOwner::Argo(name)) => format!(", in the source of Argo CD application {name}"),
-        Some(GitOpsOwner::Flux { kind, name, .. }) => format!(", in the source of {kind} {name}"),
-        None if context.can_replace_pods => {
+    let place = match (
+        controllers.and_then(|it| it.gitops_owner.as_ref()),
+        commands,
+    ) {
+        (Some(GitOpsOwner::Argo(name)), _) => {
+            format!(", in the source of Argo CD application {name}")
+        }
+        (Some(GitOpsOwner::Flux { kind, name, .. }), _) => {
+            format!(", in the source of {kind} {name}")
+        }
+        (None, Some(commands)) => {
             let release = controllers.and_then(|controllers| controllers.helm_release.as_ref());
             let reminder = release.map_or_else(String::new, |release| {
                 format!(" If the chart of Helm release {release} has this value, set it there too.")
@@ -172,19 +215,52 @@ pub(super) fn fix_by_pod_change<'a>(
             return AuditFinding::new(finding, format!("{action}.{reminder}"))
                 .with_commands(commands);
         }
-        None => String::new(),
+        (None, None) => String::new(),
     };
-    AuditFinding::new(finding, format!("{action}. Set in {object}{place}:"))
-        .with_snippet(Snippet::Yaml(patch))
+
+    let kind = mariadb_object(context.snapshot)
+        .map_or_else(|| set.kind.to_string(), |_| "MariaDB".to_owned());
+    AuditFinding::new(
+        finding,
+        format!("{action}. Set in {kind} {}{place}:", set.object_name),
+    )
+    .with_snippet(Snippet::Yaml(patch))
 }
 
-/// The patch holds all pods back by its partition. `upgrade` then replaces them with its checks,
-/// where Kubernetes would rely on readiness alone.
-fn commands_to_roll_out(set: &Workload, mut patch: Value) -> Vec<NextCommand> {
-    patch["spec"]["updateStrategy"] = json!({"rollingUpdate": {"partition": set.replicas}});
+pub(super) fn recreate_strategy() -> Value {
+    json!({"type": "Recreate", "rollingUpdate": null})
+}
+
+/// The part of the manifest of `set` that changes its pods, and the commands that roll it out.
+fn patch_pod_spec(set: &Workload, pod_spec: &Value) -> (Value, Vec<NextCommand>) {
+    let command =
+        |patch: &Value| patch_command(set.kind.argument(), &set.object_name, "strategic", patch);
+    let mut patch = json!({"spec": {"template": {"spec": pod_spec}}});
+    let commands = match set.kind {
+        WorkloadKind::Pod => return (json!({"spec": pod_spec}), Vec::new()),
+        // The partition holds all pods back. `upgrade` then replaces them with its checks, where
+        // Kubernetes would rely on readiness alone.
+        WorkloadKind::StatefulSet => {
+            let mut held = patch.clone();
+            held["spec"]["updateStrategy"] = json!({"rollingUpdate": {"partition": set.replicas}});
+            vec![
+                command(&held),
+                NextCommand::plugin(&format!("upgrade {}", set.name)),
+            ]
+        }
+        WorkloadKind::Deployment => {
+            patch["spec"]["strategy"] = recreate_strategy();
+            [vec![command(&patch)], commands_to_await_pod(set)].concat()
+        }
+    };
+    (patch, commands)
+}
+
+/// Waits until Kubernetes has replaced the pod of `set`, and its server responds.
+pub(super) fn commands_to_await_pod(set: &Workload) -> Vec<NextCommand> {
     vec![
-        patch_command("statefulset", &set.name, "strategic", &patch),
-        NextCommand::plugin(&format!("upgrade {}", set.name)),
+        NextCommand::kubectl(&format!("rollout status {}", set.path())),
+        NextCommand::plugin(&format!("wait {} --for healthy", set.name)),
     ]
 }
 
@@ -219,13 +295,16 @@ pub(super) fn fix_by_options<'a>(
             };
             let description = format!("{action}. Add to {value} of Helm release {}:", release.name);
             let flags = options.iter().map(|option| format!("--{option}")).collect();
-            return AuditFinding::new(finding, description).with_snippet(Snippet::Lines(flags));
+            return AuditFinding::new(finding, description)
+                .with_snippet(Snippet::Lines(flags))
+                .with_precautions(context, set);
         }
         (None, None) => "[mariadb] in the option file of the servers".to_owned(),
     };
 
     AuditFinding::new(finding, format!("{action}. Add to {place}:"))
         .with_snippet(Snippet::Lines(options))
+        .with_precautions(context, set)
 }
 
 /// The commands that apply `assignments` to running servers, until their next start.

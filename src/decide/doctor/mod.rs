@@ -10,6 +10,7 @@ mod pods;
 mod rehearsal;
 mod settings;
 mod status_findings;
+mod strategy;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -24,6 +25,7 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::Topology;
 use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::model::fact::Why;
+use crate::model::kubernetes::WorkloadKind;
 
 use context::AuditContext;
 pub use fix::{AuditFinding, Fix, Snippet};
@@ -109,7 +111,8 @@ pub fn audit_cluster(snapshot: &Snapshot, facts: &AuditFacts) -> Audit {
     let is_galera = context.topology == Topology::Galera;
     let is_replication = matches!(context.topology, Topology::Replication { .. });
     let has_several = snapshot.desired_member_count() > 1;
-    let all_checks: [(&str, bool, RunCheck); 15] = [
+    let kind = snapshot.target_workload().kind;
+    let all_checks: [(&str, bool, RunCheck); 16] = [
         ("status", true, |context| {
             Ok(status_findings::check_status(context))
         }),
@@ -124,10 +127,19 @@ pub fn audit_cluster(snapshot: &Snapshot, facts: &AuditFacts) -> Audit {
             rehearsal::check_recovery,
         ),
         ("upgrade", true, rehearsal::check_upgrade),
+        (
+            "strategy",
+            kind == WorkloadKind::Deployment && !has_several,
+            strategy::check_strategy,
+        ),
         ("memory", true, pods::check_memory),
         ("shutdown", true, pods::check_shutdown),
         ("probes", is_galera && has_several, pods::check_probes),
-        ("placement", has_several, placement::check_placement),
+        (
+            "placement",
+            has_several && kind == WorkloadKind::StatefulSet,
+            placement::check_placement,
+        ),
         ("budget", true, budgets::check_budgets),
         ("binlogs", true, settings::check_binlog_expiry),
         ("settings", has_several, settings::check_differences),

@@ -130,7 +130,7 @@ fn ignored_sigterm_finding(context: &AuditContext, set: &Workload) -> Option<Aud
             "it is not the server, and does not react to SIGTERM",
         )
         .with_pods(&pods);
-    Some(AuditFinding::new(finding, EXEC_THE_SERVER))
+    Some(AuditFinding::new(finding, EXEC_THE_SERVER).with_precautions(context, set))
 }
 
 fn short_grace_finding<'a>(

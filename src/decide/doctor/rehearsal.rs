@@ -13,7 +13,7 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::rolling::upgrade::UpgradeRequest;
 use crate::decide::operation::switchover::failover::FailoverRequest;
 use crate::decide::refusal::Refusal;
-use crate::decide::rules::{audit as rules, galera, operations, primary};
+use crate::decide::rules::{audit as rules, galera, kubernetes, operations, primary};
 use crate::decide::{ClusterState, missing_facts};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::Topology;
@@ -25,8 +25,9 @@ use crate::model::storage::disk::ServerProcess;
 
 use super::CheckOutcome;
 use super::context::AuditContext;
-use super::fix::AuditFinding;
+use super::fix::{AuditFinding, commands_to_await_pod};
 use super::pods::EXEC_THE_SERVER;
+use crate::model::kubernetes::WorkloadKind;
 
 /// Stands for any other image. It has no version, so no check of versions applies.
 const ANY_IMAGE: &str = "IMAGE";
@@ -99,7 +100,7 @@ pub(super) fn check_recovery(context: &AuditContext) -> Result<CheckOutcome, Why
     let finding = template_error.map(|error| {
         let summary = "`galera recover` could not create its bootstrap pod";
         let finding = Finding::new(&rules::RECOVERY_REFUSED, summary)
-            .with_evidence(format!("StatefulSet {}", set.name), error);
+            .with_evidence(format!("{} {}", set.kind, set.object_name), error);
         let fix = "Change the pod template so that the server reads its default option files.";
         AuditFinding::new(finding, fix)
     });
@@ -128,7 +129,7 @@ pub(super) fn check_upgrade(context: &AuditContext) -> Result<CheckOutcome, Why>
                 return Err(Why::Failed(refusal.summary_with_evidence()));
             }
             OperationPreview::Refused(refusal) => {
-                let finding = refusal_finding(&rules::UPGRADE_REFUSED, "upgrade", &refusal);
+                let finding = upgrade_refusal_finding(context, &refusal);
                 return Ok(CheckOutcome::Found(vec![finding]));
             }
             undecided => return Err(why_undecided(undecided)),
@@ -233,6 +234,42 @@ fn refusal_finding(rule: &'static Rule, command: &str, refusal: &Refusal) -> Aud
     AuditFinding::new(finding, remedy_for(refusal.rule)).with_commands([explain])
 }
 
+/// A single server has simpler remedies than a cluster.
+fn upgrade_refusal_finding(context: &AuditContext, refusal: &Refusal) -> AuditFinding {
+    let general = refusal_finding(&rules::UPGRADE_REFUSED, "upgrade", refusal);
+    let set = context.snapshot.target_workload();
+    let mut commands = vec![context.backup_command()];
+    let patch = refusal
+        .suggested_commands
+        .iter()
+        .find(|it| matches!(it, NextCommand::Kubectl(_)));
+
+    let remedy = match (refusal.rule, patch) {
+        _ if context.snapshot.desired_member_count() > 1 => return general,
+        _ if set.kind == WorkloadKind::Pod => {
+            "Make a backup, and restore it into a Deployment or a StatefulSet that has a PVC."
+        }
+        _ if context.loses_data_with_pod(set) => {
+            "Stop the writers, and make a backup. Then mount a PVC at the data directory, which \
+             starts an empty server, and restore the backup."
+        }
+        (&operations::NO_CLAIM | &operations::UNFIT_WORKLOAD, Some(patch)) => {
+            commands.push(patch.clone());
+            commands.extend(commands_to_await_pod(set));
+            if refusal.rule == &operations::NO_CLAIM {
+                "Keep the pod on the node that has its data. This restarts the server."
+            } else {
+                "Resume the Deployment. This restarts the server if the pod template has changed."
+            }
+        }
+        (&operations::KILLED_AT_STOP, _) => return general.with_precautions(context, set),
+        _ => return general,
+    };
+    let mut finding = general.finding;
+    finding.next_commands = commands;
+    AuditFinding::new(finding, remedy)
+}
+
 fn remedy_for(refusal: &Rule) -> &'static str {
     match *refusal {
         operations::NO_CLAIM => {
@@ -244,9 +281,10 @@ fn remedy_for(refusal: &Rule) -> &'static str {
             "Let the pod template bootstrap only while the data directory is empty, and otherwise \
              list all members in wsrep_cluster_address."
         }
-        operations::UNHEALTHY_FOR_RESTART | primary::PROMOTION_MAY_LOSE => {
-            "Solve the findings of the status check first."
-        }
+        kubernetes::SERVERS_SHARE_DATA
+        | kubernetes::SERVERS_DIVERGE
+        | operations::UNHEALTHY_FOR_RESTART
+        | primary::PROMOTION_MAY_LOSE => "Solve the findings of the status check first.",
         primary::NO_PROMOTABLE_REPLICA => {
             "Remove these reasons from at least one replica, and rebuild it if its rows may differ."
         }

@@ -9,6 +9,7 @@ use crate::decide::finding::{NextCommand, Rule, Severity};
 use crate::decide::rules::audit::{self as rules, ADVICE_RULES};
 use crate::model::cluster::audit::{GlobalVariables, SetDefinition, UnusualTable, UnusualTables};
 use crate::model::fact::Fact;
+use crate::model::kubernetes::WorkloadKind;
 use crate::model::kubernetes::disruption::DisruptionBudget;
 use crate::model::kubernetes::gitops::GitOpsOwner;
 use crate::model::kubernetes::other_controllers::{Autoscaler, OtherControllers};
@@ -20,6 +21,8 @@ use crate::model::testing::{
     operator_managed_galera, point_writer_service_at, replication_in_two_sets, server_report_mut,
     single_server_snapshot,
 };
+
+mod single_server;
 
 /// A cluster and its audit facts, in which `doctor` finds nothing until a test changes them.
 struct Cluster {
@@ -62,6 +65,7 @@ impl Cluster {
             memory_limits: Fact::Known(ordinals().map(|it| (it, 2048 * MIB)).collect()),
             budgets: Fact::Known(vec![budget]),
             nodes: snapshot.objects.nodes.clone(),
+            provisioning_classes: Fact::Unknown(Why::NotRequested),
             backup_cron_jobs: Fact::Known(vec![nightly_backup(1)]),
             variables: ordinals().map(|it| (it, variables.clone())).collect(),
             unusual_tables: Fact::Known(UnusualTables {
@@ -80,6 +84,17 @@ impl Cluster {
         let mut snapshot = healthy_replication();
         point_writer_service_at(&mut snapshot, Some(0));
         Self::new(snapshot)
+    }
+
+    fn deployment() -> Self {
+        let mut snapshot = single_server_snapshot();
+        snapshot.target_workload_mut().kind = WorkloadKind::Deployment;
+        Self::new(snapshot)
+    }
+
+    fn roll_without_surge(&mut self) {
+        let strategy = json!({"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0}});
+        self.snapshot.target_workload_mut().overlapping_strategy = Some(strategy);
     }
 
     fn audit(&self) -> Audit {
@@ -210,6 +225,12 @@ type Case = (&'static Rule, fn() -> Cluster, Change, Change);
 
 fn pod_cases() -> Vec<Case> {
     vec![
+        (
+            &rules::ROLLING_UPDATE_OVERLAPS,
+            Cluster::deployment,
+            Cluster::roll_without_surge,
+            |_| (),
+        ),
         (
             &rules::MEMORY_LIMIT_LOW,
             Cluster::galera,

@@ -234,31 +234,20 @@ pub fn is_rolling_out(snapshot: &Snapshot) -> bool {
 /// newer release series can be undone only from a backup.
 pub fn backup_status_note(snapshot: &Snapshot) -> String {
     let name = &snapshot.target.name;
-    let Some(operator) = owning_operator(snapshot) else {
+    if let Some(backup) = snapshot.last_backup() {
+        let age = format_age(snapshot.taken_at, backup.as_of);
         return format!(
-            "It is unknown whether {name} has a backup: make one, and test that it can be restored."
+            "The last backup of {name} was made {age} ago: {}",
+            backup.location
         );
-    };
+    }
 
-    match operator.backups.as_result() {
-        Err(why) => format!("The backups of {name} could not be read: {why}"),
-        Ok(backups) => {
-            let newest = backups
-                .iter()
-                .filter_map(|backup| Some((backup.last_success()?, backup)))
-                .max_by_key(|(at, _)| *at);
-            match newest {
-                Some((at, backup)) => {
-                    let kind = backup.kind.kind_name();
-                    let ago = format_age(snapshot.taken_at, at);
-                    format!(
-                        "The newest backup of {name} that is known to have succeeded is {kind} {}, {ago} ago.",
-                        backup.name
-                    )
-                }
-                None => format!("No backup of {name} is known to have succeeded."),
-            }
-        }
+    match owning_operator(snapshot).map(|operator| operator.backups.as_result()) {
+        None => format!(
+            "It is unknown whether {name} has a backup: make one, and test that it can be restored."
+        ),
+        Some(Err(why)) => format!("The backups of {name} could not be read: {why}"),
+        Some(Ok(_)) => format!("No backup of {name} is known to have succeeded."),
     }
 }
 

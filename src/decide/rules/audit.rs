@@ -29,6 +29,13 @@ container's limit is below that sum. The buffer pool fills only as data is read,
 
 Raise the limit, or lower `innodb_buffer_pool_size`. Many connections that sort or use temporary tables require more than this minimum.";
 
+    ROLLING_UPDATE_OVERLAPS = "MDB194", Warning, "A rolling update starts a second server on the same volume",
+    "With the default strategy, `RollingUpdate`, a Deployment starts the new pod while the old one still runs. On the same node, the new \
+server cannot lock the files and crash-loops. On another node, its volume cannot be attached. On shared storage without working locks, \
+both servers write, and damage the data. `maxSurge: 0` is not enough: it does not wait for a terminating pod.
+
+Set `spec.strategy.type` to `Recreate`. Even then, a pod that is deleted is replaced at once: use `kubectl mariadb restart` instead.";
+
     SHARED_FAILURE_DOMAIN = "MDB186", Warning, "The loss of one node or zone stops the cluster",
     "So many members run on one node or in one zone that the others cannot continue without them: a Galera cluster loses its quorum, and \
 replication has no server left to promote. Zones are checked only if the nodes are in enough of them.

@@ -4,7 +4,9 @@
 #   backup.sh backup   makes a dump with its description, then deletes old backups
 #   backup.sh logs     copies the binary logs that continue the newest backup
 #
-# STATEFUL_SETS has a word NAME:SERVICE:FIRST_ORDINAL:REPLICAS for each StatefulSet of the cluster.
+# STATEFUL_SETS has a word NAME:SERVICE:FIRST_ORDINAL:REPLICAS for each StatefulSet of the cluster, or
+# NAME:SERVICE for a Deployment or a single pod.
+# APPLICATION_ACCOUNT is set if the account can read only its own databases.
 # WRITER_SERVICE, if there is one, is the Service through which clients reach the primary.
 # Exits with 3 after a backup that is stored, but incomplete.
 set -u
@@ -29,9 +31,16 @@ find_program() {
   command -v "$1" || command -v "$2" || fail "the image has no $1"
 }
 
+is_privileged() {
+  [ -z "${APPLICATION_ACCOUNT:-}" ]
+}
+
 read_login() {
   user=${MARIADB_ROOT_USER:-${MARIADB_MASTER_ROOT_USER:-root}}
   MYSQL_PWD=${MARIADB_ROOT_PASSWORD:-${MYSQL_ROOT_PASSWORD:-${MARIADB_MASTER_ROOT_PASSWORD:-}}}
+  if ! is_privileged; then
+    user=${MARIADB_USER:-${MYSQL_USER:-}} MYSQL_PWD=${MARIADB_PASSWORD:-${MYSQL_PASSWORD:-}}
+  fi
   if [ -n "${PASSWORD_FILE:-}" ]; then
     MYSQL_PWD=$(cat "$PASSWORD_FILE") || fail "the password cannot be read"
   fi
@@ -65,6 +74,7 @@ lock() {
 # Prints "POD HOST" for every pod, also for those that were added after the schedule.
 list_pods() {
   echo "$STATEFUL_SETS" | tr ' ' '\n' | while IFS=: read -r name service ordinal replicas; do
+    [ -n "$ordinal" ] || { echo "$name $service"; continue; }
     end=$((ordinal + replicas))
     while :; do
       host=$name-$ordinal.$service
@@ -205,7 +215,17 @@ can_replace_primary() (
   done
 )
 
+# An application's account cannot read the role of a server, or the position of a dump.
+choose_only_server() {
+  list_pods >"$work/pods"
+  [ "$(wc -l <"$work/pods")" = 1 ] || fail "the account $user cannot find out which server is the primary"
+  read -r pod host <"$work/pods"
+  role='the only server' has_log=0 logs_all=0 foreign_events=0
+  ask 'DO 0' || fail "$pod does not respond"
+}
+
 choose_backup_source() {
+  is_privileged || { choose_only_server; return; }
   choose_server ''
   replica=$(servers_with_role replica | while read -r line; do
     can_replace_primary "$line" </dev/null && echo "$line" && break
@@ -227,10 +247,15 @@ list_backups() {
   done | sort -r
 }
 
+# The position of a server that has logged no transaction yet is empty, and can be continued.
+has_position() {
+  grep -q '^  "gtid": "' "$1.json"
+}
+
 # The newest backup with a GTID position. That of a replica without a binary log has none.
 find_continuable_backup() {
   list_backups | while read -r candidate; do
-    [ -n "$(described "$candidate" gtid)" ] && echo "$candidate" && break
+    has_position "$candidate" && echo "$candidate" && break
   done
 }
 
@@ -249,6 +274,7 @@ quoted_sql() {
 }
 
 print_accounts() {
+  is_privileged || { : >"$work/users"; return; }
   name=$(quoted_sql User)
   account="$name, '@', $(quoted_sql Host)"
   is_role="IFNULL(JSON_VALUE(Priv, '\$.is_role'), 0) IN ('1', 'true')"
@@ -266,6 +292,7 @@ print_accounts() {
 
 # Without these privileges, the server hides databases and triggers, and reports no error.
 print_hidden_objects() {
+  is_privileged || return 0
   grants=$(ask 'SHOW GRANTS') || return 1
   for privilege in SELECT TRIGGER; do
     echo "$grants" | grep -qE "^GRANT [A-Z_, ]*(ALL PRIVILEGES|$privilege)[A-Z_, ]* ON \*\.\* " ||
@@ -283,6 +310,12 @@ plan_dump() {
       (SELECT BINARY TABLE_SCHEMA, BINARY TABLE_NAME FROM information_schema.COLUMNS)"
   versioned="FROM information_schema.TABLES
     WHERE TABLE_SCHEMA IN $schemas AND TABLE_TYPE = 'SYSTEM VERSIONED'"
+  events=mysql.event
+  accounts_left_out="JSON_QUOTE('the grants to PUBLIC') FROM mysql.global_priv WHERE User = 'PUBLIC'"
+  if ! is_privileged; then
+    events='(SELECT EVENT_NAME AS name, STATUS FROM information_schema.EVENTS) AS events'
+    accounts_left_out="JSON_QUOTE('the accounts, and any databases of other accounts')"
+  fi
   # Old programs cannot dump a history, and none can dump one that is kept by transaction.
   dumps_history=0
   "$dumper" --no-defaults --help | grep -q -e --dump-history &&
@@ -298,7 +331,7 @@ plan_dump() {
     ask "SELECT JSON_QUOTE(CONCAT('the view ', TABLE_SCHEMA, '.', TABLE_NAME,
         ', which cannot be read')) $broken_views;
       SELECT JSON_QUOTE('the events, which cannot be read with event_scheduler=DISABLED')
-        FROM mysql.event WHERE @@event_scheduler = 'DISABLED' LIMIT 1" >"$work/missing" &&
+        FROM $events WHERE @@event_scheduler = 'DISABLED' LIMIT 1" >"$work/missing" &&
     print_hidden_objects >>"$work/missing" &&
     ask "SELECT JSON_QUOTE('all but 6 significant digits of FLOAT values') FROM information_schema.COLUMNS
         WHERE TABLE_SCHEMA IN $schemas AND DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL LIMIT 1;
@@ -307,13 +340,24 @@ plan_dump() {
         FROM information_schema.TABLES WHERE TABLE_SCHEMA IN $schemas AND ENGINE IN ('MyISAM', 'Aria') LIMIT 1;
       SELECT JSON_QUOTE(CONCAT('the history of ', TABLE_SCHEMA, '.', TABLE_NAME))
         $versioned AND NOT ($dumps_history);
-      SELECT JSON_QUOTE('the grants to PUBLIC') FROM mysql.global_priv WHERE User = 'PUBLIC'" >"$work/left-out" &&
+      SELECT $accounts_left_out" >"$work/left-out" &&
     ask "SELECT JSON_OBJECT('name', SCHEMA_NAME, 'tables', COUNT(TABLE_NAME),
         'dataBytes', CAST(COALESCE(SUM(DATA_LENGTH), 0) AS UNSIGNED))
       FROM information_schema.SCHEMATA LEFT JOIN information_schema.TABLES
         ON BINARY TABLE_SCHEMA = BINARY SCHEMA_NAME AND TABLE_TYPE <> 'VIEW'
       WHERE SCHEMA_NAME $user_schemas GROUP BY BINARY SCHEMA_NAME" >"$work/databases" &&
-    ask "SELECT JSON_QUOTE(name) FROM mysql.event WHERE status = 'ENABLED'" >"$work/events"
+    ask "SELECT JSON_QUOTE(name) FROM $events WHERE status = 'ENABLED'" >"$work/events"
+}
+
+# A new server has only accounts. One that has lost its databases must not seem to be backed up.
+plan_dump_without_databases() {
+  last=$(list_backups | head -n 1)
+  [ -z "$last" ] || [ -z "$(described_databases "$last")" ] ||
+    fail "$pod has no database of users, but $last has: there is nothing to back up"
+  echo "warning: $pod has no database of users yet" >&2
+  # mariadb-dump requires the name of a table, even if it prints nothing of it.
+  printf '%s\n' --no-data --no-create-info --skip-routines --skip-triggers information_schema ENGINES \
+    >"$work/options"
 }
 
 # With the server's sql_select_limit, mariadb-dump drops rows, columns and tables without an error.
@@ -337,8 +381,7 @@ print_dump() {
 # Reads the stored file back, and sets gtid to its position as a JSON value.
 read_back() {
   gtid=$({ "$packer" -dc <"$file.part" && : >"$work/read"; } |
-    grep -a '^-- SET GLOBAL gtid_slave_pos=' | tail -n 1 | cut -d "'" -f 2)
-  gtid=${gtid:+\"$gtid\"}
+    grep -a '^-- SET GLOBAL gtid_slave_pos=' | tail -n 1 | sed "s/.*'\(.*\)'.*/\"\1\"/")
   [ -f "$work/read" ]
 }
 
@@ -358,7 +401,7 @@ print_description() {
   "gtid": ${gtid:-null},
   "databases": [$(paste -s -d , "$work/databases")],
   "lowerCaseTableNames": $lower_case,
-  "hasAllDatabases": true,
+  "hasAllDatabases": $(is_privileged && echo true || echo false),
   "events": [$(paste -s -d , "$work/events")],
   "incomplete": $([ -s "$work/missing" ] && echo true || echo false),
   "leftOut": [$(cat "$work/missing" "$work/left-out" | paste -s -d , -)],
@@ -376,7 +419,7 @@ make_backup() {
   [ "$foreign_events" = 0 ] ||
     echo "warning: $foreign_events events run on another server, and are disabled in the backup" >&2
   plan_dump || fail "the databases of $pod cannot be listed"
-  [ -s "$work/databases" ] || fail "$pod has no database of users: there is nothing to back up"
+  [ -s "$work/databases" ] || plan_dump_without_databases
 
   packer=gzip extension=gz
   command -v zstd >/dev/null && packer=zstd extension=zst
@@ -501,7 +544,7 @@ copy_logs() (
   backup=$1
   position=$(described "$backup" gtid)
   backup_pod=$(described "$backup" pod)
-  [ -n "$position" ] || fail "$backup has no GTID position, so no binary log continues it"
+  has_position "$backup" || fail "$backup has no GTID position, so no binary log continues it"
   log_reader=$(find_program mariadb-binlog mysqlbinlog) || exit 1
   lock logs
   # The logs of Galera members differ, so only those of the pod of the backup continue it.
@@ -537,7 +580,7 @@ run_backup() {
   make_backup
 
   # The backup is good without them. The Job for the logs reports a lasting failure.
-  if [ -n "${COPY_LOGS:-}" ]; then
+  if [ -n "${COPY_LOGS:-}" ] && [ -s "$work/databases" ]; then
     [ -z "$previous" ] || copy_logs "$previous"
     copy_logs "$file"
   fi
@@ -551,6 +594,7 @@ run_backup() {
 run_logs() {
   newest=$(list_backups | head -n 1)
   [ -n "$newest" ] || { echo "there is no backup yet"; return; }
+  ! grep -qF '"databases": []' "$newest.json" || { echo "no backup has a database yet"; return; }
   continuable=$(find_continuable_backup)
   copy_logs "${continuable:-$newest}"
 }

@@ -2,12 +2,14 @@
 
 use serde_json::{Value, json};
 
-use super::login::{build_job_credentials, literal_env_variable};
+use super::address::{DEFAULT_SQL_PORT, ServerAddresses};
+use super::login::{BackupJobCredentials, CredentialSources, ServerAccess, literal_env_variable};
 use super::plan::{ScheduleManifests, object_metadata, schedule_labels};
 use super::refresh::{refresh_cron_job, script_config_map};
 use super::request::{
     BinlogCopyObstacle, BinlogCopySchedule, ScheduleError, ScheduleRequest, ScheduleStorage,
 };
+use crate::decide::data_volume::data_volume_name;
 use crate::decide::helper::variables::array_items;
 use crate::decide::helper::{BACKUPS_MOUNT_PATH, HelperBuilder, metadata_without_sidecars};
 use crate::model::cluster::server::Server;
@@ -21,7 +23,6 @@ const SCRIPT_FOLDER: &str = "/kubectl-mariadb/script";
 const JOB_CONTAINER_NAME: &str = "backup";
 
 const DEFAULT_BINLOG_COPY_CRON: &str = "*/5 * * * *";
-const DEFAULT_SQL_PORT: u64 = 3306;
 
 /// The time limit for a backup Job. A Job that hangs would prevent all later ones.
 const BACKUP_DEADLINE_SECONDS: u32 = 12 * 3600;
@@ -36,15 +37,40 @@ pub fn cron_job_manifests(
     request: &ScheduleRequest,
     snapshot: &Snapshot,
     template: HelperBuilder<'_>,
+    access: Option<&ServerAccess>,
 ) -> Result<ScheduleManifests, ScheduleError> {
     if request.kind == BackupKind::Physical {
         return Err(ScheduleError::PhysicalWithoutOperator);
     }
 
-    let mut notes = Vec::new();
+    let ScheduleStorage::Pvc {
+        name: claim,
+        folder,
+        ..
+    } = &request.storage
+    else {
+        return Err(ScheduleError::BucketWithoutOperator);
+    };
+    let server = template.database_container().map_err(|_| {
+        ScheduleError::NoContainer(template.set.pod_layout.server_container.clone())
+    })?;
+    let port = access.map_or_else(|| find_sql_port(server), |access| access.port);
+    let addresses = ServerAddresses::find(snapshot, &request.name, port)?;
+    let sources = CredentialSources {
+        request,
+        target: &snapshot.target,
+        pod: &template.pod_template["spec"],
+        server,
+    };
+    let login = sources.choose(access)?;
+
+    let mut notes = Vec::from_iter(describe_login(&login).map(str::to_owned));
+    let lacks_privileges = login
+        .is_application_account
+        .then_some(BinlogCopyObstacle::ApplicationAccount);
     let binlog_copy_cron = match (
         &request.binlog_copy_schedule,
-        find_binlog_obstacle(snapshot),
+        find_binlog_obstacle(snapshot).or(lacks_privileges),
     ) {
         (Some(BinlogCopySchedule::Never), _) => None,
         (Some(BinlogCopySchedule::OnCron(_)), Some(obstacle)) => {
@@ -60,28 +86,67 @@ pub fn cron_job_manifests(
         (None, None) => DEFAULT_BINLOG_COPY_CRON.parse().ok(),
     };
 
+    let mut env = backup_script_env_variables(request, snapshot, port, folder.as_deref());
+    if binlog_copy_cron.is_some() {
+        env.push(literal_env_variable("COPY_LOGS", "yes"));
+    }
+    let mut base_pod_spec = build_job_pod_spec(&sources, template, claim, env, &login);
+    if data_volume_name(snapshot).is_none() {
+        make_volume_writable(&mut base_pod_spec);
+    }
+
     let builder = CronJobBuilder {
         request,
         snapshot,
-        base_pod_spec: build_job_pod_spec(request, snapshot, template, binlog_copy_cron.is_some())?,
+        base_pod_spec,
     };
-    let mut objects = vec![
-        script_config_map(&request.name, snapshot),
-        builder.backup_cron_job(),
-    ];
-    if let Some(cron) = &binlog_copy_cron {
-        objects.push(builder.binlog_copy_cron_job(cron));
+    let mut cron_jobs = vec![builder.backup_cron_job()];
+    cron_jobs.extend(
+        binlog_copy_cron
+            .iter()
+            .map(|cron| builder.binlog_copy_cron_job(cron)),
+    );
+    for cron_job in &mut cron_jobs {
+        refresh_cron_job(cron_job, snapshot, &addresses);
     }
 
-    for cron_job in &mut objects[1..] {
-        refresh_cron_job(cron_job, snapshot)?;
-    }
-
+    let script = script_config_map(&request.name, snapshot);
+    let required = [Some(script), login.own_secret, addresses.own_service];
     Ok(ScheduleManifests {
-        objects,
+        objects: required.into_iter().flatten().chain(cron_jobs).collect(),
+        own_account: login.own_account,
         binlog_copy_cron,
         notes,
     })
+}
+
+const fn describe_login(login: &BackupJobCredentials) -> Option<&'static str> {
+    if login.is_application_account {
+        Some(
+            "The container has no root password that works, so the Jobs use the account of the application. They save its databases, but no others, and no accounts.",
+        )
+    } else if login.own_account.is_some() {
+        Some(
+            "The Jobs cannot log in as root. They get an account that can read all data from any host, with a random password in the Secret.",
+        )
+    } else if login.own_secret.is_some() {
+        Some(
+            "The Secret gets a copy of the password in the pod template. Repeat this command when that password changes.",
+        )
+    } else {
+        None
+    }
+}
+
+/// A new volume belongs to root. A server without a PVC has never needed `fsGroup` to write to one.
+fn make_volume_writable(pod: &mut Value) {
+    let user_of = |it: &Value| it["securityContext"]["runAsUser"].as_u64();
+    let user = user_of(&pod["containers"][0]).or_else(|| user_of(pod));
+    if let Some(user @ 1..) = user
+        && pod.pointer("/securityContext/fsGroup").is_none()
+    {
+        pod["securityContext"]["fsGroup"] = json!(user);
+    }
 }
 
 /// Returns why the binary logs cannot be copied, or `None` if at least one responding server has
@@ -163,33 +228,14 @@ impl CronJobBuilder<'_> {
 }
 
 fn build_job_pod_spec(
-    request: &ScheduleRequest,
-    snapshot: &Snapshot,
+    sources: &CredentialSources,
     template: HelperBuilder<'_>,
-    copies_logs: bool,
-) -> Result<Value, ScheduleError> {
-    let ScheduleStorage::Pvc { name, folder, .. } = &request.storage else {
-        return Err(ScheduleError::BucketWithoutOperator);
-    };
-    let server_container = template.database_container().map_err(|_| {
-        ScheduleError::NoContainer(template.set.pod_layout.server_container.clone())
-    })?;
-    let login = build_job_credentials(
-        request,
-        &template.set.name,
-        &template.pod_template["spec"],
-        server_container,
-    )?;
-
-    let folder = folder.as_ref().map_or_else(
-        || BACKUPS_MOUNT_PATH.to_owned(),
-        |folder| format!("{BACKUPS_MOUNT_PATH}/{folder}"),
-    );
-    let mut env = backup_script_env_variables(request, snapshot, server_container, &folder);
-    if copies_logs {
-        env.push(literal_env_variable("COPY_LOGS", "yes"));
-    }
-    env.extend(login.env);
+    claim: &str,
+    mut env: Vec<Value>,
+    login: &BackupJobCredentials,
+) -> Value {
+    let (request, server_container) = (sources.request, sources.server);
+    env.extend_from_slice(&login.env);
 
     let mut mounts = vec![
         json!({"name": "backups", "mountPath": BACKUPS_MOUNT_PATH}),
@@ -197,11 +243,11 @@ fn build_job_pod_spec(
         json!({"name": "backup-tmp", "mountPath": "/tmp"}),
     ];
     let mut volumes = vec![
-        json!({"name": "backups", "persistentVolumeClaim": {"claimName": name}}),
+        json!({"name": "backups", "persistentVolumeClaim": {"claimName": claim}}),
         json!({"name": "backup-script", "configMap": {"name": request.name.as_str()}}),
         json!({"name": "backup-tmp", "emptyDir": {}}),
     ];
-    if let Some((mount, volume)) = login.password_mount_and_volume {
+    if let Some((mount, volume)) = login.password_mount_and_volume.clone() {
         mounts.push(mount);
         volumes.push(volume);
     }
@@ -234,7 +280,7 @@ fn build_job_pod_spec(
         fields.remove("priorityClassName");
     }
 
-    Ok(pod)
+    pod
 }
 
 /// Copies each of `fields` from the JSON object `from` to `to`, if it is present.
@@ -250,9 +296,13 @@ pub(super) fn copy_fields(from: &Value, to: &mut Value, fields: &[&str]) {
 fn backup_script_env_variables(
     request: &ScheduleRequest,
     snapshot: &Snapshot,
-    server_container: &Value,
-    folder: &str,
+    port: u16,
+    folder: Option<&str>,
 ) -> Vec<Value> {
+    let folder = folder.map_or_else(
+        || BACKUPS_MOUNT_PATH.to_owned(),
+        |folder| format!("{BACKUPS_MOUNT_PATH}/{folder}"),
+    );
     let stateful_set = snapshot.target_workload();
     let retention = match request.retention {
         Retention::Count(count) => ("KEEP_COUNT", count.to_string()),
@@ -261,8 +311,8 @@ fn backup_script_env_variables(
     let settings = [
         ("SCHEDULE", request.name.to_string()),
         ("CLUSTER", stateful_set.name.clone()),
-        ("SQL_PORT", find_sql_port(server_container).to_string()),
-        ("FOLDER", folder.to_owned()),
+        ("SQL_PORT", port.to_string()),
+        ("FOLDER", folder),
         retention,
     ];
 
@@ -276,14 +326,14 @@ fn backup_script_env_variables(
     std::iter::once(namespace).chain(settings).collect()
 }
 
-fn find_sql_port(server_container: &Value) -> u64 {
+fn find_sql_port(server_container: &Value) -> u16 {
     let in_arguments = array_items(&server_container["command"])
         .chain(array_items(&server_container["args"]))
         .filter_map(Value::as_str)
         .find_map(|word| word.strip_prefix("--port=")?.parse().ok());
     let declared = array_items(&server_container["ports"])
         .find(|port| matches!(port["name"].as_str(), Some("mysql" | "mariadb" | "sql")))
-        .and_then(|port| port["containerPort"].as_u64());
+        .and_then(|port| port["containerPort"].as_u64()?.try_into().ok());
     in_arguments.or(declared).unwrap_or(DEFAULT_SQL_PORT)
 }
 

@@ -1,9 +1,12 @@
 //! How the pod of a CronJob gets the password of the servers: by reference, never as a value.
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 
-use super::request::{ScheduleError, ScheduleRequest};
+use super::plan::object_metadata;
+use super::request::{ScheduleError, ScheduleName, ScheduleRequest};
 use crate::decide::helper::variables::array_items;
+use crate::model::names::Target;
 
 const USER_VARIABLES: [&str; 2] = ["MARIADB_ROOT_USER", "MARIADB_MASTER_ROOT_USER"];
 /// The variables for the root password, in the order in which `backup.sh` prefers them. Each also
@@ -19,44 +22,194 @@ const EMPTY_PASSWORD_VARIABLES: [&str; 3] = [
     "ALLOW_EMPTY_PASSWORD",
 ];
 
-/// The parts of a pod spec that give a backup Job its database credentials.
+const APPLICATION_USER_VARIABLES: [&str; 2] = ["MARIADB_USER", "MYSQL_USER"];
+const APPLICATION_PASSWORD_VARIABLES: [&str; 2] = ["MARIADB_PASSWORD", "MYSQL_PASSWORD"];
+const SECRET_KEY: &str = "password";
+
+/// What a server has said about logins from other pods.
+pub struct ServerAccess {
+    pub port: u16,
+    pub root: RootAccess,
+    /// A random password, in case the schedule requires an account of its own.
+    pub new_password: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RootAccess {
+    Remote,
+    OnlyLocal,
+    /// The container has only the account of an application.
+    Unavailable,
+}
+
+/// An account that is created for one schedule, and dropped with it.
+#[derive(Debug)]
+pub struct ScheduleAccount {
+    pub user: String,
+    pub password: String,
+}
+
+/// What gives a backup Job its database credentials.
 #[derive(Debug, Default)]
 pub(super) struct BackupJobCredentials {
     pub env: Vec<Value>,
     pub env_from: Vec<Value>,
     /// The volume mount and the volume of a password file.
     pub password_mount_and_volume: Option<(Value, Value)>,
+    pub own_secret: Option<Value>,
+    pub own_account: Option<ScheduleAccount>,
+    pub is_application_account: bool,
 }
 
-/// Builds the database credentials for a backup Job. `pod` is the pod spec of the cluster, and
-/// `server` its database container.
-pub(super) fn build_job_credentials(
-    request: &ScheduleRequest,
-    cluster: &str,
-    pod: &Value,
-    server: &Value,
-) -> Result<BackupJobCredentials, ScheduleError> {
-    let mut login = match &request.password_secret {
-        Some(secret) => BackupJobCredentials {
-            env: vec![json!({
-                "name": PASSWORD_VARIABLES[0],
-                "valueFrom": {"secretKeyRef": {"name": secret.name, "key": secret.key}},
-            })],
-            ..BackupJobCredentials::default()
-        },
-        None => credentials_from_server_container(pod, server)
-            .ok_or_else(|| ScheduleError::NoPasswordSecret(cluster.to_owned()))?,
-    };
+/// Where the credentials of a Job may come from.
+pub(super) struct CredentialSources<'a> {
+    pub request: &'a ScheduleRequest,
+    pub target: &'a Target,
+    /// The pod spec of the cluster.
+    pub pod: &'a Value,
+    /// Its database container.
+    pub server: &'a Value,
+}
 
-    match &request.sql_user {
-        Some(user) => login
-            .env
-            .push(literal_env_variable(USER_VARIABLES[0], user)),
-        None => login
-            .env
-            .extend(find_env_variables(server, &USER_VARIABLES).cloned()),
+impl CredentialSources<'_> {
+    /// Prefers the account that the user has named, then root, then an account of the schedule's
+    /// own, then that of the application.
+    pub fn choose(
+        &self,
+        access: Option<&ServerAccess>,
+    ) -> Result<BackupJobCredentials, ScheduleError> {
+        let access = access.filter(|_| self.request.sql_user.is_none());
+        let login = match access.map(|it| (it.root, &it.new_password)) {
+            Some((RootAccess::Remote, password)) => self
+                .named_or_root()
+                .or_else(|| Some(self.own_account(password))),
+            Some((RootAccess::OnlyLocal, password)) => Some(self.own_account(password)),
+            Some((RootAccess::Unavailable, _)) if self.request.password_secret.is_none() => {
+                self.application_account()
+            }
+            _ => self.named_or_root(),
+        };
+        login.ok_or_else(|| ScheduleError::NoPasswordSecret(self.target.name.clone()))
     }
-    Ok(login)
+
+    fn named_or_root(&self) -> Option<BackupJobCredentials> {
+        let mut login = match &self.request.password_secret {
+            Some(secret) => password_from_secret(PASSWORD_VARIABLES[0], &secret.name, &secret.key),
+            None => self.password_of_container(&PASSWORD_VARIABLES)?,
+        };
+        match &self.request.sql_user {
+            Some(user) => login
+                .env
+                .push(literal_env_variable(USER_VARIABLES[0], user)),
+            None => login
+                .env
+                .extend(find_env_variables(self.server, &USER_VARIABLES).cloned()),
+        }
+        Some(login)
+    }
+
+    fn own_account(&self, password: &str) -> BackupJobCredentials {
+        let user = self.request.name.account_name();
+        let mut login = self.password_in_own_secret(PASSWORD_VARIABLES[0], password);
+        login
+            .env
+            .push(literal_env_variable(USER_VARIABLES[0], &user));
+        login.own_account = Some(ScheduleAccount {
+            user,
+            password: password.to_owned(),
+        });
+        login
+    }
+
+    fn application_account(&self) -> Option<BackupJobCredentials> {
+        let mut login = self.password_of_container(&APPLICATION_PASSWORD_VARIABLES)?;
+        login
+            .env
+            .extend(find_env_variables(self.server, &APPLICATION_USER_VARIABLES).cloned());
+        login
+            .env
+            .push(literal_env_variable("APPLICATION_ACCOUNT", "yes"));
+        login.env_from = array_items(&self.server["envFrom"]).cloned().collect();
+        login.is_application_account = true;
+        Some(login)
+    }
+
+    fn password_in_own_secret(&self, variable: &str, password: &str) -> BackupJobCredentials {
+        let name = self.request.name.secret_name();
+        let secret = json!({
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": object_metadata(&name, &self.request.name, self.target),
+            "data": {SECRET_KEY: BASE64_STANDARD.encode(password)},
+        });
+        BackupJobCredentials {
+            own_secret: Some(secret),
+            ..password_from_secret(variable, &name, SECRET_KEY)
+        }
+    }
+
+    /// The password that the database container has in one of the variables `names`. `None` if
+    /// another pod cannot get it.
+    fn password_of_container(&self, names: &[&str]) -> Option<BackupJobCredentials> {
+        let server = self.server;
+        let is_set = |variable: &&Value| {
+            !variable["valueFrom"].is_null()
+                || variable["value"].as_str().is_some_and(|it| !it.is_empty())
+        };
+        if let Some(variable) = find_env_variables(server, names).find(is_set) {
+            return match variable["value"].as_str().filter(|it| !it.is_empty()) {
+                // Kubernetes replaces `$(NAME)` by another variable, and `$$` by `$`.
+                Some(text) if text.replace("$$", "").contains("$(") => None,
+                Some(text) => Some(self.password_in_own_secret(names[0], &text.replace("$$", "$"))),
+                None => Some(BackupJobCredentials {
+                    env: vec![variable.clone()],
+                    ..BackupJobCredentials::default()
+                }),
+            };
+        }
+
+        let file = names
+            .iter()
+            .find_map(|name| find_env_variables(server, &[&format!("{name}_FILE")]).find(is_set));
+        if let Some(file) = file {
+            let path = file["value"].as_str()?;
+            return Some(BackupJobCredentials {
+                env: vec![literal_env_variable("PASSWORD_FILE", path)],
+                password_mount_and_volume: Some(find_secret_mount_and_volume(
+                    self.pod, server, path,
+                )?),
+                ..BackupJobCredentials::default()
+            });
+        }
+
+        let env_from: Vec<Value> = array_items(&server["envFrom"]).cloned().collect();
+        let allows_empty =
+            find_env_variables(server, &EMPTY_PASSWORD_VARIABLES).any(|it| is_set(&it));
+        (allows_empty || !env_from.is_empty()).then(|| BackupJobCredentials {
+            env_from,
+            ..BackupJobCredentials::default()
+        })
+    }
+}
+
+fn password_from_secret(variable: &str, secret: &str, key: &str) -> BackupJobCredentials {
+    let source = json!({"secretKeyRef": {"name": secret, "key": key}});
+    BackupJobCredentials {
+        env: vec![json!({"name": variable, "valueFrom": source})],
+        ..BackupJobCredentials::default()
+    }
+}
+
+/// Whether `object` is a CronJob that logs in with the account of the schedule.
+#[must_use]
+pub fn uses_own_account(object: &Value, schedule: &ScheduleName) -> bool {
+    job_variable(object, USER_VARIABLES[0]) == Some(&schedule.account_name())
+}
+
+/// The literal value of an environment variable of a CronJob.
+pub(super) fn job_variable<'a>(cron_job: &'a Value, name: &str) -> Option<&'a str> {
+    let container = &cron_job["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0];
+    find_env_variables(container, &[name]).next()?["value"].as_str()
 }
 
 /// Builds an environment variable whose value Kubernetes does not expand.
@@ -65,40 +218,10 @@ pub(super) fn literal_env_variable(name: &str, value: &str) -> Value {
 }
 
 fn find_env_variables<'a>(server: &'a Value, names: &[&str]) -> impl Iterator<Item = &'a Value> {
-    names
-        .iter()
-        .filter_map(|name| array_items(&server["env"]).find(|variable| variable["name"] == *name))
-}
-
-fn credentials_from_server_container(pod: &Value, server: &Value) -> Option<BackupJobCredentials> {
-    let is_set = |variable: &&Value| {
-        !variable["valueFrom"].is_null()
-            || variable["value"].as_str().is_some_and(|it| !it.is_empty())
-    };
-    if let Some(variable) = find_env_variables(server, &PASSWORD_VARIABLES).find(is_set) {
-        return variable.get("valueFrom").map(|_| BackupJobCredentials {
-            env: vec![variable.clone()],
-            ..BackupJobCredentials::default()
-        });
-    }
-
-    let file_variables = PASSWORD_VARIABLES.map(|name| format!("{name}_FILE"));
-    let file_variables = file_variables.each_ref().map(String::as_str);
-    if let Some(path) =
-        find_env_variables(server, &file_variables).find_map(|it| it["value"].as_str())
-    {
-        return Some(BackupJobCredentials {
-            env: vec![literal_env_variable("PASSWORD_FILE", path)],
-            password_mount_and_volume: Some(find_secret_mount_and_volume(pod, server, path)?),
-            ..BackupJobCredentials::default()
-        });
-    }
-
-    let env_from: Vec<Value> = array_items(&server["envFrom"]).cloned().collect();
-    let allows_empty = find_env_variables(server, &EMPTY_PASSWORD_VARIABLES).any(|it| is_set(&it));
-    (allows_empty || !env_from.is_empty()).then(|| BackupJobCredentials {
-        env_from,
-        ..BackupJobCredentials::default()
+    names.iter().filter_map(|name| {
+        array_items(&server["env"])
+            .filter(|variable| variable["name"] == *name)
+            .last()
     })
 }
 
@@ -110,7 +233,7 @@ fn find_secret_mount_and_volume(pod: &Value, server: &Value, path: &str) -> Opti
         .max_by_key(|(folder, _)| folder.len())?;
     let volume = array_items(&pod["volumes"]).find(|volume| volume["name"] == mount["name"])?;
 
-    let is_shared = ["secret", "projected", "csi"]
+    let is_shared = ["secret", "configMap", "projected", "csi"]
         .iter()
         .any(|source| !volume[source].is_null());
     is_shared.then(|| (mount.clone(), volume.clone()))

@@ -1,5 +1,6 @@
 //! Backup schedules: their Kubernetes objects, and whether they work.
 
+pub mod address;
 mod cron_job;
 mod health;
 mod login;
@@ -8,9 +9,12 @@ mod operator;
 mod plan;
 pub mod refresh;
 mod request;
+#[cfg(test)]
+mod tests;
 
 pub use cron_job::{cron_job_manifests, job_from_cron_job};
 pub use health::{BackupSchedule, ScheduleState};
+pub use login::{RootAccess, ScheduleAccount, ServerAccess, uses_own_account};
 pub use on_demand::manual_job_name;
 pub use operator::{common_job_spec, existing_pvc_storage_spec, operator_manifests};
 pub use plan::{

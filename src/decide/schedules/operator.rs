@@ -65,6 +65,7 @@ pub fn operator_manifests(
     ];
     Ok(ScheduleManifests {
         objects: vec![object],
+        own_account: None,
         binlog_copy_cron: None,
         notes,
     })
@@ -159,11 +160,14 @@ fn s3_storage_spec(bucket: &str, prefix: &str, access: &S3BucketAccess) -> Value
     s3
 }
 
-/// Whether the webhook of the operator would reject the change from `existing` to `wanted`.
+/// Whether `existing` must be replaced to become `wanted`: the webhook of the operator rejects some
+/// changes.
 pub(super) fn changes_immutable_field(existing: &Value, wanted: &Value) -> bool {
     let immutable = match wanted["kind"].as_str() {
         Some("Backup") => "/spec/maxRetention",
         Some("PhysicalBackup") => "/spec/schedule/cron",
+        // A patch would show the password in the log of requests.
+        Some("Secret") => "/data",
         _ => return false,
     };
     let storage = |object: &Value| without_empty_strings(&object["spec"]["storage"]);

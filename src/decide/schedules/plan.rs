@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::login::ScheduleAccount;
 use super::operator::changes_immutable_field;
 use super::request::{NewPvcSpec, ScheduleError, ScheduleName, ScheduleRequest, ScheduleStorage};
 use crate::model::kubernetes::Workload;
@@ -14,6 +15,7 @@ use crate::model::schedule::{CLUSTER_LABEL, SCHEDULE_LABEL};
 #[derive(Debug)]
 pub struct ScheduleManifests {
     pub objects: Vec<Value>,
+    pub own_account: Option<ScheduleAccount>,
     pub binlog_copy_cron: Option<Cron>,
     /// Notes about the schedule, to show to the user before they confirm it.
     pub notes: Vec<String>,
@@ -28,9 +30,16 @@ pub struct SchedulePlan {
     /// The manifests of a schedule that keeps its settings.
     pub refreshed_objects: Vec<Value>,
     pub changes: Vec<ScheduleObjectChange>,
+    /// The account of the schedule, if no Job uses it after the changes.
+    pub obsolete_account: Option<String>,
 }
 
 impl SchedulePlan {
+    #[must_use]
+    pub fn new_account(&self) -> Option<&ScheduleAccount> {
+        self.requested_schedule.as_ref()?.1.own_account.as_ref()
+    }
+
     /// Returns the manifests of the schedule, for a user who keeps them in a Git repository.
     #[must_use]
     pub fn manifests(&self) -> Vec<&Value> {
@@ -245,7 +254,12 @@ pub fn plan_changes(
 pub fn build_update_patch(existing: &Value, wanted: &Value) -> Value {
     let mut updated = existing.clone();
     match wanted["kind"].as_str() {
-        Some("ConfigMap") => updated["data"] = wanted["data"].clone(),
+        Some("Service") => {
+            for field in ["selector", "ports"] {
+                updated["spec"][field] = wanted["spec"][field].clone();
+            }
+        }
+        Some("ConfigMap" | "Secret") => updated["data"] = wanted["data"].clone(),
         Some("CronJob") => updated["spec"] = wanted["spec"].clone(),
         // The operator has added defaults, some of which are immutable.
         _ => {

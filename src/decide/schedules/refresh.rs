@@ -4,14 +4,13 @@
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
+use super::address::{DEFAULT_SQL_PORT, ServerAddresses};
 use super::cron_job::copy_fields;
-use super::login::literal_env_variable;
+use super::login::{job_variable, literal_env_variable};
 use super::plan::{SchedulePlan, is_object_of_schedule, object_metadata, plan_changes};
 use super::request::{ScheduleError, ScheduleName};
 use crate::decide::helper::variables::array_items;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::cluster::writer_service::{selected_pod, writer_services};
-use crate::model::kubernetes::Workload;
 use crate::model::schedule::{BackupCronJob, SCRIPT_DIGEST_ANNOTATION};
 use crate::model::sql::session::SESSION_SETUP_SQL;
 
@@ -44,8 +43,10 @@ impl OutdatedSchedule {
         let differs = |(name, value): &(&str, String)| {
             installed.variables.get(*name).map_or("", String::as_str) != value
         };
+        let port = parse_port(installed.variables.get("SQL_PORT").map(String::as_str));
+        let addresses = ServerAddresses::find(snapshot, &installed.name.parse().ok()?, port);
         let has_other_servers = can_compare_servers
-            && server_variables(snapshot).is_ok_and(|wanted| wanted.iter().any(differs));
+            && addresses.is_ok_and(|wanted| wanted.variables.iter().any(differs));
         let parts: Vec<&str> = [
             ("script", installed.script_digest != Some(script_digest())),
             ("image", installed.image != set.pod_layout.image),
@@ -82,10 +83,12 @@ pub fn plan_refresh(
             .iter()
             .filter(|it| is_object_of_schedule(it, name, target))
     };
-    if own_objects().any(|it| it["kind"] != "CronJob" && it["kind"] != "ConfigMap") {
+    if own_objects().any(|it| it["kind"] == "Backup" || it["kind"] == "PhysicalBackup") {
         return Err(ScheduleError::RefreshWithOperator);
     }
 
+    let port = parse_port(own_objects().find_map(|it| job_variable(it, "SQL_PORT")));
+    let addresses = ServerAddresses::find(snapshot, name, port)?;
     let mut wanted = Vec::new();
     for cron_job in own_objects().filter(|it| it["kind"] == "CronJob") {
         let mut manifest = json!({"metadata": {}});
@@ -98,7 +101,7 @@ pub fn plan_refresh(
         if let Some(annotations) = manifest["metadata"]["annotations"].as_object_mut() {
             annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
         }
-        refresh_cron_job(&mut manifest, snapshot)?;
+        refresh_cron_job(&mut manifest, snapshot, &addresses);
         wanted.push(manifest);
     }
     if wanted.is_empty() {
@@ -108,7 +111,10 @@ pub fn plan_refresh(
         });
     }
     // The script comes first: the digest on a CronJob says that it has been written.
-    wanted.insert(0, script_config_map(name, snapshot));
+    let required = [script_config_map(name, snapshot)]
+        .into_iter()
+        .chain(addresses.own_service);
+    let wanted: Vec<Value> = required.chain(wanted).collect();
 
     Ok(SchedulePlan {
         changes: plan_changes(name, target, existing, &wanted)?,
@@ -130,7 +136,8 @@ pub(super) fn script_config_map(name: &ScheduleName, snapshot: &Snapshot) -> Val
 pub(super) fn refresh_cron_job(
     cron_job: &mut Value,
     snapshot: &Snapshot,
-) -> Result<(), ScheduleError> {
+    addresses: &ServerAddresses,
+) {
     cron_job["metadata"]["annotations"][SCRIPT_DIGEST_ANNOTATION] = json!(script_digest());
 
     let job = &mut cron_job["spec"]["jobTemplate"]["spec"];
@@ -145,7 +152,7 @@ pub(super) fn refresh_cron_job(
     let container = &mut job["template"]["spec"]["containers"][0];
     container["image"] = json!(snapshot.target_workload().pod_layout.image);
 
-    let mut renewed = server_variables(snapshot)?;
+    let mut renewed = addresses.variables.clone();
     renewed.push(("SESSION_SETUP", SESSION_SETUP_SQL.to_owned()));
     let is_kept = |variable: &&Value| {
         let mut replaced = renewed
@@ -159,7 +166,6 @@ pub(super) fn refresh_cron_job(
     container["env"] = kept
         .chain(added.map(|(name, value)| literal_env_variable(name, value)))
         .collect();
-    Ok(())
 }
 
 fn script_digest() -> String {
@@ -170,54 +176,8 @@ fn script_digest() -> String {
         .collect()
 }
 
-/// The environment variables by which `backup.sh` finds the servers.
-pub fn server_variables(snapshot: &Snapshot) -> Result<Vec<(&'static str, String)>, ScheduleError> {
-    let mut sets = Vec::new();
-    for set in snapshot.workloads() {
-        let service = find_service_name(snapshot, set)?;
-        sets.push(format!(
-            "{}:{service}:{}:{}",
-            set.name, set.start_ordinal, set.replicas
-        ));
-    }
-    sets.sort();
-
-    let writer_service = writer_services(snapshot)
-        .into_iter()
-        .filter(|service| selected_pod(snapshot, service).is_some())
-        .map(|service| service.name.clone())
-        .min();
-    Ok(vec![
-        ("STATEFUL_SETS", sets.join(" ")),
-        ("WRITER_SERVICE", writer_service.unwrap_or_default()),
-    ])
-}
-
-/// Finds the Service under which the pods have DNS names. For a single server, any Service that
-/// selects it will do.
-fn find_service_name(
-    snapshot: &Snapshot,
-    stateful_set: &Workload,
-) -> Result<String, ScheduleError> {
-    let Ok(services) = snapshot.objects.services.as_result() else {
-        return Ok(stateful_set.service_name.clone());
-    };
-
-    let governing = services
-        .iter()
-        .find(|it| it.name == stateful_set.service_name);
-    let selects_pod = |selector: &std::collections::BTreeMap<String, String>| {
-        let has_label = |(key, value)| stateful_set.pod_layout.pod_labels.get(key) == Some(value);
-        !selector.is_empty() && selector.iter().all(has_label)
-    };
-    let of_single_server = services
-        .iter()
-        .find(|service| stateful_set.replicas == 1 && selects_pod(&service.selector));
-    let service = governing.or(of_single_server);
-    service
-        .map(|service| service.name.clone())
-        .ok_or_else(|| ScheduleError::NoService {
-            cluster: stateful_set.name.clone(),
-            service: stateful_set.service_name.clone(),
-        })
+fn parse_port(variable: Option<&str>) -> u16 {
+    variable
+        .and_then(|port| port.parse().ok())
+        .unwrap_or(DEFAULT_SQL_PORT)
 }

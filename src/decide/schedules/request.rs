@@ -14,6 +14,8 @@ use crate::model::storage::quantity::Quantity;
 /// CronJob that copies binary logs adds a suffix of five.
 const MAX_NAME_LENGTH: usize = 47;
 
+pub(super) const OWN_SERVICE_PREFIX: &str = "source-of-";
+
 #[derive(Clone, Debug)]
 pub struct ScheduleRequest {
     pub name: ScheduleName,
@@ -198,6 +200,24 @@ impl ScheduleName {
     pub fn binlog_copy_cron_job_name(&self) -> String {
         format!("{self}-logs")
     }
+
+    /// The name of the Service that the schedule has if no other one leads to the server.
+    #[must_use]
+    pub fn service_name(&self) -> String {
+        format!("{OWN_SERVICE_PREFIX}{self}")
+    }
+
+    /// The name of the Secret that the schedule has if no other object holds its password.
+    #[must_use]
+    pub fn secret_name(&self) -> String {
+        format!("login-of-{self}")
+    }
+
+    /// The name of the SQL account that the schedule has if it cannot log in as root.
+    #[must_use]
+    pub fn account_name(&self) -> String {
+        format!("kubectl-mariadb-{self}")
+    }
 }
 
 impl FromStr for ScheduleName {
@@ -241,6 +261,12 @@ pub enum ScheduleError {
     TimeZoneWithPhysicalBackup,
     #[error("the pod template of {0} does not take the root password from a Secret")]
     NoPasswordSecret(String),
+    #[error("the schedule requires a new Secret, and manifests are printed without passwords")]
+    PasswordInManifests,
+    #[error("the Deployment {0} has several pods, and a Job would back up any one of them")]
+    SeveralPodsOfDeployment(String),
+    #[error("the pod {0} has no label by which a Service could select it")]
+    NoLabels(String),
     #[error("the pod template has no container {0}")]
     NoContainer(String),
     #[error(
@@ -268,14 +294,18 @@ pub enum BinlogCopyObstacle {
     NoLogSlaveUpdates,
     #[error("the servers keep them in InnoDB (binlog_storage_engine)")]
     StoredInInnodb,
+    #[error("the account of the application may not read them")]
+    ApplicationAccount,
 }
 
 impl ScheduleError {
     const fn kind(&self) -> FailureKind {
         match self {
             Self::MissingPvc(_) | Self::NoSchedule { .. } => FailureKind::NotFound,
-            Self::PvcHoldsClusterData(_) | Self::NameTaken(_) => FailureKind::Refused,
-            Self::NoContainer(_) | Self::NoService { .. } => FailureKind::Other,
+            Self::PvcHoldsClusterData(_)
+            | Self::NameTaken(_)
+            | Self::SeveralPodsOfDeployment(_) => FailureKind::Refused,
+            Self::NoContainer(_) | Self::NoLabels(_) | Self::NoService { .. } => FailureKind::Other,
             _ => FailureKind::Usage,
         }
     }
@@ -296,10 +326,14 @@ impl ScheduleError {
             }
             Self::UnsupportedByOperator(_) => "leave it out, or add --by cronjob",
             Self::TimeZoneWithPhysicalBackup => "leave out --time-zone",
-            Self::NoPasswordSecret(_) => {
+            Self::SeveralPodsOfDeployment(_) => {
+                "`status` shows how to save their data, before you scale to one"
+            }
+            Self::NoLabels(_) => "add one with `kubectl label`, as `doctor` prints it",
+            Self::NoPasswordSecret(_) | Self::PasswordInManifests => {
                 "put the password into a Secret, and add --sql-password-from secret/NAME:KEY"
             }
-            Self::NoContainer(_) => "repeat the command: the StatefulSet has just changed",
+            Self::NoContainer(_) => "repeat the command: the pod template has just changed",
             Self::NoService { .. } => {
                 "create the headless Service that spec.serviceName of the StatefulSet names"
             }

@@ -14,7 +14,7 @@ use crate::model::schedule::BackupCronJob;
 /// The configuration of one cluster, as far as a snapshot does not contain it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AuditFacts {
-    /// The definition of each StatefulSet of the cluster, by name.
+    /// The definition of each workload of the cluster, by name.
     pub definitions: Fact<BTreeMap<String, SetDefinition>>,
     /// The memory limit of each server that has one, in bytes. It is read from the pod, because a
     /// `LimitRange` does not show in the template.
@@ -22,6 +22,7 @@ pub struct AuditFacts {
     pub budgets: Fact<Vec<DisruptionBudget>>,
     /// All nodes, also those without a member.
     pub nodes: Fact<Vec<Node>>,
+    pub provisioning_classes: Fact<Vec<ProvisioningClass>>,
     pub backup_cron_jobs: Fact<Vec<BackupCronJob>>,
     /// The global variables of each server that responds.
     pub variables: BTreeMap<Ordinal, Fact<GlobalVariables>>,
@@ -29,7 +30,14 @@ pub struct AuditFacts {
     pub unusual_tables: Fact<UnusualTables>,
 }
 
-/// How a StatefulSet defines its pods, and what may change that definition.
+/// A StorageClass that creates a volume for a new PVC.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProvisioningClass {
+    pub name: String,
+    pub is_default: bool,
+}
+
+/// How a workload defines its pods, and what may change that definition.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SetDefinition {
     /// `spec.template`, as the API server returned it.

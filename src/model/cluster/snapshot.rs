@@ -75,7 +75,7 @@ pub struct ClusterObjects {
     /// the journal has no promotion, or was not read.
     pub last_promoted_member: Option<Ordinal>,
     /// The newest successful backup made by a CronJob of `backup schedule`. It is looked up only
-    /// when `status` checks a single cluster.
+    /// by the commands that show it.
     pub last_scheduled_backup: Option<Box<LastBackup>>,
 }
 

@@ -123,6 +123,8 @@ pub struct Service {
     pub is_headless: bool,
     pub selector: BTreeMap<String, String>,
     pub publishes_not_ready_addresses: bool,
+    /// The ports that do not lead to another port number of the pods.
+    pub unchanged_ports: Vec<u16>,
     /// The addresses of the Service: cluster IPs, external IPs, and those of its load balancer.
     pub addresses: Vec<String>,
     /// `spec.externalName`: the Service is another name for this host.

@@ -329,6 +329,7 @@ pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -
                 is_headless: true,
                 selector: app_labels(),
                 publishes_not_ready_addresses: true,
+                unchanged_ports: vec![3306],
                 ..Service::default()
             }]),
             endpoint_slices: Fact::Known(vec![EndpointSlice {

@@ -21,6 +21,7 @@ fn with_service_selecting(mut snapshot: Snapshot, pod: &str) -> Snapshot {
         name: "db-sql".to_owned(),
         is_headless: false,
         publishes_not_ready_addresses: false,
+        unchanged_ports: vec![3306],
         ..services[0].clone()
     };
     clients

@@ -39,6 +39,7 @@ fn add_read_service(snapshot: &mut Snapshot) {
         name: "db-read".to_owned(),
         is_headless: false,
         publishes_not_ready_addresses: false,
+        unchanged_ports: vec![3306],
         ..services[0].clone()
     };
     services.push(service);

@@ -59,6 +59,46 @@ pub fn fixes_work_as_printed(stage: &TestStage) -> Result<()> {
     Ok(())
 }
 
+/// The printed schedule brings the Service and the account that it lacks, and takes them away again.
+pub fn schedule_without_service_or_remote_root(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let run = |line: &str| {
+        let args: Vec<&str> = line.split(' ').chain([LONG_POD_TIMEOUT_FLAG]).collect();
+        Ok::<_, anyhow::Error>(run_expecting_exit(stage, &args, 0)?.stdout)
+    };
+    let sql = |statement| {
+        let args = [
+            "sql",
+            "db",
+            "--write",
+            "--execute",
+            statement,
+            LONG_POD_TIMEOUT_FLAG,
+        ];
+        Ok::<_, anyhow::Error>(run_expecting_exit(stage, &args, 0)?.stdout)
+    };
+    sql("CREATE DATABASE saved; CREATE TABLE saved.t SELECT 'kept' AS a; DROP USER root@'%'")?;
+    cluster.kubectl(&["delete", "services", "--all"])?;
+
+    let before = audit(stage)?;
+    let finding = findings(&before, "MDB610").pop().context("MDB610")?;
+    for command in strings(&finding["next"]) {
+        run_as_printed(stage, &command.replace(" -n ", " --yes -n "))?;
+    }
+
+    sql("DROP DATABASE saved")?;
+    let list: Value = serde_json::from_str(&run("backup list pvc/db-backups -ojson")?)?;
+    let file = list["backups"][0]["file"].as_str().context("a backup")?;
+    run(&format!("restore db --from {file} -D saved --yes"))?;
+    ensure!(sql("SELECT a FROM saved.t")?.contains("kept"));
+
+    run("backup schedule db --remove --yes")?;
+    let left = cluster.kubectl(&["get", "services,secrets", "-oname"])?
+        + &sql("SELECT User FROM mysql.user")?;
+    ensure!(!left.contains("db-backup"), "{left}");
+    Ok(())
+}
+
 fn audit(stage: &TestStage) -> Result<Value> {
     let args = [
         "doctor",

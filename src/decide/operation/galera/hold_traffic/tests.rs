@@ -18,6 +18,7 @@ fn only_the_governing_service_may_route_to_a_pod_that_is_not_ready() {
         name: "db-sql".to_owned(),
         is_headless: false,
         publishes_not_ready_addresses: false,
+        unchanged_ports: vec![3306],
         ..services[0].clone()
     };
     services.push(clients);

@@ -18,6 +18,7 @@ pub(super) fn cluster_with_primary_service() -> Snapshot {
     let mut clients = Service {
         name: "db-sql".to_owned(),
         publishes_not_ready_addresses: false,
+        unchanged_ports: vec![3306],
         ..services[0].clone()
     };
     clients

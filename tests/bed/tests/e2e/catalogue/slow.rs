@@ -547,6 +547,14 @@ fn backups(version: MariadbSeries) -> Vec<TestGroup> {
                 &[("doctor::fixes", SPOILS, doctor::fixes_work_as_printed)],
             )
         }))
+        .chain([group(
+            ClusterShape::new(ClusterKind::Single, version),
+            &[(
+                "doctor::schedule",
+                SPOILS,
+                doctor::schedule_without_service_or_remote_root,
+            )],
+        )])
         .chain(compared.map(|shape| {
             group(
                 shape,

@@ -1,0 +1,103 @@
+//! Asks a server how the Job of a schedule can log in, and creates an account for it.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use crate::api::sql::connection::SqlConnection;
+use crate::api::sql::xml::SqlValue;
+use crate::api::writes::ChangeFailure;
+use crate::api::{Api, PodRef};
+use crate::decide::schedules::{RootAccess, ScheduleAccount, ServerAccess};
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
+use crate::model::sql::quote_string;
+
+/// An account without access to the database `mysql` sees only its own privileges.
+const ACCESS_QUERY: &str = "SELECT /* backup */ @@port, MAX(PRIVILEGE_TYPE = 'CREATE USER'), \
+    MAX(PRIVILEGE_TYPE = 'SELECT' AND GRANTEE REGEXP '[%/]' AND BINARY SUBSTRING_INDEX(GRANTEE, '@', 1) \
+    IN (QUOTE('root'), QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)))) \
+    FROM information_schema.USER_PRIVILEGES";
+
+const BACKUP_PRIVILEGES: &str = "SELECT, SHOW VIEW, TRIGGER, EVENT, RELOAD, PROCESS, BINLOG MONITOR, \
+    SLAVE MONITOR, REPLICATION SLAVE";
+
+/// `None` if the server cannot be asked. The first backup then shows whether the login works.
+pub async fn read_server_access(
+    api: &Api,
+    snapshot: &Snapshot,
+    limit: Duration,
+) -> Option<ServerAccess> {
+    let rows = timeout(limit, execute(api, snapshot, &[ACCESS_QUERY])).await;
+    let [port, is_administrator, has_remote_root]: [SqlValue; 3] =
+        rows.ok()?.ok()?.pop()?.try_into().ok()?;
+    let root = match (is_administrator? == "1", has_remote_root? == "1") {
+        (false, _) => RootAccess::Unavailable,
+        (true, false) => RootAccess::OnlyLocal,
+        (true, true) => RootAccess::Remote,
+    };
+    Some(ServerAccess {
+        port: port?.parse().ok()?,
+        root,
+        new_password: generate_password()?,
+    })
+}
+
+/// The prefix has the kinds of character that `simple_password_check` requires.
+fn generate_password() -> Option<String> {
+    let mut bytes = [0; 16];
+    let random = rustls::crypto::ring::default_provider().secure_random;
+    random.fill(&mut bytes).ok()?;
+    Some(format!("Km7-{:032x}", u128::from_le_bytes(bytes)))
+}
+
+pub async fn create_account(
+    api: &Api,
+    snapshot: &Snapshot,
+    account: &ScheduleAccount,
+) -> Result<(), ChangeFailure> {
+    let (user, password) = (quote_string(&account.user), quote_string(&account.password));
+    let create = format!("CREATE OR REPLACE USER {user}@'%' IDENTIFIED BY {password}");
+    let grant = format!("GRANT {BACKUP_PRIVILEGES} ON *.* TO {user}@'%'");
+    execute(api, snapshot, &[&create, &grant]).await.map(drop)
+}
+
+pub async fn drop_account(api: &Api, snapshot: &Snapshot, user: &str) -> Result<(), ChangeFailure> {
+    let statement = format!("DROP USER IF EXISTS {}@'%'", quote_string(user));
+    execute(api, snapshot, &[&statement]).await.map(drop)
+}
+
+/// Runs statements on the server that accepts writes, and returns the rows of the last one.
+async fn execute(
+    api: &Api,
+    snapshot: &Snapshot,
+    statements: &[&str],
+) -> Result<Vec<Vec<SqlValue>>, ChangeFailure> {
+    let writer = match Topology::from_snapshot(snapshot) {
+        Topology::Replication {
+            primary: ReplicationPrimary::Pod(primary),
+        } => Some(primary),
+        Topology::Replication { .. } => None,
+        _ => snapshot.members.iter().find_map(|(ordinal, member)| {
+            let galera = member.server.as_result().ok()?.galera.as_ref();
+            galera
+                .is_none_or(|it| it.status.is_synced())
+                .then_some(*ordinal)
+        }),
+    };
+    let writer = writer.ok_or_else(|| {
+        ChangeFailure::NotRun("no server that accepts writes responds".to_owned())
+    })?;
+
+    let mut connection = Box::pin(SqlConnection::open(
+        api,
+        &PodRef::for_member(snapshot, writer),
+    ))
+    .await?;
+    let mut rows = Vec::new();
+    for statement in statements {
+        rows = connection.execute(statement).await?;
+    }
+    connection.close();
+    Ok(rows)
+}

@@ -1,0 +1,90 @@
+use serde_json::{Value, json};
+
+use super::address::ServerAddresses;
+use super::login::{BackupJobCredentials, CredentialSources};
+use super::*;
+use crate::model::fact::Fact;
+use crate::model::kubernetes::{Service, WorkloadKind};
+use crate::model::operator::BackupKind;
+use crate::model::testing::single_server_snapshot;
+
+fn login(env: &Value, root: RootAccess) -> BackupJobCredentials {
+    let request = ScheduleRequest {
+        name: ScheduleName::default_for("db"),
+        cron: "@daily".parse().unwrap(),
+        time_zone: None,
+        storage: ScheduleStorage::Pvc {
+            name: "backups".to_owned(),
+            folder: None,
+            new_pvc: None,
+        },
+        retention: "7".parse().unwrap(),
+        kind: BackupKind::Logical,
+        binlog_copy_schedule: None,
+        sql_user: None,
+        password_secret: None,
+    };
+    let sources = CredentialSources {
+        request: &request,
+        target: &single_server_snapshot().target,
+        pod: &json!({}),
+        server: &json!({"env": env}),
+    };
+    let access = ServerAccess {
+        port: 3306,
+        root,
+        new_password: "new".to_owned(),
+    };
+    sources.choose(Some(&access)).unwrap()
+}
+
+#[test]
+fn a_literal_password_is_only_in_the_secret_as_the_container_sees_it() {
+    let login = login(
+        &json!([{"name": "MYSQL_ROOT_PASSWORD", "value": "a$$b"}]),
+        RootAccess::Remote,
+    );
+    assert_eq!(login.own_secret.unwrap()["data"]["password"], "YSRi");
+    assert!(login.env.iter().all(|it| it["value"].is_null()));
+}
+
+#[test]
+fn an_account_is_created_only_if_the_job_cannot_be_root() {
+    for (name, value, root, is_created) in [
+        ("MARIADB_ROOT_PASSWORD", "a", RootAccess::Remote, false),
+        ("MYSQL_ALLOW_EMPTY_PASSWORD", "1", RootAccess::Remote, false),
+        ("MARIADB_PASSWORD", "a", RootAccess::Unavailable, false),
+        ("MARIADB_ROOT_PASSWORD", "a", RootAccess::OnlyLocal, true),
+        ("MARIADB_ROOT_PASSWORD", "$(A)", RootAccess::Remote, true),
+        ("MYSQL_ROOT_PASSWORD_FILE", "/a", RootAccess::Remote, true),
+    ] {
+        let login = login(&json!([{"name": name, "value": value}]), root);
+        assert_eq!(login.own_account.is_some(), is_created, "{name}={value}");
+    }
+}
+
+#[test]
+fn a_single_server_gets_a_service_unless_one_leads_to_its_port() {
+    for (name, app, port, used) in [
+        ("clients", "db", 3306, "clients"),
+        ("clients", "db", 3307, "source-of-s"),
+        ("clients", "web", 3306, "source-of-s"),
+        ("source-of-other", "db", 3306, "source-of-s"),
+    ] {
+        let labels = |app: &str| [("app".to_owned(), app.to_owned())].into();
+        let mut snapshot = single_server_snapshot();
+        snapshot.target_workload_mut().kind = WorkloadKind::Deployment;
+        snapshot.target_workload_mut().pod_layout.pod_labels = labels("db");
+        snapshot.objects.services = Fact::Known(vec![Service {
+            name: name.to_owned(),
+            is_headless: false,
+            selector: labels(app),
+            unchanged_ports: vec![port],
+            ..snapshot.objects.services.as_result().unwrap()[0].clone()
+        }]);
+
+        let addresses = ServerAddresses::find(&snapshot, &"s".parse().unwrap(), 3306).unwrap();
+        assert_eq!(addresses.variables[0].1, format!("db:{used}"));
+        assert_eq!(addresses.own_service.is_some(), used != name);
+    }
+}
