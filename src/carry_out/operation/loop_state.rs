@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::decide::finding::Rule;
+use crate::decide::operation::plan::StepId;
 use crate::model::cluster::snapshot::Snapshot;
 
 pub(super) struct OperationLoopState {
@@ -17,9 +18,9 @@ pub(super) struct OperationLoopState {
     /// The snapshot of the cluster that first led to the operation loop's current conclusion.
     pub first_snapshot_of_conclusion: Option<Box<Snapshot>>,
     /// The id of the step that was tried last, and the number of attempts.
-    pub step_id_and_attempt_count: (String, u32),
+    pub step_id_and_attempt_count: (Option<StepId>, u32),
     /// By step id, the number of attempts that may have changed something.
-    possible_runs: BTreeMap<String, u32>,
+    possible_runs: BTreeMap<StepId, u32>,
     /// Since when the cluster, or a value that the operation requires, has been unreadable. `None`
     /// while reading succeeds.
     pub unreadable_since: Option<Instant>,
@@ -43,14 +44,14 @@ pub(super) struct OperationLoopState {
 #[derive(PartialEq)]
 pub(super) enum ObservationConclusion {
     Done,
-    RunStep(String),
+    RunStep(StepId),
     Refuse(&'static Rule),
-    PlanChanged(String),
+    PlanChanged(StepId),
 }
 
 impl OperationLoopState {
     pub fn new() -> Self {
-        let step_id_and_attempt_count = (String::new(), 0);
+        let step_id_and_attempt_count = (None, 0);
         let last_step_at = Instant::now();
         let wait_reason = String::new();
         Self {
@@ -89,13 +90,13 @@ impl OperationLoopState {
 
     /// Records that an attempt of a step begins. A step that `is_in_journal` before its first
     /// attempt was begun by an earlier command, with an unknown outcome.
-    pub fn record_possible_run(&mut self, step_id: &str, is_in_journal: bool) {
+    pub fn record_possible_run(&mut self, step_id: &StepId, is_in_journal: bool) {
         let runs = self.possible_runs.entry(step_id.to_owned());
         *runs.or_insert(u32::from(is_in_journal)) += 1;
     }
 
     /// Records that the last attempt of a step did not run. Returns whether no attempt has run.
-    pub fn record_not_run(&mut self, step_id: &str) -> bool {
+    pub fn record_not_run(&mut self, step_id: &StepId) -> bool {
         self.possible_runs.get_mut(step_id).is_some_and(|runs| {
             *runs = runs.saturating_sub(1);
             *runs == 0
@@ -128,16 +129,10 @@ impl OperationLoopState {
     }
 
     /// Counts an attempt at a step. Returns whether the step differs from the one tried last.
-    pub fn record_attempt(&mut self, step_id: &str) -> bool {
-        let is_new_step = self.step_id_and_attempt_count.0 != step_id;
-        self.step_id_and_attempt_count = (
-            step_id.to_owned(),
-            if is_new_step {
-                1
-            } else {
-                self.step_id_and_attempt_count.1 + 1
-            },
-        );
+    pub fn record_attempt(&mut self, step_id: &StepId) -> bool {
+        let (last_id, attempts) = &mut self.step_id_and_attempt_count;
+        let is_new_step = last_id.replace(step_id.clone()).as_ref() != Some(step_id);
+        *attempts = if is_new_step { 1 } else { *attempts + 1 };
         is_new_step
     }
 }

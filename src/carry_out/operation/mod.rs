@@ -321,7 +321,7 @@ impl OperationRunner<'_> {
             .await);
         }
         if self.is_past_deadline() && !is_urgent {
-            let why = format!("the step \"{}\" was not started", step.description);
+            let why = format!("the step \"{}\" was not started", step.description.full);
             return Err(self.end_with_timeout(handle, &why).await);
         }
 

@@ -109,7 +109,7 @@ impl OperationRunner<'_> {
                 {
                     Some(outcome) => outcome.map_err(StepError::ChangeFailed),
                     None if self.is_past_deadline() => {
-                        return Err(self.end_with_timeout(handle, &step.description).await);
+                        return Err(self.end_with_timeout(handle, &step.description.full).await);
                     }
                     None => {
                         return Err(release_lock(
@@ -367,7 +367,10 @@ impl OperationRunner<'_> {
         };
         let failure = Failure::new(
             kind,
-            format!("the step \"{}\" failed: {why}{warning}", step.description),
+            format!(
+                "the step \"{}\" failed: {why}{warning}",
+                step.description.full
+            ),
         );
 
         // If nothing was changed, there is nothing to complete, and other operations do not have to

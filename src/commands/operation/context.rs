@@ -247,7 +247,7 @@ pub async fn run_confirmed_operation(
                         .current_operation
                         .iter()
                         .flat_map(|operation| &operation.started_steps)
-                        .map(|step| step.id.clone());
+                        .map(|step| step.id.to_string());
                     return Ok(
                         messages.declined_midway_output(&started_step_ids.collect::<Vec<_>>())
                     );

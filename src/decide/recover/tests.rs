@@ -549,7 +549,10 @@ fn members_that_wait_for_each_other_are_waited_for_only_for_a_limited_time() {
         panic!("{:?}", decide_after(130))
     };
     assert_eq!(
-        [plan.steps[0].id.as_str(), plan.steps[1].id.as_str()],
+        [
+            plan.steps[0].id.to_string().as_str(),
+            plan.steps[1].id.to_string().as_str()
+        ],
         ["try the start", "stop every pod"]
     );
 }
@@ -638,7 +641,7 @@ fn a_cluster_that_recovers_during_the_stop_continues_to_run() {
         Decision::Proceed(plan) => plan
             .steps
             .into_iter()
-            .map(|step| (step.id, step.skips_confirmation))
+            .map(|step| (step.id.to_string(), step.skips_confirmation))
             .collect(),
         Decision::Wait { why, .. } => vec![(why, false)],
         Decision::Done => Vec::new(),

@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use crate::decide::finding::NextCommand;
 use crate::decide::operation::lifecycle::journal::{self, Outcome};
+use crate::decide::operation::plan::StepId;
 use crate::failure::Exit;
 use crate::model::names::Target;
 use crate::output::CommandOutput;
@@ -204,21 +205,21 @@ impl JournalStatus {
 
 fn unfinished_operation_status(operation: &journal::Operation) -> UnfinishedOperationStatus {
     let started_steps = operation.started_steps.iter().map(|step| StepStatus {
-        id: step.id.clone(),
+        id: step.id.to_string(),
         state: if step.is_done { "done" } else { "begun" }.to_owned(),
-        description: operation.describe_step(&step.id).to_owned(),
+        description: operation.describe_step(&step.id),
     });
 
-    let is_begun = |id: &str| operation.started_steps.iter().any(|step| step.id == id);
+    let is_begun = |id: &StepId| operation.started_steps.iter().any(|step| step.id == *id);
     let remaining_steps = operation
         .confirmed_plan
         .steps
         .iter()
         .filter(|step| !operation.is_aborting && !is_begun(&step.id));
     let remaining_steps = remaining_steps.map(|step| StepStatus {
-        id: step.id.clone(),
+        id: step.id.to_string(),
         state: "open".to_owned(),
-        description: step.description.clone(),
+        description: step.description.full.clone(),
     });
 
     UnfinishedOperationStatus {

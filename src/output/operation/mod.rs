@@ -118,8 +118,8 @@ impl PlanOutput {
         responses: Option<&[Option<String>]>,
     ) -> Self {
         let step = |(number, step): (usize, &Step)| PlannedStep {
-            id: step.id.clone(),
-            description: step.description.clone(),
+            id: step.id.to_string(),
+            description: step.description.full.clone(),
             is_irreversible: step.is_irreversible,
             api_server_response: responses
                 .and_then(|responses| responses.get(number).cloned().flatten()),
@@ -348,37 +348,9 @@ pub struct ProgressEvent {
     #[serde(rename = "total")]
     pub step_count: Option<usize>,
     pub message: String,
-    /// Whether the user has read the whole message in the plan.
+    /// Replaces the message at a terminal and in a log, if the user has read it in the plan.
     #[serde(skip)]
-    is_in_plan: bool,
-}
-
-/// The words with which the description of a step turns from what it does to why or how it does it.
-const STEP_DETAIL_OPENERS: [&str; 16] = [
-    ": ",
-    "; ",
-    " (",
-    ", and ",
-    ", so that ",
-    ", because ",
-    ", which ",
-    ", whose ",
-    ", with ",
-    ", to check ",
-    ", unless ",
-    ", as every ",
-    " with `",
-    " with helper pods",
-    " with a helper pod",
-    " with mariadb-backup",
-];
-
-/// What a step does, without its reason, its means and what it waits for.
-fn step_phrase(description: &str) -> &str {
-    let starts = STEP_DETAIL_OPENERS
-        .iter()
-        .filter_map(|opener| description.find(opener));
-    &description[..starts.min().unwrap_or(description.len())]
+    short_message: Option<String>,
 }
 
 impl ProgressEvent {
@@ -390,16 +362,16 @@ impl ProgressEvent {
             step_number: None,
             step_count: None,
             message: message.to_owned(),
-            is_in_plan: false,
+            short_message: None,
         };
 
         match event {
             OperationEvent::StepStarted { place, step } => Self {
-                step: Some(step.id.clone()),
+                step: Some(step.id.to_string()),
                 step_number: Some(place.number),
                 step_count: Some(place.total),
-                is_in_plan: place.is_planned,
-                ..plain("begins", &step.description)
+                short_message: step.description.short.clone().filter(|_| place.is_planned),
+                ..plain("begins", &step.description.full)
             },
             OperationEvent::Waiting { why } => plain("waits", why),
             OperationEvent::Rehearsal { message } => plain("rehearsal", message),
@@ -426,11 +398,7 @@ impl ProgressEvent {
 
     fn prefix_style_and_message(&self) -> (Span, TextStyle, String) {
         let indent = Span::plain("      ");
-        let message = if self.is_in_plan {
-            step_phrase(&self.message).to_owned()
-        } else {
-            self.message.clone()
-        };
+        let message = self.short_message.as_ref().unwrap_or(&self.message).clone();
         match (
             self.step_number.zip(self.step_count),
             self.event_kind.as_str(),

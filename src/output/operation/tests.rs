@@ -30,24 +30,3 @@ fn progress_has_times_in_a_log_and_not_at_a_terminal() {
         );
     }
 }
-
-#[test]
-fn the_phrase_of_a_step_has_no_reason() {
-    for (phrase, rest) in [
-        (
-            "set replicas to 0",
-            ": no member serves clients, and no server may start",
-        ),
-        (
-            "start db-1, db-2",
-            ", and wait until they are Synced with db-0",
-        ),
-        (
-            "start mariadb:11.8.9 in a pod without volumes",
-            ", to check that it can be pulled",
-        ),
-        ("point Service db-sql to db-0", ""),
-    ] {
-        assert_eq!(step_phrase(&format!("{phrase}{rest}")), phrase);
-    }
-}

@@ -31,9 +31,9 @@ use crate::model::start_failure::redact_log_line;
 use super::writable_replicas::starts_writable;
 use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::operation::checks::operator_primary::restore_semi_sync_timeout_step;
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::MEMBER_JOIN_TIMEOUT;
+use crate::decide::operation::plan::{Step, StepId};
 
 /// How long a replaced pod may take to start and catch up. The limit is long because the pod may
 /// need an SST, which copies all data.
@@ -399,11 +399,12 @@ fn single_member_refusal(name: &str, verb: &str, instead: &str) -> Refusal {
 /// The step that makes a primary writable again.
 pub fn make_writable_step(snapshot: &Snapshot, primary: Ordinal) -> Step {
     let pod = snapshot.pod_name(primary);
-    let description = format!(
-        "make {pod} writable again: its configuration starts it read-only, and all others still replicate from it"
+    let description = (
+        format!("make {pod} writable again"),
+        ": its configuration starts it read-only, and all others still replicate from it",
     );
     Step::new(
-        format!("open {pod}"),
+        StepId::MakeWritable(primary),
         description,
         Action::MakeWritable { ordinal: primary },
     )

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use crate::decide::data_volume::node_holding_data;
 use crate::decide::evidence::wait_reason::WaitReason;
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::{Step, StepId};
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::volumes as rules;
 use crate::model::cluster::member_lookup::member_pod;
@@ -208,10 +208,15 @@ pub fn delete_lost_claims_steps(
 
     Ok(to_delete
         .map(|claim| {
-            let description =
-                format!("delete PVC {} of the lost volume: the StatefulSet creates a new one with the next pod", claim.name);
-            let action = Action::DeletePvc { name: claim.name.clone(), uid: claim.uid.clone() };
-            Step::new(format!("replace {}", claim.name), description, action).into_irreversible()
+            let description = (
+                format!("delete PVC {} of the lost volume", claim.name),
+                ": the StatefulSet creates a new one with the next pod",
+            );
+            let action = Action::DeletePvc {
+                name: claim.name.clone(),
+                uid: claim.uid.clone(),
+            };
+            Step::new(StepId::Replace(claim.name.clone()), description, action).into_irreversible()
         })
         .collect())
 }

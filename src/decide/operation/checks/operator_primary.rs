@@ -8,8 +8,8 @@
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, verify_replicas_follow, verify_still_primary,
 };
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::{Step, StepId};
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
@@ -50,11 +50,12 @@ impl ExpectedTopology {
 
         let new_primary = snapshot.pod_name(to);
         let old_primary = snapshot.pod_name(ordinal);
-        let description = format!(
-            "have mariadb-operator promote {new_primary}, because the primary {old_primary} is replaced next"
+        let description = (
+            format!("have mariadb-operator promote {new_primary}"),
+            format!(", because the primary {old_primary} is replaced next"),
         );
         let step = Step::new(
-            format!("make {new_primary} the primary"),
+            StepId::RequestPrimary(to),
             description,
             Action::RequestOperatorSwitchover { to },
         );
@@ -132,13 +133,14 @@ impl ExpectedTopology {
             })?;
 
         let pod = snapshot.pod_name(ordinal);
-        let description = format!(
-            "make {pod} read-only: it is a replica, and mariadb-operator has not done that since its restart"
+        let description = (
+            format!("make {pod} read-only"),
+            ": it is a replica, and mariadb-operator has not done that since its restart",
         );
         Some(Step {
             skips_confirmation: true,
             ..Step::new(
-                format!("close {pod}"),
+                StepId::MakeReadOnly(ordinal),
                 description,
                 Action::MakeReadOnly { ordinal },
             )
@@ -178,11 +180,12 @@ pub fn restore_semi_sync_timeout_step(snapshot: &Snapshot) -> Option<Step> {
     };
     let ordinal = ordinals().find(is_lowered)?;
 
-    let id = format!(
-        "restore rpl_semi_sync_master_timeout of {}",
-        snapshot.pod_name(ordinal)
+    let pod = snapshot.pod_name(ordinal);
+    let id = StepId::RestoreSemiSyncTimeout(ordinal);
+    let description = (
+        format!("restore rpl_semi_sync_master_timeout of {pod}"),
+        format!(": set it back to {milliseconds} ms"),
     );
-    let description = format!("{id}: set it back to {milliseconds} ms");
     Some(Step {
         skips_confirmation: true,
         ..Step::new(

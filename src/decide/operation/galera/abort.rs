@@ -5,7 +5,7 @@ use crate::model::cluster::snapshot::Snapshot;
 use super::progress::{BootstrapProgress, RecoveryProgress};
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::undo::{GaleraRevertInputs, plan_galera_revert};
 
 /// Decides what the abort of a Galera bootstrap reverts next.
@@ -57,7 +57,7 @@ fn steps_to_restore_grastates(
                 change: change.clone(),
             };
             Step::new(
-                format!("put back grastate.dat of {pod}"),
+                StepId::RestoreGrastate(ordinal),
                 format!("restore grastate.dat of {pod}"),
                 action,
             )

@@ -41,7 +41,7 @@ use crate::decide::operation::checks::member_volume;
 use crate::decide::operation::galera::init_containers::handle_blocking_init_container;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 use crate::decide::operation::procedure::OperationSummary;
 
 /// Finds the temporary pod that bootstraps the cluster from the data of member `ordinal`, if it
@@ -302,11 +302,14 @@ fn decide_after_primary_component_lost(
 
     let mut steps = Vec::new();
     if current_range.replicas > 0 {
-        let description = "set replicas to 0: no member is Primary any more, and no server may start during the next steps";
+        let description = (
+            "set replicas to 0",
+            ": no member is Primary any more, and no server may start during the next steps",
+        );
         steps.push(Step {
             undo_action: None,
             ..Step::change_ordinal_range(
-                "stop every pod again",
+                StepId::StopAllAgain,
                 description,
                 current_range,
                 current_range.with_replicas(0),
@@ -330,9 +333,12 @@ pub fn steps_to_repeat_election(
     memo: &Memo,
     bootstrap_pod_to_delete: Option<Ordinal>,
 ) -> Vec<Step> {
-    let description = "discard the election: the server of the bootstrap node has ended, and no member is Primary";
+    let description = (
+        "discard the election",
+        ": the server of the bootstrap node has ended, and no member is Primary",
+    );
     let mut steps = vec![Step::new(
-        "begin again",
+        StepId::DiscardElection,
         description,
         Action::DiscardElection {
             bootstrap_pod_to_delete,
@@ -416,9 +422,12 @@ fn describe_server_exit(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
 }
 
 fn delete_ended_pod_step(pod: &Pod, bootstrap_node: BootstrapNode) -> Step {
-    let description = format!("delete the pod {}: its server has ended", pod.name);
+    let description = (
+        format!("delete the pod {}", pod.name),
+        ": its server has ended",
+    );
     Step::new(
-        format!("remove {}", pod.name),
+        StepId::Remove(pod.name.clone()),
         description,
         Action::DeleteBootstrapPod {
             ordinal: bootstrap_node.ordinal,
@@ -512,10 +521,12 @@ fn restart_disconnected_joiner(
     })?;
 
     let pod = snapshot.pod_name(joiner);
-    let description =
-        format!("restart {pod}: its server has left the group and does not rejoin by itself");
-    let step = Step::new(
+    let description = (
         format!("restart {pod}"),
+        ": its server has left the group and does not rejoin by itself",
+    );
+    let step = Step::new(
+        StepId::Restart(joiner),
         description,
         Action::DeletePods {
             ordinals: vec![joiner],
@@ -575,11 +586,12 @@ fn stop_second_cluster_step(
         format!(" ({} stops with it)", higher_pods.join(", "))
     };
 
-    let description = format!(
-        "stop {pod} again: it bootstrapped a second cluster instead of joining{higher_pods_note}"
+    let description = (
+        format!("stop {pod} again"),
+        format!(": it bootstrapped a second cluster instead of joining{higher_pods_note}"),
     );
     let step = Step::change_ordinal_range(
-        format!("stop the second cluster in {pod}"),
+        StepId::StopSecondCluster(first_stray),
         description,
         current_range,
         current_range.with_replicas(first_stray.number() - current_range.start()),
@@ -610,10 +622,14 @@ pub fn bootstrap_sequence_steps(
         );
     }
     if is_bootstrapped_by_entrypoint(progress) {
-        let description = "start all members at once: their start program waits until all have reported, and then bootstraps one of them by itself";
+        let description = (
+            "start all members at once",
+            ": their start program waits until all have reported, and then bootstraps one of \
+             them by itself",
+        );
         return vec![
             Step::change_ordinal_range(
-                "start all members",
+                StepId::StartAll,
                 description,
                 current_range,
                 memo.original_ordinal_range,
@@ -631,12 +647,12 @@ pub fn bootstrap_sequence_steps(
     .with_replicas(0);
     let mut steps = Vec::new();
     if current_range != idle_range {
-        let description = format!(
-            "set ordinals.start to {}, so that the StatefulSet leaves out {bootstrap_member}; no pod starts yet",
-            idle_range.start()
+        let description = (
+            format!("set ordinals.start to {}", idle_range.start()),
+            format!(", so that the StatefulSet leaves out {bootstrap_member}; no pod starts yet"),
         );
         steps.push(Step::change_ordinal_range(
-            format!("set {bootstrap_member} apart"),
+            StepId::LeaveOut(bootstrap_node.ordinal),
             description,
             current_range,
             idle_range,
@@ -650,15 +666,23 @@ pub fn bootstrap_sequence_steps(
     } else {
         "clients can connect when it is Ready"
     };
-    let description = format!(
-        "bootstrap the cluster in the pod {pod}, on the volume of {bootstrap_member}; {clients}"
+    let description = (
+        format!("bootstrap the cluster in the pod {pod}, on the volume of {bootstrap_member}"),
+        format!("; {clients}"),
     );
     let action = Action::CreateBootstrapPod {
         ordinal: bootstrap_node.ordinal,
         blocks_service_traffic,
         host_name_ordinal: progress.recovery.borrowed_host_name_ordinal,
     };
-    steps.push(Step::new(format!("found in {pod}"), description, action).into_irreversible());
+    steps.push(
+        Step::new(
+            StepId::Bootstrap(bootstrap_node.ordinal),
+            description,
+            action,
+        )
+        .into_irreversible(),
+    );
 
     steps.extend(steps_to_join_members(
         snapshot,
@@ -705,22 +729,22 @@ fn steps_to_join_members(
             .skip_while(|ordinal| *ordinal <= next);
         let parallel_joiners = later_joiners
             .take_while(|ordinal| ist_members.contains(&next) && ist_members.contains(ordinal));
-        let pods: Vec<String> = std::iter::once(next)
-            .chain(parallel_joiners)
-            .map(|ordinal| snapshot.pod_name(ordinal))
-            .collect();
+        let members: Vec<_> = std::iter::once(next).chain(parallel_joiners).collect();
+        let pods: Vec<_> = members.iter().map(|it| snapshot.pod_name(*it)).collect();
         joiner_count += u32::try_from(pods.len()).unwrap_or(u32::MAX);
 
         let (pods, they_are) = (
             pods.join(", "),
             if pods.len() == 1 { "it is" } else { "they are" },
         );
-        let description =
-            format!("start {pods}, and wait until {they_are} Synced with {bootstrap_member}");
+        let description = (
+            format!("start {pods}"),
+            format!(", and wait until {they_are} Synced with {bootstrap_member}"),
+        );
         steps.push(Step {
             undo_action: None,
             ..Step::change_ordinal_range(
-                format!("start {pods}"),
+                StepId::Start(members),
                 description,
                 from,
                 all_joiners.with_replicas(joiner_count),
@@ -729,10 +753,12 @@ fn steps_to_join_members(
     }
 
     let pod = bootstrap_pod_name(bootstrap_node.ordinal);
-    let description =
-        format!("shut {pod} down gracefully: the other members keep the cluster running");
+    let description = (
+        format!("shut {pod} down gracefully"),
+        ": the other members keep the cluster running",
+    );
     steps.push(Step::new(
-        format!("end {pod}"),
+        StepId::EndBootstrapPod(bootstrap_node.ordinal),
         description,
         Action::DeleteBootstrapPod {
             ordinal: bootstrap_node.ordinal,
@@ -838,12 +864,15 @@ fn invalidate_data_step(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> O
 
     let pod = snapshot.pod_name(ordinal);
     let claims = pvc_names.join(", ");
-    let description = format!(
-        "mark the data of {pod}, which was given up, as invalid, so that its server takes an SST (if the volume is lost for good, delete \
-         the PVC {claims} and resume)"
+    let description = (
+        format!("mark the data of {pod}"),
+        format!(
+            ", which was given up, as invalid, so that its server takes an SST (if the volume \
+             is lost for good, delete the PVC {claims} and resume)"
+        ),
     );
     Some(Step::new(
-        format!("mark {pod}"),
+        StepId::InvalidateData(ordinal),
         description,
         Action::InvalidateGaleraPosition {
             ordinal,
@@ -868,23 +897,26 @@ fn steps_to_start_remaining_ordinals(
     let mut from = current_range;
     let mut steps = Vec::new();
     while let Some((first, mut to)) = widen_by_one_ordinal(from, memo.original_ordinal_range) {
-        let mut pods = vec![snapshot.pod_name(first)];
+        let mut members = vec![first];
         while let Some((next, wider)) = widen_by_one_ordinal(to, memo.original_ordinal_range)
             && ist_members.contains(&first)
             && ist_members.contains(&next)
         {
-            pods.push(snapshot.pod_name(next));
+            members.push(next);
             to = wider;
         }
 
         steps.extend(steps_to_discard_unreadable_data(snapshot, memo, first));
+        let pods: Vec<_> = members.iter().map(|it| snapshot.pod_name(*it)).collect();
         let they_are = if pods.len() == 1 { "it is" } else { "they are" };
         let pods = pods.join(", ");
-        let description =
-            format!("let the StatefulSet start {pods}, and wait until {they_are} Synced");
+        let description = (
+            format!("let the StatefulSet start {pods}"),
+            format!(", and wait until {they_are} Synced"),
+        );
         steps.push(Step {
             undo_action: None,
-            ..Step::change_ordinal_range(format!("start {pods}"), description, from, to)
+            ..Step::change_ordinal_range(StepId::Start(members), description, from, to)
         });
         from = to;
     }
@@ -921,7 +953,7 @@ pub fn cleanup_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
     }
     if !memo.is_stop_record_current {
         steps.push(Step::new(
-            "forget the stop",
+            StepId::RemoveStopRecord,
             "remove the record of the stop",
             Action::RemoveStopRecord,
         ));
@@ -931,7 +963,7 @@ pub fn cleanup_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
 
 /// The refusal shown after the plugin has stopped a member that bootstrapped a second cluster. The
 /// operation continues only when the user resumes it.
-pub fn second_cluster_refusal(snapshot: &Snapshot, step_id: &str) -> Refusal {
+pub fn second_cluster_refusal(snapshot: &Snapshot, step_id: &StepId) -> Refusal {
     let name = &snapshot.target.name;
     Refusal::new(
         &rules::SECOND_CLUSTER,

@@ -11,8 +11,8 @@ use crate::model::names::Ordinal;
 
 use super::progress::RecoveryProgress;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::{Step, StepId};
 
 /// Refuses `--hold-traffic` if it cannot work with the cluster's Services. The option keeps the
 /// bootstrap pod NotReady. The Services must therefore hide a NotReady pod from clients, but let
@@ -79,13 +79,17 @@ pub fn pause_for_data_check_step(
 
     let name = &snapshot.target.name;
     let pod = bootstrap_pod_name(bootstrap_node);
-    let description = format!(
-        "stop here, with {pod} alone, until you run `kubectl mariadb operation resume {name}`; then the others join. Only the Service {} \
-         leads to this pod: the members find each other by it",
-        snapshot.target_workload().service_name
+    let description = (
+        "stop here",
+        format!(
+            ", with {pod} alone, until you run `kubectl mariadb operation resume {name}`; then \
+             the others join. Only the Service {} leads to this pod: the members find each \
+             other by it",
+            snapshot.target_workload().service_name
+        ),
     );
     Some(Step::new(
-        "hold traffic",
+        StepId::HoldTraffic,
         description,
         Action::PauseForDataCheck {
             ordinal: bootstrap_node,

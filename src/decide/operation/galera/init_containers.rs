@@ -18,7 +18,7 @@ use crate::model::start_failure::log_message_suffix;
 use crate::decide::manager;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 
 /// How long an init container of the bootstrap pod may run. After this time it is assumed to be
 /// stuck waiting for another member.
@@ -151,11 +151,11 @@ fn plan_host_name_borrowing(
 ) -> Decision {
     let pod = snapshot.pod_name(ordinal);
     let host_name = snapshot.pod_name(host_name_ordinal);
-    let description = format!(
-        "give the bootstrap pod the host name {host_name}, and the volume of {pod}: under its own \
-         name it does not start ({cause})"
+    let description = (
+        format!("give the bootstrap pod the host name {host_name}"),
+        format!(", and the volume of {pod}: under its own name it does not start ({cause})"),
     );
-    let id = format!("use the host name {host_name}");
+    let id = StepId::UseHostName(host_name.clone());
     Decision::Proceed(Plan {
         steps: vec![Step::new(
             id,

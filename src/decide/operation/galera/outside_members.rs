@@ -22,7 +22,7 @@ use crate::model::names::{Ordinal, Target};
 use crate::decide::manager;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::operation::plan::{Decision, Step, StepId};
 
 /// Collects the Galera members that do not belong to this StatefulSet, from the last primary view
 /// that the responding servers report.
@@ -157,13 +157,15 @@ pub fn read_other_stateful_set_volumes_step(
     }
 
     (!stateful_sets.is_empty()).then(|| {
-        let description = format!(
-            "read the state files of the members outside of this StatefulSet ({}) with helper \
-             pods, and recover their positions if necessary",
-            unread_members.join(", ")
+        let description = (
+            "read the state files of the members outside of this StatefulSet",
+            format!(
+                " ({}) with helper pods, and recover their positions if necessary",
+                unread_members.join(", ")
+            ),
         );
         Step::new(
-            "read the other StatefulSets",
+            StepId::ReadOtherSets,
             description,
             Action::ReadOtherStatefulSetVolumes { stateful_sets },
         )

@@ -16,7 +16,7 @@ use crate::decide::galera::stop_record::BootstrapNode;
 use crate::decide::operation::checks::gates::pod_outside_ordinal_range;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::operation::plan::{Decision, Step, StepId};
 
 pub const fn is_single_member(memo: &Memo) -> bool {
     memo.original_ordinal_range.replicas == 1
@@ -67,24 +67,25 @@ pub fn single_member_start_steps(
     let mut steps = Vec::new();
 
     if !progress.has_written_gvwstate {
-        let description = format!(
-            "write a gvwstate.dat that names only {pod}, so that it forms the primary component alone"
+        let description = (
+            format!("write a gvwstate.dat that names only {pod}"),
+            ", so that it forms the primary component alone",
         );
         let action = Action::WriteGvwstate {
             bootstrap_node,
             datadir: datadir_path(snapshot, memo, progress, bootstrap_node.ordinal),
         };
         steps.push(Step::new(
-            format!("write gvwstate.dat of {pod}"),
+            StepId::WriteGvwstate(bootstrap_node.ordinal),
             description,
             action,
         ));
     }
 
-    let description = format!("start {pod}, and wait until it is Synced");
+    let description = (format!("start {pod}"), ", and wait until it is Synced");
     steps.push(
         Step::change_ordinal_range(
-            format!("start {pod}"),
+            StepId::Start(vec![bootstrap_node.ordinal]),
             description,
             current_range,
             memo.original_ordinal_range,

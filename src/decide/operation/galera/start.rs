@@ -29,7 +29,7 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 
 pub fn begin_start(
@@ -238,11 +238,12 @@ fn decide_while_stopped(
     match progress.stopped_grastates.get(&bootstrap_node.ordinal) {
         None => {
             let pod = snapshot.pod_name(bootstrap_node.ordinal);
-            let description = format!(
-                "read the state files of {pod} with a helper pod, and check that they are as the stop left them"
+            let description = (
+                format!("read the state files of {pod}"),
+                " with a helper pod, and check that they are as the stop left them",
             );
             steps.push(Step::new(
-                format!("read the state files of {pod}"),
+                StepId::ReadStateFilesOf(bootstrap_node.ordinal),
                 description,
                 Action::ReadStateFiles {
                     ordinals: vec![bootstrap_node.ordinal],

@@ -33,7 +33,7 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::undo::{GaleraRevertInputs, plan_galera_revert};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 
@@ -394,15 +394,21 @@ fn plan_remaining_steps(
         let to = current_range.with_replicas(remaining);
         let step = if remaining > 0 {
             Step::change_ordinal_range(
-                format!("stop {pod}"),
-                format!("stop {pod}, and wait until the others agree that it has left"),
+                StepId::Stop(current_range.nth(remaining)),
+                (
+                    format!("stop {pod}"),
+                    ", and wait until the others agree that it has left",
+                ),
                 from,
                 to,
             )
         } else {
             Step::change_ordinal_range(
-                format!("stop {pod}"),
-                format!("stop {pod}, the last member: no client can read or write after this step"),
+                StepId::Stop(current_range.nth(remaining)),
+                (
+                    format!("stop {pod}, the last member"),
+                    ": no client can read or write after this step",
+                ),
                 from,
                 to,
             )
@@ -419,7 +425,7 @@ fn plan_remaining_steps(
         let stop_record = Box::new(build_stop_record(snapshot, memo, stop, last_member));
         let description = "record how the cluster was stopped, for `start`";
         steps.push(Step::new(
-            "write it down",
+            StepId::RecordStop,
             description,
             Action::RecordStop { stop_record },
         ));
@@ -448,10 +454,12 @@ fn read_state_files_step(
         "that its server was shut down, not killed"
     };
 
-    let description =
-        format!("read the state files of {pod} with a helper pod, and check {purpose}");
-    Step::new(
+    let description = (
         format!("read the state files of {pod}"),
+        format!(" with a helper pod, and check {purpose}"),
+    );
+    Step::new(
+        StepId::ReadStateFilesOf(ordinal),
         description,
         Action::ReadStateFiles {
             ordinals: vec![ordinal],

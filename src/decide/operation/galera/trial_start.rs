@@ -9,9 +9,9 @@ use crate::model::names::Ordinal;
 
 use super::progress::BootstrapProgress;
 use crate::decide::goal::Goal;
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Step, StepId};
 
 /// Returns the step that tests in a helper pod whether member `ordinal` can bootstrap the cluster.
 /// The step also reads the files of `ordinals_to_read`, with the same kind of helper pods that must
@@ -47,7 +47,7 @@ pub fn elected_member_startup_test_step(
         let description = format!(
             "test in a helper pod without data that {pod} starts while no other member runs"
         );
-        Step::new(format!("try the start of {pod}"), description, action)
+        Step::new(StepId::TestStartOf(elected), description, action)
     })
 }
 
@@ -74,9 +74,12 @@ fn startup_test_step(
         .filter(|ordinal| exclusive_mount_conflict(snapshot, *ordinal).is_none())
         .collect();
 
-    let description = format!(
-        "test in helper pods whether {} can be bootstrapped later: its start program must pass the bootstrap switch to the server",
-        snapshot.pod_name(ordinal)
+    let description = (
+        format!(
+            "test in helper pods whether {} can be bootstrapped later",
+            snapshot.pod_name(ordinal)
+        ),
+        ": its start program must pass the bootstrap switch to the server",
     );
     let action = Action::TestPodStartup {
         ordinal,
@@ -85,7 +88,7 @@ fn startup_test_step(
     };
     Step {
         skips_confirmation: true,
-        ..Step::new("try the start", description, action)
+        ..Step::new(StepId::TestStart, description, action)
     }
 }
 

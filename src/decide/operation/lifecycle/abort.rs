@@ -98,7 +98,7 @@ fn irreversible_refusal(snapshot: &Snapshot, operation: &Operation) -> Refusal {
         .started_steps
         .iter()
         .find(|step| step.is_irreversible)
-        .map_or("", |step| operation.describe_step(&step.id));
+        .map_or_else(String::new, |step| operation.describe_step(&step.id));
     let alternative = operation.goal.advice_instead_of_abort();
 
     let refusal = Refusal::new(

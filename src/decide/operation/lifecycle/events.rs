@@ -2,7 +2,7 @@
 
 use crate::decide::operation::lifecycle::journal::LockHolder;
 use crate::decide::operation::lifecycle::step_numbers::StepNumber;
-use crate::decide::operation::plan::{Plan, Step};
+use crate::decide::operation::plan::{Plan, Step, StepId};
 use crate::decide::refusal::Refusal;
 use crate::failure::Failure;
 use crate::model::cluster::snapshot::Snapshot;
@@ -38,7 +38,7 @@ pub enum OperationEnd {
     },
     /// The operation was asked to stop, and did so between two steps.
     Stopped {
-        after_step: Option<String>,
+        after_step: Option<StepId>,
     },
     /// The recovery has paused after bootstrapping one member. No Service sends clients to that
     /// member until the user has checked its data and resumes the operation.

@@ -21,7 +21,7 @@ use crate::decide::operation::operator::failover::operator_remark;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::memo::{Memo, VolumeReadResults};
-use crate::decide::operation::plan::{Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Plan, StartedStep, Step, StepId};
 use crate::decide::operation::rolling::termination;
 use crate::decide::operation::rolling::upgrade::Upgrade;
 use crate::decide::volumes::removed_replicas::record_removed_replicas;
@@ -221,12 +221,12 @@ impl Operation {
     /// The description of a step, for messages. Falls back to the id if the step is not in the
     /// confirmed plan.
     #[must_use]
-    pub fn describe_step<'a>(&'a self, id: &'a str) -> &'a str {
+    pub fn describe_step(&self, id: &StepId) -> String {
         self.confirmed_plan
             .steps
             .iter()
-            .find(|step| step.id == id)
-            .map_or(id, |step| &step.description)
+            .find(|step| step.id == *id)
+            .map_or_else(|| id.to_string(), |step| step.description.full.clone())
     }
 
     /// Whether a failover may end this operation, even while a client carries it out. That client
@@ -279,11 +279,11 @@ impl Operation {
     }
 
     /// Marks every started step as done, except the one with `running_id`.
-    pub fn mark_other_steps_done(&mut self, running_id: &str) {
+    pub fn mark_other_steps_done(&mut self, running_id: &StepId) {
         for step in self
             .started_steps
             .iter_mut()
-            .filter(|step| step.id != running_id)
+            .filter(|step| step.id != *running_id)
         {
             step.is_done = true;
         }

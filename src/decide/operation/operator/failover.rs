@@ -17,7 +17,7 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::operation::plan::{Decision, Step, StepId};
 use crate::decide::operation::primary_move::routing::ensure_endpoints_updated;
 use crate::decide::operation::primary_move::{ReplicationProgress, replication_progress};
 use crate::decide::operation::procedure::Procedure;
@@ -275,7 +275,7 @@ fn hand_back_steps(snapshot: &Snapshot, memo: &Memo, primary: Ordinal) -> Vec<St
         snapshot.target.name
     );
     let record = Step::new(
-        "name the primary in the MariaDB object",
+        StepId::SetOperatorPrimary,
         description,
         Action::RecordOperatorPrimary { ordinal: primary },
     );
@@ -355,7 +355,7 @@ fn reset_binary_log_step(snapshot: &Snapshot, failover: &Switchover) -> Option<S
     let pod = snapshot.pod_name(ordinal);
     is_needed.then(|| {
         Step::new(
-            format!("reset the binary log of {pod}"),
+            StepId::ResetBinlog(ordinal),
             format!("delete the binary logs of {pod}, as mariadb-operator does on a new replica"),
             Action::ResetBinaryLog { ordinal },
         )

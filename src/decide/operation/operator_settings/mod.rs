@@ -21,7 +21,7 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision,
 };
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
 use crate::decide::recover::{RecoveryStrategy, are_all_members_synced, choose_recovery_strategy};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
@@ -41,8 +41,6 @@ pub const OPERATOR_SUSPEND_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long to wait for mariadb-operator to recover a Galera cluster. The operator restarts its
 /// recovery after 10 minutes (`clusterBootstrapTimeout`).
 const OPERATOR_RECOVERY_TIMEOUT: Duration = Duration::from_secs(900);
-
-pub const RESUME_OPERATOR_STEP_ID: &str = "hand back to mariadb-operator";
 
 /// Adds the operator's current settings to the memo of an operation that suspends the operator.
 pub fn with_operator_settings(snapshot: &Snapshot, mut memo: Memo) -> Memo {
@@ -143,11 +141,14 @@ pub fn suspend_operator_step(view: &MariaDbObject) -> Step {
         to: from.clone(),
     });
 
-    let description = "suspend mariadb-operator for this cluster, and wait until it confirms that";
+    let description = (
+        "suspend mariadb-operator for this cluster",
+        ", and wait until it confirms that",
+    );
     Step {
         undo_action,
         ..Step::new(
-            "suspend mariadb-operator",
+            StepId::SuspendOperator,
             description,
             Action::SetOperatorSettings { from, to },
         )
@@ -339,7 +340,7 @@ pub fn restore_operator_settings_step(snapshot: &Snapshot, memo: &Memo) -> Optio
     (from != to).then(|| {
         let description = "restore the settings of mariadb-operator";
         Step::new(
-            "give back to mariadb-operator",
+            StepId::RestoreOperatorSettings,
             description,
             Action::SetOperatorSettings { from, to },
         )
@@ -430,11 +431,14 @@ fn resume_operator_step(
     let pod = snapshot.pod_name(range.first);
     let force_bootstrap_pod = operator_considers_cluster_lost(view).then_some(pod);
     let description = match &force_bootstrap_pod {
-        Some(pod) => format!(
-            "resume mariadb-operator with forceClusterBootstrapInPod: {pod}, so that it finds every pod Synced and restarts none; \
-             otherwise it would scale the cluster to 0 to read positions"
+        Some(pod) => (
+            "resume mariadb-operator with forceClusterBootstrapInPod",
+            format!(
+                ": {pod}, so that it finds every pod Synced and restarts none; otherwise it would \
+                 scale the cluster to 0 to read positions"
+            ),
         ),
-        None => "resume mariadb-operator".to_owned(),
+        None => ("resume mariadb-operator", String::new()),
     };
 
     let to = OperatorControls {
@@ -442,7 +446,7 @@ fn resume_operator_step(
         ..final_settings.clone()
     };
     Step::new(
-        RESUME_OPERATOR_STEP_ID,
+        StepId::ResumeOperator,
         description,
         Action::SetOperatorSettings {
             from: OperatorControls::from_mariadb_object(view),
@@ -455,12 +459,14 @@ fn resume_operator_step(
 /// because it cannot be planned ahead. Even a suspended operator can declare the cluster down at
 /// any moment (observed with 25.10.4).
 fn remove_forced_bootstrap_step(view: &MariaDbObject, final_settings: OperatorControls) -> Step {
-    let description =
-        "remove forceClusterBootstrapInPod: if it stayed, rows could be lost at the next outage";
+    let description = (
+        "remove forceClusterBootstrapInPod",
+        ": if it stayed, rows could be lost at the next outage",
+    );
     Step {
         skips_confirmation: true,
         ..Step::new(
-            "remove the forced bootstrap",
+            StepId::RemoveForcedBootstrap,
             description,
             Action::SetOperatorSettings {
                 from: OperatorControls::from_mariadb_object(view),
@@ -483,14 +489,15 @@ fn clear_safe_to_bootstrap_if_set(snapshot: &Snapshot, range: OrdinalRange) -> O
 
 fn clear_safe_to_bootstrap_step(snapshot: &Snapshot, ordinal: Ordinal, datadir: String) -> Step {
     let pod = snapshot.pod_name(ordinal);
-    let description = format!(
-        "set safe_to_bootstrap back to 0 in grastate.dat of {pod}: with the 1 of the operator it would be bootstrapped after the next \
-         outage, even if it is behind then"
+    let description = (
+        format!("set safe_to_bootstrap back to 0 in grastate.dat of {pod}"),
+        ": with the 1 of the operator it would be bootstrapped after the next outage, even \
+         if it is behind then",
     );
     Step {
         skips_confirmation: true,
         ..Step::new(
-            format!("unflag {pod}"),
+            StepId::ClearSafeToBootstrap(ordinal),
             description,
             Action::ClearSafeToBootstrap { ordinal, datadir },
         )
@@ -562,7 +569,7 @@ pub fn revert_operator_settings_steps(
         to: original.clone(),
     };
     vec![Step::new(
-        "give back to mariadb-operator",
+        StepId::RestoreOperatorSettings,
         "restore the settings of mariadb-operator",
         action,
     )]

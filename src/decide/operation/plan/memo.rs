@@ -8,6 +8,7 @@ use super::action::Action;
 use super::action_results::ActionResults;
 use serde::{Deserialize, Serialize};
 
+use crate::decide::operation::plan::StepId;
 use crate::decide::operation::plan::pod_termination::PodTermination;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
@@ -55,7 +56,7 @@ pub struct Memo {
     /// cluster, if such a step has run.
     #[serde(default)]
     #[serde(rename = "stray")]
-    pub split_brain_stop_step_id: Option<String>,
+    pub split_brain_stop_step_id: Option<StepId>,
     /// The image that each pod's database container was running before the operation, by pod name
     /// (safety B8).
     #[serde(default)]

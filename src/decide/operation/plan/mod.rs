@@ -8,6 +8,7 @@ pub mod memo;
 pub mod physical_restore;
 pub mod pod_termination;
 pub mod staged_restore;
+mod step_id;
 pub mod waiting;
 
 use std::time::Duration;
@@ -22,6 +23,7 @@ use crate::model::kubernetes::ordinal_range::OrdinalRange;
 
 use action::Action;
 use physical_restore::PhysicalRestoreAction;
+pub use step_id::StepId;
 
 /// What an operation should do next, given the current state of the cluster.
 #[derive(Clone, Debug, PartialEq)]
@@ -134,8 +136,44 @@ impl Plan {
     }
 }
 
-/// The name of a step. The same kind of step on the same target has the same id in every plan.
-pub type StepId = String;
+/// The description of a step: one text, or a pair of what it does and the rest of the sentence,
+/// which says why or how. Progress leaves out that rest if the user has read it in the plan.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct StepText {
+    pub full: String,
+    #[serde(skip)]
+    pub short: Option<String>,
+}
+
+/// A step equals its copy from the journal, which has no short text.
+impl PartialEq for StepText {
+    fn eq(&self, other: &Self) -> bool {
+        self.full == other.full
+    }
+}
+
+impl<S: Into<String>, R: AsRef<str>> From<(S, R)> for StepText {
+    fn from((short, rest): (S, R)) -> Self {
+        let short = short.into();
+        Self {
+            full: format!("{short}{}", rest.as_ref()),
+            short: Some(short),
+        }
+    }
+}
+
+impl From<String> for StepText {
+    fn from(text: String) -> Self {
+        (text, "").into()
+    }
+}
+
+impl From<&str> for StepText {
+    fn from(text: &str) -> Self {
+        (text, "").into()
+    }
+}
 
 /// One step of an operation's plan: a single action, small enough that it is either done or not.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -144,7 +182,7 @@ pub struct Step {
     pub id: StepId,
     /// What the step does and what it waits for, as shown to the user.
     #[serde(rename = "say")]
-    pub description: String,
+    pub description: StepText,
     #[serde(rename = "act")]
     pub action: Action,
     /// The action that reverts this step. It applies only if no other client has since changed what
@@ -172,9 +210,9 @@ pub struct Step {
 }
 
 impl Step {
-    pub fn new(id: impl Into<String>, description: impl Into<String>, action: Action) -> Self {
+    pub fn new(id: StepId, description: impl Into<StepText>, action: Action) -> Self {
         Self {
-            id: id.into(),
+            id,
             description: description.into(),
             action,
             undo_action: None,
@@ -187,8 +225,8 @@ impl Step {
 
     /// A step that changes the ordinal range, with the opposite change as its undo action.
     pub fn change_ordinal_range(
-        id: impl Into<String>,
-        description: impl Into<String>,
+        id: StepId,
+        description: impl Into<StepText>,
         from: OrdinalRange,
         to: OrdinalRange,
     ) -> Self {
@@ -203,12 +241,14 @@ impl Step {
     /// (safety B2).
     #[must_use]
     pub fn set_pvc_retention_to_retain() -> Self {
-        let description =
-            "set whenScaled to Retain: otherwise Kubernetes deletes the PVCs of stopped pods";
+        let description = (
+            "set whenScaled to Retain",
+            ": otherwise Kubernetes deletes the PVCs of stopped pods",
+        );
         Self {
             undo_action: Some(Action::SetPvcRetentionWhenScaled { deletes_pvcs: true }),
             ..Self::new(
-                "keep the volumes",
+                StepId::RetainVolumes,
                 description,
                 Action::SetPvcRetentionWhenScaled {
                     deletes_pvcs: false,
@@ -220,7 +260,7 @@ impl Step {
     #[must_use]
     pub fn restore_pvc_retention_policy() -> Self {
         Self::new(
-            "restore whenScaled",
+            StepId::RestoreRetention,
             "set whenScaled to Delete again, as it was before",
             Action::SetPvcRetentionWhenScaled { deletes_pvcs: true },
         )

@@ -3,7 +3,7 @@
 
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::waiting::wait_decision;
-use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::operation::plan::{Decision, Step, StepId};
 use crate::decide::refusal::Refusal;
 use crate::decide::replication::errant::transactions_missing_on_primary;
 use crate::decide::rules::primary::REPLICATION_BROKEN;
@@ -102,13 +102,13 @@ pub fn discard_setup_statements_step(
         || !transactions_missing_on_primary(snapshot, ordinal, primary)?.is_empty();
 
     let pod = snapshot.pod_name(ordinal);
-    let description = format!(
-        "remove the `{statement}` of the postStart hook from the binary log of {pod}, unless \
-         clients have written there too"
+    let description = (
+        format!("remove the `{statement}` of the postStart hook from the binary log of {pod}"),
+        ", unless clients have written there too",
     );
     has_own_transactions.then(|| {
         Step::new(
-            format!("clean the binary log of {pod}"),
+            StepId::CleanBinlog(ordinal),
             description,
             Action::DiscardSetupStatements { ordinal },
         )

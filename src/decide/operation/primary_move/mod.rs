@@ -35,8 +35,8 @@ use crate::model::replication::gtid::{ErrantRange, Gtid};
 use crate::model::replication::replica::{IoThreadState, ReplicationChannel};
 
 use crate::decide::operation::checks::writable_replicas::is_competing_writer;
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::{Action, PrimaryMove, SemiSyncWaitSettings};
+use crate::decide::operation::plan::{Step, StepId};
 
 pub use obstacle::{
     PrimaryMoveError, PromotionObstacle, find_down_replicas, needs_binlog_start_position,
@@ -258,11 +258,13 @@ impl PrimaryMove {
         } else {
             ""
         };
-        let description =
-            format!("promote {pod}: end its replication{semi_sync_clause} and make it writable");
+        let description = (
+            format!("promote {pod}"),
+            format!(": end its replication{semi_sync_clause} and make it writable"),
+        );
 
         Step::new(
-            format!("promote {pod}"),
+            StepId::Promote(ordinal),
             description,
             Action::PromoteReplica {
                 ordinal,
@@ -286,10 +288,12 @@ impl PrimaryMove {
         } else {
             format!("; the others can log in to {new} as replicas")
         };
-        let description =
-            format!("note in the journal that {new} is to replace {old}{login_clause}");
+        let description = (
+            format!("note in the journal that {new} is to replace {old}"),
+            login_clause,
+        );
         Step::new(
-            format!("hand over to {new}"),
+            StepId::BeginPrimaryMove(self.to),
             description,
             Action::BeginPrimaryMove {
                 primary_move: self.clone(),
@@ -554,7 +558,7 @@ impl PrimaryMove {
         let description = format!("let {} replicate from {source}", pods.join(" and "));
 
         Step::new(
-            format!("follow {source}"),
+            StepId::RepointReplicas(self.to),
             description,
             Action::RepointReplicas {
                 ordinals,
@@ -709,11 +713,13 @@ fn is_writable_primary(server: &Server) -> bool {
 /// The step that makes the old primary read-only.
 pub fn make_read_only_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
     let pod = snapshot.pod_name(ordinal);
-    let description = format!(
-        "make {pod} read-only, and wait until every replica has applied everything; until the promotion no client can write"
+    let description = (
+        format!("make {pod} read-only"),
+        ", and wait until every replica has applied everything; until the promotion no \
+         client can write",
     );
     Step::new(
-        format!("close {pod}"),
+        StepId::MakeReadOnly(ordinal),
         description,
         Action::MakeReadOnly { ordinal },
     )
@@ -744,7 +750,7 @@ pub fn semi_sync_settings_to_copy(
 fn record_new_primary_step(snapshot: &Snapshot, ordinal: Ordinal, from: Ordinal) -> Step {
     let pod = snapshot.pod_name(ordinal);
     Step::new(
-        format!("note {pod}"),
+        StepId::RecordPrimary(ordinal),
         format!("note in the journal that {pod} is the primary"),
         Action::FinishPrimaryMove {
             ordinal,

@@ -1,8 +1,8 @@
 //! Moves the clients to the new primary, by changing the selectors of Services and the role labels
 //! of pods (safety F2).
 
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
+use crate::decide::operation::plan::{Step, StepId};
 use crate::decide::operation::primary_move::PrimaryMoveWaitReason;
 use crate::decide::replication::primary_services::{
     ordinal_selected_by_service, primary_label, primary_services, role_label_of,
@@ -141,11 +141,9 @@ impl PrimaryMove {
             .role_label
             .as_ref()
             .map(|label| format!(", and move the label {}={} there", label.key, label.value));
-        let description = format!(
-            "point Service {} to {new}{}",
-            self.primary_service_names.join(" and "),
-            label.unwrap_or_default()
-        );
+        let names = self.primary_service_names.join(" and ");
+        let summary = format!("point Service {names} to {new}");
+        let description = (summary, label.unwrap_or_default());
         let action = Action::RepointServices {
             services,
             from: self.from,
@@ -154,7 +152,7 @@ impl PrimaryMove {
         };
 
         Ok(Some(Step::new(
-            format!("lead clients to {new}"),
+            StepId::RepointServices(self.to),
             description,
             action,
         )))

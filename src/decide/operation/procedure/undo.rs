@@ -16,7 +16,7 @@ use crate::decide::operation::checks::gates::wait_for_controller;
 use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
 
 /// The Galera-specific information needed to undo an operation on a whole Galera cluster.
 #[derive(Default)]
@@ -160,31 +160,20 @@ pub fn range_changes_to_revert(
     )
 }
 
-/// Formats a range of pod ordinals for a message to the user.
-pub fn describe_ordinal_range(range: OrdinalRange) -> String {
-    format!(
-        "replicas {}, ordinals.start {}",
-        range.replicas,
-        range.start()
-    )
-}
-
 fn revert_range_step(snapshot: &Snapshot, from: OrdinalRange, to: OrdinalRange) -> Step {
     let description = if to.replicas == from.replicas + 1 {
-        format!(
-            "start {} again, and wait until it is Synced",
-            snapshot.pod_name(to.nth(to.replicas - 1))
+        (
+            format!("start {} again", snapshot.pod_name(to.nth(to.replicas - 1))),
+            ", and wait until it is Synced",
         )
     } else {
-        format!(
-            "set the {} back to {}",
-            snapshot.target_workload().kind,
-            describe_ordinal_range(to)
-        )
+        let kind = snapshot.target_workload().kind;
+        let range = format!("replicas {}, ordinals.start {}", to.replicas, to.start());
+        (format!("set the {kind} back to {range}"), "")
     };
 
     Step::new(
-        format!("back to {}", describe_ordinal_range(to)),
+        StepId::RevertRange(to.replicas, to.start()),
         description,
         Action::SetOrdinalRange { from, to },
     )
@@ -213,7 +202,7 @@ pub fn scale_to_existing_pods_step(
     let description = "set replicas back to the number of pods that exist";
     Some(
         Step::new(
-            format!("settle at {} replicas", to.replicas),
+            StepId::SettleReplicas(to.replicas),
             description,
             Action::SetOrdinalRange { from, to },
         )

@@ -34,7 +34,7 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use operator::OperatorResize;
 
@@ -330,9 +330,12 @@ impl Procedure for ExpandProcedure {
                 return Ok(wait_decision(&item.reason, EXPANSION_TIMEOUT));
             }
 
-            let description = format!(
-                "expand PVC {} from {from} to {}, and wait for its file system",
-                item.name, self.target_size
+            let description = (
+                format!(
+                    "expand PVC {} from {from} to {}",
+                    item.name, self.target_size
+                ),
+                ", and wait for its file system",
             );
             let action = Action::ExpandPvc {
                 name: item.name.clone(),
@@ -341,7 +344,8 @@ impl Procedure for ExpandProcedure {
                 to: self.target_size.to_string(),
             };
             steps.push(
-                Step::new(format!("expand {}", item.name), description, action).into_irreversible(),
+                Step::new(StepId::ExpandPvc(item.name.clone()), description, action)
+                    .into_irreversible(),
             );
         }
 

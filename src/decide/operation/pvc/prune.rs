@@ -34,7 +34,7 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 
 /// How long a PVC may take to disappear. One that no pod mounts is gone within a second.
@@ -335,12 +335,13 @@ impl PruneProcedure {
             .map(|ordinal| snapshot.pod_name(*ordinal))
             .collect::<Vec<_>>()
             .join(", ");
-        let description = format!(
-            "read the volumes of {pods} with helper pods, read-only; the deletions are confirmed after that"
+        let description = (
+            format!("read the volumes of {pods}"),
+            " with helper pods, read-only; the deletions are confirmed after that",
         );
         let read_step = (!ordinals.is_empty()).then(|| {
             Step::new(
-                "read the volumes",
+                StepId::ReadVolumes,
                 description,
                 Action::ReadLeftoverVolumes { ordinals },
             )
@@ -360,13 +361,13 @@ impl PruneProcedure {
                 );
                 match item.describe_effect_on_data() {
                     Some(data) => Step::new(
-                        format!("delete {name}"),
-                        format!("delete PVC {name}; {data}"),
+                        StepId::Delete(name.clone()),
+                        (format!("delete PVC {name}"), format!("; {data}")),
                         action,
                     )
                     .into_irreversible(),
                     None => Step::new(
-                        format!("judge {name}"),
+                        StepId::JudgePvc(name.clone()),
                         format!("delete PVC {name}, if the members have all of its data"),
                         action,
                     ),

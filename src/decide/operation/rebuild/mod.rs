@@ -23,6 +23,7 @@ use crate::decide::can_stop::ToleratedLoad;
 use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::galera::component::verify_member_synced;
 use crate::decide::helper::exclusive_mount_conflict;
+use crate::decide::operation::plan::StepId;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision,
 };
@@ -304,21 +305,23 @@ fn forecast_rebuild_steps(
                     .data_directories
                     .contains_key(&rebuild.ordinal)
             {
-                let description = format!(
-                    "read the state files of {name} with a helper pod that mounts its volume read-only"
+                let description = (
+                    format!("read the state files of {name}"),
+                    " with a helper pod that mounts its volume read-only",
                 );
                 let action = Action::ReadDataDirectories {
                     ordinals: vec![rebuild.ordinal],
                 };
                 steps.push(Step::new(
-                    format!("read the state files of {name}"),
+                    StepId::ReadStateFilesOf(rebuild.ordinal),
                     description,
                     action,
                 ));
             }
 
-            let description = format!(
-                "mark the data of {name} in grastate.dat as not to be trusted, with a helper pod: at its next start it requests an SST"
+            let description = (
+                format!("mark the data of {name} in grastate.dat as not to be trusted"),
+                ", with a helper pod: at its next start it requests an SST",
             );
             let datadir_from_helper = memo
                 .volume_read_results
@@ -347,7 +350,10 @@ fn forecast_rebuild_steps(
                 datadir,
                 pod_uid: member_pod(snapshot, rebuild.ordinal).map(|pod| pod.uid.clone()),
             };
-            steps.push(Step::new(format!("mark {name}"), description, action).into_irreversible());
+            steps.push(
+                Step::new(StepId::InvalidateData(rebuild.ordinal), description, action)
+                    .into_irreversible(),
+            );
         }
     } else {
         steps.extend(member_volume::delete_lost_claims_steps(
@@ -358,13 +364,16 @@ fn forecast_rebuild_steps(
     }
 
     if must_restart_pod(snapshot, rebuild) {
-        let description = format!(
-            "delete the pod {name} with its own grace period, and wait until it has received an SST and is Synced"
+        let description = (
+            format!("delete the pod {name} with its own grace period"),
+            ", and wait until it has received an SST and is Synced",
         );
         let action = Action::DeletePods {
             ordinals: vec![rebuild.ordinal],
         };
-        steps.push(Step::new(format!("restart {name}"), description, action).into_irreversible());
+        steps.push(
+            Step::new(StepId::Restart(rebuild.ordinal), description, action).into_irreversible(),
+        );
     }
 
     Ok(steps)
@@ -497,9 +506,9 @@ fn stop_split_brain_member_step(snapshot: &Snapshot, rebuild: &GaleraRebuild) ->
         .any(|component| component.ordinals.is_superset(&rebuild.other_members));
 
     (was_restarted && is_primary_alone && are_others_primary).then(|| {
-        let description = format!(
-            "stop {} again: it bootstrapped a second cluster instead of joining",
-            pod.name
+        let description = (
+            format!("stop {} again", pod.name),
+            ": it bootstrapped a second cluster instead of joining",
         );
         let action = Action::DeletePods {
             ordinals: vec![rebuild.ordinal],
@@ -507,7 +516,7 @@ fn stop_split_brain_member_step(snapshot: &Snapshot, rebuild: &GaleraRebuild) ->
         Step {
             is_emergency: true,
             ..Step::new(
-                format!("stop the second cluster in {}", pod.name),
+                StepId::StopSecondCluster(rebuild.ordinal),
                 description,
                 action,
             )

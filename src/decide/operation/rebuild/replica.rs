@@ -16,7 +16,7 @@ use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{PlanningBlocker, wait_decision};
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
 use crate::decide::operation::primary_move::broken_replica::{
     broken_replica_refusal, discard_setup_statements_step,
 };
@@ -358,7 +358,7 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Resu
     steps.push(start_replica_step(
         snapshot,
         rebuild,
-        "on the copy, and wait until it has caught up",
+        (" on the copy", ", and wait until it has caught up"),
     ));
     steps.extend(
         rebuild
@@ -399,7 +399,7 @@ fn replace_volume_steps(
         };
         steps.push(
             Step::new(
-                format!("restart {name}"),
+                StepId::Restart(ordinal),
                 format!("delete the pod {name} of the lost node"),
                 action,
             )
@@ -430,11 +430,12 @@ fn replace_volume_steps(
 
 fn stop_and_hold_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
     let pod = snapshot.pod_name(ordinal);
-    let description = format!(
-        "stop the server of {pod}, and keep the StatefulSet from starting it again meanwhile"
+    let description = (
+        format!("stop the server of {pod}"),
+        ", and keep the StatefulSet from starting it again meanwhile",
     );
     Step::new(
-        format!("stop {pod}"),
+        StepId::Stop(ordinal),
         description,
         Action::StopServerAndHoldPod { ordinal },
     )
@@ -459,14 +460,15 @@ fn copy_data_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild, donor: Ordinal)
     } else {
         "new volume"
     };
-    let description = format!(
-        "copy the data of {source} with mariadb-backup to the {volume_kind} of {pod}, beside the existing data"
+    let description = (
+        format!("copy the data of {source}"),
+        format!(" with mariadb-backup to the {volume_kind} of {pod}, beside the existing data"),
     );
     let datadir = rebuild.datadir.clone();
     let copy_id = rebuild.copy_id.clone();
 
     Step::new(
-        format!("copy to {pod}"),
+        StepId::CopyData(rebuild.ordinal),
         description,
         Action::CopyFromDonor {
             ordinal: rebuild.ordinal,
@@ -493,14 +495,18 @@ fn replace_data_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Step {
         datadir,
         copy_id,
     };
-    Step::new(format!("replace the data of {pod}"), description, action).into_irreversible()
+    Step::new(StepId::ReplaceDataOf(rebuild.ordinal), description, action).into_irreversible()
 }
 
-fn start_replica_step(snapshot: &Snapshot, rebuild: &ReplicaRebuild, detail: &str) -> Step {
+fn start_replica_step(
+    snapshot: &Snapshot,
+    rebuild: &ReplicaRebuild,
+    (data, wait): (&str, &str),
+) -> Step {
     let pod = snapshot.pod_name(rebuild.ordinal);
     Step::new(
-        format!("start {pod}"),
-        format!("let the StatefulSet start {pod} {detail}"),
+        StepId::Start(vec![rebuild.ordinal]),
+        (format!("let the StatefulSet start {pod}{data}"), wait),
         Action::ReleaseHeldPod {
             ordinal: rebuild.ordinal,
         },
@@ -528,11 +534,12 @@ fn decide_after_restart(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Decisi
     };
 
     if !replica.read_only {
-        let description = format!(
-            "make {pod} read-only: it is a replica, but its configuration does not set read_only"
+        let description = (
+            format!("make {pod} read-only"),
+            ": it is a replica, but its configuration does not set read_only",
         );
         return run_unconfirmed(Step::new(
-            format!("close {pod}"),
+            StepId::MakeReadOnly(ordinal),
             description,
             Action::MakeReadOnly { ordinal },
         ));
@@ -604,7 +611,7 @@ fn plan_replica_rebuild_abort(
             datadir,
         };
         steps.push(Step::new(
-            format!("delete the copy of {pod}"),
+            StepId::DeleteCopy(rebuild.ordinal),
             format!("delete the copy beside the data of {pod}"),
             action,
         ));
@@ -613,7 +620,7 @@ fn plan_replica_rebuild_abort(
         steps.push(start_replica_step(
             snapshot,
             rebuild,
-            "again, on its old data",
+            (" again, on its old data", ""),
         ));
     }
 

@@ -47,8 +47,8 @@ fn next_plan(snapshot: &Snapshot, operation: &NewOperation) -> Result<Plan, Stri
     }
 }
 
-fn step_ids(plan: &Plan) -> Vec<&str> {
-    plan.steps.iter().map(|step| step.id.as_str()).collect()
+fn step_ids(plan: &Plan) -> Vec<String> {
+    plan.steps.iter().map(|step| step.id.to_string()).collect()
 }
 
 /// The operator must not work on the replica at the same time.

@@ -14,7 +14,7 @@ use crate::decide::operation::plan::action_results::{ActionResults, PreRestoreDu
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::undo::plan_revert;
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
 use crate::decide::restore::job::{RestoreInputs, RestoreJob, StagingObstacle};
@@ -145,9 +145,9 @@ impl InPlaceRestore {
     ) -> Step {
         let file = self.pre_restore_dump_path.clone();
         let exceptions = self.loss_of_revert();
-        let description = format!(
-            "load {file} on {}: the databases as they were before{exceptions}",
-            snapshot.pod_name(ordinal)
+        let description = (
+            format!("load {file} on {}", snapshot.pod_name(ordinal)),
+            format!(": the databases as they were before{exceptions}"),
         );
         let added = self
             .databases
@@ -161,7 +161,7 @@ impl InPlaceRestore {
             databases: saved.databases.clone(),
             databases_to_drop: added.cloned().collect(),
         };
-        Step::new("load what was saved", description, action)
+        Step::new(StepId::LoadSavedData, description, action)
     }
 
     /// What the databases had, and the saved file lacks.
@@ -234,7 +234,7 @@ impl InPlaceRestore {
                 self.format_database_names()
             );
             Step::new(
-                "save later writes",
+                StepId::SaveLaterWrites,
                 description,
                 Action::DumpDatabases {
                     ordinal: target,
@@ -454,7 +454,7 @@ fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Res
         let file = restore.pre_restore_dump_path.clone();
         let description = format!("save {names}, as they are now, to {file}");
         steps.push(Step::new(
-            "save the databases",
+            StepId::SaveDatabases,
             description,
             Action::DumpDatabases {
                 ordinal: target,
@@ -484,7 +484,7 @@ fn decide_in_place_restore(snapshot: &Snapshot, restore: &InPlaceRestore) -> Res
     let dump_file_info = Some(restore.dump_file_info.clone());
     let databases = restore.databases.clone();
     steps.push(Step::new(
-        "load the backup",
+        StepId::LoadBackup,
         description,
         Action::LoadDump {
             ordinal: target,
@@ -615,9 +615,12 @@ fn block_writes_step(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<St
         .collect();
     let pods = join_pod_names(snapshot, &ordinals)?;
 
-    let description = format!("make {pods} read-only, so that no write is lost");
+    let description = (
+        format!("make {pods} read-only"),
+        ", so that no write is lost",
+    );
     Some(Step::new(
-        "close for writes",
+        StepId::BlockWrites,
         description,
         Action::SetReadOnly {
             ordinals,
@@ -633,7 +636,7 @@ fn allow_writes_step(snapshot: &Snapshot, ordinals: impl Iterator<Item = Ordinal
         join_pod_names(snapshot, &ordinals)?
     );
     Some(Step::new(
-        "open for writes",
+        StepId::AllowWrites,
         description,
         Action::SetReadOnly {
             ordinals,

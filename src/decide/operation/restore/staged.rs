@@ -10,7 +10,7 @@ use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepResult};
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId, StepText};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::model::cluster::snapshot::Snapshot;
@@ -205,43 +205,55 @@ impl StagedRestore {
         })
     }
 
-    fn step_id_and_description(&self, step: RestoreStep, pod: &str) -> (&'static str, String) {
+    fn step_id_and_description(&self, step: RestoreStep, pod: &str) -> (StepId, StepText) {
         let names = self.job.scope.format_target_database_names();
         let file = self.output_file_for_step(step);
         match step {
             RestoreStep::LoadIntoStaging => (
-                "stage the backup",
+                StepId::StageBackup,
                 format!(
                     "load {} into staging databases on {pod}",
                     self.backup_display_name
-                ),
+                )
+                .into(),
             ),
             RestoreStep::SwapTables => (
-                "swap the tables",
-                format!("swap the staged tables into {names}"),
+                StepId::SwapTables,
+                format!("swap the staged tables into {names}").into(),
             ),
             RestoreStep::SaveReplacedTables => (
-                "save what was replaced",
-                format!("save what was replaced to {file}"),
+                StepId::SaveReplacedTables,
+                format!("save what was replaced to {file}").into(),
             ),
             RestoreStep::AppendRows if self.job.copies_system_tables => (
-                "add rows",
-                "add missing accounts and routines, and the rows for tables that stay".to_owned(),
+                StepId::AppendRows,
+                (
+                    "add missing accounts and routines",
+                    ", and the rows for tables that stay",
+                )
+                    .into(),
             ),
-            RestoreStep::AppendRows => ("add rows", "add the rows for tables that stay".to_owned()),
+            RestoreStep::AppendRows => (
+                StepId::AppendRows,
+                "add the rows for tables that stay".into(),
+            ),
             RestoreStep::DropStagingAfterSuccess => {
-                ("finish", "drop the staging databases".to_owned())
+                (StepId::DropStaging, "drop the staging databases".into())
             }
             RestoreStep::SwapTablesBack => (
-                "swap back",
-                format!("swap the former tables back into {names}"),
+                StepId::SwapTablesBack,
+                format!("swap the former tables back into {names}").into(),
             ),
             RestoreStep::SaveRevertedTables => (
-                "save what was restored",
-                format!("save the restored tables, with later writes, to {file}"),
+                StepId::SaveRevertedTables,
+                (
+                    "save the restored tables",
+                    format!(", with later writes, to {file}"),
+                )
+                    .into(),
             ),
             RestoreStep::DropStagingAfterAbort => {
-                ("discard", "drop the staging databases".to_owned())
+                (StepId::DiscardStaging, "drop the staging databases".into())
             }
         }
     }

@@ -64,7 +64,11 @@ fn begin_test_restore(snapshot: &Snapshot, file: &str, version: &str) -> NewOper
 
 fn next_step_ids(restore: &NewOperation, snapshot: &Snapshot) -> Vec<String> {
     match restore.decide_next(snapshot).unwrap() {
-        Decision::Proceed(plan) => plan.steps.into_iter().map(|step| step.id).collect(),
+        Decision::Proceed(plan) => plan
+            .steps
+            .into_iter()
+            .map(|step| step.id.to_string())
+            .collect(),
         _ => Vec::new(),
     }
 }
@@ -352,6 +356,7 @@ fn an_abort_after_the_load_first_saves_what_clients_have_written_since() {
     assert!(
         plan.steps[2]
             .description
+            .full
             .ends_with("this loses the history of shop.t")
     );
 }

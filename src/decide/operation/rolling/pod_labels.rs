@@ -14,7 +14,7 @@ use crate::model::names::Ordinal;
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::POD_STARTUP_TIMEOUT;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::operation::plan::{Decision, Step, StepId};
 
 type LabelMap = BTreeMap<String, String>;
 
@@ -194,7 +194,7 @@ fn add_labels_step(snapshot: &Snapshot, ordinal: Ordinal, labels: LabelMap) -> O
         format_labels(&labels)
     );
     let step = Step::new(
-        format!("label {pod}"),
+        StepId::Label(ordinal),
         description,
         Action::AddPodLabels { ordinal, labels },
     );

@@ -9,7 +9,7 @@ use crate::decide::operation::checks::gates::wait_for_controller;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::operation::plan::{Decision, Step, StepId};
 use crate::model::cluster::snapshot::Snapshot;
 
 /// Adds to a decision the last step, which gives a Deployment its own strategy back. While its
@@ -42,7 +42,7 @@ pub(super) fn decide_around_recreation(
         |strategy| Step {
             skips_confirmation: true,
             ..Step::new(
-                "restore the strategy",
+                StepId::RestoreStrategy,
                 "set the strategy back to RollingUpdate",
                 Action::SetDeploymentStrategy { strategy },
             )

@@ -39,7 +39,7 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
 
 /// The state of a rolling restart, as the journal stores it. Holds only what cannot be read from
@@ -578,11 +578,11 @@ fn restart_pod_step(
         ExpectedTopology::UnknownWithServerDown { .. } => "until its server responds again",
     };
 
-    let id = format!("restart {pod}");
+    let id = StepId::Restart(ordinal);
     if !snapshot.workload_of(ordinal).is_stateful_set() {
-        let description = format!(
-            "replace {pod}{}, and wait {wait_condition}",
-            strategy_clause(snapshot)
+        let description = (
+            format!("replace {pod}"),
+            format!("{}, and wait {wait_condition}", strategy_clause(snapshot)),
         );
         return Step::new(id, description, Action::RecreatePod);
     }
@@ -599,7 +599,8 @@ fn restart_pod_step(
         None => None,
     };
     if let Some(reason) = reason_to_delete {
-        let description = format!("delete {pod}, {reason}, and wait {wait_condition}");
+        let detail = format!(", {reason}, and wait {wait_condition}");
+        let description = (format!("delete {pod}"), detail);
         return Step::new(
             id,
             description,
@@ -610,7 +611,10 @@ fn restart_pod_step(
     }
     Step::new(
         id,
-        format!("evict {pod}, and wait {wait_condition}"),
+        (
+            format!("evict {pod}"),
+            format!(", and wait {wait_condition}"),
+        ),
         Action::EvictPod { ordinal },
     )
 }

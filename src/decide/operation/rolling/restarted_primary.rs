@@ -13,7 +13,7 @@ use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::{ExpectedTopology, POD_STARTUP_TIMEOUT};
 use crate::decide::operation::checks::writable_replicas::is_competing_writer;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::operation::plan::{Decision, Step, StepId};
 
 /// The server that was writable when a restart or upgrade began, and must be writable again after
 /// its pod is replaced.
@@ -45,7 +45,7 @@ impl RestartedPrimary {
     pub fn forecast_make_writable_step(self, snapshot: &Snapshot) -> Step {
         let pod = snapshot.pod_name(self.0);
         let step = Step::new(
-            format!("open {pod}"),
+            StepId::MakeWritable(self.0),
             format!("make {pod} writable again if it starts read-only"),
             Action::MakeWritable { ordinal: self.0 },
         );
@@ -67,7 +67,11 @@ impl RestartedPrimary {
         if self.replicates_from_own_replica(snapshot) {
             let pod = snapshot.pod_name(self.0);
             return Some(Step {
-                description: format!("end the replication of {pod}, and make it writable again"),
+                description: (
+                    format!("end the replication of {pod}"),
+                    ", and make it writable again",
+                )
+                    .into(),
                 action: Action::PromoteReplica {
                     ordinal: self.0,
                     semi_sync_to_apply: None,

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::decide::operation::checks::writable_replicas::starts_writable;
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
+use crate::decide::operation::plan::{Step, StepId};
 use crate::decide::operation::primary_move::broken_replica::{
     broken_replica_refusal, start_hook_warning,
 };
@@ -123,8 +123,11 @@ impl WritableReplicas {
         let pod = snapshot.pod_name(ordinal);
         (is_still_replica && !stays_writable).then(|| {
             Step::new(
-                format!("close {pod}"),
-                format!("make {pod} read-only: it is a replica, but has started writable"),
+                StepId::MakeReadOnly(ordinal),
+                (
+                    format!("make {pod} read-only"),
+                    ": it is a replica, but has started writable",
+                ),
                 Action::MakeReadOnly { ordinal },
             )
         })

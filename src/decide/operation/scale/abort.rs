@@ -11,9 +11,9 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
 };
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::undo::{
-    describe_ordinal_range, range_changes_to_revert, step_to_restore_retention_policy,
+    range_changes_to_revert, step_to_restore_retention_policy,
 };
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
@@ -177,19 +177,19 @@ fn revert_range_step(
         } else {
             "is Synced"
         };
-        format!(
-            "start {} again, and wait until it {until}",
-            snapshot.pod_name(to.nth(to.replicas - 1))
+        (
+            format!("start {} again", snapshot.pod_name(to.nth(to.replicas - 1))),
+            format!(", and wait until it {until}"),
         )
     } else {
-        format!(
-            "stop {} again, and wait until the others agree that it has left",
-            snapshot.pod_name(to.next_above())
+        (
+            format!("stop {} again", snapshot.pod_name(to.next_above())),
+            ", and wait until the others agree that it has left".to_owned(),
         )
     };
 
     Step::new(
-        format!("back to {}", describe_ordinal_range(to)),
+        StepId::RevertRange(to.replicas, to.start()),
         description,
         Action::SetOrdinalRange { from, to },
     )

@@ -12,10 +12,10 @@ use uuid::Uuid;
 use crate::decide::galera::bootstrap_election::{
     BootstrapEligibility, Disqualification, ElectionCandidate, ReportedPosition,
 };
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, PlanningBlocker};
+use crate::decide::operation::plan::{Step, StepId};
 use crate::decide::recover::elect_among_stopped_members;
 use crate::decide::refusal::Refusal;
 use crate::decide::refusal::loss_token::DataLossToken;
@@ -487,10 +487,13 @@ fn read_volumes_steps(
     memo: &Memo,
     claims: &BTreeMap<Ordinal, Vec<&Claim>>,
 ) -> Vec<Step> {
-    let recover_description = "recover positions that the files do not contain, with `mariadbd --wsrep-recover` in helper pods";
+    let recover_description = (
+        "recover positions that the files do not contain",
+        ", with `mariadbd --wsrep-recover` in helper pods",
+    );
     let recover_step = |datadirs| {
         Step::new(
-            "recover positions",
+            StepId::RecoverPositions,
             recover_description,
             Action::RecoverPositions { datadirs },
         )
@@ -508,11 +511,12 @@ fn read_volumes_steps(
         .collect();
     if !unread.is_empty() {
         let pods = format_pod_names(snapshot, unread.iter().copied());
-        let description = format!(
-            "read the state files on the volumes of {pods} with helper pods that mount them read-only"
+        let description = (
+            format!("read the state files on the volumes of {pods}"),
+            " with helper pods that mount them read-only",
         );
         let read = Step::new(
-            "read the state files",
+            StepId::ReadStateFiles,
             description,
             Action::ReadDataDirectories { ordinals: unread },
         );
@@ -553,15 +557,15 @@ fn read_volumes_steps(
 }
 
 pub(super) fn delete_claim_step(claim: &Claim) -> Step {
-    let description = format!(
-        "delete PVC {}: its data is lost unless the reclaim policy of its volume is Retain",
-        claim.name
+    let description = (
+        format!("delete PVC {}", claim.name),
+        ": its data is lost unless the reclaim policy of its volume is Retain",
     );
     let action = Action::DeletePvc {
         name: claim.name.clone(),
         uid: claim.uid.clone(),
     };
-    Step::new(format!("delete {}", claim.name), description, action).into_irreversible()
+    Step::new(StepId::Delete(claim.name.clone()), description, action).into_irreversible()
 }
 
 /// The `--accept-data-loss` value for a volume that may hold data that the running members lack.

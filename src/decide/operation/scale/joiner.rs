@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::decide::galera::component::verify_member_synced;
 use crate::decide::operation::checks::gates::should_delete_pod;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::{StartedStep, Step};
+use crate::decide::operation::plan::{StartedStep, Step, StepId};
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::member_lookup::galera_state_of;
 use crate::model::cluster::snapshot::Snapshot;
@@ -55,12 +55,15 @@ pub fn steps_before_removing_joiner(
     let former_weight = quorum_weight(snapshot, ordinal)?;
     let weight = former_weight + quorum.total_weight();
     let pod = snapshot.pod_name(ordinal);
-    let description = format!(
-        "set pc.weight of {pod} to {weight}: otherwise it would lose the quorum when {} is stopped during its SST",
-        snapshot.pod_name(joiner)
+    let description = (
+        format!("set pc.weight of {pod} to {weight}"),
+        format!(
+            ": otherwise it would lose the quorum when {} is stopped during its SST",
+            snapshot.pod_name(joiner)
+        ),
     );
     let step = Step::new(
-        format!("raise the weight of {pod}"),
+        StepId::RaiseWeight(ordinal),
         description,
         Action::SetQuorumWeight { ordinal, weight },
     );
@@ -88,9 +91,9 @@ pub fn delete_joiner_pod_step(
 
     let pod = snapshot.pod_name(joiner);
     should_delete.then(|| {
-        let description = format!("delete the pod {pod}: its SST is cancelled");
+        let description = (format!("delete the pod {pod}"), ": its SST is cancelled");
         Step::new(
-            format!("delete {pod}"),
+            StepId::Delete(joiner.name()),
             description,
             Action::DeletePods {
                 ordinals: vec![joiner],
@@ -115,7 +118,7 @@ pub fn restore_quorum_weight_step(
         let pod = snapshot.pod_name(*ordinal);
         (quorum_weight(snapshot, *ordinal) == Some(*weight)).then(|| {
             Step::new(
-                format!("restore the weight of {pod}"),
+                StepId::RestoreWeight(*ordinal),
                 format!("restore pc.weight of {pod}"),
                 undo.clone(),
             )

@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::manager::mariadb_object;
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, PlanningBlocker};
+use crate::decide::operation::plan::{Step, StepId};
 use crate::decide::refusal::Refusal;
 use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::rules::volumes as rules;
@@ -211,11 +211,12 @@ pub fn plan_replica_volumes(
         }
         volume_plan.losses = losses;
     } else {
-        let description = format!(
-            "read the files on the volumes of {pods} with helper pods that mount them read-only"
+        let description = (
+            format!("read the files on the volumes of {pods}"),
+            " with helper pods that mount them read-only",
         );
         volume_plan.steps.push(Step::new(
-            "read the state files",
+            StepId::ReadStateFiles,
             description,
             Action::ReadDataDirectories { ordinals: unread },
         ));

@@ -7,7 +7,7 @@ use crate::decide::manager::mariadb_object;
 use crate::decide::operation::checks::gates::reasons_against_stop;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::volumes::logs::BinlogHistory;
@@ -181,8 +181,8 @@ fn remove_member_step(
     };
 
     Step::change_ordinal_range(
-        format!("stop {pod}"),
-        format!("stop {pod}{until}"),
+        StepId::Stop(current.nth(remaining)),
+        (format!("stop {pod}"), until),
         current.with_replicas(remaining + 1),
         current.with_replicas(remaining),
     )

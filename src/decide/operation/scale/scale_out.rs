@@ -7,7 +7,7 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision,
 };
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::member_lookup::galera_state_of;
 use crate::model::cluster::snapshot::Snapshot;
@@ -57,9 +57,12 @@ pub fn decide_scale_out(
 
     for replicas in current.replicas..scale.desired_replicas {
         let pod = snapshot.pod_name(current.nth(replicas));
-        let description = format!("start {pod}, and wait until it is Synced with the others");
-        steps.push(Step::change_ordinal_range(
+        let description = (
             format!("start {pod}"),
+            ", and wait until it is Synced with the others",
+        );
+        steps.push(Step::change_ordinal_range(
+            StepId::Start(vec![current.nth(replicas)]),
             description,
             current.with_replicas(replicas),
             current.with_replicas(replicas + 1),
@@ -142,10 +145,12 @@ pub fn stop_split_brain_member_step(
 
     (is_primary_alone && are_others_primary).then(|| {
         let pod = snapshot.pod_name(newest);
-        let description =
-            format!("stop {pod} again: it bootstrapped a second cluster instead of joining");
+        let description = (
+            format!("stop {pod} again"),
+            ": it bootstrapped a second cluster instead of joining",
+        );
         let step = Step::change_ordinal_range(
-            format!("stop the second cluster in {pod}"),
+            StepId::StopSecondCluster(newest),
             description,
             current,
             current.with_replicas(current.replicas - 1),

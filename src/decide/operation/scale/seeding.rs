@@ -11,7 +11,7 @@ use crate::decide::operation::checks::expected_topology::{
 };
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 use crate::decide::operation::scale::seed_donor::choose_seed_donor;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
@@ -234,7 +234,7 @@ fn add_replica_steps(
     if !are_claims_created {
         let description = format!("create the PVCs of {pod}, as large as those of {source}");
         steps.push(Step::new(
-            format!("make the volume of {pod}"),
+            StepId::CreatePvcs(ordinal),
             description,
             Action::CreatePvcs {
                 ordinal,
@@ -249,15 +249,16 @@ fn add_replica_steps(
         } else {
             " and the replication settings"
         };
-        let description = format!(
-            "copy the data{settings} of {source} to {pod} with mariadb-backup, from pod to pod"
+        let description = (
+            format!("copy the data{settings} of {source} to {pod}"),
+            " with mariadb-backup, from pod to pod",
         );
         let action = Action::SeedVolume {
             ordinal,
             donor,
             datadir: datadir.to_owned(),
         };
-        steps.push(Step::new(format!("seed {pod}"), description, action));
+        steps.push(Step::new(StepId::Seed(ordinal), description, action));
     }
 
     steps.push(start_new_replica_step(snapshot, seeding, current, ""));
@@ -275,11 +276,12 @@ fn start_new_replica_step(
         || "the primary".to_owned(),
         |primary| snapshot.pod_name(primary),
     );
-    let description = format!(
-        "start {pod}{detail}, and wait until it replicates from {primary} and has caught up"
+    let description = (
+        format!("start {pod}{detail}"),
+        format!(", and wait until it replicates from {primary} and has caught up"),
     );
     Step::change_ordinal_range(
-        format!("start {pod}"),
+        StepId::Start(vec![current.next_above()]),
         description,
         current,
         current.with_replicas(current.replicas + 1),
@@ -337,13 +339,14 @@ pub fn decide_if_new_replica_misconfigured(
         && !replica.channels.is_empty()
         && seeding.topology.primary() != Some(newest);
     is_writable_replica.then(|| {
-        let description = format!(
-            "make {name} read-only: it is a replica, but its configuration does not set read_only"
+        let description = (
+            format!("make {name} read-only"),
+            ": it is a replica, but its configuration does not set read_only",
         );
         let step = Step {
             skips_confirmation: true,
             ..Step::new(
-                format!("close {name}"),
+                StepId::MakeReadOnly(newest),
                 description,
                 Action::MakeReadOnly { ordinal: newest },
             )
@@ -430,15 +433,15 @@ pub fn delete_unused_claims_steps(snapshot: &Snapshot, scale: &ScaleProcedure) -
                 && never_started(&claim.name)
         })
         .map(|claim| {
-            let description = format!(
-                "delete PVC {}, which was created for a replica that never started",
-                claim.name
+            let description = (
+                format!("delete PVC {}", claim.name),
+                ", which was created for a replica that never started",
             );
             let action = Action::DeletePvc {
                 name: claim.name.clone(),
                 uid: claim.uid.clone(),
             };
-            Step::new(format!("delete {}", claim.name), description, action)
+            Step::new(StepId::Delete(claim.name.clone()), description, action)
         })
         .collect()
 }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Step, StepId};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
@@ -37,11 +37,13 @@ pub fn with_pvc_retention_steps(snapshot: &Snapshot, memo: &Memo, steps: Vec<Ste
         all_steps.push(retain_volumes_step());
     }
     if !is_policy_delete || !steps.is_empty() {
-        let description =
-            "set whenScaled back to Delete: the volumes of pods that are already gone stay";
+        let description = (
+            "set whenScaled back to Delete",
+            ": the volumes of pods that are already gone stay",
+        );
         all_steps.extend(steps);
         all_steps.push(Step::new(
-            "restore whenScaled",
+            StepId::RestoreRetention,
             description,
             Action::SetPvcRetentionWhenScaled { deletes_pvcs: true },
         ));
@@ -51,10 +53,12 @@ pub fn with_pvc_retention_steps(snapshot: &Snapshot, memo: &Memo, steps: Vec<Ste
 }
 
 pub fn retain_volumes_step() -> Step {
-    let description =
-        "set whenScaled to Retain: otherwise Kubernetes would delete the volumes of removed pods";
+    let description = (
+        "set whenScaled to Retain",
+        ": otherwise Kubernetes would delete the volumes of removed pods",
+    );
     let step = Step::new(
-        "keep the volumes",
+        StepId::RetainVolumes,
         description,
         Action::SetPvcRetentionWhenScaled {
             deletes_pvcs: false,

@@ -2,8 +2,8 @@
 //! after a failover, or a replica that still replicates from another server. The primary stays
 //! where it is.
 
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
+use crate::decide::operation::plan::{Step, StepId};
 use crate::decide::operation::primary_move::broken_replica::fatal_replication_error;
 use crate::decide::operation::primary_move::{
     PrimaryMoveWaitReason, ReplicationProgress, replication_progress, why_cannot_attach,
@@ -164,8 +164,11 @@ pub(super) fn demotion_step(snapshot: &Snapshot, ordinal: Ordinal, primary: Ordi
     let pod = snapshot.pod_name(ordinal);
     let primary = snapshot.pod_name(primary);
     Step::new(
-        format!("close {pod}"),
-        format!("make {pod} read-only: {primary} is the primary"),
+        StepId::MakeReadOnly(ordinal),
+        (
+            format!("make {pod} read-only"),
+            format!(": {primary} is the primary"),
+        ),
         Action::MakeReadOnly { ordinal },
     )
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 use crate::decide::operation::primary_move::routing;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::replication::primary_services::{primary_label, single_pod_services};
@@ -136,7 +136,7 @@ fn decide_repointing_services(
     let new = snapshot.pod_name(to);
     let service_names = services.join(" and ");
     let step = Step::new(
-        format!("lead clients to {new}"),
+        StepId::RepointServices(to),
         format!("point Service {service_names} to {new}"),
         Action::RepointServices {
             services,
@@ -182,7 +182,7 @@ pub fn with_drain_step(
         ordinal: switchover.from,
         timeout_seconds: drain.timeout_seconds,
     };
-    let step = Step::new(format!("drain {pod}"), description, action);
+    let step = Step::new(StepId::Drain(switchover.from), description, action);
 
     match decision {
         Decision::Done => Decision::Proceed(Plan {

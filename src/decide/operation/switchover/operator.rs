@@ -10,7 +10,7 @@ use crate::decide::manager::conditions::operator_busy_reasons;
 use crate::decide::manager::max_scale;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 use crate::decide::operation::switchover::refusals::primary_changed_by_other_client_refusal;
 use crate::decide::operation::switchover::{Switchover, topology_with_primary};
 use crate::decide::refusal::Refusal;
@@ -82,16 +82,20 @@ pub fn decide_operator_switchover(snapshot: &Snapshot, switchover: &Switchover) 
     let from = snapshot.pod_name(switchover.from);
     let to = snapshot.pod_name(switchover.to);
     if !switchover.is_promotion_done_or_requested {
-        let description = format!(
-            "let mariadb-operator make {to} the primary instead of {from}, and wait until all others replicate from it"
+        let description = (
+            format!("let mariadb-operator make {to} the primary instead of {from}"),
+            ", and wait until all others replicate from it",
         );
         let description = if view.spec.mode == ClusterMode::Galera {
-            format!("let mariadb-operator point its Services to {to}")
+            (
+                format!("let mariadb-operator point its Services to {to}"),
+                "",
+            )
         } else {
             description
         };
         let steps = vec![Step::new(
-            format!("make {to} the primary"),
+            StepId::RequestPrimary(switchover.to),
             description,
             Action::RequestOperatorSwitchover { to: switchover.to },
         )];
@@ -174,8 +178,17 @@ pub fn cancel_operator_switchover_step(
         && view.status.current_primary_index == Some(switchover.from);
     is_under_way.then(|| {
         let pod = snapshot.pod_name(switchover.from);
-        let description = format!("tell mariadb-operator to keep {pod} as the primary: the operator makes it writable again");
-        Step::new(format!("keep {pod} the primary"), description, Action::RequestOperatorSwitchover { to: switchover.from })
+        let description = (
+            format!("tell mariadb-operator to keep {pod} as the primary"),
+            ": the operator makes it writable again",
+        );
+        Step::new(
+            StepId::KeepPrimary(switchover.from),
+            description,
+            Action::RequestOperatorSwitchover {
+                to: switchover.from,
+            },
+        )
     })
 }
 

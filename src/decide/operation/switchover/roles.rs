@@ -6,7 +6,7 @@ use crate::decide::manager;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 use crate::decide::operation::primary_move::broken_replica::describe_broken_replica;
 use crate::decide::operation::primary_move::routing::ensure_endpoints_updated;
 use crate::decide::operation::primary_move::{
@@ -202,20 +202,21 @@ fn make_writable_step(snapshot: &Snapshot, switchover: &Switchover) -> Option<St
         } else {
             ""
         };
-        let description = format!(
-            "make {pod} writable{source_clause}, and record in the journal that it is the primary"
+        let description = (
+            format!("make {pod} writable{source_clause}"),
+            ", and record in the journal that it is the primary",
         );
         let action = Action::PromoteReplica {
             ordinal,
             semi_sync_to_apply: None,
         };
-        return Some(Step::new(format!("promote {pod}"), description, action).into_irreversible());
+        return Some(Step::new(StepId::Promote(ordinal), description, action).into_irreversible());
     }
 
     is_read_only.then(|| {
         Step::new(
-            format!("open {pod}"),
-            format!("make {pod} writable: it is the primary"),
+            StepId::MakeWritable(ordinal),
+            (format!("make {pod} writable"), ": it is the primary"),
             Action::MakeWritable { ordinal },
         )
     })

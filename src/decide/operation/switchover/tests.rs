@@ -57,7 +57,11 @@ fn why_not_begun(snapshot: &Snapshot, request: SwitchoverRequest) -> String {
 
 fn next_step_ids(snapshot: &Snapshot, operation: &NewOperation) -> Vec<String> {
     match operation.decide_next(snapshot).unwrap() {
-        Decision::Proceed(plan) => plan.steps.into_iter().map(|step| step.id).collect(),
+        Decision::Proceed(plan) => plan
+            .steps
+            .into_iter()
+            .map(|step| step.id.to_string())
+            .collect(),
         Decision::Done => Vec::new(),
         other => panic!("{other:?}"),
     }

@@ -28,7 +28,7 @@ use crate::model::kubernetes::disruption::DisruptionBudget;
 fn plan_with_ids(ids: &[&str]) -> Plan {
     let steps = ids
         .iter()
-        .map(|id| Step::new(*id, *id, Action::RemoveStopRecord))
+        .map(|id| Step::new(id.to_string().into(), *id, Action::RemoveStopRecord))
         .collect();
     Plan {
         steps,
@@ -86,7 +86,7 @@ fn a_healthy_cluster_stops_from_the_highest_ordinal_down() {
     let Ok(Decision::Proceed(plan)) = operation.decide_next(&snapshot) else {
         panic!("no plan")
     };
-    let ids: Vec<&str> = plan.steps.iter().map(|step| step.id.as_str()).collect();
+    let ids: Vec<String> = plan.steps.iter().map(|step| step.id.to_string()).collect();
     let expected = [
         "try the start",
         "stop db-2",
@@ -99,11 +99,11 @@ fn a_healthy_cluster_stops_from_the_highest_ordinal_down() {
     ];
     assert_eq!(ids, expected);
 
-    let irreversible_ids: Vec<&str> = plan
+    let irreversible_ids: Vec<String> = plan
         .steps
         .iter()
         .filter(|step| step.is_irreversible)
-        .map(|step| step.id.as_str())
+        .map(|step| step.id.to_string())
         .collect();
     assert_eq!(irreversible_ids, ["stop db-0"]);
 }
@@ -295,10 +295,10 @@ fn a_restart_deletes_the_pods_that_a_budget_would_never_let_it_evict() {
     let Ok(Decision::Proceed(plan)) = operation.decide_next(&snapshot) else {
         panic!("no plan")
     };
-    let descriptions = plan.steps.iter().map(|step| &step.description);
+    let descriptions = plan.steps.iter().map(|step| &step.description.full);
     let verbs: Vec<&str> = descriptions
         .filter_map(|text| text.split(' ').next())
         .collect();
     assert_eq!(verbs, ["delete", "evict", "evict"]);
-    assert!(plan.steps[0].description.contains("of-db-2"));
+    assert!(plan.steps[0].description.full.contains("of-db-2"));
 }

@@ -96,8 +96,8 @@ fn expect_refusal(snapshot: &Snapshot, recovery: &NewOperation) -> Refusal {
     }
 }
 
-fn step_ids(plan: &Plan) -> Vec<&str> {
-    plan.steps.iter().map(|step| step.id.as_str()).collect()
+fn step_ids(plan: &Plan) -> Vec<String> {
+    plan.steps.iter().map(|step| step.id.to_string()).collect()
 }
 
 fn suggested_commands_text(refusal: &Refusal) -> String {
@@ -165,13 +165,13 @@ fn unreadable_data_is_given_up_only_by_its_own_token() {
     let election_plan = expect_plan(&snapshot, &recovery);
     assert_eq!(
         (
-            election_plan.steps[0].id.as_str(),
+            election_plan.steps[0].id.to_string().as_str(),
             &election_plan.possible_data_losses
         ),
         ("elect db-0", &vec![DataLossToken(LOSS_TOKEN.to_owned())])
     );
     assert!(
-        step_ids(&election_plan).contains(&"mark db-2"),
+        step_ids(&election_plan).contains(&"mark db-2".into()),
         "it is confirmed with everything else: {:?}",
         step_ids(&election_plan)
     );
@@ -254,10 +254,10 @@ fn an_unreadable_member_is_invalidated_before_it_starts() {
             panic!("known")
         };
         claims.retain(|claim| claim.name != "data-db-2");
-        assert!(!step_ids(&expect_plan(&snapshot, &recovery)).contains(&"mark db-2"));
+        assert!(!step_ids(&expect_plan(&snapshot, &recovery)).contains(&"mark db-2".into()));
 
         // An unknown PVC may still exist.
         snapshot.objects.claims = Fact::Unknown(Why::NotRequested);
-        assert!(step_ids(&expect_plan(&snapshot, &recovery)).contains(&"mark db-2"));
+        assert!(step_ids(&expect_plan(&snapshot, &recovery)).contains(&"mark db-2".into()));
     }
 }

@@ -29,7 +29,7 @@ impl OperationMessages<'_> {
         let started_steps = operation
             .started_steps
             .iter()
-            .map(|step| step.id.clone())
+            .map(|step| step.id.to_string())
             .collect();
         let can_abort = operation.can_abort() && !operation.is_aborting;
         let name = &self.target.name;
@@ -70,7 +70,7 @@ impl OperationMessages<'_> {
                     .fold(done, OperationReport::with_note)
             }
             OperationEnd::Stopped { after_step } => {
-                let step = after_step.as_deref().map(|id| operation.describe_step(id));
+                let step = after_step.as_ref().map(|id| operation.describe_step(id));
                 let after = step.map_or_else(
                     || "before the first step".to_owned(),
                     |step| format!("after the step \"{step}\""),
@@ -111,7 +111,7 @@ impl OperationMessages<'_> {
                 let reasons = plan
                     .steps
                     .iter()
-                    .map(|step| format!("remaining step: {}", step.description));
+                    .map(|step| format!("remaining step: {}", step.description.full));
                 let summary = format!(
                     "{name} has changed: the remaining steps are not those that were confirmed"
                 );

@@ -74,7 +74,7 @@ fn the_operation_pauses_only_once() {
             == Action::PauseForDataCheck {
                 ordinal: Ordinal::new(1)
             }
-            && step.description.contains("db-1-bootstrap alone"),
+            && step.description.full.contains("db-1-bootstrap alone"),
         "{step:?}"
     );
 

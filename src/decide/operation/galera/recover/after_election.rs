@@ -15,7 +15,7 @@ use crate::decide::operation::galera::progress::{BootstrapChoice, BootstrapProgr
 use crate::decide::operation::galera::trial_start;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 use crate::decide::recover::{plan_grastate_changes, possibly_diverged_members};
 use crate::decide::refusal::loss_token::DataLossToken;
 use crate::model::cluster::snapshot::Snapshot;
@@ -62,12 +62,17 @@ pub(super) fn plan_bootstrap_of_chosen_member(
             Err(refusal) => return Decision::Refuse(refusal),
         };
 
-    let description = format!(
-        "use {} as the bootstrap node: you chose it, and {}",
-        snapshot.pod_name(choice.ordinal),
-        describe_positions(snapshot, choice.ordinal, &election)
+    let description = (
+        format!(
+            "use {} as the bootstrap node",
+            snapshot.pod_name(choice.ordinal)
+        ),
+        format!(
+            ": you chose it, and {}",
+            describe_positions(snapshot, choice.ordinal, &election)
+        ),
     );
-    let mut steps = vec![record_election_step(snapshot, bootstrap_node, description)];
+    let mut steps = vec![record_election_step(bootstrap_node, description)];
     steps.extend(steps_after_election(
         snapshot,
         memo,
@@ -135,23 +140,20 @@ pub(super) fn plan_bootstrap_of_elected_member(
     }
 
     // The evidence is shown before anything is started (safety A10).
-    let mut description = format!(
-        "use {} as the bootstrap node: {}",
-        snapshot.pod_name(ordinal),
-        describe_positions(snapshot, ordinal, &election)
-    );
+    let summary = format!("use {} as the bootstrap node", snapshot.pod_name(ordinal));
+    let mut evidence = format!(": {}", describe_positions(snapshot, ordinal, &election));
     for (member, seqno) in &outside.assessment.seqnos_of_members_behind {
-        description += &format!("; {member} is at {seqno}");
+        evidence += &format!("; {member} is at {seqno}");
     }
     if outside.assessment.former_members.is_empty() {
-        description += ". No known data is lost";
+        evidence += ". No known data is lost";
     }
 
     let bootstrap_node = BootstrapNode {
         ordinal,
         state_uuid: position.uuid,
     };
-    let mut steps = vec![record_election_step(snapshot, bootstrap_node, description)];
+    let mut steps = vec![record_election_step(bootstrap_node, (summary, evidence))];
     steps.extend(steps_after_election(
         snapshot,
         memo,
@@ -199,12 +201,8 @@ fn losses_of_isolated_members(
     isolated.filter_map(loss_of).collect()
 }
 
-fn record_election_step(
-    snapshot: &Snapshot,
-    bootstrap_node: BootstrapNode,
-    description: String,
-) -> Step {
-    let id = format!("elect {}", snapshot.pod_name(bootstrap_node.ordinal));
+fn record_election_step(bootstrap_node: BootstrapNode, description: (String, String)) -> Step {
+    let id = StepId::Elect(bootstrap_node.ordinal);
     Step::new(
         id,
         description,
@@ -259,26 +257,31 @@ pub(super) fn steps_after_election(
             .and_then(|state| state.seqno)
             .map_or_else(String::new, |seqno| seqno.to_string());
         let description = if ordinal == bootstrap_node.ordinal {
-            format!(
-                "write seqno {seqno} and safe_to_bootstrap 1 into grastate.dat of {pod}: the cluster keeps its state UUID"
+            (
+                format!("write seqno {seqno} and safe_to_bootstrap 1 into grastate.dat of {pod}"),
+                ": the cluster keeps its state UUID",
             )
         } else if seqno.is_empty() && is_behind(ordinal) && !isolated_members.contains(&ordinal) {
-            format!(
-                "remove the position from grastate.dat of {pod}, so that it takes an SST: another member was Primary without the \
-                 bootstrap node, and this one may have been with it"
+            (
+                format!("remove the position from grastate.dat of {pod}"),
+                ", so that it takes an SST: another member was Primary without the bootstrap node, \
+                 and this one may have been with it",
             )
         } else if isolated_members.contains(&ordinal) {
-            format!(
-                "remove the position from grastate.dat of {pod}, so that it takes an SST: it ended alone in a primary component, behind \
-                 the bootstrap node. Rows that only it may have are erased"
+            (
+                format!("remove the position from grastate.dat of {pod}"),
+                ", so that it takes an SST: it ended alone in a primary component, behind the \
+                 bootstrap node. Rows that only it may have are erased",
             )
         } else if seqno.is_empty() {
-            format!(
-                "remove the position from grastate.dat of {pod}, so that it takes an SST: it is ahead of the bootstrap node"
+            (
+                format!("remove the position from grastate.dat of {pod}"),
+                ", so that it takes an SST: it is ahead of the bootstrap node",
             )
         } else {
-            format!(
-                "write seqno {seqno} into grastate.dat of {pod}, so that it can join without an SST"
+            (
+                format!("write seqno {seqno} into grastate.dat of {pod}"),
+                ", so that it can join without an SST",
             )
         };
 
@@ -291,7 +294,7 @@ pub(super) fn steps_after_election(
             change: change.reversed(),
         });
         let step = Step::new(
-            format!("write grastate.dat of {pod}"),
+            StepId::WriteGrastate(ordinal),
             description,
             Action::WriteGrastate {
                 ordinal,

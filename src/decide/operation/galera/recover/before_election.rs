@@ -13,7 +13,7 @@ use crate::decide::operation::galera::{outside_members, trial_start};
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::{Memo, VolumeReadResults};
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 use crate::decide::recover::{RecoveryStrategy, choose_recovery_strategy};
 use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
 use crate::model::cluster::galera::GaleraComponents;
@@ -222,9 +222,12 @@ fn steps_before_election(
         steps.push(Step::set_pvc_retention_to_retain());
     }
     if current_range.replicas > 0 {
-        let description = "set replicas to 0: no member serves clients, and no server may start during the next steps";
+        let description = (
+            "set replicas to 0",
+            ": no member serves clients, and no server may start during the next steps",
+        );
         steps.push(Step::change_ordinal_range(
-            "stop every pod",
+            StepId::StopAll,
             description,
             current_range,
             current_range.with_replicas(0),
@@ -239,9 +242,13 @@ fn steps_before_election(
         .collect();
     if !pods_to_delete.is_empty() {
         // Under OrderedReady the controller stops at the first pod that is not Ready (safety B1).
-        let description = "delete the remaining pods: a server that has not opened its databases gets 1 s, any other its own grace period";
+        let description = (
+            "delete the remaining pods",
+            ": a server that has not opened its databases gets 1 s, any other its own grace \
+             period",
+        );
         steps.push(Step::new(
-            "delete the pods",
+            StepId::DeletePods,
             description,
             Action::DeletePods {
                 ordinals: pods_to_delete,
@@ -286,12 +293,12 @@ fn steps_before_election(
             .keys()
             .map(|ordinal| snapshot.pod_name(*ordinal))
             .collect();
-        let description = format!(
-            "recover the position of {} with `mariadbd --wsrep-recover` in helper pods",
-            names.join(", ")
+        let description = (
+            format!("recover the position of {}", names.join(", ")),
+            " with `mariadbd --wsrep-recover` in helper pods",
         );
         steps.push(Step::new(
-            "recover positions",
+            StepId::RecoverPositions,
             description,
             Action::RecoverPositions { datadirs },
         ));
@@ -303,18 +310,23 @@ fn steps_before_election(
 /// The steps that read the data directories of `ordinals`, and recover their Galera positions if
 /// necessary.
 pub fn steps_to_read_data_directories(ordinals: Vec<Ordinal>) -> [Step; 2] {
-    let read_description =
-        "read the state files of every member with helper pods that mount the volumes read-only";
-    let recover_description = "recover positions that the files do not contain, with `mariadbd --wsrep-recover` in helper pods: InnoDB does its \
-                   crash recovery, as at every start";
+    let read_description = (
+        "read the state files of every member",
+        " with helper pods that mount the volumes read-only",
+    );
+    let recover_description = (
+        "recover positions that the files do not contain",
+        ", with `mariadbd --wsrep-recover` in helper pods: InnoDB does its crash recovery, \
+         as at every start",
+    );
     [
         Step::new(
-            "read the state files",
+            StepId::ReadStateFiles,
             read_description,
             Action::ReadDataDirectories { ordinals },
         ),
         Step::new(
-            "recover positions",
+            StepId::RecoverPositions,
             recover_description,
             Action::RecoverPositions {
                 datadirs: BTreeMap::new(),

@@ -52,7 +52,7 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 
 pub fn begin_recovery(
@@ -379,14 +379,17 @@ fn decide_after_primary_component_returned(
     }
 
     if current_range != memo.original_ordinal_range {
-        let description = format!(
-            "set replicas back to {}: the members have formed a primary component again",
-            memo.original_ordinal_range.replicas
+        let description = (
+            format!(
+                "set replicas back to {}",
+                memo.original_ordinal_range.replicas
+            ),
+            ": the members have formed a primary component again",
         );
         let step = Step {
             skips_confirmation: true,
             ..Step::change_ordinal_range(
-                "let every pod run",
+                StepId::RestoreReplicas,
                 description,
                 current_range,
                 memo.original_ordinal_range,

@@ -6,7 +6,7 @@ use crate::model::names::Ordinal;
 /// The numbers of the steps `begun` of the plan `confirmed`. Each letter is a step.
 fn reported_numbers(last_number: usize, confirmed: &str, begun: &str) -> String {
     let ordinal = Ordinal::new(0);
-    let step = |id: char| Step::new(id, "", Action::MakeReadOnly { ordinal });
+    let step = |id: char| Step::new(id.to_string().into(), "", Action::MakeReadOnly { ordinal });
     let confirmed: Vec<Step> = confirmed.chars().map(step).collect();
 
     let mut counter = StepCounter::after(last_number);

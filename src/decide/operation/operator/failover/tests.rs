@@ -1,6 +1,6 @@
 use super::*;
 use crate::decide::goal::Goal;
-use crate::decide::operation::operator_settings::RESUME_OPERATOR_STEP_ID;
+use crate::decide::operation::plan::StepId;
 use crate::decide::operation::testing::{
     NewOperation, begin_test_operation, default_intent, try_begin_operation,
 };
@@ -53,7 +53,7 @@ fn the_operator_is_suspended_first_and_resumed_when_it_knows_the_new_primary() {
     };
     assert!(matches!(&suspend.action, Action::SetOperatorSettings { to, .. } if to.is_suspended));
     assert_eq!(record.action, Action::RecordOperatorPrimary { ordinal });
-    assert_eq!(resume.id, RESUME_OPERATOR_STEP_ID);
+    assert_eq!(resume.id, StepId::ResumeOperator);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::operator::MariaDbObject;
@@ -125,8 +125,11 @@ fn remove_added_replicas(
                 scale_out_failure_reason: None,
             };
             Step::new(
-                format!("remove {pod} again"),
-                format!("let mariadb-operator remove {pod} again; its volume stays"),
+                StepId::RemoveAgain(current.nth(remaining)),
+                (
+                    format!("let mariadb-operator remove {pod} again"),
+                    "; its volume stays",
+                ),
                 action,
             )
         });

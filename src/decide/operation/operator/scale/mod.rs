@@ -37,7 +37,7 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, PlanningBlocker, SHUTDOWN_TIMEOUT, wait_decision,
 };
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId, StepText};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::operation::scale::ScaleRequest;
 use crate::decide::operation::scale::completion;
@@ -436,13 +436,16 @@ fn cancel_scale_step(
         to: current.replicas,
         scale_out_failure_reason,
     };
-    let description = format!(
-        "cancel the change in mariadb-operator: {} keeps {}",
-        snapshot.target.name,
-        format_member_count(current.replicas)
+    let description = (
+        "cancel the change in mariadb-operator",
+        format!(
+            ": {} keeps {}",
+            snapshot.target.name,
+            format_member_count(current.replicas)
+        ),
     );
     Step::new(
-        format!("settle at {} replicas", current.replicas),
+        StepId::SettleReplicas(current.replicas),
         description,
         action,
     )
@@ -559,9 +562,9 @@ fn delete_backup_claim_step(
         ));
     }
 
-    let description = format!(
-        "delete PVC {}, which is left over from the backup of mariadb-operator",
-        claim.name
+    let description = (
+        format!("delete PVC {}", claim.name),
+        ", which is left over from the backup of mariadb-operator",
     );
     let action = Action::DeletePvc {
         name: claim.name.clone(),
@@ -569,7 +572,7 @@ fn delete_backup_claim_step(
     };
     Ok(Some(Step {
         skips_confirmation: true,
-        ..Step::new(format!("delete {}", claim.name), description, action)
+        ..Step::new(StepId::Delete(claim.name.clone()), description, action)
     }))
 }
 
@@ -589,11 +592,16 @@ fn plan_operator_scale_out(
 
     let steps = (current.replicas..scale.desired_replicas).map(|replicas| {
         let pod = snapshot.pod_name(current.nth(replicas));
-        let description = format!(
-            "let mariadb-operator copy the data for {pod} and start it, and wait until it replicates from the primary, has caught up \
-             and is read-only"
+        let description = (
+            format!("let mariadb-operator copy the data for {pod} and start it"),
+            ", and wait until it replicates from the primary, has caught up and is read-only",
         );
-        set_replicas_step(format!("add {pod}"), description, replicas, replicas + 1)
+        set_replicas_step(
+            StepId::Add(current.nth(replicas)),
+            description,
+            replicas,
+            replicas + 1,
+        )
     });
 
     Ok(Decision::Proceed(Plan {
@@ -639,11 +647,21 @@ fn plan_operator_scale_in(
         return Ok(wait_decision(reasons.join("; "), CONVERGENCE_TIMEOUT));
     }
 
-    let steps = (scale.desired_replicas..current.replicas).rev().map(|remaining| {
-        let pod = snapshot.pod_name(current.nth(remaining));
-        let description = format!("let mariadb-operator remove {pod}, and wait until it is gone and the others are healthy");
-        set_replicas_step(format!("remove {pod}"), description, remaining + 1, remaining)
-    });
+    let steps = (scale.desired_replicas..current.replicas)
+        .rev()
+        .map(|remaining| {
+            let pod = snapshot.pod_name(current.nth(remaining));
+            let description = (
+                format!("let mariadb-operator remove {pod}"),
+                ", and wait until it is gone and the others are healthy",
+            );
+            set_replicas_step(
+                StepId::Remove(current.nth(remaining).name()),
+                description,
+                remaining + 1,
+                remaining,
+            )
+        });
 
     Ok(Decision::Proceed(Plan {
         steps: steps.collect(),
@@ -653,7 +671,7 @@ fn plan_operator_scale_in(
 }
 
 /// A reversible step that changes `spec.replicas` by one.
-fn set_replicas_step(id: String, description: String, from: u32, to: u32) -> Step {
+fn set_replicas_step(id: StepId, description: impl Into<StepText>, from: u32, to: u32) -> Step {
     let undo_action = Some(Action::SetOperatorReplicaCount {
         from: to,
         to: from,

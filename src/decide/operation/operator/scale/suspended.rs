@@ -12,16 +12,14 @@ use crate::decide::manager::mariadb_object;
 use crate::decide::manager::rollout::{is_rolling_out, operator_restarts_outdated_pods};
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::decide::operation::checks::gates::wait_for_controller;
-use crate::decide::operation::operator_settings::{
-    self, OPERATOR_SUSPEND_TIMEOUT, RESUME_OPERATOR_STEP_ID,
-};
+use crate::decide::operation::operator_settings::{self, OPERATOR_SUSPEND_TIMEOUT};
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision,
 };
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 use crate::decide::operation::procedure::Procedure;
 use crate::decide::operation::scale::steps::format_pod_names;
 use crate::decide::operation::scale::{
@@ -120,10 +118,11 @@ pub fn decide_suspended_scale(
         && let Some(step) = plan
             .steps
             .iter_mut()
-            .find(|step| step.id == RESUME_OPERATOR_STEP_ID)
+            .find(|step| step.id == StepId::ResumeOperator)
     {
         step.is_irreversible = true;
         step.description
+            .full
             .extend(restarts_clause(snapshot, view, replicas));
     }
     Ok(decision)
@@ -188,14 +187,14 @@ fn add_operator_steps(snapshot: &Snapshot, view: &MariaDbObject, replicas: u32, 
     if let Some(primary) = primary_to_remove(view, replicas) {
         let to = snapshot.target_workload().ordinal(0);
         let pod = snapshot.pod_name(to);
-        let description = format!(
-            "let mariadb-operator point its Services to {pod}, because {} is removed",
-            snapshot.pod_name(primary)
+        let description = (
+            format!("let mariadb-operator point its Services to {pod}"),
+            format!(", because {} is removed", snapshot.pod_name(primary)),
         );
         let action = Action::RequestOperatorSwitchover { to };
         plan.steps.insert(
             0,
-            Step::new(format!("make {pod} the primary"), description, action),
+            Step::new(StepId::RequestPrimary(to), description, action),
         );
     }
 }
@@ -210,10 +209,10 @@ fn set_replicas_step(view: &MariaDbObject, to: u32) -> Step {
         ""
     };
     Step::new(
-        format!("change spec.replicas from {from} to {to}"),
-        format!(
-            "set spec.replicas of MariaDB {} to {to}{even_clause}",
-            view.name
+        StepId::SetOperatorReplicas(from, to),
+        (
+            format!("set spec.replicas of MariaDB {} to {to}", view.name),
+            even_clause,
         ),
         Action::SetOperatorReplicaCount {
             from,

@@ -122,8 +122,8 @@ fn next_steps(snapshot: &Snapshot, operation: &Operation) -> Result<Vec<Step>, S
     )
 }
 
-fn step_ids(steps: &[Step]) -> Vec<&str> {
-    steps.iter().map(|step| step.id.as_str()).collect()
+fn step_ids(steps: &[Step]) -> Vec<String> {
+    steps.iter().map(|step| step.id.to_string()).collect()
 }
 
 fn scale_state(operation: &mut Operation) -> &mut OperatorScale {
@@ -542,7 +542,7 @@ fn an_aborted_scale_out_is_reverted_completely() {
     assert_eq!(
         (step_ids(&cancel_steps), &cancel_steps[0].action),
         (
-            vec!["settle at 3 replicas"],
+            vec!["settle at 3 replicas".to_owned()],
             &Action::SetOperatorReplicaCount {
                 from: 4,
                 to: 3,

@@ -49,7 +49,7 @@ pub(super) fn remaining_step_ids(
 ) -> Result<Vec<String>, PrimaryMoveWaitReason> {
     primary_move
         .remaining_steps(snapshot)
-        .map(|steps| steps.into_iter().map(|step| step.id).collect())
+        .map(|steps| steps.into_iter().map(|step| step.id.to_string()).collect())
 }
 
 /// Applies the effect of a step to the snapshot.
@@ -461,7 +461,7 @@ fn no_server_is_made_writable_while_another_one_is() {
             .unwrap(),
         primary_move.remaining_steps(&intended_promoted).unwrap(),
     ] {
-        let ids: Vec<&str> = steps.iter().map(|step| step.id.as_str()).collect();
+        let ids: Vec<String> = steps.iter().map(|step| step.id.to_string()).collect();
         assert_eq!(ids, ["follow db-1", "lead clients to db-1", "note db-1"]);
     }
 

@@ -11,7 +11,7 @@ use crate::decide::manager::storage::operator_resize_obstacles;
 use crate::decide::operation::operator_settings::wait_for_operator_object;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::operation::plan::{Decision, Step, StepId};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::storage::quantity::Quantity;
 
@@ -65,15 +65,18 @@ impl OperatorResize {
 }
 
 fn set_size_step(snapshot: &Snapshot, size: &Quantity) -> Step {
-    let description = format!(
-        "set spec.storage.size of MariaDB {} to {size}: mariadb-operator recreates the StatefulSet, and its pods keep running",
-        snapshot.target.name
+    let description = (
+        format!(
+            "set spec.storage.size of MariaDB {} to {size}",
+            snapshot.target.name
+        ),
+        ": mariadb-operator recreates the StatefulSet, and its pods keep running",
     );
     let action = Action::SetOperatorStorageSize { size: size.clone() };
     Step {
         // A pod whose disk was full becomes Ready only after the plan was confirmed.
         skips_confirmation: true,
-        ..Step::new("set the size in the MariaDB object", description, action).into_irreversible()
+        ..Step::new(StepId::SetOperatorSize, description, action).into_irreversible()
     }
 }
 

@@ -40,7 +40,7 @@ use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId, StepText};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 
 use crate::decide::operation::plan::physical_restore::{
@@ -203,8 +203,8 @@ impl PhysicalRestore {
 
     fn step_for_action(
         &self,
-        id: &str,
-        description: impl Into<String>,
+        id: StepId,
+        description: impl Into<StepText>,
         action: PhysicalRestoreAction,
     ) -> Step {
         Step::new(
@@ -243,12 +243,15 @@ impl PhysicalRestore {
             let binlog_clause = replay_binlogs_until.map_or_else(String::new, |until| {
                 format!(", apply the binary logs from {} to {until}", backup.as_of())
             });
-            let description = format!(
-                "restore {backup_location} to the new PVC {}{binlog_clause}, and check that a server starts on it",
-                self.volumes.staging_pvc_name()
+            let description = (
+                format!(
+                    "restore {backup_location} to the new PVC {}{binlog_clause}",
+                    self.volumes.staging_pvc_name()
+                ),
+                ", and check that a server starts on it",
             );
             steps.push(self.step_for_action(
-                "stage the backup",
+                StepId::StageBackup,
                 description,
                 PhysicalRestoreAction::StageBackup {
                     restore_point: Box::new(self.restore_point.clone()),
@@ -259,10 +262,10 @@ impl PhysicalRestore {
 
         if self.phase < PhysicalRestorePhase::OldDataPvcsCreated {
             steps.push(self.step_for_action(
-                "create PVCs",
-                format!(
-                    "create a PVC for the old data of each server: {}",
-                    self.old_data_pvc_names().join(", ")
+                StepId::CreateOldDataPvcs,
+                (
+                    "create a PVC for the old data of each server",
+                    format!(": {}", self.old_data_pvc_names().join(", ")),
                 ),
                 PhysicalRestoreAction::CreateOldDataPvcs {
                     is_topology_known: self.roles.is_galera || self.roles.primary.is_some(),
@@ -309,22 +312,22 @@ impl PhysicalRestore {
             (
                 PhysicalRestorePhase::StateFilesRead,
                 Step::new(
-                    "read the state files",
-                    "read the state files of every server with helper pods",
+                    StepId::ReadStateFiles,
+                    ("read the state files of every server", " with helper pods"),
                     read,
                 ),
             ),
             (
                 PhysicalRestorePhase::OldDataArchived,
                 self.step_for_action(
-                    "archive the data",
+                    StepId::ArchiveData,
                     "archive each data directory on its new PVC",
                     PhysicalRestoreAction::ArchiveOldData { file },
                 ),
             ),
             (
                 PhysicalRestorePhase::DataReplaced,
-                self.step_for_action("replace the data", description, replace)
+                self.step_for_action(StepId::ReplaceData, description, replace)
                     .into_irreversible(),
             ),
         ];
@@ -369,13 +372,13 @@ impl PhysicalRestore {
             .resolve_primary(snapshot)
             .unwrap_or(memo.original_ordinal_range.first);
         let events = self.step_for_action(
-            "enable events",
+            StepId::EnableEvents,
             "enable the scheduled events of the backup on one server",
             PhysicalRestoreAction::EnableScheduledEvents { ordinal },
         );
         let description = format!("delete the PVC {}", self.volumes.staging_pvc_name());
         let release = self.step_for_action(
-            "delete the staging PVC",
+            StepId::DeleteStagingPvc,
             description,
             PhysicalRestoreAction::DeleteTemporaryPvcs {
                 includes_old_data_pvcs: false,
@@ -494,12 +497,14 @@ fn stop_all_servers_steps(
 ) -> Vec<Step> {
     let mut steps = Vec::new();
     if current.replicas > 0 {
-        let description =
-            "stop all servers: no client can read or write until they have started again";
+        let description = (
+            "stop all servers",
+            ": no client can read or write until they have started again",
+        );
         steps.push(Step {
             is_irreversible,
             ..Step::change_ordinal_range(
-                "stop every pod",
+                StepId::StopAll,
                 description,
                 current,
                 current.with_replicas(0),
@@ -517,7 +522,7 @@ fn stop_all_servers_steps(
         steps.push(Step {
             skips_confirmation: true,
             ..Step::new(
-                "delete the pods",
+                StepId::DeletePods,
                 "delete the remaining pods",
                 Action::DeletePods { ordinals },
             )
@@ -636,7 +641,7 @@ impl Procedure for PhysicalRestore {
         }
 
         let release = self.step_for_action(
-            "delete the new PVCs",
+            StepId::DeleteNewPvcs,
             "delete the PVCs that this restore has created",
             PhysicalRestoreAction::DeleteTemporaryPvcs {
                 includes_old_data_pvcs: true,

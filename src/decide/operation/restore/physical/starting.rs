@@ -20,7 +20,7 @@ use crate::decide::operation::galera::single_member::is_single_member;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::{Memo, VolumeReadResults};
 use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::operation::plan::{Decision, Step, StepId};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::CHANGED_OUTSIDE;
 use crate::model::cluster::member_lookup::responding_server;
@@ -30,9 +30,6 @@ use crate::model::fact::Why;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::replication::replica::ReplicationChannel;
-
-/// The id of the first step that starts servers on the new data.
-const START_SERVERS_STEP_ID: &str = "start on the new data";
 
 /// The roles that the servers had before a physical restore, and get again afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,7 +49,7 @@ pub(super) struct RolesBeforeRestore {
 
 impl RolesBeforeRestore {
     pub(super) fn is_start_servers_step(step: &Step) -> bool {
-        step.id == START_SERVERS_STEP_ID
+        step.id == StepId::StartOnNewData
     }
 
     pub(super) fn resolve_primary(&self, snapshot: &Snapshot) -> Option<Ordinal> {
@@ -93,14 +90,14 @@ impl RolesBeforeRestore {
     ) -> Vec<Step> {
         let mut steps = self.bootstrap_steps(snapshot, memo, progress, current);
         for step in &mut steps {
-            step.description = if Self::is_start_servers_step(step) {
+            step.description.full = if Self::is_start_servers_step(step) {
                 format!(
                     "{}; or, if the state files are those of Galera, {}",
-                    start_all_servers_step(memo, current).description,
-                    step.description
+                    start_all_servers_step(memo, current).description.full,
+                    step.description.full
                 )
             } else {
-                format!("only with Galera: {}", step.description)
+                format!("only with Galera: {}", step.description.full)
             };
         }
 
@@ -118,15 +115,18 @@ impl RolesBeforeRestore {
             ordinal: memo.original_ordinal_range.first,
             state_uuid: self.new_state_uuid,
         };
-        let description = format!(
-            "use {} as the bootstrap node, with a new state UUID: other members take an SST",
-            snapshot.pod_name(bootstrap_node.ordinal)
+        let description = (
+            format!(
+                "use {} as the bootstrap node",
+                snapshot.pod_name(bootstrap_node.ordinal)
+            ),
+            ", with a new state UUID: other members take an SST",
         );
 
         let mut steps = Vec::new();
         if progress.bootstrap_node.is_none() {
             steps.push(Step::new(
-                START_SERVERS_STEP_ID,
+                StepId::StartOnNewData,
                 description,
                 Action::RecordBootstrapNode { bootstrap_node },
             ));
@@ -276,7 +276,7 @@ impl RolesBeforeRestore {
             if !replica.read_only && !stays_writable {
                 let description = format!("make {pod} read-only");
                 return Some(Step::new(
-                    description.clone(),
+                    StepId::RestoreReadOnly(ordinal),
                     description,
                     Action::MakeReadOnly { ordinal },
                 ));
@@ -290,7 +290,7 @@ impl RolesBeforeRestore {
             {
                 let description = format!("start replication on {pod}");
                 return Some(Step::new(
-                    description.clone(),
+                    StepId::StartReplication(ordinal),
                     description,
                     Action::RepointReplicas {
                         ordinals: vec![ordinal],
@@ -310,12 +310,14 @@ impl RolesBeforeRestore {
 
 /// The step that starts all servers of a cluster without Galera.
 fn start_all_servers_step(memo: &Memo, current: OrdinalRange) -> Step {
-    let description =
-        "start all servers, and make the primary writable when all replicas follow it";
+    let description = (
+        "start all servers",
+        ", and make the primary writable when all replicas follow it",
+    );
     Step {
         undo_action: None,
         ..Step::change_ordinal_range(
-            START_SERVERS_STEP_ID,
+            StepId::StartOnNewData,
             description,
             current,
             memo.original_ordinal_range,

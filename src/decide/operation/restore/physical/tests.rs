@@ -127,7 +127,7 @@ fn without_a_server_the_confirmed_plan_covers_the_kind_that_the_files_show() {
             plan_after_reading
                 .steps
                 .iter()
-                .all(|step| !step.description.contains("Galera")),
+                .all(|step| !step.description.full.contains("Galera")),
             "{plan_after_reading:#?}"
         );
     }

@@ -26,7 +26,7 @@ fn correction(before: &Snapshot, restarted: &Snapshot) -> Option<String> {
         topology(),
         |_| true,
     );
-    step.map(|step| step.id)
+    step.map(|step| step.id.to_string())
 }
 
 fn notes(snapshot: &Snapshot) -> String {

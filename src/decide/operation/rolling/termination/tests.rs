@@ -11,7 +11,7 @@ use super::{
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::pod_termination::PodTermination;
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
 use crate::model::kubernetes::{ContainerState, ContainerTermination, NodeReady, Pod};
@@ -261,7 +261,7 @@ fn memo_after(checks: &[Snapshot]) -> Memo {
 
 fn plan_of(action: Action) -> Decision {
     Decision::Proceed(Plan {
-        steps: vec![Step::new("next", "next", action)],
+        steps: vec![Step::new(StepId::StartAll, "next", action)],
         ..Plan::default()
     })
 }

@@ -10,14 +10,14 @@ use crate::decide::operation::operator_settings::{
     OPERATOR_SUSPEND_TIMEOUT, wait_for_operator_object,
 };
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, Plan, StartedStep};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, StepId};
 use crate::decide::operation::primary_move::WRITE_OUTAGE_TIMEOUT;
 use crate::decide::operation::procedure::Procedure;
 use crate::decide::operation::rolling::termination::refuse_if_pod_was_killed;
 
+use super::Upgrade;
 use super::planner::UpgradePlanner;
 use super::pods::{has_newest_pod_template, pods_with_new_image};
-use super::{Upgrade, planner};
 use crate::decide::manager::rollout::{RolloutSettings, unapplied_rollout_change};
 
 /// Plans the abort of an upgrade. It restores the old image and partition, and rolls back the pods
@@ -72,9 +72,9 @@ pub(super) fn plan_upgrade_abort(
 
     // Pods that still have the new image, and those that have the old one again.
     let was_reverted = |ordinal: &Ordinal| {
-        begun_steps.iter().any(|step| {
-            step.undoes_earlier_step && step.id == planner::replace_pod_step_id(snapshot, *ordinal)
-        })
+        begun_steps
+            .iter()
+            .any(|step| step.undoes_earlier_step && step.id == StepId::Replace(ordinal.name()))
     };
     // A primary that was stopping when the abort began returns with the old image at once.
     let primary = upgrade

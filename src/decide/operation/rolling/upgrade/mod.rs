@@ -43,7 +43,7 @@ use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::action_results::{ActionResults, ImageTestResult};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
-use crate::decide::operation::plan::{Decision, StartedStep, Step};
+use crate::decide::operation::plan::{Decision, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
 
 use crate::decide::evidence::wait_reason::WaitReason;
@@ -129,7 +129,7 @@ impl Upgrade {
             .filter(|_| self.primary_move.is_none())?;
         let is_released = begun_steps
             .iter()
-            .any(|step| step.id == planner::replace_pod_step_id(snapshot, primary.0));
+            .any(|step| step.id == StepId::Replace(primary.0.name()));
         let is_replaced = self.pods_to_replace.contains(&primary.0)
             && !outdated_pods(snapshot, &self.to).contains(&primary.0);
 
@@ -488,12 +488,14 @@ impl Procedure for Upgrade {
     ) -> Option<Step> {
         let (from, to) = partition_change_after_timeout(snapshot, self)
             .filter(|_| snapshot.target_workload().is_stateful_set())?;
-        let description =
-            "set the partition back, so that pods that were not replaced are not replaced later";
+        let description = (
+            "set the partition back",
+            ", so that pods that were not replaced are not replaced later",
+        );
         let template_revision = self.target_template_revision.clone();
         Some(
             Step::new(
-                format!("settle at partition {}", to.partition),
+                StepId::SettlePartition(to.partition),
                 description,
                 Action::SetImageAndPartition {
                     from,
@@ -607,12 +609,12 @@ fn decide_upgrade(snapshot: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result
     let outdated = outdated_pods(snapshot, &upgrade.to);
     let mut steps = Vec::new();
     if upgrade.image_test_result.is_none() && !outdated.is_empty() {
-        let description = format!(
-            "start {} in a pod without volumes, to check that it can be pulled and to read its version",
-            upgrade.to.image
+        let description = (
+            format!("start {} in a pod without volumes", upgrade.to.image),
+            ", to check that it can be pulled and to read its version",
         );
         steps.push(Step::new(
-            "try the image",
+            StepId::TestImage,
             description,
             Action::TestImage {
                 image: upgrade.to.image.clone(),

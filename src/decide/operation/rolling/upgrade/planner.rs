@@ -10,7 +10,7 @@ use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
 };
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId, StepText};
 use crate::decide::operation::primary_move::PrimaryMoveError;
 use crate::decide::operation::primary_move::PromotionObstacle;
 use crate::decide::operation::rolling::recreate::strategy_clause;
@@ -395,8 +395,8 @@ fn primary_before_replicas_refusal(
 }
 
 fn set_image_and_partition_step(
-    id: String,
-    description: String,
+    id: StepId,
+    description: impl Into<StepText>,
     from: RolloutSettings,
     to: RolloutSettings,
     template_revision: Option<String>,
@@ -450,10 +450,10 @@ fn set_image_step(snapshot: &Snapshot, from: &RolloutSettings, to: &RolloutSetti
     };
 
     set_image_and_partition_step(
-        format!("set the image {}", to.image),
-        format!(
-            "set the image {} in the pod template{others_clause}, {partition_clause}",
-            to.image
+        StepId::SetImage(to.image.clone()),
+        (
+            format!("set the image {} in the pod template", to.image),
+            format!("{others_clause}, {partition_clause}"),
         ),
         from.clone(),
         to.clone(),
@@ -484,16 +484,22 @@ fn replace_pod_step(
         }
     };
 
-    let how = if snapshot.target_workload().is_stateful_set() {
-        format!("(partition {})", to.partition)
+    let (by, how) = if snapshot.target_workload().is_stateful_set() {
+        (String::new(), format!(" (partition {})", to.partition))
     } else {
-        format!("by a pod of {}{}", to.image, strategy_clause(snapshot))
+        (
+            format!(" by a pod of {}", to.image),
+            strategy_clause(snapshot).to_owned(),
+        )
     };
-    let description = format!("replace {pod} {how}, and wait {wait_condition}");
+    let description = (
+        format!("replace {pod}{by}"),
+        format!("{how}, and wait {wait_condition}"),
+    );
     let revision = Some(snapshot.target_workload().update_revision.clone())
         .filter(|_| snapshot.target_workload().pod_layout.image == to.image);
     set_image_and_partition_step(
-        replace_pod_step_id(snapshot, ordinal),
+        StepId::Replace(ordinal.name()),
         description,
         from,
         to,
@@ -501,20 +507,16 @@ fn replace_pod_step(
     )
 }
 
-/// The id of the step that replaces a pod.
-pub fn replace_pod_step_id(snapshot: &Snapshot, ordinal: Ordinal) -> String {
-    format!("replace {}", snapshot.pod_name(ordinal))
-}
-
 /// The step that deletes a pod whose server cannot start. With `OrderedReady`, Kubernetes would
 /// wait forever for that pod to become Ready instead of replacing it (safety D3).
 fn delete_broken_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
     let pod = snapshot.pod_name(ordinal);
-    let description = format!(
-        "delete {pod}, which does not start: Kubernetes creates it again from the current template"
+    let description = (
+        format!("delete {pod}"),
+        ", which does not start: Kubernetes creates it again from the current template",
     );
     Step::new(
-        format!("delete {pod}"),
+        StepId::Delete(ordinal.name()),
         description,
         Action::DeletePods {
             ordinals: vec![ordinal],
@@ -535,23 +537,22 @@ fn set_final_partition_step(
         let strategy = strategy.map_or_else(String::new, |strategy| {
             format!(" and the update strategy back to {strategy}")
         });
-        format!("set the partition back to 0{strategy}: every pod runs the image")
+        (
+            format!("set the partition back to 0{strategy}"),
+            ": every pod runs the image".to_owned(),
+        )
     } else {
-        format!(
-            "leave the partition at {}: pods below {} stay as they are",
-            to.partition,
-            snapshot.pod_name(snapshot.target_workload().ordinal_range().nth(to.partition))
+        (
+            format!("leave the partition at {}", to.partition),
+            format!(
+                ": pods below {} stay as they are",
+                snapshot.pod_name(snapshot.target_workload().ordinal_range().nth(to.partition))
+            ),
         )
     };
 
     let revision = Some(snapshot.target_workload().update_revision.clone());
-    set_image_and_partition_step(
-        "set the partition".to_owned(),
-        description,
-        from,
-        to,
-        revision,
-    )
+    set_image_and_partition_step(StepId::SetPartition, description, from, to, revision)
 }
 
 /// Whether this server's system tables still have the format of an older release series. Each
@@ -584,11 +585,12 @@ fn needs_system_table_upgrade(snapshot: &Snapshot, upgrade: &Upgrade, ordinal: O
 
 fn upgrade_system_tables_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
     let pod = snapshot.pod_name(ordinal);
-    let description = format!(
-        "convert the system tables of {pod} (mariadb-upgrade), as every server of a new series requires"
+    let description = (
+        format!("convert the system tables of {pod}"),
+        " (mariadb-upgrade), as every server of a new series requires",
     );
     Step::new(
-        format!("convert {pod}"),
+        StepId::UpgradeTables(ordinal),
         description,
         Action::UpgradeSystemTables { ordinal },
     )

@@ -182,7 +182,10 @@ fn other_containers_of_the_pods_are_named() {
         panic!("no plan")
     };
     assert!(
-        plan.steps[0].description.contains("(also in backup, which"),
+        plan.steps[0]
+            .description
+            .full
+            .contains("(also in backup, which"),
         "{:?}",
         plan.steps[0]
     );
@@ -367,7 +370,7 @@ fn a_restarted_replica_that_the_operator_has_left_writable_is_made_read_only() {
     let read_only_step_id = |snapshot: &Snapshot| {
         formation
             .make_replica_read_only_step(snapshot, |ordinal| *ordinal == Ordinal::new(2))
-            .map(|step| step.id)
+            .map(|step| step.id.to_string())
     };
     let with_writable = |ordinal: u32, index: u32| {
         let mut snapshot = healthy_replication();

@@ -71,8 +71,8 @@ fn next_plan(snapshot: &Snapshot, new_scale: &NewOperation) -> Result<Plan, Stri
     }
 }
 
-fn step_ids(plan: &Plan) -> Vec<&str> {
-    plan.steps.iter().map(|step| step.id.as_str()).collect()
+fn step_ids(plan: &Plan) -> Vec<String> {
+    plan.steps.iter().map(|step| step.id.to_string()).collect()
 }
 
 fn claims_mut(snapshot: &mut Snapshot) -> &mut Vec<Claim> {

@@ -10,7 +10,7 @@ use crate::decide::operation::decide_operation;
 use crate::decide::operation::lifecycle::abort::drop_unavailable_commands;
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::{Decision, Step};
+use crate::decide::operation::plan::{Decision, Step, StepId};
 use crate::decide::operation::scale::ExistingVolumePolicy;
 use crate::decide::operation::scale::ScaleProcedure;
 use crate::decide::operation::scale::galera_volumes::{
@@ -315,7 +315,7 @@ fn after_an_irreversible_step_a_refusal_names_resume_and_not_abort() {
     }
 
     let keep = Step::new(
-        "keep the volumes",
+        StepId::RetainVolumes,
         "",
         Action::SetPvcRetentionWhenScaled {
             deletes_pvcs: false,

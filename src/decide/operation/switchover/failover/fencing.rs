@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::decide::evidence::exit::{ServerAvailability, database_container, server_availability};
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::{Step, StepId};
 use crate::decide::recover::find_server_down_proof;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary as rules;
@@ -159,11 +159,12 @@ pub fn must_be_fenced(snapshot: &Snapshot, from: Ordinal) -> bool {
 
 pub fn fence_old_primary_step(snapshot: &Snapshot, from: Ordinal) -> Step {
     let pod = snapshot.pod_name(from);
-    let description = format!(
-        "delete the pod {pod} with a grace period of 1 s, so that its server cannot accept writes any more"
+    let description = (
+        format!("delete the pod {pod} with a grace period of 1 s"),
+        ", so that its server cannot accept writes any more",
     );
     Step::new(
-        format!("fence {pod}"),
+        StepId::Fence(from),
         description,
         Action::FencePod { ordinal: from },
     )

@@ -24,7 +24,7 @@ use crate::decide::operation::checks::expected_topology::permanent_start_failure
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::waiting::wait_decision;
-use crate::decide::operation::plan::{Decision, Plan, Step};
+use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
 use crate::decide::operation::primary_move::{
     PrimaryMoveError, PrimaryMoveWaitReason, WRITE_OUTAGE_TIMEOUT,
 };
@@ -413,7 +413,7 @@ fn apply_relay_log_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
     Step {
         skips_confirmation: true,
         ..Step::new(
-            format!("apply on {pod}"),
+            StepId::ApplyRelayLog(ordinal),
             format!("let {pod} apply its relay log"),
             Action::ApplyRelayLog { ordinal },
         )
@@ -424,7 +424,7 @@ fn read_only_steps(snapshot: &Snapshot, ordinals: impl Iterator<Item = Ordinal>)
     let step = |ordinal| {
         let pod = snapshot.pod_name(ordinal);
         Step::new(
-            format!("close {pod}"),
+            StepId::MakeReadOnly(ordinal),
             format!("make {pod} read-only"),
             Action::MakeReadOnly { ordinal },
         )
@@ -514,8 +514,8 @@ fn reelect_if_behind(
         ..primary_move.clone()
     };
     let step = Step::new(
-        format!("elect {pod}"),
-        format!("choose {pod} instead: {why}"),
+        StepId::Elect(to),
+        (format!("choose {pod} instead"), format!(": {why}")),
         Action::BeginPrimaryMove {
             primary_move: elected,
         },

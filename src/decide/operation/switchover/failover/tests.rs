@@ -189,7 +189,7 @@ fn describe_next(failover: &Switchover, snapshot: &Snapshot) -> String {
     )
     .unwrap()
     {
-        Decision::Proceed(plan) => plan.steps[0].id.clone(),
+        Decision::Proceed(plan) => plan.steps[0].id.to_string(),
         Decision::Wait { why, .. } => why,
         Decision::Refuse(refusal) => refusal.rule.code.to_owned(),
         Decision::Done => String::new(),

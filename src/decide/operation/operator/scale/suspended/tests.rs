@@ -30,7 +30,10 @@ fn first_plan(snapshot: &Snapshot, replicas: u32) -> Plan {
 }
 
 fn position_of(plan: &Plan, id: &str) -> usize {
-    let position = plan.steps.iter().position(|step| step.id.contains(id));
+    let position = plan
+        .steps
+        .iter()
+        .position(|step| step.id.to_string().contains(id));
     position.unwrap_or_else(|| panic!("{id}: {plan:?}"))
 }
 
@@ -50,16 +53,17 @@ fn the_object_never_requests_more_members_than_exist() {
 fn the_plan_names_the_restarts_that_the_operator_will_do() {
     let mut snapshot = operator_managed_galera();
     let resume = first_plan(&snapshot, 5).steps.pop().unwrap();
-    assert!(resume.is_irreversible && resume.id == RESUME_OPERATOR_STEP_ID);
+    assert!(resume.is_irreversible && resume.id == StepId::ResumeOperator);
     assert!(
         resume
             .description
+            .full
             .contains("restarts db-0, db-1, db-2, db-3, db-4")
     );
 
     operator_view_mut(&mut snapshot).spec.update_strategy = Some("OnDelete".to_owned());
     let resume = first_plan(&snapshot, 5).steps.pop().unwrap();
-    assert!(!resume.description.contains("restarts"), "{resume:?}");
+    assert!(!resume.description.full.contains("restarts"), "{resume:?}");
 }
 
 #[test]
