@@ -89,7 +89,7 @@ pub fn save_artifacts(bed: &Bed, cluster: Option<&TestCluster>, folder: &Path) {
             );
         }
 
-        for pod in cluster.shape.pod_names() {
+        for pod in cluster.pod_names().unwrap_or_default() {
             save_kubectl_output(
                 bed,
                 folder,

@@ -197,19 +197,29 @@ impl TestCluster {
         Ok(serde_json::from_str(&text?)?)
     }
 
-    /// All pods of the cluster's StatefulSets, ordered by ordinal.
+    /// All pods of the cluster's StatefulSets, ordered by ordinal, or those of its Deployment
+    /// that have not ended.
     ///
     /// # Errors
     /// The API server does not respond.
     pub fn pods(&self) -> Result<Vec<PodInfo>> {
         let list = self.get_object("pods")?;
         // Filter by owner, because the labels also match the pods of Jobs.
-        let is_owned_by_set =
-            |pod: &&Value| pod["metadata"]["ownerReferences"][0]["kind"] == "StatefulSet";
+        let is_member = |pod: &&Value| {
+            let owner = &pod["metadata"]["ownerReferences"][0]["kind"];
+            let has_ended = matches!(
+                pod["status"]["phase"].as_str(),
+                Some("Succeeded" | "Failed")
+            );
+            match self.shape.source {
+                ManifestSource::Deployment => owner == "ReplicaSet" && !has_ended,
+                _ => owner == "StatefulSet",
+            }
+        };
         let container = self.shape.layout().container;
         let items = list["items"].as_array().into_iter().flatten();
         let mut pods: Vec<_> = items
-            .filter(is_owned_by_set)
+            .filter(is_member)
             .map(|pod| PodInfo::from_json(pod, container))
             .collect();
         pods.sort_by(|a, b| a.name.cmp(&b.name));
@@ -219,7 +229,26 @@ impl TestCluster {
     /// # Errors
     /// There is no such pod.
     pub fn pod(&self, ordinal: u32) -> Result<PodInfo> {
-        self.pod_named(&self.shape.pod_name(ordinal))
+        self.pod_named(&self.pod_name(ordinal)?)
+    }
+
+    /// # Errors
+    /// A Deployment has no pod, or several.
+    pub fn pod_name(&self, ordinal: u32) -> Result<String> {
+        if self.shape.source != ManifestSource::Deployment {
+            return Ok(self.shape.pod_name(ordinal));
+        }
+        match &self.pods()?[..] {
+            [pod] => Ok(pod.name.clone()),
+            pods => bail!("the Deployment has {} pods", pods.len()),
+        }
+    }
+
+    /// # Errors
+    /// A Deployment has no pod, or several.
+    pub fn pod_names(&self) -> Result<Vec<String>> {
+        let ordinals = self.shape.ordinals();
+        ordinals.map(|ordinal| self.pod_name(ordinal)).collect()
     }
 
     /// Gets a pod by name. It must have the StatefulSet's containers but need not belong to it.
@@ -256,7 +285,7 @@ impl TestCluster {
     /// # Errors
     /// It is not done within a minute.
     pub fn exec(&self, ordinal: u32, script: &str, stdin: &str) -> Result<ProcessOutput> {
-        let pod = self.shape.pod_name(ordinal);
+        let pod = self.pod_name(ordinal)?;
         let args = [
             "-n",
             &self.namespace,
@@ -467,11 +496,7 @@ impl TestCluster {
     /// # Errors
     /// It has no volume yet.
     pub fn volume_path(&self, ordinal: u32) -> Result<PathBuf> {
-        let claim = self.get_object(&format!(
-            "pvc/{}-{}",
-            self.shape.layout().claim_name,
-            self.shape.pod_name(ordinal)
-        ))?;
+        let claim = self.get_object(&format!("pvc/{}", self.shape.pvc_name(ordinal)))?;
         let volume = claim["spec"]["volumeName"]
             .as_str()
             .context("the claim is not bound")?;

@@ -12,6 +12,7 @@ pub mod faults;
 pub mod ledger;
 #[cfg(target_os = "linux")]
 pub mod oracle;
+pub mod overlap;
 #[cfg(target_os = "linux")]
 pub mod passed;
 #[cfg(target_os = "linux")]

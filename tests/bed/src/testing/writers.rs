@@ -138,7 +138,7 @@ fn create_tables(cluster: &TestCluster, target: &WriteTarget, count: usize) -> R
             pods.iter().find(|pod| is_writable(cluster, pod))
         }
         WriteTarget::Pod(ordinal) => {
-            let pod_name = cluster.shape.pod_name(*ordinal);
+            let pod_name = cluster.pod_name(*ordinal)?;
             pods.iter().find(|pod| pod.name == pod_name)
         }
         WriteTarget::Service(name) => {

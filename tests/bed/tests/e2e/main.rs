@@ -36,6 +36,7 @@ mod point_in_time;
 mod promises;
 mod rebuild;
 mod recover;
+mod recreate;
 mod rehearsal;
 mod released;
 mod replica;

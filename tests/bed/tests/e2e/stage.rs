@@ -51,6 +51,7 @@ impl TestStage {
         let source = match shape.source {
             ManifestSource::Operator => "mariadb-operator",
             ManifestSource::Bitnami => "Bitnami chart",
+            ManifestSource::Deployment => "Deployment",
             ManifestSource::Plain(_)
             | ManifestSource::Habit(_)
             | ManifestSource::Mix(_)

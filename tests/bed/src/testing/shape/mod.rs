@@ -2,6 +2,7 @@
 //! write them.
 
 mod bitnami;
+mod deployment;
 pub mod habit;
 pub mod mix;
 mod operator;
@@ -14,6 +15,7 @@ use std::fmt;
 use serde_json::{Value, json};
 
 pub use bitnami::BitnamiFlavor;
+pub use deployment::{DEPLOYMENT_PVC, STOP_DELAY_FILE};
 pub use habit::Habit;
 pub use mix::HabitMix;
 pub use plain::{GaleraStart, PlainOptions, ReadinessCheck};
@@ -65,7 +67,7 @@ impl fmt::Display for MariadbSeries {
     }
 }
 
-/// Who wrote the StatefulSet.
+/// Who wrote the workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ManifestSource {
     /// Written by hand, following good practice.
@@ -82,6 +84,8 @@ pub enum ManifestSource {
     Textbook,
     /// Replication with the primary in one StatefulSet and the replicas in another.
     TwoSets,
+    /// A single server in a Deployment.
+    Deployment,
 }
 
 /// The description of a test cluster, from which its Kubernetes objects are generated.
@@ -196,6 +200,12 @@ impl ClusterShape {
         Self::with_defaults(ManifestSource::TwoSets, ClusterKind::Replication, version)
     }
 
+    /// A single server in a Deployment. Only the running cluster knows the name of its pod.
+    #[must_use]
+    pub fn deployment(version: MariadbSeries) -> Self {
+        Self::with_defaults(ManifestSource::Deployment, ClusterKind::Single, version)
+    }
+
     /// The shape's name in trials, such as `operator_galera`. A plain shape is named after its
     /// kind.
     #[must_use]
@@ -210,13 +220,16 @@ impl ClusterShape {
             ManifestSource::Bitnami => format!("bitnami_{kind}"),
             ManifestSource::Textbook => "textbook".to_owned(),
             ManifestSource::TwoSets => "two_sets".to_owned(),
+            ManifestSource::Deployment => "deployment".to_owned(),
         }
     }
 
     #[must_use]
     pub fn layout(&self) -> PodLayout {
         match self.source {
-            ManifestSource::Plain(_) | ManifestSource::Textbook => PodLayout::default(),
+            ManifestSource::Plain(_) | ManifestSource::Textbook | ManifestSource::Deployment => {
+                PodLayout::default()
+            }
             ManifestSource::TwoSets => two_sets::POD_LAYOUT,
             ManifestSource::Habit(habit) => habit.layout(),
             ManifestSource::Mix(mix) => mix.layout(),
@@ -231,6 +244,7 @@ impl ClusterShape {
         match self.source {
             ManifestSource::Operator => format!("mariadb/{CLUSTER_NAME}"),
             ManifestSource::TwoSets => format!("sts/{PRIMARY_SET}"),
+            ManifestSource::Deployment => format!("deploy/{CLUSTER_NAME}"),
             _ => format!("sts/{CLUSTER_NAME}"),
         }
     }
@@ -252,6 +266,7 @@ impl ClusterShape {
             ManifestSource::Bitnami => bitnami::objects(self),
             ManifestSource::Textbook => textbook::objects(self),
             ManifestSource::TwoSets => two_sets::objects(self),
+            ManifestSource::Deployment => deployment::objects(self),
         });
         objects
     }
@@ -274,6 +289,15 @@ impl ClusterShape {
     pub fn ordinals(&self) -> impl Iterator<Item = u32> + use<> {
         let first_ordinal = self.layout().first_ordinal;
         first_ordinal..first_ordinal + self.members
+    }
+
+    /// The PVC with a member's data.
+    #[must_use]
+    pub fn pvc_name(&self, ordinal: u32) -> String {
+        match self.source {
+            ManifestSource::Deployment => DEPLOYMENT_PVC.to_owned(),
+            _ => format!("{}-{}", self.layout().claim_name, self.pod_name(ordinal)),
+        }
     }
 
     fn claim_template(&self) -> Value {
@@ -377,6 +401,7 @@ mod tests {
                 ClusterShape::operator(ClusterKind::Single, version),
                 ClusterShape::textbook(version),
                 ClusterShape::two_sets(version),
+                ClusterShape::deployment(version),
             ])
             .collect()
     }
@@ -402,7 +427,7 @@ mod tests {
             let objects = shape.objects(&sample_passwords());
             let Some(set) = objects
                 .iter()
-                .find(|object| object["kind"] == "StatefulSet")
+                .find(|object| object["apiVersion"] == "apps/v1")
             else {
                 assert_eq!(shape.source, ManifestSource::Operator);
                 continue;

@@ -34,6 +34,11 @@ pub fn support_rows() -> Vec<SupportRow> {
             ClusterShape::new(Single, V11_8),
         ),
         row(
+            "Deployment",
+            "a single server with a named PVC and the default strategy, `RollingUpdate`",
+            ClusterShape::deployment(V11_8),
+        ),
+        row(
             "Galera",
             "a StatefulSet of three members, with `OrderedReady`",
             ClusterShape::new(Galera, V11_8),

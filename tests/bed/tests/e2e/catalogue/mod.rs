@@ -20,6 +20,7 @@ use crate::permissions;
 use crate::promises;
 use crate::rebuild;
 use crate::recover;
+use crate::recreate;
 use crate::scale;
 use crate::sql;
 use crate::stage::TestStage;
@@ -62,6 +63,7 @@ pub fn build_catalogue(all: bool) -> Vec<TestGroup> {
             }
         }));
         groups.extend(faults(V10_11, V11_8));
+        groups.extend(deployment_groups());
         groups.extend(restores::restore_groups());
         groups.extend(slow::slow_status_groups(V11_8));
         groups.extend(examples::example_groups());
@@ -495,6 +497,39 @@ fn upgrade_groups(older: MariadbSeries) -> Vec<TestGroup> {
                 SPOILS,
                 crate::rehearsal::judges_options,
             )],
+        ),
+    ]
+}
+
+fn deployment_groups() -> [TestGroup; 2] {
+    [
+        group(
+            ClusterShape::deployment(MariadbSeries::V11_8),
+            &[
+                (
+                    "recreate::upgrade_aborted",
+                    KEEPS,
+                    recreate::upgrade_aborted,
+                ),
+                ("recreate::upgrade_killed", KEEPS, recreate::upgrade_killed),
+                (
+                    "recreate::deleted_pod_overlaps",
+                    SPOILS,
+                    recreate::deleted_pod_overlaps,
+                ),
+            ],
+        ),
+        group(
+            ClusterShape::deployment(MariadbSeries::V10_11),
+            &[
+                (
+                    "recreate::restart_aborted",
+                    KEEPS,
+                    recreate::restart_aborted,
+                ),
+                ("recreate::restart_killed", KEEPS, recreate::restart_killed),
+                ("recreate::next_series", SPOILS, recreate::next_series),
+            ],
         ),
     ]
 }

@@ -12,6 +12,7 @@ use crate::krew;
 use crate::operations;
 use crate::permissions;
 use crate::recover;
+use crate::recreate;
 use crate::replica;
 use crate::scale;
 use crate::sessions;
@@ -152,6 +153,14 @@ pub(super) fn smoke_groups() -> Vec<TestGroup> {
             ],
         ),
     ];
+    groups.push(group(
+        ClusterShape::deployment(V11_8),
+        &[(
+            "recreate::status_and_restart",
+            KEEPS,
+            recreate::status_and_restart,
+        )],
+    ));
     groups.extend(habit_groups(&[Habit::Sidecar], V11_8));
     groups.push(mix_group(10, V11_8));
     let nodes = group(

@@ -27,7 +27,7 @@ pub fn healthy(stage: &TestStage) -> Result<()> {
         "a healthy cluster has findings: {worrying:?}\n{}",
         seen.transcript()
     );
-    for pod in stage.cluster.shape.pod_names() {
+    for pod in stage.cluster.pod_names()? {
         ensure!(
             seen.table_run.stdout.contains(&pod),
             "the table has no row for {pod}:\n{}",

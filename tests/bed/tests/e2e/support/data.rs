@@ -19,7 +19,7 @@ pub fn status(cell: &Cell<'_>) -> Result<()> {
         .filter_map(|pod| pod["name"].as_str())
         .collect();
     listed.sort_unstable();
-    let members: Vec<String> = cell.cluster().shape.pod_names().collect();
+    let members = cell.cluster().pod_names()?;
     ensure!(listed == members, "`status` lists {listed:?}");
     Ok(())
 }

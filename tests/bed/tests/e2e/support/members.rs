@@ -100,7 +100,7 @@ pub fn restart(cell: &Cell<'_>) -> Result<()> {
 
 pub fn upgrade(cell: &Cell<'_>) -> Result<()> {
     let shape = &cell.cluster().shape;
-    let pods: Vec<String> = shape.pod_names().collect();
+    let ordinals: Vec<u32> = shape.ordinals().collect();
     let (target, other_members) = scalable_set(shape);
     let partition = (shape.members - other_members - 1).to_string();
 
@@ -108,7 +108,7 @@ pub fn upgrade(cell: &Cell<'_>) -> Result<()> {
     let (image, series_flags): (String, &[&str]) = match (shape.version, shape.kind) {
         (MariadbSeries::V11_8, _) => (upgrade_versions("11.8")?.other.image, &[]),
         (MariadbSeries::V10_11, kind) => (
-            image_of(cell, &pods[0])?.replace(":10.11", ":11.8"),
+            image_of(cell, ordinals[0])?.replace(":10.11", ":11.8"),
             if kind == ClusterKind::Galera {
                 &["--allow-lts-skip"]
             } else {
@@ -117,23 +117,23 @@ pub fn upgrade(cell: &Cell<'_>) -> Result<()> {
         ),
     };
     let command = [&["upgrade", "--image", &image, "--yes"], series_flags].concat();
-    let ensure_upgraded = |expected: &[String]| {
-        for pod in &pods {
-            let actual = image_of(cell, pod)?;
+    let ensure_upgraded = |expected: &[u32]| {
+        for ordinal in &ordinals {
+            let actual = image_of(cell, *ordinal)?;
             ensure!(
-                (actual == image) == expected.contains(pod),
-                "only {expected:?} should have {image}, but {pod} has {actual}"
+                (actual == image) == expected.contains(ordinal),
+                "only the members {expected:?} should have {image}, but {ordinal} has {actual}"
             );
         }
         Ok(())
     };
 
     cell.run(&[&command[..], &[&target, "--partition", &partition]].concat())?;
-    ensure_upgraded(&pods[pods.len() - 1..])?;
-    if pods.len() > 1 {
+    ensure_upgraded(&ordinals[ordinals.len() - 1..])?;
+    if ordinals.len() > 1 {
         cell.run_on_cluster(&command)?;
     }
-    ensure_upgraded(&pods)
+    ensure_upgraded(&ordinals)
 }
 
 fn scale_to(cell: &mut Cell<'_>, members: u32) -> Result<()> {
@@ -166,7 +166,8 @@ pub fn left_over_pvcs(cell: &Cell<'_>) -> Result<Vec<String>> {
         .collect())
 }
 
-fn image_of(cell: &Cell<'_>, pod: &str) -> Result<String> {
+fn image_of(cell: &Cell<'_>, ordinal: u32) -> Result<String> {
+    let pod = cell.cluster().pod_name(ordinal)?;
     let object = cell.cluster().get_object(&format!("pod/{pod}"))?;
     let server = items(&object["spec"]["containers"])
         .find(|container| container["name"] == cell.cluster().shape.layout().container);
