@@ -15,3 +15,4 @@ pub mod stop;
 pub mod version;
 pub mod wait;
 pub mod watch;
+pub mod workloads;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::controller::SimController;
+use super::deployments::SimWorkload;
 use super::dumps::SimDatabases;
 use super::galera::SimGalera;
 use super::habits::AuthorHabits;
@@ -18,6 +19,7 @@ use super::volumes::SimVolumes;
 pub struct SimCluster {
     pub namespace: String,
     pub name: String,
+    pub workload: SimWorkload,
     pub replicas: u32,
     pub controller: SimController,
     pub rollout: RolloutState,
@@ -206,6 +208,7 @@ impl SimCluster {
         Self {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
+            workload: SimWorkload::StatefulSet,
             replicas,
             controller: SimController::default(),
             rollout: RolloutState::default(),
@@ -359,7 +362,13 @@ impl SimCluster {
     }
 
     pub fn pod_name(&self, ordinal: u32) -> String {
-        format!("{}-{ordinal}", self.name)
+        match self.workload {
+            SimWorkload::StatefulSet => format!("{}-{ordinal}", self.name),
+            SimWorkload::Deployment { .. } => {
+                format!("{}-xkq2{}", self.name, self.members[&0].pod_recreations)
+            }
+            SimWorkload::Pod => self.name.clone(),
+        }
     }
 
     pub fn pod_ip(&self, ordinal: u32) -> String {

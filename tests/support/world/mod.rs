@@ -19,6 +19,7 @@ pub mod client;
 mod cluster;
 pub mod config_maps;
 pub mod controller;
+mod deployments;
 pub mod dumps;
 mod exec;
 pub mod galera;
@@ -58,6 +59,8 @@ pub struct World {
     pub denied_permissions: BTreeSet<&'static str>,
     /// The images of the operators that are installed.
     pub operator_images: Vec<&'static str>,
+    /// Whole `Pod` objects in which no server runs.
+    pub other_pods: Vec<Value>,
     /// Whole `Secret` objects.
     pub secrets: Vec<Value>,
     pub helpers: HelperJobs,

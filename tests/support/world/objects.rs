@@ -150,6 +150,7 @@ impl SimCluster {
             object["metadata"]["labels"]["role"] = json!(role);
         }
         self.apply_habits_to_pod(ordinal, &mut object);
+        self.apply_workload_to_pod(&mut object);
         Some(object)
     }
 
@@ -160,8 +161,8 @@ impl SimCluster {
             && !self.engine.is_running(ordinal)
     }
 
-    fn claim_name(&self, ordinal: u32) -> String {
-        format!("data-{}", self.pod_name(ordinal))
+    pub(super) fn claim_name(&self, ordinal: u32) -> String {
+        format!("data-{}-{ordinal}", self.name)
     }
 
     pub fn claims(&self) -> Vec<Value> {

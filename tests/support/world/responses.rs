@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::super::server::{FakeResponse, Request};
+use super::deployments::SimWorkload;
 use super::{
     SharedWorld, SimCluster, World, init_containers, objects, restoring, volumes, watches,
 };
@@ -57,7 +58,7 @@ impl World {
                     .operator
                     .as_ref()
                     .is_none_or(|operator| !operator.is_set_missing);
-                if has_set {
+                if has_set && matches!(cluster.workload, SimWorkload::StatefulSet) {
                     vec![cluster.stateful_set()]
                 } else {
                     Vec::new()
@@ -80,6 +81,7 @@ impl World {
                     self.collect_objects(scope, SimCluster::pods),
                     helpers,
                     clients,
+                    self.other_pods.clone(),
                 ]
                 .concat()
             }
@@ -91,6 +93,7 @@ impl World {
                 .operator_images
                 .iter()
                 .map(|image| objects::operator_deployment(image))
+                .chain(self.collect_objects(scope, SimCluster::deployments))
                 .collect(),
             "namespaces" => {
                 let names: BTreeSet<&String> = self
