@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::model::image_profile::{BITNAMI, ImageProfile, PROFILES};
 use crate::model::kubernetes::{
     Chart, ChartKind, Mount, PodLayout, Probe, ProbeHandler, ServerArguments, VolumeSource,
 };
@@ -92,6 +93,15 @@ struct ExecAction {
 #[serde(default)]
 struct HttpGetAction {
     path: String,
+}
+
+impl TemplateContainer {
+    /// The family that `image`, or the mounts and variables of this container, belong to.
+    fn detect_profile(&self, image: &str) -> &'static ImageProfile {
+        let paths = Vec::from_iter(self.volume_mounts.iter().map(|it| it.mount_path.as_str()));
+        let variables = Vec::from_iter(self.env.iter().map(|it| it.name.as_str()));
+        ImageProfile::detect(image, &paths, &variables)
+    }
 }
 
 impl ProbeSpec {
@@ -216,10 +226,11 @@ impl TemplateSpec {
         });
         let mut containers = self.containers.iter();
         let container_index = containers.position(|other| other.name == container.name)?;
-        (reach_server && !container.image.contains("bitnami")).then_some(ServerArguments {
-            container_index,
-            is_empty: container.args.is_empty(),
-        })
+        (reach_server && !ImageProfile::detect(&container.image, &[], &[]).ignores_arguments)
+            .then_some(ServerArguments {
+                container_index,
+                is_empty: container.args.is_empty(),
+            })
     }
 
     /// Searches the `postStart` hooks for an SQL statement that is written to the binary log even
@@ -323,6 +334,7 @@ pub(super) fn detect_layout(
         shared_pvcs_by_volume,
         server_container: container.name.clone(),
         image: container.image.clone(),
+        profile: container.detect_profile(&container.image),
         start_scripts: bootstrap::find_start_scripts(spec, container, &mounts),
         mounts,
         bootstrap_settings: bootstrap::find_bootstrap_settings(container),
@@ -355,16 +367,7 @@ fn find_declared_source_host(container: &TemplateContainer) -> Option<String> {
 /// Detects whether a container comes from a Bitnami chart. Its paths and environment variables
 /// decide, because other charts may use the same label.
 fn detect_chart(container: &TemplateContainer, labels: &BTreeMap<String, String>) -> Option<Chart> {
-    let has_bitnami_path = container.volume_mounts.iter().any(|mount| {
-        mount.mount_path.starts_with("/bitnami/mariadb")
-            || mount.mount_path.starts_with("/opt/bitnami/")
-    });
-    if !has_bitnami_path
-        && !container
-            .env
-            .iter()
-            .any(|variable| variable.name == "BITNAMI_DEBUG")
-    {
+    if *container.detect_profile("") != BITNAMI {
         return None;
     }
 
@@ -428,14 +431,7 @@ fn find_galera_evidence(container: &TemplateContainer) -> Vec<String> {
 
 fn is_datadir(path: &str) -> bool {
     let path = path.trim_end_matches('/');
-    matches!(
-        path,
-        "/var/lib/mysql"
-            | "/var/lib/mysql/data"
-            | "/bitnami/mariadb"
-            | "/bitnami/mariadb/data"
-            | "/var/lib/mariadb"
-    )
+    PROFILES.iter().any(|it| it.data_mounts.contains(&path))
 }
 
 /// Returns the kind of the volume `name`, and the name of its PVC if the pod template names one.

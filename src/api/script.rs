@@ -1,6 +1,7 @@
 //! Shell scripts for containers: how they are sent, and the functions that all scripts with SQL
 //! share.
 
+use crate::model::image_profile::with_image_lists;
 use crate::model::sql::session::{dialect_assignments, unlimited_session_sql};
 
 /// The command that reads a script from stdin, up to the line `--go`, and runs it. The rest of
@@ -25,12 +26,14 @@ pub const CLIENT_SHELL_FUNCTIONS: &str = concat!(
     include_str!("sql/client.sh")
 );
 
-/// Formats shell variables as `name='value'` lines. A value may contain any character except NUL.
+/// Formats shell variables as `name='value'` lines, followed by the lists of the image profiles.
+/// A value may contain any character except NUL.
 #[must_use]
 pub fn shell_assignments(settings: &[(&str, &str)]) -> String {
     settings
         .iter()
         .map(|(name, value)| format!("{name}={}\n", shell_quote(value)))
+        .chain([with_image_lists("")])
         .collect()
 }
 

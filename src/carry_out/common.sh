@@ -23,13 +23,9 @@ rest() {
   [ -z "$beating" ] || { kill "$beating"; wait "$beating"; } 2>/dev/null
   beating=''
 }
-# Finds a program by one of its names, in PATH or in other directories that images use.
+# Finds a program by one of its names.
 find_tool() {
-  for name; do
-    for tool in "$name" "/usr/sbin/$name" "/opt/bitnami/mariadb/bin/$name" "/opt/bitnami/mariadb/sbin/$name" "/opt/bitnami/mariadb/scripts/$name"; do
-      command -v "$tool" >/dev/null 2>&1 && return
-    done
-  done
+  for tool; do command -v "$tool" >/dev/null 2>&1 && return; done
   fail "the container has no $1"
 }
 # Ends this script and its descendants. Not by process group: runc makes the command of an exec the leader of one, but crun does not.

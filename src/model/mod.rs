@@ -6,6 +6,7 @@ pub mod comparison;
 pub mod dump;
 pub mod fact;
 pub mod galera;
+pub mod image_profile;
 pub mod kubernetes;
 pub mod names;
 pub mod operator;

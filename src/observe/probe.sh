@@ -59,9 +59,8 @@ is_preparing() {
   case $options in *--skip-networking*|*--bind-address=127.0.0.1*) ;; *) return 1 ;; esac
   # The PID of the parent is the second field after the command name.
   parent=${stat#* }
-  case /$(tr '\0' / <"/proc/${parent%% *}/cmdline") in
-    */docker-entrypoint.sh/*|*/bitnami/scripts/*/setup.sh/*) return 0 ;;
-  esac
+  parent=/$(tr '\0' / <"/proc/${parent%% *}/cmdline")
+  for f in $setup_scripts; do case $parent in */"$f"/*) return 0 ;; esac; done
   return 1
 }
 
@@ -155,9 +154,9 @@ look_at_files() {
   printf %s "$flags"
   [ -n "$MARIADB_GALERA_CLUSTER_BOOTSTRAP" ] && [ "$MARIADB_GALERA_CLUSTER_BOOTSTRAP" != no ] && echo "environment MARIADB_GALERA_CLUSTER_BOOTSTRAP"
   switch_files=$(grep -rlsEi '^[[:space:]]*(wsrep[-_]new[-_]cluster[[:space:]]*(=[[:space:]]*"?(on|1|true)"?[[:space:]]*)?|wsrep[-_]cluster[-_]address[[:space:]]*=[[:space:]]*"?gcomm://"?[[:space:]]*)$' \
-    /etc/mysql /etc/my.cnf /etc/my.cnf.d /opt/bitnami/mariadb/conf 2>/dev/null | while IFS= read -r f; do
-    # Bitnami's start script sets the address in this file anew at every start, from this variable.
-    [ "$f" != /opt/bitnami/mariadb/conf/my.cnf ] || [ -z "$MARIADB_GALERA_CLUSTER_ADDRESS" ] ||
+    $option_paths 2>/dev/null | while IFS= read -r f; do
+    # The start script sets the address in this file anew at every start, from this variable.
+    case " $readdressed_files " in *" $f "*) false ;; esac || [ -z "$MARIADB_GALERA_CLUSTER_ADDRESS" ] ||
       grep -qi '^[[:space:]]*wsrep[-_]new[-_]cluster' "$f" || continue
     echo "file $f"
   done)

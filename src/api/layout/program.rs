@@ -3,6 +3,7 @@
 //! Sidecars with MariaDB's tools share image, variables, socket and volumes with the server.
 
 use super::{TemplateContainer, is_datadir};
+use crate::model::image_profile::PROFILES;
 
 /// The minimum score for a container to count as a MariaDB server. A server program or image is
 /// enough to reach it, and so is port 3306 together with a data directory.
@@ -217,9 +218,10 @@ fn classify_command(words: &[&str]) -> ContainerProgram {
 /// Whether a word of a shell command names the MariaDB server program. A path must lead into a
 /// `bin` directory, because the directory for sockets and logs is called `mysqld`, too.
 fn is_server_program(word: &str) -> bool {
-    let is_bitnami = word.contains("/bitnami/scripts/mariadb") && word.ends_with("/run.sh");
+    let mut scripts = PROFILES.iter().flat_map(|profile| profile.start_scripts);
     let is_named = ["mariadbd", "mysqld", "mariadbd-safe", "mysqld_safe"].contains(&basename(word));
-    is_bitnami || (is_named && (!word.contains('/') || is_in_bin_directory(word)))
+    scripts.any(|script| word.ends_with(script))
+        || (is_named && (!word.contains('/') || is_in_bin_directory(word)))
 }
 
 fn is_in_bin_directory(path: &str) -> bool {

@@ -114,7 +114,7 @@ log_in() {
 }
 
 find_client() {
-  for client in mariadb mysql /opt/bitnami/mariadb/bin/mariadb /opt/bitnami/mariadb/bin/mysql; do
+  for client in mariadb mysql; do
     command -v "$client" >/dev/null 2>&1 && return 0
   done
   return 1
@@ -123,11 +123,8 @@ find_client() {
 # The options in the server's configuration files, one per line, and whether the container has the program that prints them.
 find_configured() {
   configured='' configured_known=''
-  for tool in my_print_defaults /opt/bitnami/mariadb/bin/my_print_defaults; do
-    command -v "$tool" >/dev/null 2>&1 || continue
-    configured=$("$tool" ${defaults:+"$defaults"} --mysqld 2>/dev/null) configured_known=yes
-    return
-  done
+  command -v my_print_defaults >/dev/null 2>&1 || return 0
+  configured=$(my_print_defaults ${defaults:+"$defaults"} --mysqld 2>/dev/null) configured_known=yes
 }
 
 # How to connect to the server: by the socket in its options, one with a usual name, or the only one in the container; else by its port.

@@ -15,7 +15,7 @@ begin() {
 
 # The options of the cluster without which its files cannot be read.
 write_settings() {
-  option_file=$(print_bitnami_option_file)
+  option_file=$(print_defaults_file)
   [ -z "$option_file" ] || defaults=--defaults-file=$option_file
   find_configured
   printf '%s\n%s\n' "$configured" "$SERVER_OPTIONS" | sed 's/^--\(loose.\)\{0,1\}//' >"$home/options"

@@ -44,21 +44,15 @@ impl AccountScope {
     }
 }
 
-/// The users that mariadb-operator or Bitnami's charts create for themselves in every new cluster.
+/// The users that mariadb-operator or the image create for themselves in every new cluster.
 #[must_use]
 pub fn managed_users(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<String> {
-    let is_bitnami = snapshot
-        .server_folders(ordinal)
-        .iter()
-        .any(|folder| folder.path.starts_with("/bitnami/"));
-
     if snapshot.objects.manager.operator().is_some() {
         let metrics = format!("{}-metrics", snapshot.target.name);
         vec!["repl".to_owned(), metrics]
-    } else if is_bitnami {
-        vec!["replicator".to_owned(), "mariabackup".to_owned()]
     } else {
-        Vec::new()
+        let users = snapshot.layout_of(ordinal).profile.managed_users;
+        users.iter().map(ToString::to_string).collect()
     }
 }
 

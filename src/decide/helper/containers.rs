@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::manifest::HELPER_CONTAINER_NAME;
 use super::variables::array_items;
+use crate::model::image_profile::with_image_lists;
 
 /// The script that runs `--wsrep-recover` with the server options of the StatefulSet. It first
 /// checks the data directory, which may have changed after the plugin read it.
@@ -44,7 +45,7 @@ pub(super) fn wsrep_recover_container(
 ) -> Value {
     let mut container = json!({
         "name": HELPER_CONTAINER_NAME, "image": image, "imagePullPolicy": "IfNotPresent",
-        "command": ["sh", "-c", WSREP_RECOVER_SCRIPT, "recover", datadir],
+        "command": ["sh", "-c", with_image_lists(WSREP_RECOVER_SCRIPT), "recover", datadir],
     });
     for field in [
         "env",

@@ -17,10 +17,9 @@ is_foreign_folder() {
   [ -d "$1" ] && ! is_database_folder "$1"
 }
 
-# Prints the option file that the server of a Bitnami image starts with, or nothing in other images. The start script copies the first or
-# the last one to the second, whose folder is empty in a helper pod.
-print_bitnami_option_file() {
-  for option_file in /bitnami/conf/my.cnf /opt/bitnami/mariadb/conf/my.cnf /opt/bitnami/mariadb/conf.default/my.cnf; do
+# Prints the only option file of the server, if its image starts it with one.
+print_defaults_file() {
+  for option_file in ${defaults_files-}; do
     [ ! -f "$option_file" ] || { echo "$option_file"; return; }
   done
 }

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::model::galera::grastate::Grastate;
+use crate::model::image_profile::with_image_lists;
 use crate::model::kubernetes::{Pod, Workload};
 use crate::model::names::Ordinal;
 
@@ -45,7 +46,7 @@ const RESET_POSITION_SCRIPT: &str = include_str!("reset.sh");
 
 /// The script that prints the server version of an image. `$1` is the path of a Galera library that
 /// the image must contain, or empty if none is required.
-const CHECK_IMAGE_SCRIPT: &str = "[ -z \"$1\" ] || [ -e \"$1\" ] || echo \"kubectl-mariadb: missing: $1\"; for server in mariadbd mysqld /usr/sbin/mariadbd /opt/bitnami/mariadb/sbin/mariadbd /opt/bitnami/mariadb/sbin/mysqld; do \
+const CHECK_IMAGE_SCRIPT: &str = "[ -z \"$1\" ] || [ -e \"$1\" ] || echo \"kubectl-mariadb: missing: $1\"; for server in mariadbd mysqld; do \
                    command -v \"$server\" >/dev/null 2>&1 && exec \"$server\" --no-defaults --version; done; echo 'no server program is in the usual places'";
 
 /// Builds the Job manifest of a helper from the `spec` of its pod.
@@ -195,7 +196,7 @@ impl HelperBuilder<'_> {
             &json!([
                 "sh",
                 "-c",
-                CHECK_IMAGE_SCRIPT,
+                with_image_lists(CHECK_IMAGE_SCRIPT),
                 "try",
                 provider.unwrap_or_default()
             ]),

@@ -5,16 +5,13 @@ refuse() { echo "kubectl-mariadb: refused: $*"; exit 3; }
 for mark in sst_in_progress .sst; do
   [ ! -e "$datadir/$mark" ] || refuse "$mark shows that a state transfer was interrupted"
 done
-for server in mariadbd mysqld /opt/bitnami/mariadb/sbin/mariadbd /opt/bitnami/mariadb/sbin/mysqld; do
-  command -v "$server" >/dev/null 2>&1 && break
-done
-command -v "$server" >/dev/null 2>&1 || refuse "the image has no mariadbd"
-option_file=$(print_bitnami_option_file)
+server=$(command -v mariadbd || command -v mysqld) || refuse "the image has no mariadbd"
+option_file=$(print_defaults_file)
 # Without Galera in its options, the server would start instead of recovering the position. Some StatefulSets set them only in a start script.
 case "$(my_print_defaults ${option_file:+"--defaults-file=$option_file"} --mysqld 2>/dev/null) $*" in
 *wsrep[-_]provider=/*|*wsrep[-_]on=*) ;;
 *)
-  for provider in /usr/lib/galera /usr/lib/galera-4 /usr/lib64/galera-4 /usr/lib64/galera /usr/lib /opt/bitnami/mariadb/lib; do
+  for provider in $galera_folders; do
     [ -e "$provider/libgalera_smm.so" ] || continue
     set -- "$@" --wsrep-on=ON "--wsrep-provider=$provider/libgalera_smm.so" --binlog-format=ROW
     break

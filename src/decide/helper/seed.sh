@@ -7,10 +7,8 @@ copied=$datadir/.kubectl-mariadb-copied
 refuse() { echo "kubectl-mariadb: refused: $*"; exit 3; }
 say() { echo "kubectl-mariadb: $1"; }
 find_tool() {
-  for tool in "$1" "/usr/sbin/$1" "/opt/bitnami/mariadb/bin/$1" "/opt/bitnami/mariadb/sbin/$1"; do
-    command -v "$tool" >/dev/null 2>&1 && return
-  done
-  refuse "the image has no $1"
+  tool=$1
+  command -v "$tool" >/dev/null 2>&1 || refuse "the image has no $1"
 }
 # The copy of a replica contains the GTID position from which to replicate. For the copy of a primary, it is the one at its end.
 begin_at_end() {
@@ -59,7 +57,7 @@ take() {
     [ ! -f "$seed/$name" ] || mv "$seed/$name" "$seed/.$name" || refuse "$seed cannot be written"
   done
   # The copy has the result of the init scripts. Bitnami's chart mounts them only in the primary, so another donor lacks the mark.
-  [ ! -d /opt/bitnami/mariadb ] || touch "$seed/.user_scripts_initialized" || refuse "$seed cannot be written"
+  for entry in $init_marks; do [ ! -d "${entry%:*}" ] || touch "$seed/${entry#*:}" || refuse "$seed cannot be written"; done
   # A primary replicates from no server, so the replica keeps its own replication account. A former primary has none, and uses that of the donor
   # from the time when it was a replica.
   [ "$donor" != primary ] || [ ! -s "$datadir/master.info" ] || cp "$datadir/master.info" "$seed/" || refuse "$seed cannot be written"

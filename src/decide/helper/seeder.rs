@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::model::image_profile::with_image_lists;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 
@@ -95,7 +96,7 @@ impl HelperBuilder<'_> {
                 &json!([
                     "sh",
                     "-c",
-                    DATA_COPY_SCRIPT,
+                    with_image_lists(DATA_COPY_SCRIPT),
                     "seed",
                     datadir,
                     "place",
@@ -107,7 +108,14 @@ impl HelperBuilder<'_> {
                 HelperKind::InstallCopy,
                 pod,
                 datadir,
-                &json!(["sh", "-c", DATA_COPY_SCRIPT, "seed", datadir, "discard"]),
+                &json!([
+                    "sh",
+                    "-c",
+                    with_image_lists(DATA_COPY_SCRIPT),
+                    "seed",
+                    datadir,
+                    "discard"
+                ]),
             ),
         }
     }
@@ -119,7 +127,8 @@ impl HelperBuilder<'_> {
         datadir: &str,
         task: &[&str],
     ) -> Result<Helper, PodTemplateError> {
-        let command = [&["sh", "-c", DATA_COPY_SCRIPT, "seed", datadir], task].concat();
+        let script = with_image_lists(DATA_COPY_SCRIPT);
+        let command = [&["sh", "-c", script.as_str(), "seed", datadir], task].concat();
         let mut helper = self.data_writing_helper(
             ordinal,
             HelperKind::ReceiveCopy,

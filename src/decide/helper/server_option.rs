@@ -46,9 +46,6 @@ const INJECTED_CONFIG_MOUNT_PATH: &str = "/kubectl-mariadb";
 /// The environment variables that name a directory in which the server looks for `my.cnf`. The
 /// first one that is set is used.
 const MARIADB_HOME_VARIABLES: [&str; 2] = ["MARIADB_HOME", "MYSQL_HOME"];
-/// The environment variable that makes a Bitnami image bootstrap, if set to `yes`. These images
-/// ignore an injected `my.cnf`, because their server reads only one configuration file.
-const BITNAMI_BOOTSTRAP_VARIABLE: &str = "MARIADB_GALERA_CLUSTER_BOOTSTRAP";
 /// The command-line options that make a server ignore the `my.cnf` that the plugin injects.
 const OPTIONS_IGNORING_INJECTED_CONFIG: [&str; 2] = ["--defaults-file", "--no-defaults"];
 /// Programs that pass their arguments to the server, or are the server.
@@ -78,10 +75,10 @@ pub fn inject_server_option(
         .find(|container| container["name"] == name);
     let database = database.ok_or_else(|| PodTemplateError::MissingContainer(name.to_owned()))?;
 
-    if set.pod_layout.chart.is_some() {
+    if let Some(variable) = set.pod_layout.profile.bootstrap_variable {
         set_env_variable(
             database,
-            BITNAMI_BOOTSTRAP_VARIABLE,
+            variable,
             if option == ServerOption::Bootstrap {
                 "yes"
             } else {

@@ -11,6 +11,7 @@ use super::sessions::{ServerSessions, unread_sessions};
 use crate::model::fact::Fact;
 use crate::model::galera::position::GaleraPosition;
 use crate::model::galera::wsrep;
+use crate::model::image_profile::ImageProfile;
 use crate::model::replication::binary_log::BinlogStart;
 use crate::model::replication::gtid::{ErrantRange, Gtid, GtidList, GtidState};
 use crate::model::replication::replica::{IoThreadState, ReplicationChannel};
@@ -206,11 +207,11 @@ impl Server {
         errant
     }
 
-    /// Whether the server runs from Bitnami's image. See [`Self::is_setup_transaction`].
+    /// See [`Self::is_setup_transaction`].
     #[must_use]
     pub fn logs_setup_of_replicas(&self) -> bool {
         let log_path = self.binlog.basename.as_deref();
-        log_path.is_some_and(|path| path.starts_with("/bitnami/"))
+        ImageProfile::detect("", log_path.as_slice(), &[]).logs_setup_of_replicas
     }
 
     /// Whether `errant` is the transaction with which Bitnami's image deletes the default accounts

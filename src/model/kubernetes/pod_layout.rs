@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::secret_key::SecretKey;
 use crate::model::galera::bootstrap_switch::StartScripts;
+use crate::model::image_profile::ImageProfile;
 
 /// How a pod template runs MariaDB, whether it was written by hand or by a chart.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,6 +14,7 @@ pub struct PodLayout {
     /// The name of the container that runs the server.
     pub server_container: String,
     pub image: String,
+    pub profile: &'static ImageProfile,
     /// The images of the other containers, including init containers, by container name.
     pub other_images: BTreeMap<String, String>,
     /// The mounts of the database container, with the most likely data directory first.

@@ -80,6 +80,7 @@ pub(crate) fn test_stateful_set(replicas: u32) -> Workload {
         claim_template_names: vec!["data".to_owned()],
         owner: None,
         pod_layout: PodLayout {
+            profile: &crate::model::image_profile::OFFICIAL,
             shared_pvcs_by_volume: BTreeMap::new(),
             has_subpath_per_pod: false,
             has_pre_stop_hook: false,

@@ -214,6 +214,7 @@ fn a_server_with_its_own_defaults_file_gets_the_switch_as_an_argument() {
 #[test]
 fn the_bitnami_image_gets_its_bootstrap_variable_and_the_member_name() {
     let mut set = galera_stateful_set();
+    set.pod_layout.profile = &crate::model::image_profile::BITNAMI;
     set.pod_layout.chart = Some(Chart {
         kind: ChartKind::BitnamiGalera,
         version: None,

@@ -9,6 +9,7 @@ use crate::decide::helper::manifest::{data_volume_name, remove_service_account_t
 use crate::decide::helper::trial::{OMITTED_CONTAINER_FIELDS, make_shared_mounts_read_only};
 use crate::decide::helper::variables::{array_items, push_item, set_pod_name_variables};
 use crate::decide::helper::{Helper, HelperBuilder, HelperKind, PodTemplateError};
+use crate::model::image_profile::{ImageProfile, OFFICIAL, with_image_lists};
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 
@@ -21,15 +22,6 @@ const SERVER_WRAPPER: &str = include_str!("server.sh");
 const PRINT_RESULT_SCRIPT: &str =
     "until cat /kubectl-mariadb/result 2>/dev/null; do sleep 0.3 || sleep 1; done";
 const WORK_VOLUME: &str = "kubectl-mariadb-work";
-const SERVER_PATHS: [&str; 3] = [
-    "/usr/sbin/mariadbd",
-    "/usr/bin/mariadbd",
-    "/usr/libexec/mariadbd",
-];
-const BITNAMI_SERVER_PATHS: [&str; 2] = [
-    "/opt/bitnami/mariadb/sbin/mariadbd",
-    "/opt/bitnami/mariadb/sbin/mysqld",
-];
 
 /// A running member whose next start is to be rehearsed.
 #[derive(Clone, Debug)]
@@ -87,9 +79,11 @@ impl HelperBuilder<'_> {
 
         let mut server = stand_in(original);
         push_item(&mut server["volumeMounts"], work_mount());
-        let mut server_paths = SERVER_PATHS.to_vec();
-        if server.to_string().contains("bitnami") {
-            server_paths.extend(BITNAMI_SERVER_PATHS);
+        let paths = array_items(&server["volumeMounts"]).filter_map(|it| it["mountPath"].as_str());
+        let profile = ImageProfile::detect(image, &Vec::from_iter(paths), &[]);
+        let mut server_paths = OFFICIAL.server_paths.to_vec();
+        if *profile != OFFICIAL {
+            server_paths.extend(profile.server_paths);
         }
         let programs: BTreeSet<&str> = program_calls
             .iter()
@@ -104,7 +98,7 @@ impl HelperBuilder<'_> {
         prepare["command"] = json!([
             "sh",
             "-c",
-            PREPARE_SCRIPT,
+            with_image_lists(PREPARE_SCRIPT),
             "prepare",
             request.datadir,
             SERVER_WRAPPER,

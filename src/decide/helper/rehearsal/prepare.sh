@@ -8,15 +8,14 @@ set -f
 umask 0
 
 for program in $programs; do
-  command -v "$program" >/dev/null 2>&1 || echo "kubectl-mariadb: missing: $program"
+  (PATH=${image_path:-$PATH}; command -v "$program" >/dev/null 2>&1) || echo "kubectl-mariadb: missing: $program"
 done
 
-PATH=$PATH:/usr/sbin:/usr/libexec:/opt/bitnami/mariadb/sbin
 server=$(command -v mariadbd || command -v mysqld) || give_up "the image has no mariadbd"
 "$server" --no-defaults --version
 
 # This result counts only if the start program never calls the server.
-option_file=$(print_bitnami_option_file)
+option_file=$(print_defaults_file)
 mkdir -p "$work/empty"
 # shellcheck disable=SC2086
 "$server" ${option_file:+"--defaults-file=$option_file"} "$@" $plugin_options "--datadir=$work/empty" "--aria-log-dir-path=$work/empty" \

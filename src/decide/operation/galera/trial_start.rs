@@ -23,7 +23,12 @@ pub fn startup_test_step_if_required(
     ordinal: Ordinal,
     ordinals_to_read: impl Iterator<Item = Ordinal>,
 ) -> Option<Step> {
-    let is_required = snapshot.target_workload().pod_layout.chart.is_none();
+    let is_required = snapshot
+        .target_workload()
+        .pod_layout
+        .profile
+        .bootstrap_variable
+        .is_none();
     is_required.then(|| startup_test_step(snapshot, memo, ordinal, ordinals_to_read))
 }
 
