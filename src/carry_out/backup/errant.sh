@@ -26,8 +26,45 @@ print_after() {
   writer=${since#*-}
   set -- $logs
   while [ -n "$holds" ] && [ "$1" != "$holds" ]; do shift; done
-  TZ=UTC "$tool" --no-defaults --verbose --skip-gtid-strict-mode --do-domain-ids="${since%%-*}" --do-server-ids="${writer%-*}" \
-    ${holds:+--start-position="$since"} "$@"
+  if "$tool" --no-defaults --help | grep -q do-domain-ids; then
+    read_logs --verbose --skip-gtid-strict-mode --do-domain-ids="${since%%-*}" --do-server-ids="${writer%-*}" \
+      ${holds:+--start-position="$since"} "$@"
+    return
+  fi
+  # Before 10.9, it selects only by server and by offset. Filtering its output would lose settings, which it prints only when they change.
+  for log; do
+    ranges=$(print_ranges) || return
+    for range in $ranges; do
+      stop=${range#*-}
+      read_logs --verbose --server-id="${writer%-*}" --start-position="${range%-*}" ${stop:+--stop-position="$stop"} "$log" || return
+    done
+  done
+}
+
+# Prints START-STOP for each part of $log in which all transactions of the server are wanted. The last may have no STOP.
+print_ranges() {
+  { read_logs --base64-output=decode-rows "$log" && echo complete; } | LC_ALL=C awk -v since="$since" '
+    BEGIN { split(since, after, "-") }
+    previous ~ /^# at [0-9]+$/ && /^#[0-9].*\tGTID [0-9]/ {
+      sub(/.*\tGTID /, "")
+      split($1, gtid, "-")
+      is_wanted = gtid[1] == after[1] && gtid[3] + 0 > after[3] + 0
+      if (gtid[2] == after[2] && is_wanted != is_open) {
+        printf "%s%s", substr(previous, 6), (is_wanted ? "-" : "\n")
+        is_open = is_wanted
+      }
+    }
+    { previous = $0 }
+    END { exit previous != "complete" }'
+}
+
+# Only the server has the keys of encrypted logs.
+read_logs() {
+  if [ "$is_encrypted" = 1 ]; then
+    TZ=UTC $as "$tool" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls --read-from-remote-server "$@" </dev/null
+  else
+    TZ=UTC "$tool" --no-defaults "$@"
+  fi
 }
 
 # Sets logs, the files of the binary log, and tool, the program that reads them.
@@ -36,10 +73,11 @@ find_logs() {
   find_socket
   find_client && log_in
   find_tool mariadb-binlog mysqlbinlog
-  set -- $(ask 'SELECT @@datadir, @@log_bin_index')
+  set -- $(ask 'SELECT @@datadir, @@log_bin_index, @@encrypt_binlog')
   [ -n "$2" ] || fail "the server has no binary log"
-  index=$2
+  index=$2 is_encrypted=$3
   cd "$1" && logs=$(cat "$index") || fail "the list of binary logs cannot be read"
+  [ "$is_encrypted" != 1 ] || logs=$(echo "$logs" | sed 's,.*/,,')
 }
 
 # Sets holds, the file with the transaction $since; empty if that file was purged.

@@ -22,6 +22,7 @@ replay() {
       --init-command="$unlimited_session,innodb_strict_mode=OFF" 2>"$errors" | tail -n 1)
   rest
   [ "$reached" = "reached $last." ] ||
-    fail "the binary logs were not applied up to $last: $(cat "$errors" "$errors.decoder" | grep -a -m 1 -i -e error || echo "$reached")"
+    fail "the binary logs were not applied up to $last: $(cat "$errors" "$errors.decoder" | grep -av print-query-on-error |
+      grep -a -m 1 -i -e error || echo "$reached")"
   echo "$done"
 }
