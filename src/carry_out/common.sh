@@ -51,3 +51,11 @@ print_cause() {
   { grep -i -e error -e denied -e read-only -e 'no space' -e 'cannot ' -e "can't " "$1" | grep -v -e '\[Note]' -e '\[Warning]' | grep -m 2 . ||
     tail -n 2 "$1"; } | tr '\n' ' '
 }
+# Prints an archive of the files that stdin lists, one per line. BusyBox's tar may lack -T, and no tar makes an empty archive without it.
+tar_listed() (
+  set -f
+  IFS='
+'
+  set -- $(cat)
+  if [ $# = 0 ]; then head -c 10240 /dev/zero; else tar -c -f - "$@"; fi
+)

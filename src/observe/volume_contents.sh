@@ -9,7 +9,9 @@ measure_folders() {
     echo sizes
     du -xak -d 1 . 2>/dev/null
     echo inodes
-    du -xa -d 1 --inodes . 2>/dev/null
+    # BusyBox's du has no --inodes.
+    du -xa -d 1 --inodes . 2>/dev/null | grep . ||
+      find . -xdev -mindepth 1 2>/dev/null | awk -F / '{ count[$2]++ } END { for (name in count) print count[name] "\t./" name }'
   done <<FOLDERS
 $folders
 FOLDERS

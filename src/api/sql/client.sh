@@ -2,6 +2,26 @@
 # Set by the caller: given_user (an account other than that of the container, or empty) and given (a password from the user, or empty).
 # unlimited_session and session_setup are the statements of model/sql/session.rs.
 
+# Each run of BusyBox's timeout leaves an orphan, which stays a zombie if the server is PID 1.
+if [ -e /bin/busybox ] && [ "$(command -v timeout)" -ef /bin/busybox ]; then
+  timeout() (
+    seconds=$1
+    shift
+    { "$@" <&9 & } 9<&0
+    limited=$!
+    exec >/dev/null 2>&1
+    # Only processes without children are killed, so that each is reaped by its parent.
+    { sleep "$seconds" & echo "$!"; wait "$!" && kill "$limited"; } | {
+      read -r sleeper
+      while grep -q '^State:.[^Z]' "/proc/$limited/status"; do sleep 0.02; done
+      kill "$sleeper"
+    }
+    wait "$limited"
+    code=$?
+    exit $((code == 143 ? 124 : code))
+  )
+fi
+
 # Finds the server process, and reads its options: paths, the port, and those that bootstrap a cluster.
 find_server() {
   pid='' datadir='' socket='' port='' flags='' defaults='' options='' word='' configured='' configured_known='' dead='' busy=''
@@ -14,7 +34,7 @@ find_server() {
     case $options in
       # A zombie has no command line: the process has exited, and its parent has not read the exit code yet.
       '') dead=yes; continue ;;
-      *--verbose*|*wsrep?recover*) busy=yes; continue ;;
+      *--verbose*|*--version|*wsrep?recover*) busy=yes; continue ;;
     esac
     pid=$p
     while IFS= read -r o; do
@@ -135,6 +155,7 @@ find_socket() {
   # Only listening sockets: there may be thousands of others.
   while read -r _ _ _ _ _ _ _ s; do
     case $s in
+      */mysqlx.sock) ;;
       *mysql*.sock|*maria*.sock) [ -S "$s" ] && { socket=$s; break; } ;;
       /*) [ -S "$s" ] && other=$s others=$((others + 1)) ;;
     esac

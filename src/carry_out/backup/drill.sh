@@ -202,7 +202,7 @@ SQL
 give_files() {
   [ -s "$home/finished" ] && cd "$home/data" || fail "the volume does not contain the restored backup"
   beat
-  ended=$({ { cat "$home/finished" && engine_files | tar -c -f - -T -; echo "read:$?" >&3; } | send_to_peer; echo "sent:$?"; } 3>&1)
+  ended=$({ { cat "$home/finished" && engine_files | tar_listed; echo "read:$?" >&3; } | send_to_peer; echo "sent:$?"; } 3>&1)
   rest
   case $ended in *read:0*sent:0*) echo "$done" ;; *) fail "the files were not sent" ;; esac
 }

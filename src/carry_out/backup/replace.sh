@@ -13,7 +13,8 @@ try_volumes() {
 # Tests the files in the data directory. They may be the only evidence: no server needs to respond.
 try_files() {
   cd "$datadir" || fail "$datadir cannot be read"
-  unreadable=$(archived_files | while IFS= read -r name; do find "$name" ! -type l ! -readable 2>/dev/null; done | head -n 1)
+  unreadable=$(archived_files | while IFS= read -r name; do find "$name" ! -type l 2>/dev/null; done |
+    while IFS= read -r name; do [ -r "$name" ] || [ ! -e "$name" ] || echo "$name"; done | head -n 1)
   [ ! -e "$unreadable" ] || fail "$datadir/${unreadable#./} cannot be read"
   for name in ./*.ibb; do
     [ ! -e "$name" ] || fail "the binary log is in InnoDB ($name), and cannot be replaced: restore with --method logical"
@@ -40,7 +41,7 @@ archive() {
   umask 077
   rm -f "$folder/$file" "$folder/$file.json"
   beat
-  ended=$({ { archived_files | tar -c -f - -T -; echo "read:$?" >&3; } |
+  ended=$({ { archived_files | tar_listed; echo "read:$?" >&3; } |
     { "$packer" -q -c -1; echo "packed:$?" >&3; } | { tee "$folder/$file.part"; echo "stored:$?" >&3; } | sha256sum >&3; } 3>&1)
   rest
   for step in read packed stored; do
@@ -69,7 +70,7 @@ replace() {
   done
   if [ -n "$grastate" ]; then
     printf '%s\n' "$grastate" >grastate.dat || fail "grastate.dat cannot be written"
-    [ "$(id -u)" != 0 ] || chown --reference=ibdata1 grastate.dat
+    [ "$(id -u)" != 0 ] || chown "$(stat -L -c %u:%g ibdata1)" grastate.dat
   fi
   sync -f . || fail "$datadir cannot be written"
   rest

@@ -34,7 +34,14 @@ send() {
 
 pack() { if [ "$packer" = cat ]; then cat; else "$packer" -q -c -1; fi; }
 
-count() { LC_ALL=C dd bs=262144 2>&6 || echo lost >&3; }
+# BusyBox's dd may not report bytes.
+count() {
+  if LC_ALL=C dd </dev/null 2>&1 | grep -q byte; then
+    LC_ALL=C dd bs=262144 2>&6 || echo lost >&3
+  else
+    { echo "$({ tee /dev/fd/7 7>&1 >&8 || echo lost >&3; } | wc -c) bytes" >&6; } 8>&1
+  fi
+}
 
 deliver() {
   [ -n "$relay_route" ] || { count >&4; return; }

@@ -16,7 +16,7 @@ convert() {
 
   # The file that records the upgrade must be readable for the account of the server.
   for name in mariadb_upgrade_info mysql_upgrade_info; do
-    [ -f "$home/$name" ] && chown --reference="$home" "$home/$name" 2>/dev/null
+    [ -f "$home/$name" ] && chown "$(stat -L -c %u:%g "$home")" "$home/$name" 2>/dev/null
   done
   echo "$done"
 }

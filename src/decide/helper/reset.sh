@@ -3,7 +3,7 @@ refuse() { echo "kubectl-mariadb: refused: $*"; exit 3; }
 [ -d "$datadir" ] || refuse "there is no directory $datadir"
 # A new file replaces the old one: a server that still runs continues to write to the old, deleted file.
 printf '%s\n' "$state" >"$file.new" && sync "$file.new" || refuse "grastate.dat cannot be written"
-[ "$(id -u)" != 0 ] || chown --reference="$datadir" "$file.new" || refuse "the owner of grastate.dat cannot be changed"
+[ "$(id -u)" != 0 ] || chown "$(stat -L -c %u:%g "$datadir")" "$file.new" || refuse "the owner of grastate.dat cannot be changed"
 mv "$file.new" "$file" || refuse "grastate.dat cannot be replaced"
 # With a saved view, the server could wait for members that are gone; with a damaged one, it would not start.
 rm -f "$datadir/gvwstate.dat" || refuse "gvwstate.dat cannot be removed"

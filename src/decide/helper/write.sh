@@ -10,7 +10,7 @@ if [ -z "$after" ]; then
   rm -f "$file" || refuse "grastate.dat cannot be removed"
 elif [ "$(now)" != "$(printf '%s\n' "$after" | said)" ]; then
   printf '%s\n' "$after" >"$file.new" && sync "$file.new" || refuse "grastate.dat cannot be written"
-  [ "$(id -u)" != 0 ] || chown --reference="$datadir" "$file.new" || refuse "the owner of grastate.dat cannot be changed"
+  [ "$(id -u)" != 0 ] || chown "$(stat -L -c %u:%g "$datadir")" "$file.new" || refuse "the owner of grastate.dat cannot be changed"
   mv "$file.new" "$file" || refuse "grastate.dat cannot be replaced"
 fi
 sync "$datadir"
