@@ -13,6 +13,7 @@ use super::{Api, ApiRequest, raw};
 use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
 use crate::model::kubernetes::{Pod, Workload, WorkloadKind, give_aliases_to_namesakes};
+use crate::model::unsupported::UnsupportedServer;
 
 /// Leaves out the pods of Deployments, StatefulSets, DaemonSets and Jobs, which are nearly all.
 const SINGLE_PODS_SELECTOR: &str = "!pod-template-hash,!controller-revision-hash,!job-name";
@@ -144,11 +145,21 @@ async fn read_workload(
     };
 
     let Some(workload) = parse_workload(kind, &mut object) else {
+        if let Some(server) = find_other_product(&object) {
+            let message = format!("the {kind} {name} in namespace {namespace} runs {server}");
+            return Err(Failure::new(FailureKind::NotFound, message));
+        }
         let message = format!("the {kind} {name} in namespace {namespace} does not run MariaDB");
         let hint = "no container of its pod template has a MariaDB image, starts mariadbd, or serves port 3306 from a data volume";
         return Err(Failure::new(FailureKind::NotFound, message).with_hint(hint));
     };
     Ok(Some((workload, object)))
+}
+
+fn find_other_product(workload: &Value) -> Option<UnsupportedServer> {
+    let pod = workload.pointer("/spec/template").unwrap_or(workload);
+    let mut containers = pod["spec"]["containers"].as_array()?.iter();
+    containers.find_map(|it| UnsupportedServer::from_image_name(it["image"].as_str()?))
 }
 
 fn no_such_workload(kinds: &str, namespace: &str, name: &str) -> Failure {

@@ -33,6 +33,7 @@ use crate::model::galera::recovered::{RecoveredBy, RecoveredPosition, parse_help
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::storage::disk::DataDirState;
+use crate::model::unsupported::UnsupportedServer;
 use crate::observe::probe;
 use crate::process::Clock;
 
@@ -264,13 +265,19 @@ impl<'a> HelperRunner<'a> {
         helper: &Helper,
     ) -> Result<ImageTestResult, ChangeFailure> {
         match self.with_helper_pod(helper, |pod| self.read_log(pod)).await {
-            Ok(Fact::Known(log)) => Ok(match missing_galera_library(&log) {
-                Some(path) => ImageTestResult::MissingGaleraLibrary(path.to_owned()),
-                None => parse_server_version(&log).map_or_else(
-                    |error| ImageTestResult::Unusable(error.to_string()),
-                    ImageTestResult::ReportedVersion,
-                ),
-            }),
+            Ok(Fact::Known(log)) => Ok(
+                match (
+                    UnsupportedServer::from_version_output(&log),
+                    missing_galera_library(&log),
+                ) {
+                    (Some(server), _) => ImageTestResult::Unsupported(server),
+                    (None, Some(path)) => ImageTestResult::MissingGaleraLibrary(path.to_owned()),
+                    (None, None) => parse_server_version(&log).map_or_else(
+                        |error| ImageTestResult::Unusable(error.to_string()),
+                        ImageTestResult::ReportedVersion,
+                    ),
+                },
+            ),
             Ok(Fact::Unknown(why)) => Err(ChangeFailure::OutcomeUnknown(why.to_string())),
             Err(error) if error.missing_permission().is_some() => {
                 Err(ChangeFailure::OutcomeUnknown(error.to_string()))

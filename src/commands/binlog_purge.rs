@@ -15,6 +15,7 @@ use crate::cli::pod_name::PodName;
 use crate::cli::write::DryRun;
 use crate::decide::binlog_purge::{LogsByMember, PurgeGoal, PurgePlan, PurgeRequest, plan_purge};
 use crate::decide::helper::HelperKind;
+use crate::decide::unsupported::ensure_is_supported;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::{Ordinal, Target};
@@ -131,6 +132,7 @@ impl<'a> PurgeCommand<'a> {
         );
 
         let mut snapshot = snapshot?;
+        ensure_is_supported(&snapshot)?;
         scheduled.add_to_snapshot(&mut snapshot);
         if let Some(name) = &self.args.target {
             observe::ensure_kind_matches(name, &snapshot)?;

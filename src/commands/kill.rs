@@ -18,6 +18,7 @@ use crate::decide::sessions::kill::{
     KillObstacle, KillPlan, KillProgress, KillRequest, SelectedSession, kill_statement,
     members_lacking_proof, plan_kill,
 };
+use crate::decide::unsupported::ensure_is_supported;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::sessions::MemberSessions;
 use crate::model::cluster::sessions::clients::ClientDirectory;
@@ -160,6 +161,7 @@ async fn observe_sessions(
     let observation = observe::observe_with_journal(&api, &target, all_sessions(request, process));
     let (snapshot, clients) =
         Box::pin(observe_with_clients(&api, observation, request.pod_timeout)).await?;
+    ensure_is_supported(&snapshot)?;
     if let Some(name) = name {
         observe::ensure_kind_matches(name, &snapshot)?;
     }

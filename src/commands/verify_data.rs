@@ -7,6 +7,7 @@ use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
 use crate::cli::{CommandLine, VerifyDataArgs};
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
+use crate::decide::unsupported::ensure_is_supported;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::Topology;
@@ -44,6 +45,7 @@ pub fn run_verify_data(
 
         let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
         let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
+        ensure_is_supported(&snapshot)?;
         let comparison = Box::pin(compare_servers(&api, &snapshot, args, printer));
         with_time_limit(args.timeout, "not all tables were compared", comparison).await
     };

@@ -22,6 +22,7 @@ pub mod schedules;
 pub mod sessions;
 pub mod sql;
 pub mod timeline;
+pub mod unsupported;
 pub mod verdict;
 pub mod versions;
 pub mod volumes;

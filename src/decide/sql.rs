@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::decide::unsupported::ensure_is_supported;
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::replication_source::{ReplicationSource, resolve_channel_source};
@@ -187,6 +188,9 @@ pub fn choose_server(
     effect: SqlEffect,
 ) -> Result<ServerChoice, Failure> {
     let changes_data = effect == SqlEffect::ChangesData;
+    if !matches!(on, ServerSelector::Pod(_)) {
+        ensure_is_supported(snapshot)?;
+    }
     let choice = match on {
         ServerSelector::Primary | ServerSelector::All => choose_primary(snapshot)?,
         ServerSelector::Replica => choose_replica(snapshot)?,

@@ -6,6 +6,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::unsupported::UnsupportedServer;
+
 /// A value that was read from the cluster, or the reason why it could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -37,6 +39,8 @@ pub enum Why {
         obstacle: SqlObstacle,
         message: String,
     },
+    /// The server is another product, or too old.
+    Unsupported(Box<UnsupportedServer>),
     /// Reading the value failed; the text is one sentence for the user.
     Failed(String),
 }
@@ -119,6 +123,7 @@ impl Why {
             Self::TimedOut(_) => "TimedOut",
             Self::KubeletUnreachable(_) => "Unreachable",
             Self::SqlUnavailable { obstacle, .. } => obstacle.reason_code(),
+            Self::Unsupported(_) => "Unsupported",
             Self::Failed(_) => "Failed",
         }
     }
@@ -149,6 +154,7 @@ impl fmt::Display for Why {
             Self::NotRunning(what)
             | Self::Failed(what)
             | Self::SqlUnavailable { message: what, .. } => f.write_str(what),
+            Self::Unsupported(server) => write!(f, "the server is {server}"),
             Self::Forbidden(permission) => write!(f, "you may not {permission}"),
             Self::TimedOut(limit) => write!(f, "no response within {}", DisplaySeconds(*limit)),
             Self::KubeletUnreachable(error) => write!(

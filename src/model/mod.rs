@@ -20,4 +20,5 @@ pub mod target_name;
 #[cfg(test)]
 pub(crate) mod testing;
 pub mod text_log;
+pub mod unsupported;
 pub mod version;

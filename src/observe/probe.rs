@@ -23,6 +23,7 @@ use crate::model::storage::disk::{
     DataDirState, DiskSpace, ServerProcess, SstProcess, StateFile, TransferSide,
 };
 use crate::model::storage::file_system::{FileSystemUsage, STAT_FORMAT};
+use crate::model::unsupported::UnsupportedServer;
 
 /// The marker that starts each section of the probe script's output, and each SQL result set in it.
 pub const SECTION_MARK: &str = "@@kubectl-mariadb@@";
@@ -194,7 +195,10 @@ pub fn parse_sample(output: &[u8], requested_at: Timestamp) -> PodSample {
         obstacle: SqlObstacle::Starting,
         message: "its database is being prepared".to_owned(),
     };
-    let server = if files
+    let unsupported = UnsupportedServer::from_version_output(&sections.text("program"));
+    let server = if let Some(server) = unsupported.filter(|_| !sections.has_sql_results()) {
+        Err(Why::Unsupported(server.into()))
+    } else if files
         .as_ref()
         .is_ok_and(|disk| disk.is_temporary_init_server)
     {

@@ -329,6 +329,17 @@ ask_server() {
   if [ ${#errors} -le 2000 ]; then printf '%s\n' "$errors"; else printf '%s\n' "$errors" | tail -c 2000; fi
 }
 
+# The version of a server that could not be queried. The program of a supported one is called mariadbd, and is not started.
+look_at_program() {
+  case $errors in *'exit 0') return 0 ;; esac
+  section program
+  for program in "${pid:+${options%%[[:space:]]*}}" mariadbd mysqld /usr/sbin/mysqld /usr/libexec/mysqld; do
+    program=$(command -v "$program") || continue
+    case $(readlink -f "$program") in */mysqld) "$program" --no-defaults --version 2>/dev/null </dev/null ;; esac
+    return 0
+  done
+}
+
 sample() {
   nothing=''
   find_server
@@ -349,6 +360,7 @@ look() {
   look_at_certificate
   look_at_backup_programs
   ask_server
+  look_at_program
   section size
   [ -z "$measures" ] || cat
   section end

@@ -17,6 +17,7 @@ use crate::decide::helper::{
     Helper, HelperBuilder, HelperPlan, ordinals_needing_helper, plan_file_reading_helpers,
     plan_position_recovery_helpers,
 };
+use crate::decide::unsupported::ensure_is_mariadb;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::outside::ExternalMemberVolume;
 use crate::model::cluster::snapshot::Snapshot;
@@ -95,6 +96,7 @@ pub async fn elect_within_stateful_set(
     if let Some(name) = options.name {
         observe::ensure_kind_matches(name, &snapshot)?;
     }
+    ensure_is_mariadb(&snapshot)?;
     ensure_galera(&snapshot)?;
 
     let mut report = GrastateReport {

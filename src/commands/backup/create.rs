@@ -17,6 +17,7 @@ use crate::decide::backup::request::{BackupRequest, choose_backup_location};
 use crate::decide::backup::saved_accounts::AccountScope;
 use crate::decide::backup::source::{catch_up_target, choose_backup_source};
 use crate::decide::goal::Goal;
+use crate::decide::unsupported::ensure_is_supported;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::format::FileFormat;
 use crate::model::backup::place::{BackupLocation, NewBackupDestination};
@@ -113,6 +114,7 @@ async fn create_and_record_backup(
     }
 
     let snapshot = cluster.observe(request.pod_timeout).await?;
+    ensure_is_supported(&snapshot)?;
     if let Ok(journal) = snapshot.objects.journal_summary.as_result()
         && (journal.unfinished_operation.as_ref())
             .is_some_and(|it| it.name == Goal::LogicalRestore.command_name())

@@ -21,6 +21,7 @@ use crate::decide::backup::operator_restore::{
 use crate::decide::restore::scope::RestoreSelection;
 use crate::decide::schedules::object_reference;
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
+use crate::decide::unsupported::ensure_is_supported;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::place::{BackupLocation, OperatorBackupName};
 use crate::model::cluster::snapshot::Snapshot;
@@ -65,6 +66,7 @@ async fn run_restore(
     let api = &cluster.api;
     let target = &cluster.target;
     let snapshot = cluster.observe(request.pod_timeout).await?;
+    ensure_is_supported(&snapshot)?;
     let operator = snapshot.objects.manager.operator();
     let group = operator
         .ok_or_else(|| OperatorRestoreError::NoOperator(target.name.clone()))?

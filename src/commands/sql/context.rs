@@ -6,6 +6,7 @@ use crate::api::{Api, PodRef, secret};
 use crate::cli::{self, CommandLine};
 use crate::commands::missing_password;
 use crate::decide::sql::{ChosenServerRole, ServerSelector, SqlEffect, choose_server};
+use crate::decide::unsupported::ensure_is_mariadb;
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::WorkloadKind;
@@ -58,6 +59,9 @@ impl SqlContext {
         let observe_options =
             ObserveOptions::new(request.pod_timeout, process.clock).with_exec(should_query_servers);
         let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
+        if args.write {
+            ensure_is_mariadb(&snapshot)?;
+        }
 
         if login.user.is_some() {
             return Ok(Self {

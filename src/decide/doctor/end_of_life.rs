@@ -6,9 +6,13 @@ use jiff::tz::TimeZone;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::operation::rolling::upgrade::image_repository;
 use crate::decide::rules::audit as rules;
+use crate::decide::rules::unreadable::VERSION_TOO_OLD;
 use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Member;
+use crate::model::cluster::topology::Topology;
 use crate::model::fact::Why;
 use crate::model::kubernetes::WorkloadKind;
+use crate::model::unsupported::UnsupportedServer;
 use crate::model::version::Version;
 
 use super::CheckOutcome;
@@ -28,20 +32,25 @@ const NOTICE_DAYS: i32 = 180;
 
 pub(super) fn check_end_of_life(context: &AuditContext) -> Result<CheckOutcome, Why> {
     let snapshot = context.snapshot;
-    let versions = (snapshot.members.keys())
-        .filter_map(|ordinal| Some((&responding_server(snapshot, *ordinal)?.version, *ordinal)));
+    let versions = (snapshot.members.iter())
+        .filter_map(|(ordinal, member)| Some((mariadb_version(member)?, *ordinal)));
     let (version, oldest) = versions.min().ok_or_else(|| context.why_no_server())?;
     let series = version.series();
 
     let own = (version.major, version.minor);
     let end = MAINTENANCE_ENDS.iter().find(|(known, _)| *known == own);
-    let successor = MAINTENANCE_ENDS.iter().find(|(known, _)| *known > own);
+    let today = snapshot.taken_at.to_zoned(TimeZone::UTC).date();
+    // Only Galera has to pass through a series that has ended, too.
+    let mut later = MAINTENANCE_ENDS.iter().filter(|(known, _)| *known > own);
+    let successor = later
+        .clone()
+        .find(|(_, end)| context.topology == Topology::Galera || *end > today)
+        .or_else(|| later.next_back());
     if is_enterprise(version) || (end.is_none() && successor.is_none()) {
         let why = format!("the end of maintenance of {} is not known", version.text);
         return Err(Why::Failed(why));
     }
 
-    let today = snapshot.taken_at.to_zoned(TimeZone::UTC).date();
     let (rule, summary) = match end.map(|(_, end)| (end, (*end - today).get_days())) {
         None => (
             &rules::END_OF_LIFE,
@@ -70,6 +79,13 @@ pub(super) fn check_end_of_life(context: &AuditContext) -> Result<CheckOutcome, 
         return Ok(CheckOutcome::Found(vec![finding]));
     }
 
+    if responding_server(snapshot, oldest).is_none() {
+        let fix = format!(
+            "Move the data to a new server (NEW) with the commands of {}.",
+            VERSION_TOO_OLD.code
+        );
+        return Ok(CheckOutcome::Found(vec![AuditFinding::new(finding, fix)]));
+    }
     let repository = image_repository(&snapshot.layout_of(oldest).image);
     let upgrade = successor.map(|((major, minor), _)| {
         let name = context.cluster_name();
@@ -79,6 +95,17 @@ pub(super) fn check_end_of_life(context: &AuditContext) -> Result<CheckOutcome, 
     });
     let finding = AuditFinding::new(finding, "Upgrade to the next long-term series.");
     Ok(CheckOutcome::Found(vec![finding.with_commands(upgrade)]))
+}
+
+fn mariadb_version(member: &Member) -> Option<&Version> {
+    match member.server.as_result() {
+        Ok(server) => Some(&server.version),
+        Err(Why::Unsupported(server)) => match &**server {
+            UnsupportedServer::OldMariaDb(version) => Some(version),
+            UnsupportedServer::OtherProduct(_) => None,
+        },
+        Err(_) => None,
+    }
 }
 
 /// MariaDB Enterprise Server has dates of its own.

@@ -42,7 +42,7 @@ pub fn choose_witnesses(snapshot: &Snapshot, suspect: Ordinal) -> Vec<Ordinal> {
         Why::NotRequested | Why::Forbidden(_) => false,
         Why::NotRunning(_) => witnesses.iter().any(is_connected),
         Why::TimedOut(_) => is_source || member.data_dir.as_result().is_ok(),
-        Why::KubeletUnreachable(_) | Why::Failed(_) => is_source,
+        Why::KubeletUnreachable(_) | Why::Unsupported(_) | Why::Failed(_) => is_source,
         Why::SqlUnavailable { obstacle, .. } => match obstacle {
             SqlObstacle::Unresponsive | SqlObstacle::StatementHangs => true,
             SqlObstacle::NoSocket | SqlObstacle::Starting => witnesses.iter().any(is_connected),

@@ -73,6 +73,23 @@ read it. So a bootstrap switch, an incomplete copy or a full disk would go unnot
 The evidence has the error. Check with `kubectl exec` that the container's user can list the \
 server's `datadir`, and correct its owner or `fsGroup`.";
 
+    NOT_MARIADB = "MDB912", Warning, "The server is not MariaDB",
+    "The pod runs MySQL or Percona Server, whose replication, accounts and files differ from those \
+of MariaDB. So its state is unknown, and no command changes it. While no container can be checked, \
+the name of the image decides.
+
+Use the tools of that product. To move to MariaDB, dump the databases with `mysqldump`, and load \
+the file into a new server with `kubectl mariadb restore NEW --from FILE`.";
+
+    VERSION_TOO_OLD = "MDB913", Warning, "The server is older than the plugin supports",
+    "The plugin cannot read the state of this version, which also gets no security fixes any more. \
+`logs`, `sql --on POD` and `pvc expand` do not depend on that state.
+
+The first printed command saves all data to a local file; with replication, run it in the \
+primary's pod. To leave this version, create a server of a maintained series, stop the \
+applications, save the data, and load it with the second command, where NEW is the new server. Its \
+plan names the accounts that you have to create there.";
+
     EXTRAS_UNREADABLE = "MDB921", Info, "Some Kubernetes objects could not be read",
     "Optional objects such as nodes, PVCs, Services or events could not be read, usually because a \
 permission is missing. Failed nodes or deleted PVCs may go unnoticed. The exit code is not \

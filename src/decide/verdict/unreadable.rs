@@ -5,6 +5,7 @@ use crate::decide::evidence::exit::missing_facts;
 use crate::decide::evidence::witnesses::proof_of_life;
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::unreadable as rule;
+use crate::decide::unsupported::{old_version_finding, other_product_finding};
 use crate::model::fact::{SqlObstacle, Why};
 use crate::model::names::Ordinal;
 
@@ -19,6 +20,7 @@ pub(super) fn read_failure_findings(context: &VerdictContext) -> Vec<Finding> {
         .keys()
         .filter(|ordinal| !is_explained_by_other_finding(context, **ordinal))
         .filter_map(|ordinal| match context.availability(*ordinal) {
+            ServerAvailability::Unknown(Why::Unsupported(_)) => None,
             ServerAvailability::Unknown(why) => Some((rule_for_error(why), *ordinal, why)),
             _ => context
                 .data_dir_read_error(*ordinal)
@@ -26,7 +28,8 @@ pub(super) fn read_failure_findings(context: &VerdictContext) -> Vec<Finding> {
         })
         .collect();
 
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(other_product_finding(context.snapshot));
+    findings.extend(old_version_finding(context.snapshot));
     for (rule, template) in SUMMARY_TEMPLATES {
         let pods: Vec<(Ordinal, &Why)> = causes
             .iter()
@@ -68,7 +71,7 @@ fn rule_for_error(why: &Why) -> &'static Rule {
             SqlObstacle::Unresponsive | SqlObstacle::StatementHangs => &rule::POD_UNRESPONSIVE,
             SqlObstacle::TlsMismatch => &rule::TLS_DISAGREES,
         },
-        Why::NotRunning(_) | Why::Failed(_) => &rule::SQL_FAILED,
+        Why::NotRunning(_) | Why::Unsupported(_) | Why::Failed(_) => &rule::SQL_FAILED,
     }
 }
 

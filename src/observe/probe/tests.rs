@@ -295,3 +295,14 @@ fn the_pid_file_of_an_sst_donor_is_not_a_transfer_marker() {
     std::fs::write(volume.join("sst_in_progress"), "").unwrap();
     assert_eq!(marks(), ["sst_in_progress", ".sst"]);
 }
+
+#[test]
+fn a_failed_query_is_explained_by_the_server_program() {
+    let mut output = format!("{SECTION_MARK} program\nmysqld  Ver 8.4.2 for Linux\n").into_bytes();
+    output.extend(probe_output("", "ERROR 1193 (HY000): Unknown\nexit 1"));
+    let mysql = UnsupportedServer::OtherProduct("MySQL 8.4.2".to_owned());
+    assert_eq!(
+        parse_sample(&output, NOW).server,
+        Fact::Unknown(Why::Unsupported(mysql.into()))
+    );
+}

@@ -5,6 +5,7 @@ use crate::decide::replication::primary_services::{
     ordinal_selected_by_service, single_pod_services,
 };
 use crate::decide::rules::{galera, operations as rules};
+use crate::decide::unsupported::{other_product_finding, unsupported_cluster_finding};
 use crate::decide::verdict::compute_verdict;
 use crate::model::cluster::folders::{FolderContents, StorageMedium};
 use crate::model::cluster::snapshot::{Member, Snapshot};
@@ -44,6 +45,15 @@ pub fn run_shared_preflight_checks(
     snapshot: &Snapshot,
     controllers: &OtherControllers,
 ) -> Option<Refusal> {
+    let unsupported = match request.goal.effect() {
+        GoalEffect::ChangesPvcs | GoalEffect::ChangesOperatorSettings => {
+            other_product_finding(snapshot)
+        }
+        _ => unsupported_cluster_finding(snapshot),
+    };
+    if let Some(finding) = unsupported {
+        return Some(Refusal::from_finding(&finding));
+    }
     if let Some(refusal) = super::workload_kind::refuse_for_workload_kind(request, snapshot) {
         return Some(refusal);
     }

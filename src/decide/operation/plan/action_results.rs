@@ -13,6 +13,7 @@ use crate::model::fact::{Fact, Why};
 use crate::model::galera::recovered::RecoveredPosition;
 use crate::model::names::Ordinal;
 use crate::model::storage::disk::DataDirState;
+use crate::model::unsupported::UnsupportedServer;
 use crate::model::version::Version;
 
 use crate::decide::galera::stop_record::StoppedGrastate;
@@ -60,6 +61,7 @@ pub enum ImageTestResult {
     ReportedVersion(Version),
     /// The image does not start, or contains no server.
     Unusable(String),
+    Unsupported(UnsupportedServer),
     /// The image has no Galera library at the required path. Holds that path.
     #[serde(rename = "noProvider")]
     MissingGaleraLibrary(String),

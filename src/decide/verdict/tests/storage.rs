@@ -8,6 +8,7 @@ use crate::model::storage::disk::DiskSpace;
 use crate::model::testing::{
     healthy_galera, member_files_mut, server_report_mut, single_server_snapshot,
 };
+use crate::model::unsupported::UnsupportedServer;
 
 use super::*;
 
@@ -124,6 +125,14 @@ pub(super) fn storage_cases() -> Vec<RuleCase> {
         }),
         obstacle_case(&unreadable::NO_PASSWORD, |snapshot| {
             obstruct_sql(snapshot, 1, SqlObstacle::NoPassword);
+        }),
+        obstacle_case(&unreadable::NOT_MARIADB, |snapshot| {
+            let server = UnsupportedServer::OtherProduct("MySQL 8.4.2".to_owned());
+            make_unknown(snapshot, 1, Why::Unsupported(server.into()));
+        }),
+        obstacle_case(&unreadable::VERSION_TOO_OLD, |snapshot| {
+            let server = UnsupportedServer::OldMariaDb("10.4.34-MariaDB".parse().unwrap());
+            make_unknown(snapshot, 1, Why::Unsupported(server.into()));
         }),
         obstacle_case(&unreadable::NO_CLIENT, |snapshot| {
             obstruct_sql(snapshot, 1, SqlObstacle::NoClient);

@@ -466,3 +466,20 @@ fn the_partition_of_a_suggested_upgrade_is_an_ordinal() {
     );
     assert_eq!(refusal.suggested_commands, [expected]);
 }
+
+#[test]
+fn an_image_of_mysql_is_refused_by_its_name_unless_mariadb_runs_from_that_repository() {
+    for (from, to, is_refused) in [
+        ("mariadb:11.8", "mysql:latest", true),
+        ("shop/mysql:a", "shop/mysql:b", false),
+    ] {
+        let upgrade = Upgrade {
+            from: rollout_of(from, 0),
+            to: rollout_of(to, 0),
+            image_test_result: None,
+            ..upgrade_between(["11.8.6"; 3], "11.8.6")
+        };
+        let refusal = versions::unsuitable_image_refusal(&healthy_galera(), &upgrade);
+        assert_eq!(refusal.is_some(), is_refused, "{to}");
+    }
+}

@@ -5,6 +5,7 @@ use crate::decide::rules::operations as rules;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
+use crate::model::unsupported::UnsupportedServer;
 use crate::model::version::Version;
 
 use super::Upgrade;
@@ -14,6 +15,18 @@ use crate::decide::operation::plan::action_results::ImageTestResult;
 /// Refuses the upgrade if the new image is known to be unsuitable for the existing data.
 pub fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
     let image = &upgrade.to.image;
+    // A private repository that is called `mysql` may hold MariaDB, as the running servers show.
+    let is_same_repository = image_repository(image) == image_repository(&upgrade.from.image);
+    let unsupported = match &upgrade.image_test_result {
+        Some(ImageTestResult::Unsupported(server)) => Some(server.clone()),
+        None if !is_same_repository => UnsupportedServer::from_image_name(image),
+        _ => None,
+    };
+    if let Some(server) = unsupported {
+        let summary = format!("{image} cannot be used: its server is {server}");
+        let current = format!("current image: {}", upgrade.from.image);
+        return Some(Refusal::new(&rules::IMAGE_UNUSABLE, summary).with_evidence([current]));
+    }
     if let Some(ImageTestResult::Unusable(why)) = &upgrade.image_test_result {
         let summary = format!("{image} cannot be used: its server did not report a version");
         let refusal = Refusal::new(&rules::IMAGE_UNUSABLE, summary).with_evidence([why.clone()]);
