@@ -266,7 +266,7 @@ described() {
 
 # Prints the databases that have tables in the backup $1, as JSON.
 described_databases() {
-  tr -d '\n' <"$1.json" | grep -oE '"name": "([^"\\]|\\.)*", *"tables": [1-9]' | sed 's/, *"tables": .$//'
+  tr -d '\n' <"$1.json" | grep -oE '"name": "([^"\\]|\\.)*", *"tables": "?[1-9]' | sed 's/, *"tables": "*.$//'
 }
 
 quoted_sql() {
@@ -341,7 +341,7 @@ plan_dump() {
       SELECT JSON_QUOTE(CONCAT('the history of ', TABLE_SCHEMA, '.', TABLE_NAME))
         $versioned AND NOT ($dumps_history);
       SELECT $accounts_left_out" >"$work/left-out" &&
-    ask "SELECT JSON_OBJECT('name', SCHEMA_NAME, 'tables', COUNT(TABLE_NAME),
+    ask "SELECT JSON_OBJECT('name', SCHEMA_NAME, 'tables', CAST(COUNT(TABLE_NAME) AS UNSIGNED),
         'dataBytes', CAST(COALESCE(SUM(DATA_LENGTH), 0) AS UNSIGNED))
       FROM information_schema.SCHEMATA LEFT JOIN information_schema.TABLES
         ON BINARY TABLE_SCHEMA = BINARY SCHEMA_NAME AND TABLE_TYPE <> 'VIEW'

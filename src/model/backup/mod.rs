@@ -147,12 +147,21 @@ impl BackupContents {
 pub struct Database {
     pub name: String,
     /// The number of tables in the database, not counting views.
-    #[serde(rename = "tables")]
+    #[serde(rename = "tables", deserialize_with = "deserialize_count")]
     pub table_count: u64,
     /// The size of the database's rows on the server, without indexes. Unknown if an older version
     /// of the plugin made the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_bytes: Option<u64>,
+}
+
+/// On MariaDB 10.5, the schedules of earlier releases wrote the number in quotes.
+fn deserialize_count<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    let count = serde_json::Value::deserialize(deserializer)?;
+    count
+        .as_u64()
+        .or_else(|| count.as_str()?.parse().ok())
+        .ok_or_else(|| serde::de::Error::custom(format!("{count} is not a number of tables")))
 }
 
 /// The size, compression and checksum of a backup file.

@@ -29,3 +29,9 @@ fn many_databases_are_counted() {
     );
     assert!(is_builtin_database("MySQL") && !is_builtin_database("shop"));
 }
+
+#[test]
+fn a_quoted_number_of_tables_is_read() {
+    let database: Database = serde_json::from_str(r#"{"name":"shop","tables":"3"}"#).unwrap();
+    assert_eq!(database.table_count, 3);
+}
