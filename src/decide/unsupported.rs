@@ -82,6 +82,19 @@ pub fn ensure_is_supported(snapshot: &Snapshot) -> Result<(), Failure> {
     })
 }
 
+/// Fails if the script of a schedule cannot dump the servers. It requires only `mysql.global_priv`,
+/// which 10.4 has as well.
+pub fn ensure_can_run_schedule(snapshot: &Snapshot) -> Result<(), Failure> {
+    let has_global_priv = reported_servers(snapshot).all(|(_, _, server)| {
+matches!(server, UnsupportedServer::OldMariaDb(it) if (it.major, it.minor) >= (10, 4))
+});
+    if has_global_priv {
+        ensure_is_mariadb(snapshot)
+    } else {
+        ensure_is_supported(snapshot)
+    }
+}
+
 fn reported_servers(
     snapshot: &Snapshot,
 ) -> impl Iterator<Item = (String, &Member, &UnsupportedServer)> {

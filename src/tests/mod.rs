@@ -2,6 +2,8 @@
 
 #[cfg(target_os = "linux")]
 mod backup_script;
+#[cfg(target_os = "linux")]
+mod busybox;
 pub mod files;
 pub mod generated;
 mod imports;

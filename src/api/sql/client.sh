@@ -3,7 +3,7 @@
 # unlimited_session and session_setup are the statements of model/sql/session.rs.
 
 # Each run of BusyBox's timeout leaves an orphan, which stays a zombie if the server is PID 1.
-if [ -e /bin/busybox ] && [ "$(command -v timeout)" -ef /bin/busybox ]; then
+if [ -e /bin/busybox ] && timeout --help 2>&1 | grep -q BusyBox; then
   timeout() (
     seconds=$1
     shift

@@ -26,7 +26,7 @@ use crate::decide::schedules::{
     ScheduleObjectChange, SchedulePlan, ScheduleRequest, ScheduleStorage, cron_job_manifests,
     operator_manifests, plan_changes, plan_pvc, plan_refresh, uses_own_account,
 };
-use crate::decide::unsupported::ensure_is_supported;
+use crate::decide::unsupported::ensure_can_run_schedule;
 use crate::failure::{Exit, Failure};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::operator::BackupKind;
@@ -152,7 +152,7 @@ async fn observe_cluster(
     let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
     let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
     if !args.remove {
-        ensure_is_supported(&snapshot)?;
+        ensure_can_run_schedule(&snapshot)?;
     }
     Ok((api, snapshot))
 }
