@@ -7,7 +7,6 @@ use clap::Args;
 
 use super::pod_name::{InvalidPodName, PodName};
 use crate::decide::sql::ServerSelector;
-use crate::model::kubernetes::WorkloadKind;
 use crate::model::target_name::TargetName;
 
 /// Run SQL on the primary, a replica or all servers
@@ -49,10 +48,11 @@ impl SqlArgs {
     /// The server of `--on`, or else the pod that names the cluster, or else the primary.
     #[must_use]
     pub fn server(&self) -> ServerSelector {
-        self.on.clone().unwrap_or_else(|| match &self.target {
-            Some(TargetName::Workload(WorkloadKind::Pod, pod)) => ServerSelector::Pod(pod.clone()),
-            _ => ServerSelector::Primary,
-        })
+        let named_pod = || Some(ServerSelector::Pod(self.target.as_ref()?.pod()?.to_owned()));
+        self.on
+            .clone()
+            .or_else(named_pod)
+            .unwrap_or(ServerSelector::Primary)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Finds the volume that holds the data directory, and the node on which it depends.
 
+use crate::decide::finding::NextCommand;
 use crate::model::cluster::folders::is_within_folder;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{Claim, VolumeSource, Workload};
@@ -86,4 +87,18 @@ fn find_claim_template<'a>(set: &'a Workload, volume: &str) -> Option<&'a str> {
         .iter()
         .find(|template| *template == volume)
         .map(String::as_str)
+}
+
+/// The commands that back up every server that responds, for servers that each have their own data.
+pub fn commands_to_save_each_server(snapshot: &Snapshot) -> impl Iterator<Item = NextCommand> {
+    let responding = snapshot
+        .members
+        .iter()
+        .filter(|(_, it)| it.server.as_result().is_ok());
+    responding.map(|(ordinal, _)| {
+        let (name, pod) = (&snapshot.target.name, snapshot.pod_name(*ordinal));
+        NextCommand::plugin(&format!(
+            "backup create {name} --from {pod} --to {pod}.sql.zst"
+        ))
+    })
 }

@@ -17,6 +17,12 @@ pub enum TargetName {
 }
 
 impl TargetName {
+    /// The name in `pod/NAME`.
+    #[must_use]
+    pub fn pod(&self) -> Option<&str> {
+        matches!(self, Self::Workload(WorkloadKind::Pod, _)).then(|| self.name())
+    }
+
     /// The name without its kind.
     #[must_use]
     pub fn name(&self) -> &str {

@@ -60,6 +60,15 @@ pub struct BackupCreateArgs {
     pub timeout: Duration,
 }
 
+impl BackupCreateArgs {
+    /// The pod of `--from`, or else the pod that names the cluster.
+    #[must_use]
+    pub fn source_pod(&self) -> Option<&str> {
+        let from = self.from.as_ref().map(|pod| pod.0.as_str());
+        from.or_else(|| self.target.as_ref()?.pod())
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum BackupMethod {
     Logical,

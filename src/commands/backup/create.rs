@@ -69,7 +69,7 @@ fn backup_request(args: &BackupCreateArgs) -> BackupRequest<'_> {
             BackupMethod::Physical => BackupCreationMethod::Physical,
             BackupMethod::Snapshot => BackupCreationMethod::Snapshot,
         }),
-        has_source_flag: args.from.is_some(),
+        has_source_flag: args.source_pod().is_some(),
         has_database_flag: !args.database.is_empty(),
         has_snapshot_class_flag: args.snapshot_class.is_some(),
         has_no_accounts_flag: args.no_accounts,
@@ -279,7 +279,7 @@ async fn create_backup_at(
 ) -> Result<BackupDescription, Failure> {
     let api = &cluster.api;
     let process = cluster.process;
-    let choice = choose_backup_source(snapshot, args.from.as_ref().map(|pod| pod.0.as_str()))?;
+    let choice = choose_backup_source(snapshot, args.source_pod())?;
 
     let task = BackupTask {
         method,

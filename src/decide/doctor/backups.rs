@@ -1,8 +1,10 @@
 //! Checks the age of the last backup, and whether its schedules are up to date.
 
+use crate::model::cluster::topology::Topology;
 use jiff::Timestamp;
 
 use crate::decide::age::{format_age, seconds_since};
+use crate::decide::data_volume::commands_to_save_each_server;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::audit as rules;
 use crate::decide::schedules::address::{DEFAULT_SQL_PORT, ServerAddresses};
@@ -144,6 +146,15 @@ fn fix_by_schedule(context: &AuditContext, finding: Finding) -> AuditFinding {
         AuditFinding::new(finding, fix).with_commands([context.backup_command()])
     };
 
+    let save_each = |finding| {
+        let fix = "Save the data of each pod, and scale to one. Then schedule backups.";
+        AuditFinding::new(finding, fix)
+            .with_commands(commands_to_save_each_server(context.snapshot))
+    };
+    if Topology::from_snapshot(context.snapshot) == Topology::IndependentServers {
+        return save_each(finding);
+    }
+
     let schedule = ScheduleName::default_for(name);
     let label = match ServerAddresses::find(context.snapshot, &schedule, DEFAULT_SQL_PORT) {
         Err(ScheduleError::NoLabels(pod)) => Some(NextCommand::kubectl(&format!(
@@ -152,10 +163,7 @@ fn fix_by_schedule(context: &AuditContext, finding: Finding) -> AuditFinding {
         Err(ScheduleError::NoService { service, .. }) => {
             return backup_alone(finding, &format!("the headless Service {service}"));
         }
-        Err(_) => {
-            let fix = "Save the data of each pod, and scale to one. Then schedule backups.";
-            return AuditFinding::new(finding, fix);
-        }
+        Err(_) => return save_each(finding),
         Ok(_) => None,
     };
     let Some(class_flag) = storage_class_flag(context) else {

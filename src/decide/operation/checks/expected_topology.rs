@@ -131,6 +131,14 @@ impl ExpectedTopology {
                 "a replication cluster whose replicas do not all replicate from one primary in the StatefulSet",
             ),
             Topology::SingleServer => Ok(Self::SingleServer),
+            // Each is a single server. One that is read-only may be a replica that has lost its source.
+            Topology::IndependentServers
+                if snapshot.desired_ordinals().all(|it| {
+                    responding_server(snapshot, it).is_some_and(|server| !server.read_only)
+                }) =>
+            {
+                Ok(Self::SingleServer)
+            }
             Topology::IndependentServers => {
                 refuse_as("no cluster: its servers do not replicate from each other")
             }
@@ -319,7 +327,10 @@ impl ExpectedTopology {
     /// Primary.
     #[must_use]
     pub fn reason_not_to_stop(self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
-        if snapshot.desired_member_count() < 3 || self.primary() == Some(ordinal) {
+        if snapshot.desired_member_count() < 3
+            || self == Self::SingleServer
+            || self.primary() == Some(ordinal)
+        {
             return None;
         }
 

@@ -8,6 +8,7 @@ pub mod staged;
 #[cfg(test)]
 mod tests;
 
+use crate::decide::data_volume::commands_to_save_each_server;
 use crate::decide::refusal::Refusal;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::decide::restore::space::SpaceShortage;
@@ -17,6 +18,7 @@ use crate::failure::Failure;
 use crate::model::backup::BackupDescription;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::Topology;
 use crate::model::names::Ordinal;
 use crate::model::version::Version;
 
@@ -130,7 +132,18 @@ pub fn choose_restore_server(snapshot: &Snapshot) -> Result<Ordinal, Refusal> {
     if let Some(refusal) = refuse_restore_into_standby(snapshot) {
         return Err(refusal);
     }
-    server_to_load_into(snapshot).map_err(|failure| cannot_load_refusal(snapshot, failure.message))
+    server_to_load_into(snapshot).map_err(|failure| {
+        let mut refusal = cannot_load_refusal(snapshot, failure.message);
+        if Topology::from_snapshot(snapshot) != Topology::IndependentServers {
+            return refusal;
+        }
+        refusal.suggested_commands = commands_to_save_each_server(snapshot).collect();
+        let advice = "stop the clients, save each server, keep one of them, and restore into that";
+        let workload = snapshot.target_workload().reference();
+        refusal
+            .with_evidence([advice.to_owned()])
+            .suggest_kubectl(&format!("scale {workload} --replicas=1"))
+    })
 }
 
 /// The server to load a dump into. This is the primary, so that all other servers get the data by

@@ -618,3 +618,6 @@ fn restart_pod_step(
         Action::EvictPod { ordinal },
     )
 }
+
+#[cfg(test)]
+mod tests;

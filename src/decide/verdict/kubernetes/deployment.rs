@@ -1,5 +1,6 @@
 //! Findings about a Deployment that runs more than one server.
 
+use crate::decide::data_volume::commands_to_save_each_server;
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
@@ -60,12 +61,9 @@ pub(super) fn check_several_servers(context: &VerdictContext, set: &Workload) ->
         }
         return Some(finding.suggest_kubectl(&set.merge_patch_arguments(serde_json::json!({}))));
     }
-    for (ordinal, _) in context.responding_servers() {
-        let pod = context.pod_name(ordinal);
-        finding = finding.suggest_plugin_command(&format!(
-            "backup create {name} --from {pod} --to {pod}.sql.zst"
-        ));
-    }
+    finding
+        .next_commands
+        .extend(commands_to_save_each_server(snapshot));
     Some(if shares_data {
         finding.suggest_kubectl(&format!("scale {reference} --replicas=1"))
     } else {

@@ -718,5 +718,7 @@ fn check_independent_servers(context: &VerdictContext) -> Option<Finding> {
         );
     }
 
-    (names.len() > 1).then(|| finding.with_pods(names))
+    // The pods of a Deployment have a finding of their own.
+    let is_stateful_set = context.snapshot.workloads().all(|it| it.is_stateful_set());
+    (is_stateful_set && names.len() > 1).then(|| finding.with_pods(names))
 }

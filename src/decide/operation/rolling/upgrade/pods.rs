@@ -9,6 +9,7 @@ use crate::decide::finding::Severity;
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::decide::rules::replication::INDEPENDENT;
 use crate::decide::verdict::compute_verdict_ignoring_sessions;
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::member_lookup::responding_server;
@@ -178,11 +179,13 @@ fn is_rollback_to_old_image(snapshot: &Snapshot, target: &RolloutSettings) -> bo
 
 /// Refuses an upgrade if the `status` command would report an error (safety D4). This includes
 /// errors that leave all members healthy, such as a full volume or a setting that forces a
-/// bootstrap. Errors about missing facts do not count.
+/// bootstrap. Missing facts and independent servers do not count.
 pub fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     let verdict = compute_verdict_ignoring_sessions(snapshot);
     let mut errors = verdict.findings.iter().filter(|finding| {
-        finding.rule.severity == Severity::Error && !finding.rule.is_about_missing_fact()
+        finding.rule.severity == Severity::Error
+            && *finding.rule != INDEPENDENT
+            && !finding.rule.is_about_missing_fact()
     });
     let worst = errors.next()?;
 
