@@ -12,7 +12,7 @@ use crate::model::kubernetes::ZONE_LABEL;
 use crate::model::kubernetes::disruption::{DisruptionBudget, LocalVolume};
 
 use super::error::ApiError;
-use super::objects::{NamespaceScope, PodFilter, list_objects, list_request};
+use super::objects::{NamespaceScope, list_objects, list_request};
 use super::raw::NamedObject;
 use super::{Api, ApiRequest};
 
@@ -94,17 +94,16 @@ impl LabelSelector {
     }
 }
 
-/// Lists the PodDisruptionBudgets, each with the StatefulSet pods that it covers.
+/// Lists the PodDisruptionBudgets, each with the pods that it covers.
 pub async fn list_disruption_budgets(
     api: &Api,
     scope: NamespaceScope<'_>,
 ) -> Fact<Vec<DisruptionBudget>> {
     let budgets = list_request("/apis/policy/v1", "poddisruptionbudgets", scope);
     let pods = list_request("/api/v1", "pods", scope);
-    let pod_params = ListParams::default().labels(&PodFilter::AnyStatefulSet.label_selector());
     let (budgets, pods) = join(
         list_objects::<RawDisruptionBudget>(api, &budgets, ListParams::default()),
-        list_objects::<LabelledObject>(api, &pods, pod_params),
+        list_objects::<LabelledObject>(api, &pods, ListParams::default()),
     )
     .await;
 

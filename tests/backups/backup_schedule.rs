@@ -38,6 +38,10 @@ async fn a_schedule_is_created_changed_shown_and_removed() {
         assert!(shown.contains("ago: cronjob/db-backup"), "{shown}");
     }
 
+    let plan = run(&server, "upgrade db --image mariadb:11.4 --dry-run", 0).await;
+    let plan = plan.stdout + &plan.stderr;
+    assert!(plan.contains("ago: cronjob/db-backup"), "{plan}");
+
     let weekly = "backup schedule db --cron @weekly --to pvc/nightly --keep 8w --logs-cron none -y";
     world.lock().schedules.suspend_cron_job("db-backup");
     let plan = run(&server, weekly, 0).await.stderr;

@@ -254,8 +254,7 @@ fn upgrade_refusal_finding(context: &AuditContext, refusal: &Refusal) -> AuditFi
              starts an empty server, and restore the backup."
         }
         (&operations::NO_CLAIM | &operations::UNFIT_WORKLOAD, Some(patch)) => {
-            commands.push(patch.clone());
-            commands.extend(commands_to_await_pod(set));
+            commands = [vec![patch.clone()], commands_to_await_pod(set)].concat();
             if refusal.rule == &operations::NO_CLAIM {
                 "Keep the pod on the node that has its data. This restarts the server."
             } else {

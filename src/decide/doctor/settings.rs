@@ -52,10 +52,18 @@ fn is_in_effect(name: &str, variables: &GlobalVariables) -> bool {
         || variables.text("wsrep_on") == Some("ON")
 }
 
+/// The variable for the expiry of binary logs, and its suggested value. 10.5 counts only days.
+fn binlog_expiry(variables: &GlobalVariables) -> (&'static str, u64) {
+    match variables.text("binlog_expire_logs_seconds") {
+        Some(_) => ("binlog_expire_logs_seconds", SUGGESTED_BINLOG_DAYS * 86_400),
+        None => ("expire_logs_days", SUGGESTED_BINLOG_DAYS),
+    }
+}
+
 pub(super) fn check_binlog_expiry(context: &AuditContext) -> Result<CheckOutcome, Why> {
     let variables = context.variables()?;
     let keeps_all_logs = |variables: &GlobalVariables| {
-        variables.number("binlog_expire_logs_seconds") == Some(0)
+        variables.number(binlog_expiry(variables).0) == Some(0)
             && variables.number("max_binlog_total_size").unwrap_or(0) == 0
     };
     let servers: Vec<Ordinal> = variables
@@ -64,7 +72,7 @@ pub(super) fn check_binlog_expiry(context: &AuditContext) -> Result<CheckOutcome
         .map(|(ordinal, _)| *ordinal)
         .collect();
 
-    let Some(first) = servers.first() else {
+    let Some((first, of_first)) = variables.iter().find(|(it, _)| servers.contains(it)) else {
         let note = if variables.iter().any(|(_, variables)| has_binlog(variables)) {
             "binary logs expire"
         } else {
@@ -74,15 +82,13 @@ pub(super) fn check_binlog_expiry(context: &AuditContext) -> Result<CheckOutcome
         return Ok(CheckOutcome::Passed(note));
     };
 
+    let (variable, value) = binlog_expiry(of_first);
     let pods = context.pod_names(&servers);
     let summary = format!("the binary logs of {} never expire", pods.join(", "));
     let finding = Finding::new(&rules::BINLOGS_NEVER_EXPIRE, summary)
-        .with_evidence("binlog_expire_logs_seconds", 0)
+        .with_evidence(variable, 0)
         .with_pods(pods);
-    let option = format!(
-        "binlog_expire_logs_seconds={}",
-        SUGGESTED_BINLOG_DAYS * 86_400
-    );
+    let option = format!("{variable}={value}");
     let commands = set_global_commands(context, &servers, &option);
     let action = format!("Delete logs after {SUGGESTED_BINLOG_DAYS} days, now and after a restart");
     let set = context.snapshot.workload_of(*first);

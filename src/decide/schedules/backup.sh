@@ -247,15 +247,10 @@ list_backups() {
   done | sort -r
 }
 
-# The position of a server that has logged no transaction yet is empty, and can be continued.
-has_position() {
-  grep -q '^  "gtid": "' "$1.json"
-}
-
 # The newest backup with a GTID position. That of a replica without a binary log has none.
 find_continuable_backup() {
   list_backups | while read -r candidate; do
-    has_position "$candidate" && echo "$candidate" && break
+    [ -n "$(described "$candidate" gtid)" ] && echo "$candidate" && break
   done
 }
 
@@ -381,7 +376,8 @@ print_dump() {
 # Reads the stored file back, and sets gtid to its position as a JSON value.
 read_back() {
   gtid=$({ "$packer" -dc <"$file.part" && : >"$work/read"; } |
-    grep -a '^-- SET GLOBAL gtid_slave_pos=' | tail -n 1 | sed "s/.*'\(.*\)'.*/\"\1\"/")
+    grep -a '^-- SET GLOBAL gtid_slave_pos=' | tail -n 1 | cut -d "'" -f 2)
+  gtid=${gtid:+\"$gtid\"}
   [ -f "$work/read" ]
 }
 
@@ -544,7 +540,7 @@ copy_logs() (
   backup=$1
   position=$(described "$backup" gtid)
   backup_pod=$(described "$backup" pod)
-  has_position "$backup" || fail "$backup has no GTID position, so no binary log continues it"
+  [ -n "$position" ] || fail "$backup has no GTID position, so no binary log continues it"
   log_reader=$(find_program mariadb-binlog mysqlbinlog) || exit 1
   lock logs
   # The logs of Galera members differ, so only those of the pod of the backup continue it.

@@ -72,3 +72,14 @@ fn no_fix_ends_a_pod_that_has_the_only_copy() {
         );
     }
 }
+
+#[test]
+fn an_old_server_expires_its_logs_by_days() {
+    let mut cluster = Cluster::deployment();
+    cluster.set_variable(0, "expire_logs_days", "0");
+    for variables in cluster.facts.variables.values_mut() {
+        known(variables).0.remove("binlog_expire_logs_seconds");
+    }
+    let fix = commands(&cluster.find(&rules::BINLOGS_NEVER_EXPIRE).unwrap());
+    assert!(fix[0].ends_with("SET GLOBAL expire_logs_days=7"), "{fix:?}");
+}
