@@ -211,10 +211,12 @@ pub async fn list_workloads(
     }
     // A namesake may lack the labels.
     for workload in &mut found {
-        if labels.is_some() && !workload.is_stateful_set() {
-            *workload =
-                get_workload_of_kind(api, &workload.namespace, workload.kind, &workload.name)
-                    .await?;
+        if labels.is_some()
+            && !workload.is_stateful_set()
+            && let Ok(named) =
+                get_workload_of_kind(api, &workload.namespace, workload.kind, &workload.name).await
+        {
+            *workload = named;
         }
     }
     give_aliases_to_namesakes(&mut found);

@@ -182,11 +182,11 @@ async fn build_query(
 
     let only_namespace = request.connection.namespace.as_deref();
     let scope = only_namespace.map_or(NamespaceScope::AllNamespaces, NamespaceScope::Namespace);
-    let snapshot = observe::observe_clusters(api, scope, observe_options, |snapshot| {
+    let fleet = observe::observe_clusters(api, scope, observe_options, |snapshot| {
         !members_on_nodes(snapshot, &nodes).is_empty()
     })
     .await;
-    let snapshot = snapshot.map_err(|failure| match (failure.kind, only_namespace) {
+    let fleet = fleet.map_err(|failure| match (failure.kind, only_namespace) {
         (FailureKind::Forbidden, None) => failure
             .with_hint("a node is shared by all namespaces; -n checks only the clusters of one"),
         _ => failure,
@@ -197,7 +197,11 @@ async fn build_query(
             "only namespace {namespace} was checked: other namespaces may have servers there, too"
         )
     });
-    let clusters = snapshot.into_iter().map(|snapshot| {
+    let unlisted = fleet
+        .unlisted
+        .iter()
+        .map(|it| format!("servers in {} were not checked: {}", it.subject, it.why));
+    let clusters = fleet.clusters.into_iter().map(|snapshot| {
         let stop_scope = PodStopRequest {
             ordinals: members_on_nodes(&snapshot, &nodes),
             stops_nodes_too: true,
@@ -209,7 +213,7 @@ async fn build_query(
 
     Ok(CanStopQuery {
         stop_target,
-        notes: notes.into_iter().collect(),
+        notes: notes.into_iter().chain(unlisted).collect(),
         clusters: clusters.collect(),
     })
 }

@@ -102,7 +102,10 @@ async fn read_cluster_versions(
     } else {
         NamespaceScope::Namespace(api.namespace())
     };
-    match observe::observe_clusters(api, scope, observe_options, |_| true).await {
+    match observe::observe_clusters(api, scope, observe_options, |_| true)
+        .await
+        .map(|fleet| fleet.clusters)
+    {
         Ok(snapshots) => Fact::Known(snapshots.iter().map(cluster_versions).collect()),
         Err(failure) => Fact::Unknown(Why::Failed(failure.message)),
     }

@@ -119,22 +119,21 @@ pub async fn observe_clusters(
     scope: NamespaceScope<'_>,
     observe_options: ObserveOptions,
     is_selected: impl Fn(&Snapshot) -> bool,
-) -> Result<Vec<Snapshot>, Failure> {
+) -> Result<Fleet, Failure> {
     let filter = ClusterFilter {
         scope,
         selector: None,
         include_without_stateful_set: false,
         include_journals: false,
     };
-    Ok(Box::pin(observe_matching_clusters(
+    Box::pin(observe_matching_clusters(
         api,
         filter,
         observe_options,
         is_selected,
         |_| (),
     ))
-    .await?
-    .clusters)
+    .await
 }
 
 /// Observes the clusters that match both `filter` and `is_selected`. Callers box the returned

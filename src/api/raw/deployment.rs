@@ -22,7 +22,14 @@ impl<'de> Deserialize<'de> for ListedWorkload {
         } else {
             WorkloadKind::Deployment
         };
-        Ok(Self(parse_workload(kind, &mut object)))
+        // Such as the hook of a chart that ran the client.
+        let has_ended = matches!(
+            object["status"]["phase"].as_str(),
+            Some("Succeeded" | "Failed")
+        );
+        Ok(Self(
+            parse_workload(kind, &mut object).filter(|_| !has_ended),
+        ))
     }
 }
 

@@ -184,7 +184,8 @@ impl VolumeLister<'_> {
                 self.observe_options,
                 |_| true,
             ))
-            .await;
+            .await
+            .map(|fleet| fleet.clusters);
         };
         match Box::pin(observe::observe_named_cluster(
             self.api,

@@ -158,6 +158,7 @@ fn run_upgrade(
         image: args.image.clone(),
         partition: args.partition,
         allows_lts_skip: args.allow_lts_skip,
+        attempted_version: None,
     };
     // With --follow, only the partition changes. The fields that Argo CD or Flux sets are left to
     // that tool.

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use super::context::{ChosenServer, SqlContext};
 use super::run::{ResultSink, StatementEnd, StatementRunner, load_context, print_chosen_server};
+use crate::api::workloads::list_pods_of;
 use crate::cli::global::OutputFormat;
 use crate::cli::{self, CommandLine};
 use crate::decide::sql::{
@@ -294,7 +295,15 @@ impl<'a> SqlShell<'a> {
         Ok(())
     }
 
-    async fn reconnect(&self) -> Result<StatementRunner<'a>, Failure> {
+    async fn reconnect(&mut self) -> Result<StatementRunner<'a>, Failure> {
+        // The successor of a Deployment's pod has another name.
+        let workload = self.context.snapshot.target_workload();
+        if !workload.is_stateful_set()
+            && workload.replicas == 1
+            && let [pod] = &list_pods_of(&self.context.api, workload).await?[..]
+        {
+            self.pod.clone_from(&pod.name);
+        }
         let server = ChosenServer {
             pod: self.context.pod_ref(self.pod.clone()),
             role: ChosenServerRole::NamedByUser,

@@ -324,7 +324,10 @@ fn strategy_when_all_down(findings: &[Finding]) -> RecoveryStrategy {
 /// still runs on it.
 fn is_waiting_for_lower_ordinal(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     let pod_of = |ordinal: &Ordinal| snapshot.members.get(ordinal)?.pod.as_ref();
-    let mut lower = snapshot.members.keys().filter(|other| **other < ordinal);
+    let mut lower = snapshot
+        .members
+        .keys()
+        .filter(|other| other.belongs_to(ordinal.workload_name()) && **other < ordinal);
 
     snapshot.workload_of(ordinal).pod_management == PodManagement::OrderedReady
         && pod_of(&ordinal).is_none()

@@ -1,7 +1,7 @@
 //! `MDB1xx`: the StatefulSet, its pods, their containers and nodes.
 
 rules! {
-    SCALED_TO_ZERO = "MDB101", Error, "The StatefulSet is scaled to 0: no server runs",
+    SCALED_TO_ZERO = "MDB101", Error, "The cluster is scaled to 0: no server runs",
     "`spec.replicas` is 0, so no pod runs. This may be a planned stop, or part of a recovery: ask \
 before you start it. The PVCs stay, unless `persistentVolumeClaimRetentionPolicy.whenScaled` is \
 `Delete`.
@@ -13,7 +13,7 @@ newer data.
 
 Start a single server or a replicating cluster with `kubectl scale`.";
 
-    NO_PODS = "MDB102", Error, "The StatefulSet has no pods",
+    NO_PODS = "MDB102", Error, "The cluster has no pods",
     "`replicas` is above 0, but no pod exists. Usual causes: a quota, an admission webhook or a \
 pod security rule rejects the pod, the service account is missing, or the controller manager is \
 down.
@@ -21,14 +21,14 @@ down.
 `kubectl describe statefulset NAME` shows the reason in its events. Correct it, and the pods are \
 created. The data is intact: do not delete the PVCs or the StatefulSet.";
 
-    POD_MISSING = "MDB103", Error, "A pod of the StatefulSet does not exist",
+    POD_MISSING = "MDB103", Error, "A pod of the cluster does not exist",
     "The pod was just deleted, or the controller cannot create it. With `podManagementPolicy: \
 OrderedReady` (the default), it is created only when all pods with a lower ordinal are Ready.
 
 Check again in a few seconds. If it is still missing, repair the lowest pod that is not Ready, or \
 read the events: `kubectl describe statefulset NAME`.";
 
-    SET_BEING_DELETED = "MDB104", Error, "The StatefulSet is being deleted",
+    SET_BEING_DELETED = "MDB104", Error, "The cluster is being deleted",
     "Kubernetes is deleting the StatefulSet and its pods. This cannot be undone. The PVCs stay, \
 unless `persistentVolumeClaimRetentionPolicy.whenDeleted` is `Delete`.
 
@@ -221,7 +221,7 @@ Add a startup probe, or raise its `failureThreshold` (mariadb-operator: `spec.st
 the probe fails on a running server, check what it tests: a restart does not help a Galera member \
 outside of the primary component.";
 
-    CONTROLLER_BEHIND = "MDB131", Warning, "The StatefulSet controller has not acted on the last change",
+    CONTROLLER_BEHIND = "MDB131", Warning, "Kubernetes has not acted on the last change",
     "The StatefulSet was changed, and its controller has not processed that yet \
 (`status.observedGeneration` is behind). This is normal for a second.
 
@@ -275,9 +275,10 @@ repair those. Or run `kubectl mariadb can-stop POD` and delete the pod; it is no
     "Only one server can use a data directory. The others wait or exit, and clients that reach them \
 fail. Where file locks do not work, as on some network storage, two servers destroy the data.
 
-Make a backup. With `replicas` above 1, scale the Deployment to 1. With one replica, the strategy \
-`RollingUpdate` keeps the old pod until the new one is ready, which it never becomes. Set the \
-strategy to `Recreate` to complete the change, or take it back with `kubectl rollout undo`.";
+With `replicas` above 1, scale the Deployment to 1. With one replica, the strategy `RollingUpdate` \
+keeps the old pod until the new one is ready, which it never becomes. Take the change back with \
+`kubectl rollout undo`, set the strategy to `Recreate`, and make the change again; for another \
+image, use `kubectl mariadb upgrade`.";
 
     SERVERS_DIVERGE = "MDB149", Error, "Each pod of a Deployment has its own data",
     "The replicas of a Deployment are independent servers. A Service sends each connection to any of \

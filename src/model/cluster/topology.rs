@@ -102,6 +102,9 @@ impl Topology {
             && is_configured_for_galera(snapshot)
         {
             Self::Galera
+        } else if servers.len() == 1 && snapshot.do_pods_share_data() {
+            // The other pods wait for the files of this server.
+            Self::SingleServer
         } else if !unresponsive.is_empty() || servers.is_empty() {
             Self::Unknown { unresponsive }
         } else if servers.len() == 1 {

@@ -1,8 +1,9 @@
 //! The workloads that run the members of a cluster.
 
+use super::folders::StorageMedium;
 use super::snapshot::Snapshot;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
-use crate::model::kubernetes::{PodLayout, Workload};
+use crate::model::kubernetes::{PodLayout, RESTARTED_AT_ANNOTATION, Workload, WorkloadKind};
 use crate::model::names::Ordinal;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,6 +93,39 @@ impl Snapshot {
             self.ordinal_of_pod(pod)
                 .unwrap_or(self.ordinal_range().first),
         )
+    }
+
+    /// The arguments of kubectl that replace a member's pod (safety B12).
+    #[must_use]
+    pub fn replace_pod_arguments(&self, ordinal: Ordinal) -> String {
+        let workload = self.workload_of(ordinal);
+        match (workload.kind, &workload.overlapping_strategy) {
+            (WorkloadKind::Deployment, None) => format!("rollout restart {}", workload.reference()),
+            (WorkloadKind::Deployment, Some(_)) => workload.merge_patch_arguments(serde_json::json!(
+                {"template": {"metadata": {"annotations": {RESTARTED_AT_ANNOTATION: self.taken_at}}}}
+            )),
+            _ => format!("delete pod {}", self.pod_name(ordinal)),
+        }
+    }
+
+    /// Whether the pods are those of a Deployment, and all have the same data directory.
+    #[must_use]
+    pub fn do_pods_share_data(&self) -> bool {
+        let workload = self.target_workload();
+        if workload.kind != WorkloadKind::Deployment || workload.pod_layout.has_subpath_per_pod {
+            return false;
+        }
+        let mut nodes = self
+            .members
+            .values()
+            .filter_map(|it| it.pod.as_ref()?.node.as_ref());
+        let folders = self.server_folders(workload.first_ordinal());
+        folders.first().is_some_and(|data| match data.medium {
+            StorageMedium::HostPath { .. } => {
+                nodes.next().is_none_or(|first| nodes.all(|it| it == first))
+            }
+            _ => !data.medium.is_deleted_with_pod(),
+        })
     }
 
     /// The names of a member's PVCs.

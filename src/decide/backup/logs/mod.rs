@@ -249,6 +249,7 @@ impl<'a> BinlogSource<'a> {
         };
         let backed_up = snapshot
             .ordinal_of_pod(&origin.pod)
+            .or_else(|| snapshot.ordinal_of_pod(&target.name))
             .and_then(server_with_binlog)
             .filter(|(_, server)| {
                 server.binlog.logs_replica_updates || topology == Topology::SingleServer

@@ -248,10 +248,7 @@ fn unfinished_rollout_refusal(request: &PreflightRequest, snapshot: &Snapshot) -
     if !request.goal.elects_bootstrap_node() {
         // `rollout status` fails with OnDelete, and reports a partitioned rollout as complete.
         return match set.update_strategy {
-            _ if !set.is_stateful_set() => {
-                refusal.suggest_kubectl(&format!("rollout status {}", set.reference()))
-            }
-            UNPARTITIONED_ROLLING_UPDATE => {
+            UNPARTITIONED_ROLLING_UPDATE if set.is_stateful_set() => {
                 refusal.suggest_kubectl(&format!("rollout status sts {name}"))
             }
             UpdateStrategy::OnDelete if manager::declared_cluster_mode(snapshot).is_some() => {
@@ -344,7 +341,9 @@ fn refuse_unsuitable_stateful_set(
         && set.update_strategy == UNPARTITIONED_ROLLING_UPDATE;
     if goal != Goal::Upgrade && is_rolling_out(snapshot) && !completes_rollout && !may_block_rollout
     {
-        return Some(unfinished_rollout_refusal(request, snapshot));
+        // Completing the rollout would delete data that is on no volume.
+        let data_loss = refuse_unsafe_storage(request, snapshot).filter(|_| !set.is_stateful_set());
+        return data_loss.or_else(|| Some(unfinished_rollout_refusal(request, snapshot)));
     }
 
     refuse_unsafe_storage(request, snapshot)

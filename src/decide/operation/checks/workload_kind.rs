@@ -1,6 +1,7 @@
 //! What a Deployment or a single pod rules out.
 
 use crate::decide::goal::Goal;
+use crate::decide::manager::rollout::is_rolling_out;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::{kubernetes, operations as rules};
 use crate::decide::verdict::compute_verdict;
@@ -62,12 +63,20 @@ pub(super) fn refuse_for_workload_kind(
                     .suggest_plugin_command(&format!("backup create {name}")),
             )
         }
-        Goal::Restart | Goal::Upgrade | Goal::PhysicalRestore if set.is_paused => {
+        Goal::Restart | Goal::Upgrade | Goal::PhysicalRestore
+            if set.is_paused && snapshot.folder_lost_with_pod(set.first_ordinal()).is_none() =>
+        {
             let resume = set.merge_patch_arguments(serde_json::json!({"paused": false}));
             Some(
                 refuse(format!(
                     "the Deployment {name} is paused, so Kubernetes would not replace its pod"
                 ))
+                .with_evidence(is_rolling_out(snapshot).then(|| {
+                    format!(
+                        "its template has changed: resuming replaces the pod by one of {}",
+                        set.pod_layout.image
+                    )
+                }))
                 .suggest_kubectl(&resume)
                 .suggest_plugin_command(&request.command_line),
             )

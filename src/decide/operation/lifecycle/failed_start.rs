@@ -44,7 +44,7 @@ impl Operation {
                     format!("{} does not become Ready: {fault}", pod.name),
                 )
                 .with_evidence([advice.to_owned()])
-                .suggest_kubectl(&format!("delete pod {}", pod.name))
+                .suggest_kubectl(&snapshot.replace_pod_arguments(*ordinal))
                 .suggest_plugin_command(&format!("operation {verb} {}", snapshot.target.name)),
             )
         })
@@ -54,6 +54,15 @@ impl Operation {
     fn awaits_pod(&self, snapshot: &Snapshot, ordinal: Ordinal, pod: &Pod) -> bool {
         let set = snapshot.workload_of(ordinal);
         let is_needed = match self.goal {
+            _ if !set.is_stateful_set() => {
+                let is_to_be_reverted = self.is_aborting
+                    && self
+                        .as_upgrade()
+                        .is_some_and(|it| it.from.image != set.pod_layout.image);
+                set.observed_generation >= set.generation
+                    && pod.revision.as_ref() == Some(&set.update_revision)
+                    && !is_to_be_reverted
+            }
             // An abort replaces the pods that have the new image, and removes those that were added.
             Goal::Upgrade if self.is_aborting => {
                 pod.revision.as_ref() == Some(&set.current_revision)

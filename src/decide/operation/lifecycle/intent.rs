@@ -174,6 +174,10 @@ impl Intent {
     #[must_use]
     pub fn replacing(&self, unfinished: Option<&(String, Operation)>, snapshot: &Snapshot) -> Self {
         let mut intent = self.clone();
+        if let Self::Upgrade(request) = &mut intent {
+            request.attempted_version =
+                unfinished.and_then(|(_, it)| it.as_upgrade()?.target_version());
+        }
         if let Self::Failover(request) = &mut intent
             && let Some((set, operation)) = unfinished
             && operation.yields_to_failover()

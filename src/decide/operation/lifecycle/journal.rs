@@ -117,7 +117,7 @@ impl Operation {
         self.task.target_ordinal()
     }
 
-    fn as_upgrade(&self) -> Option<&Upgrade> {
+    pub(super) fn as_upgrade(&self) -> Option<&Upgrade> {
         if let Task::Upgrade(upgrade) = &self.task {
             Some(upgrade)
         } else {
@@ -387,6 +387,14 @@ impl Journal {
         {
             memo.original_operator_settings
                 .clone_from(&replaced.memo.original_operator_settings);
+        }
+
+        if let Some(strategy) =
+            replaced.and_then(|it| it.memo.original_spec_details.overlapping_strategy.as_ref())
+        {
+            memo.original_spec_details
+                .overlapping_strategy
+                .get_or_insert_with(|| strategy.clone());
         }
 
         let last_upgrade = self.history.iter().find(|past| past.goal == Goal::Upgrade);

@@ -65,7 +65,7 @@ pub(super) fn restart_hung_server_commands(
         let name = &context.snapshot.target.name;
         let pod = context.pod_name(ordinal);
         if can_continue_without(context, ordinal) {
-            NextCommand::kubectl(&format!("delete pod {pod}"))
+            NextCommand::kubectl(&context.snapshot.replace_pod_arguments(ordinal))
         } else {
             NextCommand::plugin(&format!("restart {name} --pod {pod}"))
         }

@@ -1,10 +1,10 @@
 //! Findings about a Deployment that runs more than one server.
 
 use crate::decide::data_volume::commands_to_save_each_server;
+use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
-use crate::model::cluster::folders::StorageMedium;
 use crate::model::kubernetes::{Workload, WorkloadKind};
 
 pub(super) fn check_several_servers(context: &VerdictContext, set: &Workload) -> Option<Finding> {
@@ -29,10 +29,7 @@ pub(super) fn check_several_servers(context: &VerdictContext, set: &Workload) ->
         .first()?
         .medium
         .clone();
-    let shares_data = match medium {
-        StorageMedium::HostPath { .. } => pods.iter().all(|(_, pod)| pod.node == pods[0].1.node),
-        _ => !medium.is_deleted_with_pod(),
-    } && !set.pod_layout.has_subpath_per_pod;
+    let shares_data = snapshot.do_pods_share_data();
     let count = pods.len();
     let finding = if shares_data {
         let summary = format!(
@@ -50,23 +47,19 @@ pub(super) fn check_several_servers(context: &VerdictContext, set: &Workload) ->
         .with_evidence("the data is on", &medium)
         .with_pods(pods.iter().map(|(_, pod)| &pod.name));
 
-    if shares_data && set.replicas == 1 {
-        // The new pod may have a fault of its own, so the rollout is not simply completed.
-        finding = finding.with_evidence("spec.strategy.type", "RollingUpdate");
-        if context
-            .responding_servers()
-            .any(|(ordinal, _)| ordinal == set.first_ordinal())
-        {
-            finding = finding.suggest_plugin_command(&format!("backup create {name}"));
-        }
-        return Some(finding.suggest_kubectl(&set.merge_patch_arguments(serde_json::json!({}))));
-    }
-    finding
-        .next_commands
-        .extend(commands_to_save_each_server(snapshot));
-    Some(if shares_data {
-        finding.suggest_kubectl(&format!("scale {reference} --replicas=1"))
-    } else {
+    if !shares_data {
         finding
-    })
+            .next_commands
+            .extend(commands_to_save_each_server(snapshot));
+        return Some(finding);
+    }
+    if set.replicas > 1 {
+        return Some(finding.suggest_kubectl(&format!("scale {reference} --replicas=1")));
+    }
+
+    // The new pod may have a fault of its own, so a server that works is not stopped for it.
+    if context.availability(set.first_ordinal()) != ServerAvailability::Down {
+        finding = finding.suggest_kubectl(&format!("rollout undo {reference}"));
+    }
+    Some(finding.suggest_kubectl(&set.merge_patch_arguments(serde_json::json!({}))))
 }

@@ -3,6 +3,7 @@
 use super::*;
 use crate::decide::finding::NextCommand;
 use crate::decide::rules::kubernetes as rule;
+use crate::model::cluster::topology::Topology;
 use crate::model::kubernetes::VolumeSource;
 use crate::model::testing::deployment::deployment_with_pods;
 
@@ -40,5 +41,22 @@ fn independent_servers_are_each_saved_and_not_scaled_in() {
     assert_eq!(
         finding.unwrap().next_commands,
         ["db-7d9c8b6f4-xkq20", "db-7d9c8b6f4-xkq21"].map(save)
+    );
+}
+
+#[test]
+fn the_server_that_works_during_a_stuck_rollout_is_used_and_not_stopped() {
+    let mut snapshot = deployment_with_pods(2);
+    snapshot.target_workload_mut().replicas = 1;
+    stop_container(&mut snapshot, 1, waiting_state("ImagePullBackOff"));
+
+    assert_eq!(Topology::from_snapshot(&snapshot), Topology::SingleServer);
+    let findings = compute_verdict(&snapshot).findings;
+    let finding = findings
+        .iter()
+        .find(|it| it.rule == &rule::SERVERS_SHARE_DATA);
+    assert_eq!(
+        finding.unwrap().next_commands[0],
+        NextCommand::kubectl("rollout undo deployment db")
     );
 }

@@ -138,7 +138,7 @@ impl Upgrade {
 
     /// Returns the MariaDB version of the new image. Uses the version that the image's server
     /// reported, and falls back to the image tag.
-    fn target_version(&self) -> Option<Version> {
+    pub fn target_version(&self) -> Option<Version> {
         match &self.image_test_result {
             Some(ImageTestResult::ReportedVersion(version)) => Some(version.clone()),
             _ => version_from_image_tag(&self.to.image),
@@ -168,6 +168,8 @@ pub struct UpgradeRequest {
     pub partition: Option<u32>,
     /// Whether a long-term series may be skipped.
     pub allows_lts_skip: bool,
+    /// The new version of an unfinished upgrade that this one replaces. It may have opened the data.
+    pub attempted_version: Option<Version>,
 }
 
 impl UpgradeRequest {
@@ -226,8 +228,14 @@ pub fn begin_upgrade(
     }
 
     let broken = pods_failing_to_start(snapshot, &outdated);
+    // If the only server does not start, only the journal tells what would be a downgrade.
+    let version_of_only_server = request
+        .attempted_version
+        .as_ref()
+        .filter(|_| snapshot.desired_member_count() == 1 && !broken.is_empty());
     let topology = match ExpectedTopology::from_snapshot(snapshot, "upgrade", &broken) {
         Ok(formation) => formation,
+        Err(_) if version_of_only_server.is_some() => ExpectedTopology::SingleServer,
         Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
     };
     if let Err(why) = topology.verify_healthy(snapshot, &broken) {
@@ -250,7 +258,10 @@ pub fn begin_upgrade(
         .filter_map(|(ordinal, _)| {
             Some((
                 ordinal,
-                responding_server(snapshot, ordinal)?.version.clone(),
+                responding_server(snapshot, ordinal)
+                    .map(|it| &it.version)
+                    .or(version_of_only_server)?
+                    .clone(),
             ))
         })
         .collect();
@@ -366,6 +377,7 @@ impl Procedure for Upgrade {
                     image: None,
                     partition: Some(set.start_ordinal + below),
                     allows_lts_skip: self.allows_lts_skip,
+                    attempted_version: None,
                 };
                 let flags = next.command_line_flags();
                 completion.suggest_plugin_command(&format!("upgrade {}{flags}", set.name))

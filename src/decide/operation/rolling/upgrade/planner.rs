@@ -199,7 +199,8 @@ impl UpgradePlanner<'_> {
 
         let broken = pods_failing_to_start(snapshot, &self.outdated_pods);
         let mut partition = current.partition;
-        if current.image != target.image && !set.is_stateful_set() {
+        let is_stalled = set.overlapping_strategy.is_some() && !self.outdated_pods.is_empty();
+        if (current.image != target.image || is_stalled) && !set.is_stateful_set() {
             // No partition holds the pod back.
             steps.push(Step {
                 is_irreversible: self.is_upgrade_not_rollback && upgrade.is_irreversible(),
@@ -347,7 +348,13 @@ impl UpgradePlanner<'_> {
                 .pod_labels_to_restore
                 .forecast_relabel_step(snapshot, ordinal),
         );
-        if is_upgrade_not_rollback {
+        if is_upgrade_not_rollback
+            && broken.contains(&ordinal)
+            && upgrade.topology == ExpectedTopology::SingleServer
+        {
+            // The upgrade that failed has not converted them.
+            steps.push(upgrade_system_tables_step(snapshot, ordinal));
+        } else if is_upgrade_not_rollback {
             steps.extend(forecast_table_upgrade_step(snapshot, upgrade, ordinal));
         }
         if let Some(primary) = upgrade

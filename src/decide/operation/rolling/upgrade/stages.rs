@@ -124,6 +124,7 @@ pub(super) fn next_stage_command(snapshot: &Snapshot, upgrade: &Upgrade) -> Opti
         image: Some(upgrade.to.image.clone()),
         partition: None,
         allows_lts_skip: upgrade.allows_lts_skip,
+        attempted_version: None,
     };
     Some(format!("upgrade {next}{}", request.command_line_flags()))
 }
