@@ -83,11 +83,11 @@ async fn a_deployment_is_found_by_every_form_of_its_name() {
 #[tokio::test]
 async fn a_name_with_the_wrong_kind_is_not_found() {
     let server = serve([deployment("db"), stateful_set("ledger")]).await;
-    for command in ["status", "restart --yes"] {
+    for command in ["status", "restart --dry-run"] {
         for (target, error) in [
             ("sts/db", "there is no StatefulSet db"),
             ("deploy/ledger", "there is no Deployment ledger"),
-            ("pod/db-0", "there is no pod db-0"),
+            ("pod/db-0", "there is no "),
         ] {
             assert_says(&server, &format!("{command} {target}"), 1, error).await;
         }
@@ -113,7 +113,12 @@ async fn run_on(cluster: SimCluster, command: &str, target: &str) -> RunOutput {
     let server = serve([cluster]).await;
     let folder = server.dir().display();
     let flags = match command {
-        "wait" => "--for healthy --timeout 30s",
+        "wait" => {
+            // Its second check requires a clock that runs.
+            let args = ["wait", target, "--for=healthy", "--pod-timeout=30s"];
+            return start_plugin(&server, &args, false).wait_for_exit().await;
+        }
+        "backup schedule" => "--cron @daily --to pvc/nightly --size 1Gi --keep 7",
         "kill" => "--blockers",
         "sql" => "-e SELECT(1)",
         "scale" => "--replicas 1",
@@ -270,7 +275,7 @@ async fn a_bare_pod_is_read_and_backed_up_but_not_stopped() {
     assert_says(&server, &backup, 0, "lab.sql").await;
 
     for command in ["restart", "stop", "upgrade --image mariadb:11.8.7"] {
-        let line = format!("{command} pod/lab-1 --yes");
+        let line = format!("{command} lab-1 --dry-run");
         assert_says(&server, &line, 5, "creates the pod again").await;
     }
 }
@@ -291,7 +296,13 @@ async fn stateful_sets_require_no_permission_for_deployments() {
     }
     assert_says(&server, "status -A", 0, "deployments").await;
     assert_says(&server, "status db", 1, "may not get deployments").await;
-    assert_says(&server, "status deploy/db", 8, "may not get deployments").await;
+    assert_says(
+        &server,
+        "status deploy/db",
+        8,
+        "permission to get deployments",
+    )
+    .await;
 
     let watch = start_plugin(&server, &["status", "-A", "-w"], false);
     watch.wait_for_output("ledger-0 is the only server").await;

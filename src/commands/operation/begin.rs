@@ -205,7 +205,10 @@ fn run_restart(
     let numbered =
         Ordinal::parse(pod).filter(|_| crate::model::names::deployment_of_pod(pod).is_none());
     let named = named.unwrap_or_else(|| match numbered {
-        Some(ordinal) => TargetName::AnyKind(ordinal.workload_name().to_owned()),
+        Some(ordinal) => TargetName::Workload(
+            WorkloadKind::StatefulSet,
+            ordinal.workload_name().to_owned(),
+        ),
         None => TargetName::Workload(WorkloadKind::Pod, pod.clone()),
     });
     run_with_context(

@@ -310,7 +310,10 @@ pub fn filter_by_selectors(mut objects: Vec<Value>, request: &Request) -> Vec<Va
         objects.retain(|object| object["metadata"]["name"] == name);
     }
 
-    let Some(selector) = request.query_param("labelSelector") else {
+    let Some(selector) = request
+        .query_param("labelSelector")
+        .filter(|it| !it.is_empty())
+    else {
         return objects;
     };
     let matches = |object: &Value| {
